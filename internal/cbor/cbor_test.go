@@ -40,7 +40,7 @@ func TestOnlyCanonicalEncodingsPass(t *testing.T) {
 	} {
 		b, err := hex.DecodeString(tc.hex)
 		if err != nil {
-			t.Fatal(tc.name, err)
+			t.Fatalf("%s: decode hex: %v", tc.name, err)
 		}
 		err = Check(b)
 		if (err == nil) != tc.ok {
@@ -65,7 +65,7 @@ func TestUnknownFieldsAreKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(record{Name: "a", Size: 3}, r); diff != "" {
-		t.Fatal(diff)
+		t.Fatalf("record (-want +got):\n%s", diff)
 	}
 
 	r.Size = 4

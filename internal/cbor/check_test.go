@@ -55,7 +55,9 @@ func checkValue(v any) error {
 // spelling returns a random encoding, which is mostly canonical.
 func spelling(rng *rand.Rand, depth int) []byte {
 	kind := rng.Intn(12)
-	if depth > 17 || depth > 3 && rng.Intn(2) == 0 && depth < 14 {
+	tooDeep := depth > 17
+	coinSaysStop := !tooDeep && depth > 3 && rng.Intn(2) == 0
+	if tooDeep || coinSaysStop && depth < 14 {
 		kind %= 6
 	}
 

@@ -53,7 +53,7 @@ func TestQueueExplainsAStoppedNodeOnce(t *testing.T) {
 	var out strings.Builder
 	printQueue(&out, pinset.Queue{Running: []pinset.QueueItem{item, item}}, func(pinset.QueueItem) string { return "x" }, true)
 	if text := out.String(); strings.Count(text, "refused") != 1 || strings.Count(text, "unavailable") != 2 {
-		t.Error(text)
+		t.Errorf("want \"refused\" once and \"unavailable\" twice in:\n%s", text)
 	}
 }
 

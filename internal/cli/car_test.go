@@ -73,9 +73,17 @@ func TestExportToCARFileAndBack(t *testing.T) {
 		}
 
 		r, err := car.NewBlockReader(f)
-		if err != nil || r.Version != 1 || len(r.Roots) != 1 || !r.Roots[0].Equals(root) {
-			t.Fatalf("%d pins: a CAR of version %d with roots %v, want %s: %v", n, r.Version, r.Roots, root, err)
+		switch {
+		case err != nil:
+			t.Fatalf("%d pins: read the CAR: %v", n, err)
+		case r.Version != 1:
+			t.Fatalf("%d pins: CAR version = %v, want 1", n, r.Version)
+		case len(r.Roots) != 1:
+			t.Fatalf("%d pins: Roots = %+v, want one", n, r.Roots)
+		case !r.Roots[0].Equals(root):
+			t.Fatalf("%d pins: Roots[0] = %v, want %v", n, r.Roots[0], root)
 		}
+
 		if !isCAR(f) {
 			t.Error("isCAR: false for a CAR file")
 		}
@@ -98,9 +106,21 @@ func TestExportToCARFileAndBack(t *testing.T) {
 				if len(lines[i]) != len(want) {
 					t.Errorf("line %d: %s, want %s", i+1, lines[i], want)
 				}
-			} else if got, err := api.DecodeForeignPin(lines[i]); err != nil || got.Name != fmt.Sprintf("nr \"%d\" <č>\n", i-1) || !got.CID.Equals(numbered(i-1)) || got.Size != 1<<60 || got.Metadata["/"] != "y" {
-				t.Fatalf("line %d: %s: %v", i+1, lines[i], err)
+			} else {
+				switch got, err := api.DecodeForeignPin(lines[i]); {
+				case err != nil:
+					t.Fatalf("line %d: decode %s: %v", i+1, lines[i], err)
+				case got.Name != fmt.Sprintf("nr \"%d\" <č>\n", i-1):
+					t.Fatalf("line %d: Name = %q, want %q", i+1, got.Name, fmt.Sprintf("nr \"%d\" <č>\n", i-1))
+				case !got.CID.Equals(numbered(i - 1)):
+					t.Fatalf("line %d: CID = %v, want %v", i+1, got.CID, numbered(i-1))
+				case got.Size != 1<<60:
+					t.Fatalf("line %d: Size = %d, want 1<<60", i+1, got.Size)
+				case got.Metadata["/"] != "y":
+					t.Fatalf("line %d: Metadata = %v, want y under the key /", i+1, got.Metadata)
+				}
 			}
+
 			i++
 		}
 
@@ -152,7 +172,7 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 	spoilt[len(spoilt)/2] ^= 1
 	for name, b := range map[string][]byte{"cut off": whole[:len(whole)-100], "cut in the middle": whole[:len(whole)/2], "a byte was changed": spoilt, "empty": nil} {
 		if err := read(b); pinset.KindOf(err) != pinset.KindInvalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error = %v, want KindInvalid", name, err)
 		}
 	}
 }

@@ -136,8 +136,15 @@ func TestErrorIsJSONIfTheOutputIs(t *testing.T) {
 	exit := Run(t.Context(), []string{"pinfold", "--dir", t.TempDir(), "--json", "health"}, Streams{Out: &out, Err: &errs})
 
 	var got struct{ Message string }
-	if err := json.Unmarshal([]byte(errs.String()), &got); err != nil || got.Message == "" || exit == 0 || out.Len() > 0 {
-		t.Errorf("exit code %d, output %q, error %q", exit, &out, &errs)
+	switch err := json.Unmarshal([]byte(errs.String()), &got); {
+	case err != nil:
+		t.Errorf("the error %q is not JSON: %v", &errs, err)
+	case got.Message == "":
+		t.Errorf("the error %q has no message", &errs)
+	case exit == 0:
+		t.Error("exit code = 0, want a failure")
+	case out.Len() > 0:
+		t.Errorf("output = %q, want none", &out)
 	}
 }
 

@@ -55,9 +55,17 @@ func TestMembersWithTheSameName(t *testing.T) {
 		code := Run(t.Context(), append([]string{"pinfold", "--api", srv.URL}, args...), Streams{Out: &out, Err: &out})
 		return code, out.String()
 	}
-	if code, out := run("peers", "evict", "attic"); code != 2 || !strings.Contains(out, ends[0]+"  offline") || !strings.Contains(out, ends[1]+"  offline") || evicted != "" {
-		t.Errorf("exit code %d, evicted %q: %s", code, evicted, out)
+	switch code, out := run("peers", "evict", "attic"); {
+	case code != 2:
+		t.Errorf("exit code = %d, want 2: %s", code, out)
+	case !strings.Contains(out, ends[0]+"  offline"):
+		t.Errorf("output = %q, want %q in it", out, ends[0]+"  offline")
+	case !strings.Contains(out, ends[1]+"  offline"):
+		t.Errorf("output = %q, want %q in it", out, ends[1]+"  offline")
+	case evicted != "":
+		t.Errorf("evicted = %q, want none", evicted)
 	}
+
 	if code, out := run("peers", "evict", ends[1]); code != 0 || !strings.HasSuffix(evicted, ends[1]) {
 		t.Errorf("exit code %d, evicted %q: %s", code, evicted, out)
 	}

@@ -69,7 +69,7 @@ func TestCompletionInBash(t *testing.T) {
 	}
 	var script bytes.Buffer
 	if code := Run(t.Context(), []string{"pinfold", "completion", "bash"}, Streams{Out: &script, Err: &script}); code != 0 {
-		t.Fatal(&script)
+		t.Fatalf("exit code = %d, want 0: %s", code, &script)
 	}
 
 	script.WriteString(`pinfold() { printf '%s.\tdescription\n' "$@"; }

@@ -25,7 +25,7 @@ func TestLogIsPrintedAsSentences(t *testing.T) {
 
 func TestReadableLogKeepsOtherLines(t *testing.T) {
 	if got := readableLog("time=now level=ERROR msg=stopped do=\"\"\npanic: a=b\n"); got != "error: stopped\npanic: a=b" {
-		t.Errorf("got %q", got)
+		t.Errorf("log = %q, want the error shortened and the panic unchanged", got)
 	}
 }
 
@@ -43,6 +43,6 @@ func TestLibrariesAreSilent(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), "LOG_AS_LIBRARIES=1", "GOLOG_LOG_LEVEL=")
 	if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "noise") {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("error = %v, want success and no noise in the output: %s", err, out)
 	}
 }

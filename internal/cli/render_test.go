@@ -122,7 +122,7 @@ func TestSummary(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 	if got := copyProgress(s); got != "1 of 2 copies; bob: 34 MB fetched, 2 MB/s, 30 seconds left; carl: waiting; eve: unknown" {
-		t.Errorf("got %q", got)
+		t.Errorf("progress = %q, want 1 of 2 copies, with bob fetching, carl waiting and eve unknown", got)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestUnknownCID(t *testing.T) {
 		"a member cannot unpin":   {pinset.Summary{Holdings: []pinset.Holding{holding("a", false, remote), holding("b", false, failed)}}, false},
 	} {
 		if got := isUnknown(tc.s); got != tc.want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: isUnknown = %v, want %v", name, got, tc.want)
 		}
 	}
 }
@@ -292,6 +292,6 @@ func TestUpPrintsAddressesOnlyIfVerbose(t *testing.T) {
 
 func TestItemWithARuleIsNamedOnce(t *testing.T) {
 	if got := summaryName(pinset.Summary{Pins: []pinset.Pin{{Name: "h5"}, {Name: "h5"}}}); got != "h5" {
-		t.Errorf("got %q", got)
+		t.Errorf("name = %q, want h5", got)
 	}
 }

@@ -28,7 +28,7 @@ func TestServiceNeedsPermanentProgram(t *testing.T) {
 		filepath.Join(temporary+"ary", "pinfold/pinfold"):        true,
 	} {
 		if err := checkPermanent(program); (err == nil) != permanent {
-			t.Errorf("%s: %v", program, err)
+			t.Errorf("checkPermanent(%s) = %v, want success: %t", program, err, permanent)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func TestUnlistedItemsCanBeToldApart(t *testing.T) {
 	}
 	chosen, err := unlisted.Selection{Items: []string{"QmB", "Films"}}.ToDelete(items)
 	if question := deleteQuestion(chosen); err != nil || !strings.Contains(question, "2 items (up to 5 kB)") {
-		t.Errorf("%s, %v", question, err)
+		t.Errorf("question = %q, %v; want it to name 2 items (up to 5 kB)", question, err)
 	}
 }
 
@@ -42,6 +42,6 @@ func TestRescueCountsWhatItHasSaved(t *testing.T) {
 		}
 	}
 	if got := describeSaved(dir); got != ": 2 files, 2 kB" {
-		t.Error(got)
+		t.Errorf("describeSaved = %q, want %q", got, ": 2 files, 2 kB")
 	}
 }

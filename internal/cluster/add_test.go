@@ -34,9 +34,17 @@ func TestAddProtectsAndPinsBeforeItReturnsRoots(t *testing.T) {
 		if e.CID.Defined() {
 			r.Shared.Order = append(r.Shared.Order, "tell")
 			pin, err := p.PinOf(t.Context(), e.CID, "")
-			if err != nil || pin.Name != "n" || pin.Size == 0 || pin.Mode != pinset.Recursive {
-				t.Errorf("%+v, %v", pin, err)
+			switch {
+			case err != nil:
+				t.Error(err)
+			case pin.Name != "n":
+				t.Errorf("pin.Name = %q, want %q", pin.Name, "n")
+			case pin.Size == 0:
+				t.Error("pin.Size = 0, want more")
+			case pin.Mode != pinset.Recursive:
+				t.Errorf("pin.Mode = %v, want %v", pin.Mode, pinset.Recursive)
 			}
+
 			if at, err := p.Node.PinOf(t.Context(), e.CID); err != nil || at.Name != "mark n" {
 				t.Errorf("at the node: %+v, %v", at, err)
 			}
@@ -68,7 +76,7 @@ func TestAddPinsTheRootsOnly(t *testing.T) {
 		r := clustertest.New(t, 1)
 		p := r.Peers[0]
 		if _, err := clustertest.AddFiles(t, p, tc.dir, tc.opts, tc.pin); err != nil {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("%s: add: %v", tc.name, err)
 		}
 
 		var names []string
@@ -167,7 +175,7 @@ func TestAddReturnsOnlyProtectedRoots(t *testing.T) {
 		tc.do(r)
 		out, err := clustertest.AddFiles(t, r.Peers[1], clustertest.Dir("a"), pinset.AddOptions{}, pinset.Pin{})
 		if pinset.KindOf(err) != tc.kind {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("%s: error = %v, want kind %v", tc.name, err, tc.kind)
 		}
 		for _, e := range out {
 			if e.CID.Defined() {
@@ -186,7 +194,7 @@ func TestAddChecksTheTemplateFirst(t *testing.T) {
 		"long owner": {Owner: strings.Repeat("o", 65)},
 	} {
 		if _, err := clustertest.AddFiles(t, r.Peers[0], clustertest.Dir("a"), pinset.AddOptions{}, template); pinset.KindOf(err) != pinset.KindInvalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error = %v, want KindInvalid", name, err)
 		}
 	}
 

@@ -11,6 +11,6 @@ import (
 func TestFolderOfAListNamesTheList(t *testing.T) {
 	err := cluster.CheckChangeable(pinset.Pin{Name: "maps", Owner: "list:rescue"}, "")
 	if err == nil || !strings.Contains(err.Error(), `in the list "rescue"`) {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want one that names the list", err)
 	}
 }

@@ -112,7 +112,7 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 		r.Split(2)
 		check("one is silent", p, "members-offline")
 		if h := p.Health(t.Context())[0]; h.Title != "peer2 is offline" || h.Since.IsZero() {
-			t.Errorf("%+v", h)
+			t.Errorf("title = %q, since %v; want that peer2 is offline, and a time", h.Title, h.Since)
 		}
 
 		r.Split(0)
@@ -131,7 +131,7 @@ func TestHealthShowsNamesOfMembers(t *testing.T) {
 	p := clustertest.New(t, 2).Peers[0]
 	p.Findings = []health.Finding{(&health.Kind{Code: p.ID().String() + " sends too many changes", Title: p.ID().String() + " sends too many changes", Severity: health.Error}).Found(nil)}
 	if h := p.Health(t.Context())[0]; h.Title != "peer0 sends too many changes" {
-		t.Errorf("%+v", h)
+		t.Errorf("title = %q, want %q", h.Title, "peer0 sends too many changes")
 	}
 }
 
@@ -164,7 +164,7 @@ func TestMembersOnThisComputerAreNoFaultOfItsConnection(t *testing.T) {
 
 		r.Peers[0].Net.Connection = pinset.Connectivity{NoRoute: true}
 		if found := r.Peers[0].Health(t.Context()); len(found) != 2 || !strings.Contains(found[1].Advice, "start them again") {
-			t.Errorf("%+v", found)
+			t.Errorf("findings = %+v, want two, the second with the advice to start them again", found)
 		}
 	})
 }
@@ -175,7 +175,7 @@ func TestFounderLearnsThatNoPublicNodeAnswers(t *testing.T) {
 		p.Net.Connection = pinset.Connectivity{PublicNetwork: true, Port: 9096}
 		found := p.Health(t.Context())
 		if len(found) == 0 || found[0].Code != "no-public-network" {
-			t.Fatalf("%+v", found)
+			t.Fatalf("findings = %+v, want no-public-network first", found)
 		}
 
 		advice := found[0].Advice

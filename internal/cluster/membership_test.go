@@ -75,7 +75,7 @@ func TestSetRole(t *testing.T) {
 	ctx, bob := context.Background(), r.IDs.ID(1)
 	for _, role := range []string{"keeper", "observer", "writer", "admin", "default"} {
 		if err := r.Peers[0].SetRole(ctx, bob, role); err != nil {
-			t.Fatalf("%s: %v", role, err)
+			t.Fatalf("set role %s: %v", role, err)
 		}
 		want := role
 		if role == "default" {

@@ -39,7 +39,7 @@ func TestAddAndRemoveMirror(t *testing.T) {
 		{p.RemoveMirror, pinset.MirrorAll, nil},
 	} {
 		if err := step.do(t.Context(), step.of); err != nil {
-			t.Fatalf("%s: %v", step.of, err)
+			t.Fatalf("change the mirror of %s: %v", step.of, err)
 		}
 		if diff := cmp.Diff(step.want, wishes(), cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("after %s: %s", step.of, diff)

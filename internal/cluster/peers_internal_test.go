@@ -20,6 +20,6 @@ func TestWhatAMemberSaysAboutItselfIsSafeToPrint(t *testing.T) {
 	}
 	got, err := aboutRequest.Frame(frame)
 	if diff := cmp.Diff(with(" [2J", 64), got); diff != "" || err != nil {
-		t.Error(diff, err)
+		t.Errorf("error %v; frame (-want +got):\n%s", err, diff)
 	}
 }

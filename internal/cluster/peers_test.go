@@ -54,17 +54,48 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 			{"one without its IPFS node", 4, true, 42, "test", "", true},
 		} {
 			p := got[r.IDs.ID(tc.i)]
-			if p.Self != (tc.i == 0) || p.Connected != tc.connected || p.Used != tc.used || p.Version != tc.version ||
-				!strings.Contains(p.Error, tc.err) || (tc.err == "") != (p.Error == "") || (p.IPFS.Error != "") != tc.ipfsErr {
-				t.Errorf("%s: %+v", tc.name, p)
+			switch {
+			case p.Self != (tc.i == 0):
+				t.Errorf("%s: Self = %v, want %v", tc.name, p.Self, tc.i == 0)
+			case p.Connected != tc.connected:
+				t.Errorf("%s: Connected = %v, want %v", tc.name, p.Connected, tc.connected)
+			case p.Used != tc.used:
+				t.Errorf("%s: Used = %v, want %v", tc.name, p.Used, tc.used)
+			case p.Version != tc.version:
+				t.Errorf("%s: Version = %q, want %q", tc.name, p.Version, tc.version)
+			case !strings.Contains(p.Error, tc.err):
+				t.Errorf("%s: Error = %q, want %q in it", tc.name, p.Error, tc.err)
+			case (tc.err == "") != (p.Error == ""):
+				t.Errorf("%s: Error = %q, want %q", tc.name, p.Error, tc.err)
+			case (p.IPFS.Error != "") != tc.ipfsErr:
+				t.Errorf("%s: IPFS.Error = %q, want an error: %t", tc.name, p.IPFS.Error, tc.ipfsErr)
 			}
-			if p.Name == "" || p.Lent != 1e12 || p.Role == "" || p.State != "active" || p.LastSeen.IsZero() || p.IPFS.Peer != r.Peers[tc.i].Node.ID() {
-				t.Errorf("%s: %+v", tc.name, p)
+
+			switch {
+			case p.Name == "":
+				t.Errorf("%s: Name is empty", tc.name)
+			case p.Lent != 1e12:
+				t.Errorf("%s: Lent = %v, want 1e12", tc.name, p.Lent)
+			case p.Role == "":
+				t.Errorf("%s: Role is empty", tc.name)
+			case p.State != "active":
+				t.Errorf("%s: State = %q, want %q", tc.name, p.State, "active")
+			case p.LastSeen.IsZero():
+				t.Errorf("%s: LastSeen is not set", tc.name)
+			case p.IPFS.Peer != r.Peers[tc.i].Node.ID():
+				t.Errorf("%s: IPFS.Peer = %v, want %v", tc.name, p.IPFS.Peer, r.Peers[tc.i].Node.ID())
 			}
 		}
 
-		if p := got[r.IDs.ID(1)]; !p.Agrees || p.Role != "writer" || got[r.IDs.ID(0)].Role != "admin" || p.Pins != 1 {
-			t.Errorf("%+v", p)
+		switch p := got[r.IDs.ID(1)]; {
+		case !p.Agrees:
+			t.Error("Agrees = false, want true")
+		case p.Role != "writer":
+			t.Errorf("role of peer1 = %q, want %q", p.Role, "writer")
+		case got[r.IDs.ID(0)].Role != "admin":
+			t.Errorf("role of peer0 = %q, want %q", got[r.IDs.ID(0)].Role, "admin")
+		case p.Pins != 1:
+			t.Errorf("Pins = %v, want 1", p.Pins)
 		}
 
 		time.Sleep(members.RequestTimeout + time.Second) // the request to the member that hangs has gone on
@@ -97,7 +128,7 @@ func TestSelfBeforeJoining(t *testing.T) {
 	r := clustertest.New(t, 2)
 	memberstest.Must(t, 0, r.Peers[1].Leave(t.Context()))
 	if self := r.Peers[1].Self(t.Context()); self.State != "left" || !self.Self {
-		t.Errorf("%+v", self)
+		t.Errorf("State = %q, Self = %t; want left and true", self.State, self.Self)
 	}
 	if got := clustertest.PeersOf(t, r.Peers[1]); len(got) != 2 {
 		t.Errorf("%d peers", len(got))
@@ -127,8 +158,21 @@ func TestAgreement(t *testing.T) {
 		for _, i := range tc.behind {
 			behind = append(behind, r.IDs.ID(i))
 		}
-		if a.Members != 4 || a.Online != tc.heard || a.Agree != tc.agree || len(a.Offline) != tc.silent || !slices.Equal(a.Behind, behind) || a.Count != 1 || len(a.Digest) != 64 {
-			t.Errorf("%s: %+v", tc.name, a)
+		switch {
+		case a.Members != 4:
+			t.Errorf("%s: Members = %v, want 4", tc.name, a.Members)
+		case a.Online != tc.heard:
+			t.Errorf("%s: Online = %v, want %v", tc.name, a.Online, tc.heard)
+		case a.Agree != tc.agree:
+			t.Errorf("%s: Agree = %v, want %v", tc.name, a.Agree, tc.agree)
+		case len(a.Offline) != tc.silent:
+			t.Errorf("%s: len(Offline) = %d, want %d", tc.name, len(a.Offline), tc.silent)
+		case !slices.Equal(a.Behind, behind):
+			t.Errorf("%s: Behind = %v, want %v", tc.name, a.Behind, behind)
+		case a.Count != 1:
+			t.Errorf("%s: Count = %v, want 1", tc.name, a.Count)
+		case len(a.Digest) != 64:
+			t.Errorf("%s: len(Digest) = %d, want 64", tc.name, len(a.Digest))
 		}
 	}
 }
@@ -151,8 +195,15 @@ func TestAboutDoesNotWaitForIPFSNode(t *testing.T) {
 		defer time.Sleep(members.NodeTimeout) // until the request has ended
 		began := time.Now()
 		p := clustertest.PeersOf(t, r.Peers[0])[r.IDs.ID(1)]
-		if took := time.Since(began); took >= members.RequestTimeout || p.Used != 42 || p.IPFS.Error == "" || p.Error != "" {
-			t.Errorf("after %s: %+v", took, p)
+		switch took := time.Since(began); {
+		case took >= members.RequestTimeout:
+			t.Errorf("duration = %v, want less than %v", took, members.RequestTimeout)
+		case p.Used != 42:
+			t.Errorf("Used = %v, want 42", p.Used)
+		case p.IPFS.Error == "":
+			t.Error("IPFS.Error is empty")
+		case p.Error != "":
+			t.Errorf("Error = %q, want none", p.Error)
 		}
 	})
 }
@@ -191,7 +242,7 @@ func TestCapacityOfUnequalMembers(t *testing.T) {
 		{Replication: 1, Bytes: 15 << 30}, {Replication: 2, Bytes: 7 << 30}, {Replication: 3, Bytes: 3 << 30}, {Replication: 4, Bytes: 1 << 30},
 	}}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("\n%s", diff)
+		t.Errorf("capacity (-want +got):\n%s", diff)
 	}
 
 	for i, share := range []uint32{666, 1333, 2666, 5333} {

@@ -65,9 +65,17 @@ func TestPinValidation(t *testing.T) {
 			before := len(r.Shared.Commits)
 			got, receipt, err := r.Peers[tc.peer].Pin(context.Background(), tc.pin)
 			if tc.say == "" {
-				if err != nil || receipt.Author != r.IDs.ID(tc.peer) || receipt.Seq == 0 || got.Created.IsZero() {
-					t.Fatalf("got %+v, %+v, %v", got, receipt, err)
+				switch {
+				case err != nil:
+					t.Fatal(err)
+				case receipt.Author != r.IDs.ID(tc.peer):
+					t.Fatalf("receipt.Author = %v, want %v", receipt.Author, r.IDs.ID(tc.peer))
+				case receipt.Seq == 0:
+					t.Fatal("receipt.Seq = 0, want more")
+				case got.Created.IsZero():
+					t.Fatal("Created is not set")
 				}
+
 				stored, err := r.Peers[tc.peer].PinOf(context.Background(), tc.pin.CID, tc.pin.Owner)
 				if diff := cmp.Diff(got, stored, clustertest.Same()); diff != "" || err != nil {
 					t.Fatalf("stored otherwise: %v %s", err, diff)
@@ -88,7 +96,7 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 	second := r.Peers[1].MustPin(pinset.Pin{CID: memberstest.CID(1), Name: "a"})
 	first.By = pinset.AddersOf(r.IDs.ID(0), r.IDs.ID(1))
 	if diff := cmp.Diff(first, second, clustertest.Same()); diff != "" {
-		t.Error(diff)
+		t.Errorf("second pin (-want +got):\n%s", diff)
 	}
 
 	r.Peers[1].Clock = func() time.Time { return time.Now().Add(time.Hour) }
@@ -114,7 +122,7 @@ func TestPinMayNameFormerMemberAgain(t *testing.T) {
 	p.Name = "new"
 	got, _, err := r.Peers[0].Pin(t.Context(), p)
 	if err != nil || got.Name != "new" || len(got.Include) != 1 {
-		t.Fatalf("got %+v, %v", got, err)
+		t.Fatalf("Name = %q, Include = %v, error %v; want new and one member", got.Name, got.Include, err)
 	}
 	_, _, err = r.Peers[0].Pin(t.Context(), pinset.Pin{CID: memberstest.CID(2), Include: p.Include})
 	if pinset.KindOf(err) != pinset.KindInvalid {
@@ -133,7 +141,7 @@ func TestPinKeepsUnknownFields(t *testing.T) {
 	var got map[string]any
 	memberstest.Must(t, 0, cbor.Unmarshal(r.Shared.Rows[key].Value, &got))
 	if got["zone"] != "attic" || got["name"] != "b" {
-		t.Errorf("got %v", got)
+		t.Errorf("record = %v, want zone attic and name b", got)
 	}
 }
 
@@ -156,8 +164,15 @@ func TestUnpin(t *testing.T) {
 		{"again", v0, "", pinset.KindNotFound, false},
 	} {
 		got, receipt, err := p.Unpin(t.Context(), pinset.Removal{CID: tc.cid, Owner: tc.owner})
-		if (err == nil) != tc.ok || !tc.ok && pinset.KindOf(err) != tc.kind || tc.ok && (got.Name != "a" || receipt.Seq == 0) {
-			t.Errorf("%s: %+v, %+v, %v", tc.name, got, receipt, err)
+		switch {
+		case (err == nil) != tc.ok:
+			t.Errorf("%s: error = %v, want success: %t", tc.name, err, tc.ok)
+		case !tc.ok && pinset.KindOf(err) != tc.kind:
+			t.Errorf("%s: error = %v, want kind %v", tc.name, err, tc.kind)
+		case tc.ok && got.Name != "a":
+			t.Errorf("%s: Name = %q, want a", tc.name, got.Name)
+		case tc.ok && receipt.Seq == 0:
+			t.Errorf("%s: the receipt has no Seq", tc.name)
 		}
 	}
 }
@@ -176,7 +191,7 @@ func TestFailedCommitIsReturned(t *testing.T) {
 	r := clustertest.New(t, 1)
 	r.Shared.Fail = pinset.Errorf(pinset.KindUnavailable, "disk full")
 	if _, _, err := r.Peers[0].Pin(t.Context(), pinset.Pin{CID: memberstest.CID(1)}); pinset.KindOf(err) != pinset.KindUnavailable {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want KindUnavailable", err)
 	}
 }
 
@@ -247,7 +262,7 @@ func TestImportedPinsAreSpreadEvenly(t *testing.T) {
 
 		out, err := r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{})
 		if err != nil || out.Added != 500 {
-			t.Fatal(out, err)
+			t.Fatalf("Import = %+v, %v; want 500 added", out, err)
 		}
 		if out, err = r.Peers[0].Import(t.Context(), lines, pinset.ImportOptions{Replace: true}); err != nil || out.Same != 500 {
 			t.Errorf("foreign %v: once more: %+v, %v", foreign, out, err)
@@ -295,7 +310,7 @@ func TestUnchangedPinIsWrittenAgain(t *testing.T) {
 	} {
 		before := r.CommitsNow()
 		if err := repeat(); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("repeat %s: %v", name, err)
 		}
 		if n := r.CommitsNow(); n != before+1 || r.Shared.Commits[n-1][0].Key != key {
 			t.Errorf("%s: the pin was not written again", name)

@@ -131,11 +131,11 @@ func TestReadingGetsTheDataOfHolders(t *testing.T) {
 		reader := r.Open(0, r.Peers[0].Store)
 		node, err := reader.Open(t.Context(), path)
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("%s: open: %v", name, err)
 		}
 		b, err := io.ReadAll(node.(files.File))
 		if err != nil || string(b) != "1" {
-			t.Errorf("%s: %q, %v", name, b, err)
+			t.Errorf("%s: read %q, %v; want \"1\"", name, b, err)
 		}
 		stopFetcher(reader)
 	}

@@ -73,8 +73,15 @@ func TestSaveSettingsOfTerminal(t *testing.T) {
 	os.Unsetenv("PINFOLD_GIVE")
 	os.Unsetenv("PINFOLD_NETWORK_BOOTSTRAP")
 	cfg, err := dir.LoadConfig(nil)
-	if err != nil || cfg.Name != "attic" || cfg.Give.Bytes != 2e9 || len(cfg.Network.Bootstrap) > 0 {
-		t.Errorf("name %q, give %d, bootstrap %q, %v; want the settings of the terminal", cfg.Name, cfg.Give.Bytes, cfg.Network.Bootstrap, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case cfg.Name != "attic":
+		t.Errorf("cfg.Name = %q, want %q", cfg.Name, "attic")
+	case cfg.Give.Bytes != 2e9:
+		t.Errorf("cfg.Give.Bytes = %v, want 2e9", cfg.Give.Bytes)
+	case len(cfg.Network.Bootstrap) > 0:
+		t.Errorf("cfg.Network.Bootstrap = %+v, want none", cfg.Network.Bootstrap)
 	}
 }
 
@@ -92,8 +99,17 @@ func TestSettingsOfFirstStartAreSaved(t *testing.T) {
 	cancel()
 	_ = d.Run(ctx)
 	cfg, err := dir.LoadConfig(nil)
-	if err != nil || cfg.IPFS.Node != "kubo" || cfg.IPFS.API != flags["ipfs.api"] || cfg.IPFS.Auth != flags["ipfs.auth"] || cfg.API.Listen != "" {
-		t.Errorf("%+v, %v; want the settings that were given", cfg, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case cfg.IPFS.Node != "kubo":
+		t.Errorf("cfg.IPFS.Node = %q, want %q", cfg.IPFS.Node, "kubo")
+	case cfg.IPFS.API != flags["ipfs.api"]:
+		t.Errorf("cfg.IPFS.API = %q, want %q", cfg.IPFS.API, flags["ipfs.api"])
+	case cfg.IPFS.Auth != flags["ipfs.auth"]:
+		t.Errorf("cfg.IPFS.Auth = %q, want %q", cfg.IPFS.Auth, flags["ipfs.auth"])
+	case cfg.API.Listen != "":
+		t.Errorf("cfg.API.Listen = %q, want none", cfg.API.Listen)
 	}
 }
 
@@ -127,7 +143,7 @@ func TestInitOfExistingPeer(t *testing.T) {
 	dir := datadir.Dir(t.TempDir())
 	first, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: map[string]string{"ipfs.node": "embedded", "give": "1GB", "name": "attic"}}, "")
 	if err != nil || first.Known {
-		t.Fatalf("%+v, %v", first, err)
+		t.Fatalf("first Init = %+v, %v; want Known to be false", first, err)
 	}
 
 	was, err := os.ReadFile(dir.Config())
@@ -156,8 +172,15 @@ func TestInitOfExistingPeer(t *testing.T) {
 	}
 
 	cfg, err := dir.LoadConfig(nil)
-	if err != nil || len(cfg.IPFS.Listen) != 2 || cfg.API.Listen != "127.0.0.1:9104" || cfg.Name != "attic" {
-		t.Errorf("%v, the configuration is %+v", err, cfg)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case len(cfg.IPFS.Listen) != 2:
+		t.Errorf("cfg.IPFS.Listen = %+v, want two", cfg.IPFS.Listen)
+	case cfg.API.Listen != "127.0.0.1:9104":
+		t.Errorf("cfg.API.Listen = %q, want %q", cfg.API.Listen, "127.0.0.1:9104")
+	case cfg.Name != "attic":
+		t.Errorf("cfg.Name = %q, want %q", cfg.Name, "attic")
 	}
 }
 

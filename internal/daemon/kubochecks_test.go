@@ -32,7 +32,7 @@ func TestKuboIsCheckedWhenItStartsLater(t *testing.T) {
 	want := func(when, code string, severity health.Severity) {
 		t.Helper()
 		if got := checks.health(); len(got) != 1 || got[0].Code != code || got[0].Severity != severity {
-			t.Errorf("%s: %+v", when, got)
+			t.Errorf("%s: findings = %+v, want only %s with severity %v", when, got, code, severity)
 		}
 	}
 

@@ -41,7 +41,7 @@ func TestAnnouncesFilesButNotTheirBlocks(t *testing.T) {
 		return true
 	})
 	if diff := cmp.Diff(want, got, cmpopts.SortSlices(func(a, b string) bool { return a < b })); diff != "" || err != nil {
-		t.Error(diff, err)
+		t.Errorf("error %v; keys (-want +got):\n%s", err, diff)
 	}
 }
 

@@ -58,7 +58,7 @@ func TestFetcherRepeatsLostRequests(t *testing.T) {
 			f := newFetcher(&lossyBitswap{loses: tc.loses, delay: tc.delay, block: nd}, 0)
 			start := time.Now()
 			if b, err := f.GetBlock(t.Context(), nd.Cid()); err != nil || !b.Cid().Equals(nd.Cid()) {
-				t.Errorf("%s: %v, %v", tc.name, b, err)
+				t.Errorf("%s: GetBlock = %v, %v; want %s", tc.name, b, err, nd.Cid())
 			}
 			if took := time.Since(start); took != tc.took {
 				t.Errorf("%s: took %v, want %v", tc.name, took, tc.took)

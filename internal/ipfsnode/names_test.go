@@ -65,8 +65,13 @@ func TestResolveDNSLink(t *testing.T) {
 		{"/ipns/", 0, "", "components"},
 	} {
 		got, err := n.ResolveName(t.Context(), tc.path, tc.names)
-		if got != tc.want || tc.fail == "" && err != nil || tc.fail != "" && (pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), tc.fail)) {
-			t.Errorf("%s after %d: %q, %v; want %q, %s", tc.path, tc.names, got, err, tc.want, tc.fail)
+		switch {
+		case got != tc.want:
+			t.Errorf("%s after %d: resolved to %q, %v; want %q", tc.path, tc.names, got, err, tc.want)
+		case tc.fail == "" && err != nil:
+			t.Errorf("%s after %d: error = %v, want none", tc.path, tc.names, err)
+		case tc.fail != "" && (pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), tc.fail)):
+			t.Errorf("%s after %d: error = %v, want KindInvalid with %q", tc.path, tc.names, err, tc.fail)
 		}
 	}
 }

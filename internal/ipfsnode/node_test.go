@@ -148,9 +148,17 @@ func TestAddPinReadCollect(t *testing.T) {
 	loose := add(t, n, file(noise(2, 1<<20)), pinset.AddOptions{CIDVersion: 1}, "")
 
 	p, err := n.PinOf(t.Context(), root)
-	if err != nil || p.Name != "kept" || p.Mode != pinset.Recursive || !p.CID.Equals(root) {
-		t.Errorf("PinOf = %+v, %v", p, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case p.Name != "kept":
+		t.Errorf("Name = %q, want %q", p.Name, "kept")
+	case p.Mode != pinset.Recursive:
+		t.Errorf("Mode = %v, want %v", p.Mode, pinset.Recursive)
+	case !p.CID.Equals(root):
+		t.Errorf("CID = %v, want %v", p.CID, root)
 	}
+
 	if _, err := n.PinOf(t.Context(), loose); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("PinOf a root without a pin: %v", err)
 	}
@@ -161,9 +169,17 @@ func TestAddPinReadCollect(t *testing.T) {
 	}
 
 	size, err := n.DAGSize(t.Context(), root, pinset.Recursive)
-	if err != nil || size.Bytes != used(t, n) || size.Blocks != 13 || before <= size.Bytes {
-		t.Errorf("size %+v, %v; used %d, before %d", size, err, used(t, n), before)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case size.Bytes != used(t, n):
+		t.Errorf("size.Bytes = %v, want %v", size.Bytes, used(t, n))
+	case size.Blocks != 13:
+		t.Errorf("size.Blocks = %v, want 13", size.Blocks)
+	case before <= size.Bytes:
+		t.Errorf("bytes used before = %v, want more than %v", before, size.Bytes)
 	}
+
 	if !bytes.Equal(read(t, n, root.String()), data) {
 		t.Error("read something else")
 	}

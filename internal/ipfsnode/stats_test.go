@@ -50,8 +50,11 @@ func TestExchangedBytesOfMembersAndOthers(t *testing.T) {
 
 	kubotest.Eventually(t, 2*time.Minute, "the bytes are counted", func() error { // the counters are updated once per second
 		x, y := a.Exchanged(), b.Exchanged()
-		if x.ToMembers < 3<<20 || x.ToOthers > 0 || y.FromOthers < 3<<20 || y.FromMembers > 0 {
-			return fmt.Errorf("sent %+v, received %+v", x, y)
+		if x.ToMembers < 3<<20 || x.ToOthers > 0 {
+			return fmt.Errorf("sent %+v, want at least 3 MiB, all to members", x)
+		}
+		if y.FromOthers < 3<<20 || y.FromMembers > 0 {
+			return fmt.Errorf("received %+v, want at least 3 MiB, none from members", y)
 		}
 		return nil
 	})

@@ -94,7 +94,7 @@ func TestNothingIsWrittenToAnEmptyMountPoint(t *testing.T) {
 	writeErr := n.store.Put(t.Context(), blocks.NewBlock([]byte("new")))
 	for what, err := range map[string]error{"check": n.CheckDisk(), "read": readErr, "write": writeErr, "checkpoint": n.store.Checkpoint()} {
 		if !errors.Is(err, pinset.ErrDiskAway) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: error = %v, want ErrDiskAway", what, err)
 		}
 	}
 

@@ -68,7 +68,8 @@ func TestCommandsInAdviceAreActions(t *testing.T) {
 
 	for _, s := range sources(t) {
 		top, _, _ := strings.Cut(s.path, "/")
-		if s.test || strings.HasSuffix(s.dir, "test") || s.dir == "internal/cli" || slices.Contains([]string{"packaging", "testnet"}, top) {
+		forTests := s.test || strings.HasSuffix(s.dir, "test")
+		if forTests || s.dir == "internal/cli" || slices.Contains([]string{"packaging", "testnet"}, top) {
 			continue
 		}
 

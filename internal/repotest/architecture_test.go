@@ -142,7 +142,8 @@ func TestSupportIsNotLinked(t *testing.T) {
 			}
 			for _, imp := range s.imports() {
 				dir, ours := strings.CutPrefix(imp, module+"/")
-				if imp == "testing" || strings.HasPrefix(imp, "testing/") || ours && isTestSupport(dir) {
+				isTesting := imp == "testing" || strings.HasPrefix(imp, "testing/")
+				if isTesting || ours && isTestSupport(dir) {
 					t.Errorf("%s imports %s, and %s links it into the program", s.path, imp, importedBy[s.dir])
 				}
 				if _, seen := importedBy[dir]; ours && !seen {
@@ -170,7 +171,8 @@ func TestPackageComments(t *testing.T) {
 // isTestSupport reports whether a package only helps tests.
 func isTestSupport(dir string) bool {
 	base := path.Base(dir)
-	return strings.Contains(dir, "/") && strings.HasSuffix(base, "test") || strings.HasPrefix(dir, "ipfsclient/kubotest") || dir == "testnet/sim"
+	namedForTests := strings.Contains(dir, "/") && strings.HasSuffix(base, "test")
+	return namedForTests || strings.HasPrefix(dir, "ipfsclient/kubotest") || dir == "testnet/sim"
 }
 
 // TestTrackerPartsKeepTheirOrder holds the code to the picture in internal/tracker/doc.go.

@@ -23,7 +23,7 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 	record, err1 := cbor.Marshal(ids.Record(0))
 	policy, err2 := identity.DefaultPolicy().Encode()
 	if err1 != nil || err2 != nil {
-		t.Fatal(err1, err2)
+		t.Fatalf("encode the record: %v; encode the policy: %v", err1, err2)
 	}
 
 	for _, c := range []struct {
@@ -93,6 +93,6 @@ func TestChangedRecordKeepsLaterFields(t *testing.T) {
 	r := kind.Decode(map[string][]byte{kind.Key("id"): withField(t, later, "name", "old")})["id"]
 	r.Name = "new"
 	if op, err := kind.Set("id", r); err != nil || !bytes.Equal(op.Value, withField(t, later, "name", "new")) {
-		t.Errorf("%x, %v", op.Value, err)
+		t.Errorf("record = %x, %v; want the new name and the later fields", op.Value, err)
 	}
 }

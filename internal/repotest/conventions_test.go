@@ -182,7 +182,7 @@ func TestLinksInDocuments(t *testing.T) {
 			}
 			for _, m := range link.FindAllSubmatch(text, -1) {
 				if _, err := os.Stat(filepath.Join(filepath.Dir(document), string(m[1]))); err != nil {
-					t.Errorf("%s: %v", document, err)
+					t.Errorf("%s has a broken link: %v", document, err)
 				}
 			}
 		}
@@ -229,7 +229,7 @@ func TestDocumentsNameRealPaths(t *testing.T) {
 			}
 			for _, m := range private.FindAllSubmatch(text, -1) {
 				if _, err := os.Stat(string(m[1])); err != nil {
-					t.Errorf("%s: %v", document, err)
+					t.Errorf("%s names a path that does not exist: %v", document, err)
 				}
 			}
 		}

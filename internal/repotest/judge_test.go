@@ -18,7 +18,8 @@ const (
 func TestOnlyTheJudgeMakesAnswers(t *testing.T) {
 	names := readAnswerNames(t)
 	for _, s := range sources(t) {
-		if s.test || s.dir == judgeDir || s.path == answersFile || strings.HasSuffix(s.dir, "test") {
+		forTests := s.test || strings.HasSuffix(s.dir, "test")
+		if forTests || s.dir == judgeDir || s.path == answersFile {
 			continue
 		}
 		for _, n := range names.madeIn(s.tree) {
@@ -95,7 +96,10 @@ func readAnswerNames(t *testing.T) answerNames {
 // madeIn returns the places that store or return one of the constants, or convert a number.
 func (names answerNames) madeIn(file *ast.File) (found []ast.Node) {
 	nameInPinset := func(e ast.Expr) string {
-		if s, ok := e.(*ast.SelectorExpr); ok && lastName(s.X) == "pinset" || !ok && file.Name.Name == "pinset" {
+		s, qualified := e.(*ast.SelectorExpr)
+		imported := qualified && lastName(s.X) == "pinset"
+		local := !qualified && file.Name.Name == "pinset"
+		if imported || local {
 			return lastName(e)
 		}
 		return ""

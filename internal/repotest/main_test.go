@@ -62,7 +62,8 @@ var readSources = sync.OnceValues(func() (out []source, err error) {
 		}
 		if d.IsDir() {
 			_, nested := os.Stat(filepath.Join(file, "go.mod"))
-			if file != "." && (nested == nil || d.Name()[0] == '.' || d.Name() == "testdata") {
+			ignoredByGo := nested == nil || d.Name()[0] == '.' || d.Name() == "testdata"
+			if file != "." && ignoredByGo {
 				return filepath.SkipDir
 			}
 			return nil

@@ -203,8 +203,17 @@ func TestProtocolCompactionExamples(t *testing.T) {
 	if extra, err := cbor.UnmarshalWithExtra(payload, &seal); err != nil || len(extra) > 0 {
 		t.Errorf("seal: %v, more fields than the page names: %v", err, extra)
 	}
-	if seal.Epoch != 1 || seal.Seq != 1 || len(seal.Members) != 32 || len(seal.Heads) != 1 || len(seal.Heads[0]) != 32 {
-		t.Errorf("seal: %+v", seal)
+	switch {
+	case seal.Epoch != 1:
+		t.Errorf("seal.Epoch = %v, want 1", seal.Epoch)
+	case seal.Seq != 1:
+		t.Errorf("seal.Seq = %v, want 1", seal.Seq)
+	case len(seal.Members) != 32:
+		t.Errorf("len(seal.Members) = %d, want 32", len(seal.Members))
+	case len(seal.Heads) != 1:
+		t.Errorf("seal.Heads = %+v, want one", seal.Heads)
+	case len(seal.Heads[0]) != 32:
+		t.Errorf("len(seal.Heads[0]) = %d, want 32", len(seal.Heads[0]))
 	}
 
 	by, payload, err := identity.Unseal("ack", id, fromHex(t, ex["ack"]))
@@ -220,7 +229,14 @@ func TestProtocolCompactionExamples(t *testing.T) {
 	if extra, err := cbor.UnmarshalWithExtra(payload, &ack); err != nil || len(extra) > 0 {
 		t.Errorf("ack: %v, more fields than the page names: %v", err, extra)
 	}
-	if by != author || ack.Epoch != seal.Epoch || ack.Seal != seal.Seq || len(ack.Root) != 32 {
-		t.Errorf("ack: %+v by %s", ack, by)
+	switch {
+	case by != author:
+		t.Errorf("author of the ack = %v, want %v", by, author)
+	case ack.Epoch != seal.Epoch:
+		t.Errorf("ack.Epoch = %v, want %v", ack.Epoch, seal.Epoch)
+	case ack.Seal != seal.Seq:
+		t.Errorf("ack.Seal = %v, want %v", ack.Seal, seal.Seq)
+	case len(ack.Root) != 32:
+		t.Errorf("len(ack.Root) = %d, want 32", len(ack.Root))
 	}
 }

@@ -113,7 +113,7 @@ func TestIdleTimeout(t *testing.T) {
 				for _, err := range WithIdleTimeout(5*time.Second, end, paced(ctx, tc.first, tc.then)) {
 					if err != nil {
 						if tc.want == 3 || pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(err.Error(), "no answer within 5 seconds") {
-							t.Errorf("got %v", err)
+							t.Errorf("error = %v, want a timeout after 5 seconds: %t", err, tc.want != 3)
 						}
 						break
 					}

@@ -139,14 +139,35 @@ func TestQueueListsRunningAndWaitingJobs(t *testing.T) {
 
 		settle(20 * time.Second)
 		q, err := r.Queue(t.Context(), 3)
-		if err != nil || len(q.Running) != 2 || q.Waiting != 8 || len(q.Ready) != 3 || q.Delayed != 0 {
-			t.Fatalf("%+v, %v", q, err)
+		switch {
+		case err != nil:
+			t.Fatal(err)
+		case len(q.Running) != 2:
+			t.Fatalf("Running = %+v, want two", q.Running)
+		case q.Waiting != 8:
+			t.Fatalf("Waiting = %v, want 8", q.Waiting)
+		case len(q.Ready) != 3:
+			t.Fatalf("len(Ready) = %d, want 3", len(q.Ready))
+		case q.Delayed != 0:
+			t.Fatalf("Delayed = %v, want 0", q.Delayed)
 		}
 
 		for _, turn := range q.Running {
-			if turn.Status != "pinning" || turn.Owner != "" || turn.Rate < 990_000 || turn.Rate > 1_010_000 || turn.Bytes < 15_000_000 ||
-				turn.Blocks == 0 || turn.Size != 100_000_000 || turn.Left < 75*time.Second || turn.Left > 85*time.Second {
-				t.Errorf("runs: %+v", turn)
+			switch {
+			case turn.Status != "pinning":
+				t.Errorf("turn.Status = %q, want %q", turn.Status, "pinning")
+			case turn.Owner != "":
+				t.Errorf("turn.Owner = %q, want none", turn.Owner)
+			case turn.Rate < 990_000 || turn.Rate > 1_010_000:
+				t.Errorf("turn.Rate = %v, want 1 MB/s within 1%%", turn.Rate)
+			case turn.Bytes < 15_000_000:
+				t.Errorf("turn.Bytes = %v, want at least 15_000_000", turn.Bytes)
+			case turn.Blocks == 0:
+				t.Error("turn.Blocks = 0, want more")
+			case turn.Size != 100_000_000:
+				t.Errorf("turn.Size = %v, want 100_000_000", turn.Size)
+			case turn.Left < 75*time.Second || turn.Left > 85*time.Second:
+				t.Errorf("turn.Left = %v, want 75s to 85s", turn.Left)
 			}
 		}
 

@@ -45,7 +45,9 @@ func TestMemory(t *testing.T) {
 				s := r.Stats()
 				report := r.Report()
 				evaluated := report.Ready && report.Vector["author"].Seq == uint64(n)
-				return evaluated && (tc.dead && s.Missing == n || s.Assigned == uint64(n) && s.Queued+s.Postponed == 0)
+				allMissing := tc.dead && s.Missing == n
+				allDone := s.Assigned == uint64(n) && s.Queued+s.Postponed == 0
+				return evaluated && (allMissing || allDone)
 			})
 
 			running := heapBytes()

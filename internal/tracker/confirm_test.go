@@ -191,7 +191,7 @@ func TestConfirmationEndsWhenThisPeerConfirms(t *testing.T) {
 		r.sets.pin(pinAt(c, "x", self))
 		settle(time.Minute)
 		if kept, err := r.Kept(t.Context(), []cid.Cid{c}); err != nil || len(kept) != 1 {
-			t.Fatal(kept, err)
+			t.Fatalf("Kept = %+v, %v; want one copy", kept, err)
 		}
 
 		r.stop()

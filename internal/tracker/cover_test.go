@@ -156,9 +156,19 @@ func TestMembershipMovesItemsAndBackMovesNothing(t *testing.T) {
 		r.sets.setMembers(self, other)
 		settle(time.Hour)
 		rep, s := r.Report(), r.Stats()
-		if !rep.Ready || rep.View == digest || len(rep.Missing) != 0 || rep.Items >= n*3/4 || rep.Items <= n/4 {
-			t.Errorf("report after a join: %+v", rep)
+		switch {
+		case !rep.Ready:
+			t.Error("after a join: rep.Ready = false, want true")
+		case rep.View == digest:
+			t.Error("after a join: the report still has the old view")
+		case len(rep.Missing) != 0:
+			t.Errorf("after a join: rep.Missing = %+v, want none", rep.Missing)
+		case rep.Items >= n*3/4:
+			t.Errorf("after a join: rep.Items = %v, want less than %v", rep.Items, n*3/4)
+		case rep.Items <= n/4:
+			t.Errorf("after a join: rep.Items = %v, want more than %v", rep.Items, n/4)
 		}
+
 		if s.Items[pinset.StatusPinned] != n {
 			t.Errorf("items %v, want %d pinned", s.Items, n)
 		}

@@ -24,7 +24,10 @@ func (n halfDeadNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions
 	}
 
 	got := pinset.Progress{Blocks: 5, Bytes: 100_000}
-	if opts.Reserve != nil && !opts.Reserve(got.Bytes) || opts.Announced != nil && !opts.Announced(size) {
+	if opts.Reserve != nil && !opts.Reserve(got.Bytes) {
+		return pinset.Errorf(pinset.KindRefused, "no space")
+	}
+	if opts.Announced != nil && !opts.Announced(size) {
 		return pinset.Errorf(pinset.KindRefused, "no space")
 	}
 	opts.Progress(got)

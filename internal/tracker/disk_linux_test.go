@@ -96,9 +96,17 @@ func TestKuboThatCannotWriteSaysWhy(t *testing.T) {
 				return fmt.Errorf("its status says %q", l.Error)
 			}
 			h := k.Health()
-			if len(h) != 1 || h[0].Code != code || h[0].Severity != health.Error || !strings.Contains(h[0].Advice, do) {
-				return fmt.Errorf("health %+v", h)
+			switch {
+			case len(h) != 1:
+				return fmt.Errorf("findings = %+v, want one", h)
+			case h[0].Code != code:
+				return fmt.Errorf("Code = %v, want %v", h[0].Code, code)
+			case h[0].Severity != health.Error:
+				return fmt.Errorf("Severity = %v, want %v", h[0].Severity, health.Error)
+			case !strings.Contains(h[0].Advice, do):
+				return fmt.Errorf("Advice = %q, want %q in it", h[0].Advice, do)
 			}
+
 			return nil
 		})
 	}

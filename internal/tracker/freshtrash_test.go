@@ -55,7 +55,7 @@ func TestOnlyFreshTrashGivesWay(t *testing.T) {
 		"confirmed to another member": {func(r *rig, p pinset.Pin) {
 			pin(r, p)
 			if kept, err := r.Kept(r.t.Context(), []cid.Cid{p.CID}); len(kept) != 1 {
-				r.t.Fatal(kept, err)
+				r.t.Fatalf("Kept = %+v, %v; want one copy", kept, err)
 			}
 			restart(r, 0)
 		}, true},

@@ -78,7 +78,7 @@ func TestAdminOnlyAsksToEmptyTheTrash(t *testing.T) {
 		r.empty(pinset.OwnerAccepts)
 		r.wantKept("nobody has asked", p.CID, true)
 		if done := r.empty(pinset.AdminRequests); done.Waiting.Copies != 1 || done.Freed.Copies != 0 || r.Stats().Requested.Copies != 1 {
-			t.Errorf("%+v, %+v", done, r.Stats())
+			t.Errorf("%d copies wait, %d are freed, %d requested; want 1, 0, 1", done.Waiting.Copies, done.Freed.Copies, r.Stats().Requested.Copies)
 		}
 
 		r.wantKept("an admin has asked", p.CID, true)
@@ -118,7 +118,7 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 		}, false},
 		"the owner deletes it": {func(r *rig, p pinset.Pin, _ map[cid.Cid]bool) {
 			if n, err := r.DeleteUnlisted(r.t.Context(), []cid.Cid{p.CID}); err != nil || n.Copies != 1 {
-				r.t.Errorf("%+v, %v", n, err)
+				r.t.Errorf("DeleteUnlisted = %+v, %v; want one copy", n, err)
 			}
 		}, false},
 	} {
@@ -127,8 +127,15 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 				r, p := keepRig(t, nil)
 				lost := r.loseState()
 				r.empty(pinset.OwnerDeletes)
-				if list, err := r.Unlisted(t.Context()); err != nil || len(list) != 1 || list[0].Name != "x" || list[0].Size != 1024 {
-					t.Errorf("%+v, %v", list, err)
+				switch list, err := r.Unlisted(t.Context()); {
+				case err != nil:
+					t.Error(err)
+				case len(list) != 1:
+					t.Errorf("list = %+v, want one", list)
+				case list[0].Name != "x":
+					t.Errorf("list[0].Name = %q, want %q", list[0].Name, "x")
+				case list[0].Size != 1024:
+					t.Errorf("list[0].Size = %v, want 1024", list[0].Size)
 				}
 
 				r.wantKept("without its pin", p.CID, true)
@@ -136,7 +143,7 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 				settle(3 * oneDay)
 				r.wantKept("in the end", p.CID, tc.kept)
 				if s := r.Stats(); s.Unlisted.Copies != 0 {
-					t.Errorf("%+v", s)
+					t.Errorf("unlisted copies = %d, want 0", s.Unlisted.Copies)
 				}
 			})
 		})
@@ -205,7 +212,7 @@ func TestTrashOfAStaleDataDirectoryIsUnlisted(t *testing.T) {
 			settle(3 * oneDay)
 			r.wantKept("after the time in the trash", p.CID, true)
 			if s := r.Stats(); s.Unlisted.Copies != 1 || s.Trash.Copies != 0 {
-				t.Errorf("%+v", s)
+				t.Errorf("%d copies are unlisted and %d in the trash, want 1 and 0", s.Unlisted.Copies, s.Trash.Copies)
 			}
 		}
 	})
@@ -258,7 +265,7 @@ func TestChangeThatLeavesOneHolderGoesThroughTheTrash(t *testing.T) {
 				settle(46 * time.Hour)
 				r.wantKept("before the end of tracker.keep", p.CID, tc.kept)
 				if inTrash := r.Stats().Trash.Copies == 1; inTrash != (tc.holders == 1) {
-					t.Errorf("%+v", r.Stats())
+					t.Errorf("copies in the trash = %d, want one: %t", r.Stats().Trash.Copies, tc.holders == 1)
 				}
 
 				settle(4 * time.Hour)

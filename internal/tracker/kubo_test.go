@@ -230,7 +230,7 @@ func TestKuboLeaving(t *testing.T) {
 	k.ConsentToLeave(true)
 	w, err := k.Leave(t.Context(), true)
 	if err != nil || w.Needed.Copies != 1 {
-		t.Errorf("%+v, %v", w, err)
+		t.Errorf("Leave = %+v, %v; want one copy needed", w, err)
 	}
 
 	for c, want := range map[cid.Cid]string{held: "", alone: "recursive " + k.PinName("ours"), mine: "recursive mine"} {
@@ -264,8 +264,11 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 		failed := false
 		for i := range 6 {
 			err := try(i)
-			if failed = failed || pinset.KindOf(err) == pinset.KindRefused && err != nil; err != nil && !failed {
-				t.Fatalf("%s: %v", what, err)
+			if err != nil && pinset.KindOf(err) == pinset.KindRefused {
+				failed = true
+			}
+			if err != nil && !failed {
+				t.Fatalf("%s: error = %v, want none or KindRefused", what, err)
 			}
 		}
 
@@ -346,8 +349,15 @@ func TestTwoDaemonsShareOneKubo(t *testing.T) {
 		b.awaitStatus(p.CID, "the second daemon pins", pinset.StatusPinned)
 		a.sets.unpin(p.CID, "")
 		a.awaitPinned(p.CID, "the first daemon unpins", "")
-		if kept, err := b.Kept(t.Context(), []cid.Cid{p.CID}); !hasData(p.CID) || err != nil || len(kept) != 1 || kept[0].Mode != mode {
-			t.Fatalf("%s: the second daemon has lost its data, or confirms %+v, %v", mode, kept, err)
+		switch kept, err := b.Kept(t.Context(), []cid.Cid{p.CID}); {
+		case !hasData(p.CID):
+			t.Fatalf("%s: the second daemon has lost its data", mode)
+		case err != nil:
+			t.Fatalf("%s: Kept: %v", mode, err)
+		case len(kept) != 1:
+			t.Fatalf("%s: kept = %+v, want one", mode, kept)
+		case kept[0].Mode != mode:
+			t.Fatalf("%s: kept[0].Mode = %v, want %v", mode, kept[0].Mode, mode)
 		}
 
 		b.sets.unpin(p.CID, "")

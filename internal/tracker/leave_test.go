@@ -108,7 +108,7 @@ func TestLeavingUnpinsWhatOthersHold(t *testing.T) {
 		one := pinset.Amount{Copies: 1, Bytes: 1024}
 		want := pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 3, Bytes: 3 * 1024}, Needed: one, Claimed: one, Owned: 1, WaitsFor: []peer.ID{other}, Examples: []string{testCID(3).String()}}
 		if diff := cmp.Diff(want, w); err != nil || diff != "" {
-			t.Errorf("%v\n%s", err, diff)
+			t.Errorf("error %v; result (-want +got):\n%s", err, diff)
 		}
 
 		h.check(t, "left")
@@ -241,7 +241,7 @@ func TestPreviewLeaveMatchesLeave(t *testing.T) {
 		before := h.pins()
 		w, err := tr.PreviewLeave(context.Background())
 		if diff := cmp.Diff(before, h.pins()); err != nil || diff != "" {
-			t.Errorf("%v\n%s", err, diff)
+			t.Errorf("error %v; pins after the preview (-want +got):\n%s", err, diff)
 		}
 
 		h.left.sets.setMembers(other)
@@ -312,7 +312,7 @@ func (h *leaveTest) change(t *testing.T, how func(*ledger.Entry)) {
 
 	e, err := l.Get(t.Context(), pinset.V1(testCID(3)))
 	if err != nil || e.Actual != ledger.WholeDAG {
-		t.Fatalf("%+v, %v", e, err)
+		t.Fatalf("entry = %+v, %v; want Actual to be the whole DAG", e, err)
 	}
 
 	how(&e)
@@ -381,7 +381,7 @@ func TestPinOnAllMembersDoesNotPreventLeaving(t *testing.T) {
 				r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return slices.Contains(others[:have], by) })
 				w, err := r.PreviewLeave(t.Context())
 				if err != nil || w.Needed.Copies != needed || w.Unpinned.Copies != 1-needed {
-					t.Errorf("%+v, %v", w, err)
+					t.Errorf("%d copies needed, %d unpinned, error %v; want %d and %d", w.Needed.Copies, w.Unpinned.Copies, err, needed, 1-needed)
 				}
 			})
 		})

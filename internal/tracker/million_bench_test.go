@@ -68,7 +68,7 @@ func BenchmarkMillion(b *testing.B) {
 
 				sweep := now().since(began)
 				if got := r.Report(); got.Items != n || len(got.Missing) != 0 {
-					b.Errorf("%+v", got)
+					b.Errorf("the report has %d items and %d missing, want %d and 0", got.Items, len(got.Missing), n)
 				}
 
 				b.ReportMetric((float64(stop())-float64(idle))/(1<<20), "MiB-peak")

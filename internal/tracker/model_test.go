@@ -183,7 +183,8 @@ func (l *life) check(before map[cid.Cid]pinset.NodePin) {
 		for _, p := range pins {
 			need = need || ledger.DepthOf(p.Mode) >= ledger.DepthOf(was.Mode)
 		}
-		if need && !((l.covered || l.was) && time.Since(l.since) >= l.cfg.GracePeriod()) {
+		relieved := (l.covered || l.was) && time.Since(l.since) >= l.cfg.GracePeriod()
+		if need && !relieved {
 			e, _ := l.account.Get(context.Background(), pinset.V1(c))
 			l.fatalf("the copy of %s went before others had it; covered %v for %v; pins %+v, was %+v, entry %+v, members %d", c, l.covered, time.Since(l.since), pins, was, e, len(l.sets.View().Members()))
 		}
@@ -215,7 +216,10 @@ func (l *life) checkTemporaryCopies() {
 		}
 
 		_, mine := l.owner[p.CID]
-		if got, there := now[p.CID]; turn && !mine && !l.torn[p.CID] && len(away) > 0 && (!there || ledger.DepthOf(got.Mode) < ledger.DepthOf(p.Mode)) {
+		got, there := now[p.CID]
+		mustStandIn := turn && !mine && len(away) > 0
+		lacks := !there || ledger.DepthOf(got.Mode) < ledger.DepthOf(p.Mode)
+		if mustStandIn && !l.torn[p.CID] && lacks {
 			e, _ := l.account.Get(context.Background(), pinset.V1(p.CID))
 			l.fatalf("nobody stands in for %v with %+v: the node has %+v, the entry is %+v", away, p, got, e)
 		}
@@ -236,7 +240,10 @@ func (l *life) checkReport() {
 	for i := range uint64(lifeCIDs) {
 		c := testCID(i)
 		p, there := now[c]
-		if x := l.assigned(c); x > ledger.Nothing && !l.torn[c] && !slices.Contains(missing, c) && (!there || ledger.DepthOf(p.Mode) < x) {
+		depth := l.assigned(c)
+		claimed := depth > ledger.Nothing && !slices.Contains(missing, c)
+		lacks := !there || ledger.DepthOf(p.Mode) < depth
+		if claimed && !l.torn[c] && lacks {
 			l.fatalf("the report claims %s, and the node has %+v", c, p)
 		}
 	}

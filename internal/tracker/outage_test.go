@@ -27,7 +27,7 @@ func TestCopiesCountOnlyWhileTheNodeWorks(t *testing.T) {
 					t.Helper()
 					r.wantStatus(testCID(1), status)
 					if got := r.Report(); !got.Ready || got.DiskAway != (missing > 0) || len(got.Missing) != missing {
-						t.Errorf("%s: %+v", when, got)
+						t.Errorf("%s: Ready = %t, DiskAway = %t, %d missing; want true, %t, %d", when, got.Ready, got.DiskAway, len(got.Missing), missing > 0, missing)
 					}
 				}
 
@@ -65,7 +65,7 @@ func TestSurplusCopyCountsWhileAHolderCannotServe(t *testing.T) {
 			t.Helper()
 			settle(10 * time.Second)
 			if got := r.Report(); len(got.Temporary) != copies || len(got.Missing) > 0 {
-				t.Errorf("%s: %+v", when, got)
+				t.Errorf("%s: %d temporary copies and %d missing, want %d and 0", when, len(got.Temporary), len(got.Missing), copies)
 			}
 		}
 		expect("before", 0)

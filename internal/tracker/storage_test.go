@@ -53,9 +53,17 @@ func TestReadOnlyNodeIsNotOffline(t *testing.T) {
 				}
 
 				h := r.Health()
-				if len(h) != 1 || h[0].Code != tc.code || h[0].Advice != "mend it" || h[0].Severity != health.Error {
-					t.Errorf("health %+v", h)
+				switch {
+				case len(h) != 1:
+					t.Errorf("findings = %+v, want one", h)
+				case h[0].Code != tc.code:
+					t.Errorf("Code = %v, want %v", h[0].Code, tc.code)
+				case h[0].Advice != "mend it":
+					t.Errorf("Advice = %q, want %q", h[0].Advice, "mend it")
+				case h[0].Severity != health.Error:
+					t.Errorf("Severity = %v, want %v", h[0].Severity, health.Error)
 				}
+
 				if told := r.Report().Refused; len(told) != 5 {
 					t.Errorf("others take %d of the five for it", len(told))
 				}

@@ -66,8 +66,15 @@ func TestTemporaryCopyForOfflineHolder(t *testing.T) {
 		settle(time.Minute)
 		r.wantPinned(old, "")
 		has[old] = true
-		if now := r.Report(); !now.Ready || now.Items != rep.Items || len(now.Missing) != 0 || now.View != rep.View {
-			t.Errorf("the promise changed from %+v to %+v", rep, now)
+		switch now := r.Report(); {
+		case !now.Ready:
+			t.Error("the promise changed: now.Ready = false, want true")
+		case now.Items != rep.Items:
+			t.Errorf("the promise changed: now.Items = %v, want %v", now.Items, rep.Items)
+		case len(now.Missing) != 0:
+			t.Errorf("the promise changed: now.Missing = %+v, want none", now.Missing)
+		case now.View != rep.View:
+			t.Errorf("the promise changed: now.View = %v, want %v", now.View, rep.View)
 		}
 
 		r.sets.setOffline(map[peer.ID]bool{other: true})

@@ -22,8 +22,15 @@ func TestAssignedItemIsPinnedAndLaterUnpinned(t *testing.T) {
 		if s := r.Stats(); s.Used != 1024 || s.Assigned != 1 {
 			t.Errorf("stats %+v, want 1024 bytes used by 1 item", s)
 		}
-		if rep := r.Report(); !rep.Ready || rep.Items != 1 || len(rep.Missing) != 0 || rep.Vector["author"].Seq != 1 {
-			t.Errorf("report %+v", rep)
+		switch rep := r.Report(); {
+		case !rep.Ready:
+			t.Error("rep.Ready = false, want true")
+		case rep.Items != 1:
+			t.Errorf("rep.Items = %v, want 1", rep.Items)
+		case len(rep.Missing) != 0:
+			t.Errorf("rep.Missing = %+v, want none", rep.Missing)
+		case rep.Vector["author"].Seq != 1:
+			t.Errorf("rep.Vector[author].Seq = %v, want 1", rep.Vector["author"].Seq)
 		}
 
 		r.sets.unpin(c, "")

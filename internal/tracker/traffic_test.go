@@ -140,9 +140,17 @@ func TestMoreTrafficIsUsedWhenItIsAllowed(t *testing.T) {
 		}
 
 		h := r.Health()
-		if len(h) != 2 || h[0].Code != "refused" || h[1].Code != "traffic-used-up" || !strings.Contains(h[1].Detail, "2 GB of 2 GB today") {
-			t.Errorf("health %+v", h)
+		switch {
+		case len(h) != 2:
+			t.Errorf("findings = %+v, want two", h)
+		case h[0].Code != "refused":
+			t.Errorf("first finding = %q, want %q", h[0].Code, "refused")
+		case h[1].Code != "traffic-used-up":
+			t.Errorf("second finding = %q, want %q", h[1].Code, "traffic-used-up")
+		case !strings.Contains(h[1].Detail, "2 GB of 2 GB today"):
+			t.Errorf("Detail = %q, want %q in it", h[1].Detail, "2 GB of 2 GB today")
 		}
+
 		if limits := r.Stats().Traffic.Limits(); !strings.Contains(limits, "2 GB of 3 GB this month") || !strings.Contains(limits, "used up, until ") {
 			t.Errorf("limits %q", limits)
 		}

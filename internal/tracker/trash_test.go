@@ -74,8 +74,15 @@ func TestTrashCountsAsUsedUntilItsTimeIsOver(t *testing.T) {
 		r.start()
 		settle(3 * time.Hour)
 		r.wantStatus(old, pinset.StatusUnpinned)
-		if l := r.wantStatus(next.CID, pinset.StatusRefused); !strings.Contains(l.Error, "pinfold trash empty") || r.pinned(old) == "" || r.Stats().Trash.Bytes != 1024 || r.Report().Trash != 1024 {
-			t.Errorf("%q, %+v", l.Error, r.Stats())
+		switch l := r.wantStatus(next.CID, pinset.StatusRefused); {
+		case !strings.Contains(l.Error, "pinfold trash empty"):
+			t.Errorf("Error = %q, want %q in it", l.Error, "pinfold trash empty")
+		case r.pinned(old) == "":
+			t.Error("the old copy is no longer pinned")
+		case r.Stats().Trash.Bytes != 1024:
+			t.Errorf("Stats().Trash.Bytes = %v, want 1024", r.Stats().Trash.Bytes)
+		case r.Report().Trash != 1024:
+			t.Errorf("Report().Trash = %v, want 1024", r.Report().Trash)
 		}
 
 		settle(4 * time.Hour)
@@ -109,7 +116,7 @@ func TestRestoreAndEmptyTrash(t *testing.T) {
 			want uint64
 		}{{[]cid.Cid{restored, chosen}, 1}, {nil, 2}} {
 			if freed, err := r.EmptyTrash(t.Context(), step.cids, pinset.AdminRequests); err != nil || freed.Freed.Copies != step.want {
-				t.Errorf("%v: %+v, %v", step.cids, freed, err)
+				t.Errorf("EmptyTrash(%v) = %+v, %v; want %d copies freed", step.cids, freed, err, step.want)
 			}
 			settle(time.Second)
 			r.wantPinned(chosen, "")

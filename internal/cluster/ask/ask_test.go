@@ -43,7 +43,7 @@ func encode(t testing.TB, v any) []byte {
 func TestEncodingIsStable(t *testing.T) {
 	got, err := item.Frame(encode(t, fullFrame()))
 	if diff := cmp.Diff(fullFrame(), got, equal); diff != "" || err != nil {
-		t.Error(diff, err)
+		t.Errorf("error %v; frame (-want +got):\n%s", err, diff)
 	}
 
 	request, err := item.Request(Item{CID: k(1)})
@@ -64,7 +64,7 @@ func TestEncodingIsStable(t *testing.T) {
 func TestEveryStatusRoundTrip(t *testing.T) {
 	for s := pinset.StatusUndefined; s <= pinset.StatusClusterError; s++ {
 		if f, err := item.Frame(encode(t, Statuses{{CID: k(1), Status: s}})); err != nil || f[0].Status != s {
-			t.Errorf("%s: %v %v", s, f, err)
+			t.Errorf("status %s was decoded as %v, error %v", s, f, err)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestRequests(t *testing.T) {
 			return err
 		})
 		if (err == nil) != tc.ok || tc.ok && got[0].CID != k(1) {
-			t.Errorf("%s: %+v, %v", tc.name, got, err)
+			t.Errorf("%s: decoded %+v, %v; want success (with CID %s): %t", tc.name, got, err, k(1), tc.ok)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (t *text) Clean() { t.Text = Clean(t.Text) }
 func TestControlCharactersAreRemoved(t *testing.T) {
 	const kind Kind[None, text] = "text"
 	if got, err := kind.Frame(encode(t, text{"1\x1b[2J\n\u009b"})); err != nil || got.Text != "1 [2J  " {
-		t.Errorf("%q, %v", got.Text, err)
+		t.Errorf("text = %q, %v; want spaces for the control characters", got.Text, err)
 	}
 	if got := Clean(strings.Repeat("é", 5000)); len(got) > maxText || strings.Contains(got, "\ufffd") {
 		t.Errorf("%d bytes", len(got))
@@ -124,8 +124,17 @@ func TestControlCharactersAreRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if l := f[0]; l.Status != pinset.StatusUndefined || l.Error != "a b" || l.Attempts != 0 || !l.Since.IsZero() || !l.Retry.IsZero() {
-		t.Errorf("%+v", l)
+	switch l := f[0]; {
+	case l.Status != pinset.StatusUndefined:
+		t.Errorf("Status = %v, want %v", l.Status, pinset.StatusUndefined)
+	case l.Error != "a b":
+		t.Errorf("Error = %q, want %q", l.Error, "a b")
+	case l.Attempts != 0:
+		t.Errorf("Attempts = %v, want 0", l.Attempts)
+	case !l.Since.IsZero():
+		t.Errorf("Since = %v, want none", l.Since)
+	case !l.Retry.IsZero():
+		t.Errorf("Retry = %v, want none", l.Retry)
 	}
 }
 
@@ -147,7 +156,7 @@ func FuzzParseFrame(f *testing.F) {
 			return
 		}
 		if again, err := item.Frame(encode(t, got)); err != nil || !cmp.Equal(got, again, equal) {
-			t.Fatalf("%v: %s", err, cmp.Diff(got, again, equal))
+			t.Fatalf("error %v; frame after a round trip (-want +got):\n%s", err, cmp.Diff(got, again, equal))
 		}
 	})
 }

@@ -15,6 +15,6 @@ func TestDirectAddresses(t *testing.T) {
 	got := directAddresses(pinset.NodeID{Peer: node, Addresses: []string{"/ip4/203.0.113.7/tcp/1", "/ip4/203.0.113.7/tcp/2" + end, "/ip4/203.0.113.7/tcp/3/", "/ip4/203.0.113.9/tcp/4" + end + "/p2p-circuit" + end}})
 	want := []string{"/ip4/203.0.113.7/tcp/1" + end, "/ip4/203.0.113.7/tcp/2" + end, "/ip4/203.0.113.7/tcp/3" + end}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("addresses (-want +got):\n%s", diff)
 	}
 }

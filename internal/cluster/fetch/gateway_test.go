@@ -175,8 +175,13 @@ func TestCopyFromHostileGateways(t *testing.T) {
 				p.WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
 
 				cause, done := copyAsTracker(t, p, g.root())
-				if done != (c.cause == "") || !strings.Contains(cause, c.cause) || !done && !strings.Contains(cause, "gateway.example") {
-					t.Errorf("done: %t, cause %q, want %q", done, cause, c.cause)
+				switch {
+				case done != (c.cause == ""):
+					t.Errorf("done = %t with cause %q, want %t", done, cause, c.cause == "")
+				case !strings.Contains(cause, c.cause):
+					t.Errorf("cause = %q, want %q in it", cause, c.cause)
+				case !done && !strings.Contains(cause, "gateway.example"):
+					t.Errorf("cause = %q, want it to name the gateway", cause)
 				}
 
 				stored := 0

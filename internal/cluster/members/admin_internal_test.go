@@ -22,7 +22,7 @@ func TestIncompleteChangesAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := mux.Answer(t.Context(), "", request, func([]byte) error { return nil }); (err == nil) != ok {
-			t.Errorf("%+v: %v", change, err)
+			t.Errorf("%+v: error = %v, want success: %t", change, err, ok)
 		}
 	}
 }

@@ -248,7 +248,7 @@ func TestInvalidPolicies(t *testing.T) {
 	} {
 		err := r.Peers[0].SetPolicy(context.Background(), map[string]string{key: tc.value, "trash": "10h"})
 		if pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(fmt.Sprint(err)+pinset.HintOf(err), tc.say) {
-			t.Errorf("%s=%s: %v (%s)", key, tc.value, err, pinset.HintOf(err))
+			t.Errorf("%s=%s: error = %v (%s), want KindInvalid with %q", key, tc.value, err, pinset.HintOf(err), tc.say)
 		}
 	}
 

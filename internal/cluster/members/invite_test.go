@@ -33,11 +33,22 @@ func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
 		r.Peers[0].Net.Connection, r.Peers[0].Net.OwnAddrs = tc.state, members.ParseAddrs(tc.addr)
 		got, err := r.Peers[0].Invite(t.Context(), members.DefaultInvite())
 		if err != nil || (got.LocalOnly == "") != (tc.want == "") || !strings.Contains(got.LocalOnly, tc.want) {
-			t.Errorf("%s: %+v, %v", tc.name, got, err)
+			t.Errorf("%s: LocalOnly = %q, %v; want %q", tc.name, got.LocalOnly, err, tc.want)
 		}
 		i, err := identity.ParseInvite(got.Text)
-		if err != nil || i.Cluster != r.IDs.Founding.ID() || i.RendezvousKey != r.IDs.RendezvousKey || i.Name != "test" || len(i.Peers) != 2 || len(got.Addresses) != 2 {
-			t.Errorf("%s: %+v, %v", tc.name, i, err)
+		switch {
+		case err != nil:
+			t.Errorf("%s: parse the invite: %v", tc.name, err)
+		case i.Cluster != r.IDs.Founding.ID():
+			t.Errorf("%s: Cluster = %v, want %v", tc.name, i.Cluster, r.IDs.Founding.ID())
+		case i.RendezvousKey != r.IDs.RendezvousKey:
+			t.Errorf("%s: RendezvousKey is not the cluster's", tc.name)
+		case i.Name != "test":
+			t.Errorf("%s: Name = %q, want %q", tc.name, i.Name, "test")
+		case len(i.Peers) != 2:
+			t.Errorf("%s: Peers = %+v, want two", tc.name, i.Peers)
+		case len(got.Addresses) != 2:
+			t.Errorf("%s: Addresses = %+v, want two", tc.name, got.Addresses)
 		}
 	}
 }

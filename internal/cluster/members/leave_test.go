@@ -71,8 +71,13 @@ func TestRemove(t *testing.T) {
 			id = r.IDs.ID(tc.whom)
 		}
 		err := r.Peers[tc.by].Remove(t.Context(), id)
-		if (err == nil) != tc.ok || !tc.ok && pinset.KindOf(err) != tc.kind || tc.ok && r.Shared.Current.IsMember(id) {
-			t.Errorf("%s: %v", tc.name, err)
+		switch {
+		case (err == nil) != tc.ok:
+			t.Errorf("%s: error = %v, want success: %t", tc.name, err, tc.ok)
+		case !tc.ok && pinset.KindOf(err) != tc.kind:
+			t.Errorf("%s: error = %v, want kind %v", tc.name, err, tc.kind)
+		case tc.ok && r.Shared.Current.IsMember(id):
+			t.Errorf("%s: %s is still a member", tc.name, id)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func TestRecordsBecomeAllocationInput(t *testing.T) {
 		}
 
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: %s", tc.name, diff)
+			t.Errorf("%s (-want +got):\n%s", tc.name, diff)
 		}
 		if policy != (allocation.Policy{FillDays: 30, Replication: pinset.Replication{Min: 2, Max: 3}}) {
 			t.Errorf("%s: policy %+v", tc.name, policy)

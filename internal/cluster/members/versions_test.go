@@ -2,7 +2,6 @@ package members_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -52,7 +51,7 @@ func TestMemberBelowTheFeatureLevelIsNamed(t *testing.T) {
 		}
 
 		if !slices.Contains(titles, "pinfold is too old for this cluster on peer2") {
-			t.Error(strings.Join(titles, "\n"))
+			t.Errorf("titles = %q, want one that says that pinfold is too old on peer2", titles)
 		}
 
 		alarm := healthtest.Raised(t, "member-too-old", r.Peers[0].Members.Health())

@@ -63,7 +63,7 @@ func TestConditionFindsThatTheBlocksAreGone(t *testing.T) {
 		r.fake.Lose(r.root)
 		c, err := n.Condition(t.Context(), r.root)
 		if err != nil || c.Held || len(c.Incidents) != 1 {
-			t.Errorf("%+v, %v", c, err)
+			t.Errorf("Condition = %+v, %v; want not held, with one incident", c, err)
 		}
 	})
 }

@@ -117,7 +117,7 @@ func TestVerifyReadsSharedBlocksOnce(t *testing.T) {
 		r := newVersionsRig(t, 4)
 		n := r.open()
 		for k, err := range n.Verify(t.Context()) {
-			t.Error(k, err)
+			t.Errorf("Verify reported %v, %v; want nothing", k, err)
 		}
 		r.wantReads("verify", r.node.take(), filesPerVersion)
 		if got := n.Readable(t.Context(), []pinset.Local{{CID: r.more[1], Size: large}}); got[0].Status != pinset.StatusQueued {

@@ -42,7 +42,7 @@ func newRig(t *testing.T) *rig {
 	}
 	links, err := dagwalk.Links(r.root, data)
 	if err != nil || len(links) == 0 {
-		t.Fatal(links, err)
+		t.Fatalf("Links = %v, %v; want at least one", links, err)
 	}
 	r.leaf = links[0].CID
 	return r
@@ -108,8 +108,9 @@ func (r *rig) wantDamaged(when string, n *repair.Node, want bool) {
 	r.t.Helper()
 	pin, err := n.PinOf(r.t.Context(), r.root)
 	findings := n.Health()
-	if warns := len(findings) > 0 && findings[0].Code == "damaged-copies"; err != nil || pin.Incomplete != want || warns != want {
-		r.t.Errorf("%s: %+v, %+v, %v", when, pin, findings, err)
+	warns := len(findings) > 0 && findings[0].Code == "damaged-copies"
+	if err != nil || pin.Incomplete != want || warns != want {
+		r.t.Errorf("%s: Incomplete = %t, warning = %t, error %v; want both %t; findings: %+v", when, pin.Incomplete, warns, err, want, findings)
 	}
 }
 

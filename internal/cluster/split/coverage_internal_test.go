@@ -81,6 +81,6 @@ func TestFilesAtRisk(t *testing.T) {
 
 	slices.Sort(got)
 	if !slices.Equal(got, []string{"incomplete", "{dir/f3 1 1 true}", "{dir/f7 0 0 false}", "{dir/f9 2 0 false}"}) {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want incomplete, and the entries of f3, f7 and f9", got)
 	}
 }

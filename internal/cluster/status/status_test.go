@@ -95,9 +95,17 @@ func TestStatusOfAMember(t *testing.T) {
 				}
 
 				got := clustertest.HoldingOf(s, r, h)
-				if got.Status != tc.want || !strings.Contains(got.Error, tc.say) || !got.Assigned || got.Name == "" {
-					t.Errorf("got %+v, want %s with %q", got, tc.want, tc.say)
+				switch {
+				case got.Status != tc.want:
+					t.Errorf("Status = %v, want %v", got.Status, tc.want)
+				case !strings.Contains(got.Error, tc.say):
+					t.Errorf("Error = %q, want %q in it", got.Error, tc.say)
+				case !got.Assigned:
+					t.Error("Assigned = false, want true")
+				case got.Name == "":
+					t.Error("Name is empty")
 				}
+
 				if (got.Age >= time.Minute-time.Second) != tc.old && !(tc.old && got.Age > 0) {
 					t.Errorf("age %s", got.Age)
 				}
@@ -213,15 +221,30 @@ func TestStatusCountsCopies(t *testing.T) {
 func TestStatusOfUnpinnedCID(t *testing.T) {
 	r := clustertest.New(t, 3)
 	s, err := r.Peers[0].Status(t.Context(), memberstest.CID(7), false)
-	if err != nil || len(s.Pins) != 0 || len(s.Holdings) != 3 || s.Short != 0 {
-		t.Errorf("%+v, %v", s, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case len(s.Pins) != 0:
+		t.Errorf("Pins = %+v, want none", s.Pins)
+	case len(s.Holdings) != 3:
+		t.Errorf("len(Holdings) = %d, want 3", len(s.Holdings))
+	case s.Short != 0:
+		t.Errorf("Short = %v, want 0", s.Short)
 	}
+
 	if _, err := r.Peers[0].Status(t.Context(), cid.Undef, false); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no cid: %v", err)
 	}
 	s, err = r.Peers[0].Status(t.Context(), memberstest.CID(7), true)
-	if err != nil || len(s.Holdings) != 1 || s.Holdings[0].Peer != r.IDs.ID(0) || r.Peers[0].Net.Asked != 2 {
-		t.Errorf("local: %+v, %v; %d asked", s, err, r.Peers[0].Net.Asked)
+	switch {
+	case err != nil:
+		t.Errorf("local: %v", err)
+	case len(s.Holdings) != 1:
+		t.Errorf("local: Holdings = %+v, want one", s.Holdings)
+	case s.Holdings[0].Peer != r.IDs.ID(0):
+		t.Errorf("local: Holdings[0].Peer = %v, want %v", s.Holdings[0].Peer, r.IDs.ID(0))
+	case r.Peers[0].Net.Asked != 2:
+		t.Errorf("local: members asked = %v, want 2", r.Peers[0].Net.Asked)
 	}
 }
 
@@ -317,7 +340,7 @@ func compareSummaries(t *testing.T, r *clustertest.Rig, where string, want, got 
 	}
 
 	if diff := cmp.Diff(want, got, clustertest.Same()); diff != "" {
-		t.Fatalf("%s: %s", where, diff)
+		t.Fatalf("%s: status (-want +got):\n%s", where, diff)
 	}
 }
 
@@ -373,7 +396,7 @@ func TestStatusAllLocalAsksNoMember(t *testing.T) {
 		memberstest.Must(t, 0, err)
 		n++
 		if len(s.Holdings) != 1 || s.Holdings[0].Peer != r.IDs.ID(0) {
-			t.Errorf("%+v", s)
+			t.Errorf("holdings = %+v, want only that of peer0", s.Holdings)
 		}
 	}
 

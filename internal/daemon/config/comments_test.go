@@ -59,7 +59,7 @@ listen = [ # my ports
 	want := strings.NewReplacer("\n\n# the big", "\n# disk space that this computer lends to the cluster; with '0', it stores nothing\ngive = 5000000000\n\n# the big", "concurrency = 3", "concurrency = 8",
 		"listen = [ # my ports\n  \"/ip4/0.0.0.0/tcp/1\", # the first\n]", "listen = [\"/ip4/0.0.0.0/tcp/2\"] # my ports # the first\n# let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this computer, not even from Kubo\npublic = false").Replace(text)
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("file (-want +got):\n%s", diff)
 	}
 	if again := save(); again != got {
 		t.Errorf("saving again changes the file:\n%s\nto\n%s", got, again)

@@ -40,7 +40,7 @@ func TestConfigPrecedence(t *testing.T) {
 	want.Network.MDNS, want.Network.Heartbeat = false, 5*time.Second
 	want.Tracker.Concurrency, want.IPFS.Auth = 5, "bearer:secret"
 	if diff := cmp.Diff(want, cfg); diff != "" {
-		t.Error(diff)
+		t.Errorf("configuration (-want +got):\n%s", diff)
 	}
 
 	settings, err := Describe(path, FromEnvironment(), cfg)
@@ -134,7 +134,7 @@ func TestSaveAndLoadConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(cfg, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("configuration (-want +got):\n%s", diff)
 	}
 	if st, err := os.Stat(path); err != nil || !disktest.IsPrivate(st) {
 		t.Errorf("mode %v, %v: it may hold a secret", st.Mode(), err)

@@ -57,7 +57,7 @@ func TestErrorsQuoteNoSecret(t *testing.T) {
 		}
 		for _, value := range []string{`hunter`, `"hunter"`, `["hunter", 2]`, `"a@b hunter@c"`} {
 			if _, err := Load(fileWith(t, s.Key+" = "+value), Defaults()); err != nil && strings.Contains(err.Error(), "hunter") {
-				t.Errorf("%s = %s: %v", s.Key, value, err)
+				t.Errorf("%s = %s: the error reveals the secret: %v", s.Key, value, err)
 			}
 		}
 	}

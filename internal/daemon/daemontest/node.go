@@ -24,10 +24,17 @@ func (p *Peer) AwaitNode(t *testing.T, addrs int) []string {
 	t.Helper()
 	var info gateway.NodeInfo
 	kubotest.Eventually(t, time.Minute, fmt.Sprintf("the cluster's IPFS node has %d addresses", addrs), func() (err error) {
-		if info, err = client.Get(t.Context(), p, gateway.GetNode); err == nil && (len(info.Addresses) != addrs || addrs == 0 && info.Here) {
-			err = fmt.Errorf("%+v", info)
+		info, err = client.Get(t.Context(), p, gateway.GetNode)
+		if err != nil {
+			return err
 		}
-		return err
+		if len(info.Addresses) != addrs {
+			return fmt.Errorf("addresses = %v, want %d", info.Addresses, addrs)
+		}
+		if addrs == 0 && info.Here {
+			return fmt.Errorf("the node still runs here: %+v", info)
+		}
+		return nil
 	})
 	return info.Addresses
 }

@@ -44,12 +44,12 @@ func TestReaderFindsEveryGoodBlock(t *testing.T) {
 	} {
 		r, err := carfile.NewReader(bytes.NewReader(tc.file))
 		if err != nil {
-			t.Fatalf("%s: %v", tc.name, err)
+			t.Fatalf("%s: open: %v", tc.name, err)
 		}
 		var got []byte
 		for b, err := range r.Blocks() {
 			if err != nil {
-				t.Fatalf("%s: %v", tc.name, err)
+				t.Fatalf("%s: read a block: %v", tc.name, err)
 			}
 			got = append(got, b.RawData()...)
 		}

@@ -55,9 +55,15 @@ func TestFilesAreKnownByTheirCIDAndSmallOnesAreListed(t *testing.T) {
 		tree := treeOf(t, opts, contents)
 		for l, err := range unixfs.ListWithContent(t.Context(), tree.DAG.(ipld.DAGService), tree.Root.String()) {
 			data := []byte(contents[l.Name])
-			if err != nil || (l.Content != nil) != (l.Name != "large") || l.Content != nil && !bytes.Equal(l.Content, data) {
-				t.Errorf("%+v: %s has the content %.20q, error %v", opts, l.Name, l.Content, err)
+			switch {
+			case err != nil:
+				t.Errorf("%+v, %s: list: %v", opts, l.Name, err)
+			case (l.Content != nil) != (l.Name != "large"):
+				t.Errorf("%+v, %s: has content = %t, want %t", opts, l.Name, l.Content != nil, l.Name != "large")
+			case l.Content != nil && !bytes.Equal(l.Content, data):
+				t.Errorf("%+v, %s: content = %.20q, want %.20q", opts, l.Name, l.Content, data)
 			}
+
 			if !unixfs.Matches(t.Context(), bytes.NewReader(data), l) {
 				t.Errorf("%+v: %s does not match", opts, l.Name)
 			}

@@ -48,7 +48,7 @@ func TestWalksRefuseEndlessLinks(t *testing.T) {
 		visits = 0
 		err := Walk(t.Context(), root, 1, Set{}.Visit, func(_ context.Context, l pinset.Link) ([]pinset.Link, error) { return visit(l.CID) })
 		if pinset.KindOf(err) != pinset.KindInvalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error = %v, want KindInvalid", name, err)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestManifestCoversADAGWithHoles(t *testing.T) {
 		err := c.Rescue(t.Context(), readerOf(quick), readerOf(living), root)
 		listed, errFinish := c.Finish()
 		if err != nil || errFinish != nil {
-			t.Fatal(seed, err, errFinish)
+			t.Fatalf("seed %d: Rescue: %v; Finish: %v", seed, err, errFinish)
 		}
 
 		// The parts keep what a whole pin would keep: now, and when the holes turn up.

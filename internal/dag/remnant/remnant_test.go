@@ -138,8 +138,9 @@ func TestContainsComparesBlocks(t *testing.T) {
 	for i, large := range remnants {
 		for j, small := range remnants {
 			got, err := remnant.Contains(t.Context(), a.all.LocalBlock, large.Root, small.Root)
-			if want := i == j || i == 0 && j == 1; got != want || err != nil {
-				t.Errorf("%d contains %d: %v, %v", i, j, got, err)
+			want := i == j || i == 0 && j == 1
+			if got != want || err != nil {
+				t.Errorf("%d contains %d: %v, %v; want %v", i, j, got, err, want)
 			}
 		}
 	}
@@ -155,7 +156,7 @@ func TestRemnantWithOtherDataIsInvalid(t *testing.T) {
 	a.all.put(smuggled.Blocks...)
 	for _, k := range []cid.Cid{smuggled.Root, a.sub.Cid()} {
 		if _, err := remnant.Gaps(t.Context(), a.all.LocalBlock, k, a.root.Cid()); err == nil || pinset.KindOf(err) != pinset.KindInvalid {
-			t.Errorf("%s: %v", k, err)
+			t.Errorf("Gaps(%s): error = %v, want KindInvalid", k, err)
 		}
 	}
 }
@@ -210,8 +211,15 @@ func TestCheckCorrectsFalseFigures(t *testing.T) {
 	for _, claim := range lies {
 		got, err := remnant.Check(t.Context(), a.all.LocalBlock, found.Root, a.root.Cid(), claim)
 		isNear := got.Bytes > truth.Bytes/2 && got.Bytes < 2*truth.Bytes
-		if err != nil || !isNear || got.Kept.Have >= got.Kept.Total || got.Kept.Blocks {
-			t.Errorf("%+v became %+v: %v", claim, got, err)
+		switch {
+		case err != nil:
+			t.Errorf("claim %+v: %v", claim, err)
+		case !isNear:
+			t.Errorf("claim %+v: Bytes = %d, want within a factor of 2 of %d", claim, got.Bytes, truth.Bytes)
+		case got.Kept.Have >= got.Kept.Total:
+			t.Errorf("claim %+v: Kept.Have = %v, want less than %v", claim, got.Kept.Have, got.Kept.Total)
+		case got.Kept.Blocks:
+			t.Errorf("claim %+v: Kept.Blocks = true, want false", claim)
 		}
 	}
 }

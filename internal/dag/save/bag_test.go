@@ -61,7 +61,7 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 			line("latin\xe9", otherName("latin\xe9")) + line("sub/ *x", "sub/ *x"),
 	} {
 		if got, err := os.ReadFile(filepath.Join(to, name)); string(got) != want {
-			t.Errorf("%s: %q, %v", name, got, err)
+			t.Errorf("%s contains %q, %v; want %q", name, got, err, want)
 		}
 	}
 
@@ -96,6 +96,6 @@ func TestSha256sumAcceptsTheList(t *testing.T) {
 	check := exec.Command("sha256sum", "--check", "--strict")
 	check.Dir, check.Stdin = to, strings.NewReader(list)
 	if out, err := check.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("sha256sum --check: %v\n%s", err, out)
 	}
 }

@@ -48,8 +48,13 @@ func TestGetSkipsWhatCannotFit(t *testing.T) {
 		if err != nil || !exists(filepath.Join(to, "honest")) || exists(filepath.Join(to, "huge")) {
 			t.Errorf("%s: %v, and %s were saved", name, err, namesIn(to))
 		}
-		if len(r.Problems) > 1000 || len(r.Problems) > 0 != (tc.reason != "") || tc.reason != "" && !strings.Contains(r.Problems[0].Reason, tc.reason) {
-			t.Errorf("%s: %d problems: %.300v", name, len(r.Problems), fmt.Sprint(r.Problems))
+		switch {
+		case len(r.Problems) > 1000:
+			t.Errorf("%s: %d problems, want at most 1000", name, len(r.Problems))
+		case len(r.Problems) > 0 != (tc.reason != ""):
+			t.Errorf("%s: problems = %.300v, want some: %t", name, fmt.Sprint(r.Problems), tc.reason != "")
+		case tc.reason != "" && !strings.Contains(r.Problems[0].Reason, tc.reason):
+			t.Errorf("%s: reason = %q, want %q in it", name, r.Problems[0].Reason, tc.reason)
 		}
 	}
 }
@@ -64,7 +69,7 @@ func TestUmaskLimitsOnlyTheModesOfStrangers(t *testing.T) {
 		to := filepath.Join(t.TempDir(), "saved")
 		r, err := One(t.Context(), tree{dir("x", 0o777), dir("x/d", 0o777), file("x/d/f", 0o777)}, "x", to, Options{IsForeign: isForeign})
 		if err != nil || r.Inexact > 0 {
-			t.Fatalf("%+v, %v", r, err)
+			t.Fatalf("result = %+v, %v; want nothing inexact", r, err)
 		}
 		for _, name := range []string{"", "d", "d/f"} {
 			if st, err := os.Stat(filepath.Join(to, name)); err != nil || st.Mode().Perm() != want {

@@ -125,7 +125,7 @@ func TestGetRestoresTimesAndPermissions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !st.ModTime().Equal(e.ModTime) || e.Mode != 0 && uint32(st.Mode().Perm()) != e.Mode {
-			t.Errorf("%s: %v %v", e.path(), st.Mode(), st.ModTime())
+			t.Errorf("%s: mode %o, time %v; want %o (0 means any), %v", e.path(), st.Mode().Perm(), st.ModTime(), e.Mode, e.ModTime)
 		}
 	}
 }

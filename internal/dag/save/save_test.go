@@ -110,9 +110,17 @@ func TestGetSavesWhatExistsAndContinues(t *testing.T) {
 	data[1].lost, data[2].Missing = 3, true
 	r, err := One(t.Context(), data, "x", to, Options{})
 	problems := r.Problems
-	if err != nil || len(problems) != 2 || problems[0].Path != filepath.Join(to, "cut") || problems[1].Path != filepath.Join(to, "gone") {
-		t.Fatalf("problems %v, error %v", problems, err)
+	switch {
+	case err != nil:
+		t.Fatal(err)
+	case len(problems) != 2:
+		t.Fatalf("problems = %+v, want two", problems)
+	case problems[0].Path != filepath.Join(to, "cut"):
+		t.Fatalf("problems[0].Path = %q, want %q", problems[0].Path, filepath.Join(to, "cut"))
+	case problems[1].Path != filepath.Join(to, "gone"):
+		t.Fatalf("problems[1].Path = %q, want %q", problems[1].Path, filepath.Join(to, "gone"))
 	}
+
 	if names := namesIn(to); !strings.HasSuffix(names, ".part,l,whole") || strings.Contains(names, "cut,") {
 		t.Errorf("saved %s", names)
 	}
@@ -245,7 +253,7 @@ func TestNewestVersionGetsItsNameFirst(t *testing.T) {
 		}
 	})
 	if err != nil || got[0].Number != 3 {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("newestFirst = %+v, %v; want version 3 first", got, err)
 	}
 }
 

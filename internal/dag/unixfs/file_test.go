@@ -112,7 +112,7 @@ func TestFileReadsOnBehindAMissingBlock(t *testing.T) {
 		defer f.Close()
 		delete(b.blocks, lost.Cid())
 		if got, err := io.ReadAll(f); string(got) != "ab" || !errors.Is(err, pinset.ErrMissing) {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("read %q, %v; want \"ab\" and ErrMissing", got, err)
 		}
 
 		_, err := f.Seek(4, io.SeekStart)
@@ -137,7 +137,7 @@ func TestFileInAFolderFailsIfItIsShorterThanItDeclares(t *testing.T) {
 			t.Fatal(entries.Err())
 		}
 		if got, err := io.ReadAll(files.ToFile(entries.Node())); pinset.KindOf(err) != pinset.KindInvalid {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("read %q, %v; want KindInvalid", got, err)
 		}
 	})
 }

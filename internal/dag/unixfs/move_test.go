@@ -63,7 +63,7 @@ func TestCheckName(t *testing.T) {
 	}
 	for _, name := range []string{"...", ".hidden", `100% <b> #1? "a\b" 🌨`, strings.Repeat("x", 255)} {
 		if err := unixfs.CheckName(name); err != nil {
-			t.Errorf("%q: %v", name, err)
+			t.Errorf("CheckName(%q) = %v, want nil", name, err)
 		}
 	}
 }

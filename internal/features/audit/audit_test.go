@@ -45,13 +45,31 @@ func TestAuditListsLostPins(t *testing.T) {
 			}
 			return a, accountOf(t, a, liar)
 		}
-		if _, m := run(); m.Assigned != 2 || m.Unreported != 2 || m.Reports != 0 || !m.LastReport.IsZero() {
-			t.Errorf("before its report: %+v", m)
+		switch _, m := run(); {
+		case m.Assigned != 2:
+			t.Errorf("before its report: Assigned = %v, want 2", m.Assigned)
+		case m.Unreported != 2:
+			t.Errorf("before its report: Unreported = %v, want 2", m.Unreported)
+		case m.Reports != 0:
+			t.Errorf("before its report: Reports = %v, want 0", m.Reports)
+		case !m.LastReport.IsZero():
+			t.Errorf("before its report: LastReport = %v, want none", m.LastReport)
 		}
 
 		r.Peers[1].Says(memberstest.CID(2))
-		if a, m := run(); m.Missing != 1 || m.Held != 1 || m.Promised != 1 || m.Bytes != 100 || m.IncompleteSince.IsZero() || a.Broken != 0 {
-			t.Errorf("not there yet: %+v", m)
+		switch a, m := run(); {
+		case m.Missing != 1:
+			t.Errorf("not there yet: Missing = %v, want 1", m.Missing)
+		case m.Held != 1:
+			t.Errorf("not there yet: Held = %v, want 1", m.Held)
+		case m.Promised != 1:
+			t.Errorf("not there yet: Promised = %v, want 1", m.Promised)
+		case m.Bytes != 100:
+			t.Errorf("not there yet: Bytes = %v, want 100", m.Bytes)
+		case m.IncompleteSince.IsZero():
+			t.Error("not there yet: IncompleteSince is not set")
+		case a.Broken != 0:
+			t.Errorf("not there yet: Broken = %v, want 0", a.Broken)
 		}
 
 		time.Sleep(time.Hour)
@@ -65,8 +83,23 @@ func TestAuditListsLostPins(t *testing.T) {
 		memberstest.Must(t, 0, r.Peers[1].Publish(t.Context()))
 		r.auditors[0] = auditorOf(r.Open(0, r.Peers[0].Store)) // restart the auditing peer
 		a, m := run()
-		if m.Lost != 1 || m.Held != 1 || m.Promised != 2 || a.Broken != 1 || len(a.Lost) != 1 || m.Reports != 4 || len(m.Contradictions) != 0 || !m.Online {
-			t.Fatalf("%+v, %+v", a, m)
+		switch {
+		case m.Lost != 1:
+			t.Fatalf("the member's Lost = %v, want 1", m.Lost)
+		case m.Held != 1:
+			t.Fatalf("Held = %v, want 1", m.Held)
+		case m.Promised != 2:
+			t.Fatalf("Promised = %v, want 2", m.Promised)
+		case a.Broken != 1:
+			t.Fatalf("Broken = %v, want 1", a.Broken)
+		case len(a.Lost) != 1:
+			t.Fatalf("Lost = %+v, want one", a.Lost)
+		case m.Reports != 4:
+			t.Fatalf("Reports = %v, want 4", m.Reports)
+		case len(m.Contradictions) != 0:
+			t.Fatalf("Contradictions = %+v, want none", m.Contradictions)
+		case !m.Online:
+			t.Fatal("Online = false, want true")
 		}
 
 		want := audit.LostPromise{CID: memberstest.CID(2).String(), Pin: "lost", Owner: "bob", Peer: liar, Name: m.Name, Promised: promised, Lost: lost}
@@ -160,13 +193,21 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 			a, err := r.auditors[0].Audit(t.Context(), 1, 5)
 			memberstest.Must(t, a, err)
 			if len(a.Tests) != 1 { // peer 2 has made no status report, and peer 0 does not challenge itself
-				t.Fatalf("%+v", a.Tests)
+				t.Fatalf("challenges = %+v, want one", a.Tests)
 			}
 
 			got, m := a.Tests[0], accountOf(t, a, r.IDs.ID(1))
-			if got.Met != tc.met || got.Inconclusive != tc.away || !strings.Contains(got.Error, tc.say) || got.Peer != r.IDs.ID(1) {
-				t.Errorf("%+v, want %+v", got, tc)
+			switch {
+			case got.Met != tc.met:
+				t.Errorf("Met = %v, want %v", got.Met, tc.met)
+			case got.Inconclusive != tc.away:
+				t.Errorf("Inconclusive = %v, want %v", got.Inconclusive, tc.away)
+			case !strings.Contains(got.Error, tc.say):
+				t.Errorf("Error = %q, want %q in it", got.Error, tc.say)
+			case got.Peer != r.IDs.ID(1):
+				t.Errorf("Peer = %v, want %v", got.Peer, r.IDs.ID(1))
 			}
+
 			if (a.Broken == 1) != tc.broken || (m.Failed == 1) != tc.broken {
 				t.Errorf("%d broken, %+v", a.Broken, m)
 			}
@@ -186,7 +227,7 @@ func TestChallengeAcceptsChangedStatusReport(t *testing.T) {
 	a, err := r.auditors[0].Audit(t.Context(), 1, 1)
 	memberstest.Must(t, a, err)
 	if len(a.Tests) != 1 || !a.Tests[0].Inconclusive || a.Broken != 0 {
-		t.Errorf("%+v", a)
+		t.Errorf("challenges = %+v, Broken = %d; want one that is inconclusive, and 0", a.Tests, a.Broken)
 	}
 }
 

@@ -99,12 +99,12 @@ func TestReceiptEncodingIsStable(t *testing.T) {
 		t.Errorf("read and written again it has other bytes: %v", err)
 	}
 	if len(again.Pins) != 1 || !cmp.Equal(again.Holders, r.Holders) || again.Pins[0].By != r.Pins[0].By {
-		t.Errorf("%+v", again)
+		t.Errorf("read back %+v, want the one pin and the holders of %+v", again, r)
 	}
 
 	got, err := Verify(doc, nil, c.ID(0))
 	if err != nil || !got.Valid || len(got.Claims.Holders) != 2 {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Verify = %+v, %v; want valid, with 2 holders", got, err)
 	}
 }
 

@@ -75,14 +75,31 @@ func TestReceiptShowsHolders(t *testing.T) {
 	withReceipt(t, func(t *testing.T, r *rig, doc audit.SignedReceipt) {
 		got := check(t, doc)
 		if !got.Valid || len(got.Faults) > 0 {
-			t.Fatalf("%+v", got)
+			t.Fatalf("Valid = %t, faults %q; want valid, without faults", got.Valid, got.Faults)
 		}
 
 		c := got.Claims
-		if c.CID != memberstest.CID(1).String() || c.Cluster != string(r.IDs.Founding.ID()) || c.Issuer != r.IDs.ID(3) || c.Members != 4 || c.Needed != 2 ||
-			!c.At.Equal(time.Now().Truncate(time.Second)) || len(c.Pins) != 1 || c.Pins[0].Name != "kept" || c.Pins[0].Author != r.IDs.ID(0) {
-			t.Errorf("%+v", c)
+		switch {
+		case c.CID != memberstest.CID(1).String():
+			t.Errorf("CID = %v, want %v", c.CID, memberstest.CID(1).String())
+		case c.Cluster != string(r.IDs.Founding.ID()):
+			t.Errorf("Cluster = %v, want %v", c.Cluster, string(r.IDs.Founding.ID()))
+		case c.Issuer != r.IDs.ID(3):
+			t.Errorf("Issuer = %v, want %v", c.Issuer, r.IDs.ID(3))
+		case c.Members != 4:
+			t.Errorf("Members = %v, want 4", c.Members)
+		case c.Needed != 2:
+			t.Errorf("Needed = %v, want 2", c.Needed)
+		case !c.At.Equal(time.Now().Truncate(time.Second)):
+			t.Errorf("At = %v, want %v", c.At, time.Now().Truncate(time.Second))
+		case len(c.Pins) != 1:
+			t.Errorf("Pins = %+v, want one", c.Pins)
+		case c.Pins[0].Name != "kept":
+			t.Errorf("Pins[0].Name = %q, want %q", c.Pins[0].Name, "kept")
+		case c.Pins[0].Author != r.IDs.ID(0):
+			t.Errorf("Pins[0].Author = %v, want %v", c.Pins[0].Author, r.IDs.ID(0))
 		}
+
 		if len(c.Holders) != 2 {
 			t.Fatalf("holders %+v", c.Holders)
 		}
@@ -261,13 +278,18 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			tc.change(&lie)
 			signed, err := lie.Seal(r.IDs.Keys[3], id)
 			if err != nil {
-				t.Fatal(tc.name, err)
+				t.Fatalf("%s: seal: %v", tc.name, err)
 			}
 
 			made, _ := audit.Document(id, signed, nil) // its claims are what it shows
 			got := check(t, made)
-			if tc.says == "" && !got.Valid || tc.says != "" && (got.Valid || !strings.Contains(strings.Join(got.Faults, "; "), tc.says)) {
-				t.Errorf("%s: valid %v, %q, want %q", tc.name, got.Valid, got.Faults, tc.says)
+			switch {
+			case tc.says == "" && !got.Valid:
+				t.Errorf("%s: not valid: %q", tc.name, got.Faults)
+			case tc.says != "" && got.Valid:
+				t.Errorf("%s: valid, want the fault %q", tc.name, tc.says)
+			case tc.says != "" && !strings.Contains(strings.Join(got.Faults, "; "), tc.says):
+				t.Errorf("%s: faults = %q, want %q", tc.name, got.Faults, tc.says)
 			}
 		}
 

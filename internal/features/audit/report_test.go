@@ -43,7 +43,7 @@ func reportOf(t *testing.T, r *rig) *audit.Report {
 
 	got := check(t, doc)
 	if !got.Valid {
-		t.Fatal(got.Faults)
+		t.Fatalf("the document is not valid: %q", got.Faults)
 	}
 	return got.Claims.Report
 }
@@ -89,7 +89,7 @@ func TestReportCountsWhatMembersSign(t *testing.T) {
 					t.Errorf("want %d copies: %+v", tc.copies, got)
 				}
 				if strings.Contains(got.Verdict(), "All data") != (tc.copies > 0) {
-					t.Error(got.Verdict())
+					t.Errorf("verdict = %q, want \"All data\" in it: %t", got.Verdict(), tc.copies > 0)
 				}
 			})
 		})
@@ -120,7 +120,7 @@ func TestReportCountsNoUncertainCopy(t *testing.T) {
 				change(r)
 				got := reportOf(t, r)
 				if got.MayLose != 1 {
-					t.Errorf("%+v", got)
+					t.Errorf("MayLose = %d, want 1", got.MayLose)
 				}
 				if holders := got.Items[0].Holders; name == "no answer" && (len(holders) != 3 || holders[2].Reading() != "not known") {
 					t.Errorf("the last status report is missing: %+v", holders)

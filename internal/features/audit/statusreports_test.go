@@ -42,8 +42,15 @@ func TestFindContradictions(t *testing.T) {
 			links = tc.change(links)
 		}
 		got := FindContradictions(links, tc.forks)
-		if tc.want == 0 && len(got) > 0 || tc.want > 0 && (len(got) != 1 || got[0].Seq != tc.want || got[0].Detail == "") {
-			t.Errorf("%s: %+v, want report %d", name, got, tc.want)
+		switch {
+		case tc.want == 0 && len(got) > 0:
+			t.Errorf("%s: contradictions = %+v, want none", name, got)
+		case tc.want > 0 && len(got) != 1:
+			t.Errorf("%s: contradictions = %+v, want one", name, got)
+		case tc.want > 0 && got[0].Seq != tc.want:
+			t.Errorf("%s: Seq = %d, want %d", name, got[0].Seq, tc.want)
+		case tc.want > 0 && got[0].Detail == "":
+			t.Errorf("%s: Detail is empty", name)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func TestFollowedEventsArriveAtOnce(t *testing.T) {
 	}
 
 	if !slices.Equal(got, []string{"b", "new", "new", "new"}) {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want b and then three times new", got)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestNobodyIsOfflineAfterSleep(t *testing.T) {
 	c.Net.Hears(1, &pinset.PeerState{LastSeen: time.Now().Add(-8 * time.Hour)})
 	memberstest.Must(t, 0, c.Monitor(t.Context(), 0))
 	if s := c.EventState(t.Context()); len(s.Members) != 1 || s.Members[0].Away || !s.Members[0].Offline {
-		t.Errorf("%+v", s.Members)
+		t.Errorf("members = %+v, want one that is offline but not away", s.Members)
 	}
 }
 

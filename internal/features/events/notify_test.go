@@ -26,7 +26,7 @@ func TestWebhookGetsEventAsJSON(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var got health.Event
 		if err := json.NewDecoder(r.Body).Decode(&got); err != nil || r.Method != http.MethodPost || r.URL.RawQuery != "m={{.text}}" {
-			t.Errorf("%s %s: %v", r.Method, r.URL, err)
+			t.Errorf("request %s %s, error %v; want a POST of an event, with the query unchanged", r.Method, r.URL, err)
 		}
 		if diff := cmp.Diff(event, got); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
@@ -68,7 +68,7 @@ func TestCommandGetsEventInVariables(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(out); err != nil || string(got) != "7 error: "+event.Text+"\n" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("the command wrote %q, %v; want %q", got, err, "7 error: "+event.Text+"\n")
 	}
 
 	cfg.Command = "echo no such address; exit 3"

@@ -92,8 +92,15 @@ func TestMemberEvents(t *testing.T) {
 	h.want("no change during a restart", h.after(time.Minute))
 	h.state.Members = []Member{{ID: ann, Name: "ann"}}
 	h.want("later", h.after(time.Minute), "ann is online again", "bob is no longer a member")
-	if e := h.Latest(); e.Peer != bob || e.Name != "bob" || e.Code != health.EventLeft || e.ID != 4 {
-		t.Errorf("the last event is %+v", e)
+	switch e := h.Latest(); {
+	case e.Peer != bob:
+		t.Errorf("last event: Peer = %v, want %v", e.Peer, bob)
+	case e.Name != "bob":
+		t.Errorf("last event: Name = %q, want %q", e.Name, "bob")
+	case e.Code != health.EventLeft:
+		t.Errorf("last event: Code = %v, want %v", e.Code, health.EventLeft)
+	case e.ID != 4:
+		t.Errorf("last event: ID = %v, want 4", e.ID)
 	}
 }
 
@@ -233,6 +240,6 @@ func TestRepairInTheFirstReportOfAMember(t *testing.T) {
 		{Member: bob, Count: 3, Latest: item, At: h.now.Add(time.Second)},
 	}
 	if diff := cmp.Diff([]string{"bob repaired damaged data of “film”"}, h.after(time.Minute)); diff != "" {
-		t.Error(diff)
+		t.Errorf("events (-want +got):\n%s", diff)
 	}
 }

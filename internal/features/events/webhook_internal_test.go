@@ -24,7 +24,7 @@ func TestWebhookCannotUseTheAPIsOfThisComputer(t *testing.T) {
 
 	for path, allowed := range map[string]bool{"/hook": true, "/api/v0/pin/rm?arg=x": false, "/%61pi/v0/repo/gc": false, "/redirect": false} {
 		if err := callWebhook(t.Context(), Notify{Webhook: srv.URL + path}, health.Event{}); (err == nil) != allowed {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("%s: error = %v, want success: %t", path, err, allowed)
 		}
 	}
 }

@@ -194,7 +194,7 @@ func TestVersionWithDifferingFilesStaysUntilAccepted(t *testing.T) {
 	d.write(d.path, "sub/.notes", "who is who")
 	got := memberstest.Value(d.AddSource(d.ctx, SourceRequest{Source: d.path, Keep: 1, Force: true})).Earlier
 	if !slices.Equal(got.Differing, []string{"a"}) || !got.Fetched.Equal(d.version.Created) {
-		t.Errorf("got %+v", got)
+		t.Errorf("Differing = %q, Fetched = %v; want only a, and %v", got.Differing, got.Fetched, d.version.Created)
 	}
 
 	d.sync("Photos")
@@ -230,7 +230,7 @@ func TestSourceBelongsToTheNewComputer(t *testing.T) {
 	memberstest.Value(admin.members.Change(admin.ctx, members.Change{Action: members.Evict, Member: r.IDs.ID(1)}))
 
 	if f := admin.Health()[0]; !strings.Contains(f.Detail, "has not brought it back") || strings.Contains(f.Advice, "follow") {
-		t.Fatalf("got %+v", f)
+		t.Fatalf("detail %q, advice %q; want \"has not brought it back\", and no advice to follow", f.Detail, f.Advice)
 	}
 	if _, err := writer.AddSource(writer.ctx, SourceRequest{Source: newFolder(t, "his photo"), Name: "Photos"}); err == nil {
 		t.Error("a writer has taken it over")

@@ -108,7 +108,7 @@ func TestAdviceForAnInactiveSourceNamesTheSource(t *testing.T) {
 	for kind, want := range map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"} {
 		got := m.source("old", Definition{Source: kind}).reviveAdvice().Advice
 		if !strings.Contains(got, "`pinfold follow add "+want+` --name "old"`) {
-			t.Errorf("%s: %s", kind, got)
+			t.Errorf("%s: advice = %q, want the command that follows %s under the old name", kind, got, want)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func TestWrongClockCostsNoOtherVersionItsPeriod(t *testing.T) {
 func TestAdviceRepeatsTheSchedule(t *testing.T) {
 	s := source{name: "Photos", def: Definition{Source: KindFolder, Keep: 5, Schedule: Schedule{Daily: 30, Yearly: Unlimited, Within: 36 * 3600}}}
 	if got := s.addAgain().String(); !strings.Contains(got, `"Photos" --keep-last 5 --keep-daily 30 --keep-yearly unlimited --keep-within 1d12h`) {
-		t.Error(got)
+		t.Errorf("command = %q, want the name and a flag for each part of the schedule", got)
 	}
 }
 
@@ -421,7 +421,7 @@ func TestAddAndFollowMakeOneItem(t *testing.T) {
 
 		versions := memberstest.Value(m.peer.Cluster.Versions(t.Context(), newest, nil, 0))
 		if last := versions[len(versions)-1].Pin; len(versions) != len(steps) || last.CID != newest || last.Owner != "" {
-			t.Errorf("%s: %+v", order, versions)
+			t.Errorf("%s: versions = %+v, want %d, the last being %s without an owner", order, versions, len(steps), newest)
 		}
 	}
 }
@@ -443,10 +443,10 @@ func TestShortSpaceRemovesNoVersion(t *testing.T) {
 	m.cfg.Pins = fullDisks{m.peer.Cluster}
 	memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("b"), 0o600))
 	if s := m.sync("Photos"); len(s.Versions) != 2 || !s.Versions[1].Expires.IsZero() || m.warnings() != "old-versions" {
-		t.Fatalf("%+v, %+v", s, m.Health())
+		t.Fatalf("versions = %+v, findings = %+v; want two versions, the second without expiry, and the warning old-versions", s.Versions, m.Health())
 	}
 	if f := m.Health()[1]; !strings.Contains(f.Title, "up to 5") || !strings.Contains(f.Advice, `pinfold pin rm Photos --version 1`) {
-		t.Errorf("%+v", f)
+		t.Errorf("title %q, advice %q; want \"up to 5\", and the command that removes version 1", f.Title, f.Advice)
 	}
 }
 

@@ -56,8 +56,11 @@ func TestLinkNeedsANameByWhichItCanBeRemoved(t *testing.T) {
 	linker := linkerOf(p)
 	for name, valid := range map[string]bool{"a/b c": true, "a.b": true, ".": false, "..": false, "south/": false, "/south": false, "a//b": false, "a/../b": false} {
 		_, err := linker.InviteLink(t.Context(), link.ClusterLink{Name: name, Scope: identity.LinkPin})
-		if valid && err != nil || !valid && pinset.KindOf(err) != pinset.KindInvalid {
-			t.Errorf("name %q: %v", name, err)
+		switch {
+		case valid && err != nil:
+			t.Errorf("name %q: error = %v, want none", name, err)
+		case !valid && pinset.KindOf(err) != pinset.KindInvalid:
+			t.Errorf("name %q: error = %v, want KindInvalid", name, err)
 		}
 	}
 }

@@ -162,8 +162,15 @@ func TestLongListGoesInBatches(t *testing.T) {
 	}
 
 	total, err := lists.AddAll(lists.ByName{Name: "art"}, lists.Options{}, lists.Read(io.LimitReader(input, int64(pairs*len(text))), lists.Choice{}), send)
-	if err != nil || total.Added != pairs || total.Failed != pairs || len(total.Problems) != 1000 {
-		t.Errorf("%s, %d problems, error %v", total.Summary(), len(total.Problems), err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case total.Added != pairs:
+		t.Errorf("total.Added = %v, want %v", total.Added, pairs)
+	case total.Failed != pairs:
+		t.Errorf("total.Failed = %v, want %v", total.Failed, pairs)
+	case len(total.Problems) != 1000:
+		t.Errorf("%d problems, want 1000", len(total.Problems))
 	}
 }
 

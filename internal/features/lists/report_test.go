@@ -26,7 +26,7 @@ func TestReportHasNoFormulas(t *testing.T) {
 		var out strings.Builder
 		err := lists.WriteCSV(&out, rowsOf(lists.Row{Address: cidA + "/" + text, Name: text, Note: text}))
 		if err != nil || formula.MatchString(out.String()) {
-			t.Errorf("got %q, %v", &out, err)
+			t.Errorf("CSV = %q, %v; want no formula in it", &out, err)
 		}
 	}
 }

@@ -92,8 +92,15 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 	if m := prospectOf(t, o, "peer1"); m.Lent != (plan.BeforeAfter{Before: 1e12, After: 15e11}) {
 		t.Errorf("peer1 lends %+v", m.Lent)
 	}
-	if o.Pins != pins || o.Bytes != pins*1e9 || o.Unsized != 0 || o.AtRisk != 0 {
-		t.Errorf("%+v", o)
+	switch {
+	case o.Pins != pins:
+		t.Errorf("Pins = %v, want %v", o.Pins, pins)
+	case o.Bytes != pins*1e9:
+		t.Errorf("Bytes = %v, want %v", o.Bytes, pins*1e9)
+	case o.Unsized != 0:
+		t.Errorf("Unsized = %v, want 0", o.Unsized)
+	case o.AtRisk != 0:
+		t.Errorf("AtRisk = %v, want 0", o.AtRisk)
 	}
 }
 
@@ -104,19 +111,43 @@ func TestOutlookOfEachKindOfChange(t *testing.T) {
 	}{
 		{nil, func(t *testing.T, o plan.Plan) {
 			if o.Moved.Copies != 0 || len(o.Usable) != 4 || o.Usable[0].Bytes.After>>30 != 8000e9>>30 {
-				t.Errorf("%+v", o)
+				t.Errorf("%d copies move, usable space %+v; want 0, and 4 rows that begin with 8 TB", o.Moved.Copies, o.Usable)
 			}
 		}},
 		{[]string{"join:2TB@home3"}, func(t *testing.T, o plan.Plan) {
 			m := prospectOf(t, o, "joiner 1")
-			if m.Peer != "" || m.Site != "home3" || m.Note != "joins" || m.Lent.After != 2e12 || m.In.Copies == 0 || m.Before.Copies != 0 || o.AtRisk != 0 {
-				t.Errorf("%+v", m)
+			switch {
+			case m.Peer != "":
+				t.Errorf("join: Peer = %q, want none", m.Peer)
+			case m.Site != "home3":
+				t.Errorf("join: Site = %q, want %q", m.Site, "home3")
+			case m.Note != "joins":
+				t.Errorf("join: Note = %q, want %q", m.Note, "joins")
+			case m.Lent.After != 2e12:
+				t.Errorf("join: Lent.After = %v, want 2e12", m.Lent.After)
+			case m.In.Copies == 0:
+				t.Error("join: In.Copies = 0, want more")
+			case m.Before.Copies != 0:
+				t.Errorf("join: Before.Copies = %v, want 0", m.Before.Copies)
+			case o.AtRisk != 0:
+				t.Errorf("join: AtRisk = %v, want 0", o.AtRisk)
 			}
 		}},
 		{[]string{"leave:peer3"}, func(t *testing.T, o plan.Plan) {
 			m := prospectOf(t, o, "peer3")
-			if m.Note != "leaves" || m.After.Copies != 0 || m.Out != m.Before || m.Lent.After != 0 || o.Short.After != 0 || o.Usable[1].Bytes.After >= o.Usable[1].Bytes.Before {
-				t.Errorf("%+v %+v", m, o.Usable)
+			switch {
+			case m.Note != "leaves":
+				t.Errorf("leave: Note = %q, want %q", m.Note, "leaves")
+			case m.After.Copies != 0:
+				t.Errorf("leave: After.Copies = %v, want 0", m.After.Copies)
+			case m.Out != m.Before:
+				t.Errorf("leave: Out = %v, want %v", m.Out, m.Before)
+			case m.Lent.After != 0:
+				t.Errorf("leave: Lent.After = %v, want 0", m.Lent.After)
+			case o.Short.After != 0:
+				t.Errorf("leave: Short.After = %v, want 0", o.Short.After)
+			case o.Usable[1].Bytes.After >= o.Usable[1].Bytes.Before:
+				t.Errorf("leave: Usable[1].Bytes.After = %v, want less than %v", o.Usable[1].Bytes.After, o.Usable[1].Bytes.Before)
 			}
 		}},
 		{[]string{"drain:peer3"}, func(t *testing.T, o plan.Plan) {
@@ -131,34 +162,43 @@ func TestOutlookOfEachKindOfChange(t *testing.T) {
 		}},
 		{[]string{"replication=4"}, func(t *testing.T, o plan.Plan) {
 			if o.Moved.Copies != 40 || o.AtRisk != 40 || prospectOf(t, o, "peer0").After.Copies != 40 {
-				t.Errorf("%+v", o)
+				t.Errorf("%d copies move, %d are at risk, peer0 ends with %d; want 40 each", o.Moved.Copies, o.AtRisk, prospectOf(t, o, "peer0").After.Copies)
 			}
 		}},
 		{[]string{"replication=7"}, func(t *testing.T, o plan.Plan) {
-			if o.Short.After != 40 || len(o.Below) != 40 || o.Below[0].Short != 3 || o.Below[0].CID != memberstest.CID(0).String() && !strings.HasPrefix(o.Below[0].CID, "b") || o.Below[0].Reason == "" {
-				t.Errorf("%+v", o)
+			switch {
+			case o.Short.After != 40:
+				t.Errorf("7 copies: Short.After = %v, want 40", o.Short.After)
+			case len(o.Below) != 40:
+				t.Errorf("7 copies: len(Below) = %d, want 40", len(o.Below))
+			case o.Below[0].Short != 3:
+				t.Errorf("7 copies: Below[0].Short = %v, want 3", o.Below[0].Short)
+			case o.Below[0].CID != memberstest.CID(0).String() && !strings.HasPrefix(o.Below[0].CID, "b"):
+				t.Errorf("7 copies: Below[0].CID = %q, want a CID", o.Below[0].CID)
+			case o.Below[0].Reason == "":
+				t.Error("7 copies: Below[0].Reason is empty")
 			}
 		}},
 		{[]string{"give:peer3=10GB"}, func(t *testing.T, o plan.Plan) {
 			if m := prospectOf(t, o, "peer3"); m.Out.Copies == 0 {
-				t.Errorf("%+v", m)
+				t.Errorf("peer3 gives up no copies, want some: %+v", m)
 			}
 		}},
 		{[]string{"mirror:peer0=peer3"}, func(t *testing.T, o plan.Plan) {
 			if m := prospectOf(t, o, "peer0"); m.Note != "mirror" || m.After.Copies != prospectOf(t, o, "peer3").After.Copies {
-				t.Errorf("%+v", o.Members)
+				t.Errorf("members = %+v, want peer0 to be a mirror with as many copies as peer3", o.Members)
 			}
 		}},
 		{[]string{"mirror:peer0=*"}, func(t *testing.T, o plan.Plan) {
 			if m := prospectOf(t, o, "peer0"); m.After.Copies != 40 {
-				t.Errorf("%+v", m)
+				t.Errorf("peer0 ends with %d copies, want 40", m.After.Copies)
 			}
 		}},
 	} {
 		r := filled(t, 40, 1000, 1000, 2000, 4000)
 		o, err := plannerOf(r.Peers[0]).Outlook(t.Context(), tc.ifs)
 		if err != nil {
-			t.Errorf("%v: %v", tc.ifs, err)
+			t.Errorf("Outlook(%v): %v", tc.ifs, err)
 			continue
 		}
 		t.Run(strings.Join(tc.ifs, " "), func(t *testing.T) { tc.check(t, o) })
@@ -180,8 +220,13 @@ func TestOutlookWarnings(t *testing.T) {
 		"give:peer1=20GB": "peer1 would be assigned 60 GB but lends only 20 GB",
 	} {
 		o, err := plannerOf(p).Outlook(t.Context(), []string{ifs})
-		if err != nil || want != "" && !strings.Contains(strings.Join(o.Warnings, "; "), want) || want == "" && len(o.Warnings) > 0 {
-			t.Errorf("%s: warnings %q, %v, want one that says %q", ifs, o.Warnings, err, want)
+		switch {
+		case err != nil:
+			t.Errorf("%s: Outlook: %v", ifs, err)
+		case want != "" && !strings.Contains(strings.Join(o.Warnings, "; "), want):
+			t.Errorf("%s: warnings = %q, want one that says %q", ifs, o.Warnings, want)
+		case want == "" && len(o.Warnings) > 0:
+			t.Errorf("%s: warnings = %q, want none", ifs, o.Warnings)
 		}
 	}
 
@@ -216,8 +261,13 @@ func TestOutlookRefusesInvalidChanges(t *testing.T) {
 		"":                           `--if ""`,
 	} {
 		_, err := plannerOf(p).Outlook(t.Context(), strings.Split(ifs, ","))
-		if k := pinset.KindOf(err); k != pinset.KindInvalid && k != pinset.KindNotFound || !strings.Contains(fmt.Sprint(err), want) || !strings.Contains(fmt.Sprint(err), "--if") {
-			t.Errorf("%q: %v, want it refused with %q", ifs, err, want)
+		switch k := pinset.KindOf(err); {
+		case k != pinset.KindInvalid && k != pinset.KindNotFound:
+			t.Errorf("%q: error = %v, want KindInvalid or KindNotFound", ifs, err)
+		case !strings.Contains(fmt.Sprint(err), want):
+			t.Errorf("%q: error = %v, want %q in it", ifs, err, want)
+		case !strings.Contains(fmt.Sprint(err), "--if"):
+			t.Errorf("%q: error = %v, want %q in it", ifs, err, "--if")
 		}
 	}
 
@@ -239,7 +289,7 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 	other := p.MustPin(pinset.Pin{CID: memberstest.CID(1), Owner: "alice", Name: "hers", Include: []peer.ID{r.IDs.ID(3)}, Replication: pinset.Replication{Min: 1, Max: 1}})
 	e, err := plannerOf(p).Explain(t.Context(), memberstest.CID(1))
 	if err != nil || len(e.Pins) != 2 || e.CID != memberstest.CID(1).String() {
-		t.Fatalf("%+v, %v", e, err)
+		t.Fatalf("Explain = %+v, %v; want 2 pins of %s", e, err, memberstest.CID(1))
 	}
 
 	for i, want := range []pinset.Pin{pin, other} {
@@ -250,19 +300,41 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 				holders = append(holders, m.Peer)
 			}
 			share += m.Share
-			if m.Name == "" || m.Lent != 1e12 || m.Rule == "" || m.Site == "" {
-				t.Errorf("%s: %+v", got.Name, m)
+			switch {
+			case m.Name == "":
+				t.Errorf("%s, member %s: Name is empty", got.Name, m.Peer)
+			case m.Lent != 1e12:
+				t.Errorf("%s, member %s: Lent = %v, want 1e12", got.Name, m.Peer, m.Lent)
+			case m.Rule == "":
+				t.Errorf("%s, member %s: Rule is empty", got.Name, m.Peer)
+			case m.Site == "":
+				t.Errorf("%s, member %s: Site is empty", got.Name, m.Peer)
 			}
 		}
 
-		if !slices.Equal(holders, p.Allocate(want)) || got.Name != want.Name || got.Owner != want.Owner || share < 0.999 || share > 1.001 {
-			t.Errorf("%s: holders %v, want %v; shares sum to %f", got.Name, holders, p.Allocate(want), share)
+		switch {
+		case !slices.Equal(holders, p.Allocate(want)):
+			t.Errorf("%s: holders = %v, want %v", got.Name, holders, p.Allocate(want))
+		case got.Name != want.Name:
+			t.Errorf("%s: Name = %q, want %q", got.Name, got.Name, want.Name)
+		case got.Owner != want.Owner:
+			t.Errorf("%s: Owner = %q, want %q", got.Name, got.Owner, want.Owner)
+		case share < 0.999 || share > 1.001:
+			t.Errorf("%s: shares sum to %f, want 1", got.Name, share)
 		}
 	}
 
-	if got := e.Pins[0]; got.Min != 2 || got.Max != 3 || got.Size != 5e9 || len(got.Members) != 6 {
-		t.Errorf("%+v", got)
+	switch got := e.Pins[0]; {
+	case got.Min != 2:
+		t.Errorf("Min = %v, want 2", got.Min)
+	case got.Max != 3:
+		t.Errorf("Max = %v, want 3", got.Max)
+	case got.Size != 5e9:
+		t.Errorf("Size = %v, want 5e9", got.Size)
+	case len(got.Members) != 6:
+		t.Errorf("len(Members) = %d, want 6", len(got.Members))
 	}
+
 	for _, m := range e.Pins[1].Members { // for the first pin, the mirror was drawn
 		if (m.Role == "mirror") != (m.Peer == r.IDs.ID(5)) {
 			t.Errorf("beside a named holder: %+v", m)
@@ -277,8 +349,15 @@ func TestExplainSaysWhyCopiesAreMissing(t *testing.T) {
 	p := clustertest.New(t, 3).Peers[0]
 	p.MustPin(pinset.Pin{CID: memberstest.CID(1), Tags: []string{"tape"}})
 	e, err := plannerOf(p).Explain(t.Context(), memberstest.CID(1))
-	if err != nil || e.Pins[0].Short != 2 || !strings.Contains(e.Pins[0].Reason, "tape") || !strings.Contains(e.Pins[0].Members[0].Rule, "tape") {
-		t.Errorf("%+v, %v", e, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case e.Pins[0].Short != 2:
+		t.Errorf("Pins[0].Short = %v, want 2", e.Pins[0].Short)
+	case !strings.Contains(e.Pins[0].Reason, "tape"):
+		t.Errorf("Pins[0].Reason = %q, want %q in it", e.Pins[0].Reason, "tape")
+	case !strings.Contains(e.Pins[0].Members[0].Rule, "tape"):
+		t.Errorf("Pins[0].Members[0].Rule = %q, want %q in it", e.Pins[0].Members[0].Rule, "tape")
 	}
 }
 
@@ -337,8 +416,15 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 			if !slices.Equal(codes, slices.Sorted(slices.Values(tc.want))) || !strings.Contains(strings.Join(texts, "; "), tc.say) {
 				t.Errorf("limits %q: %q, want %q that say %q; spread %+v", codes, texts, tc.want, tc.say, b.Spread)
 			}
-			if len(b.Members) != len(tc.lent) || b.Pins != 40 || b.Members[0].Fill < b.Members[len(tc.lent)-1].Fill || b.Spread.Mean > b.Spread.Most {
-				t.Errorf("%+v", b)
+			switch {
+			case len(b.Members) != len(tc.lent):
+				t.Errorf("len(Members) = %d, want %d", len(b.Members), len(tc.lent))
+			case b.Pins != 40:
+				t.Errorf("Pins = %v, want 40", b.Pins)
+			case b.Members[0].Fill < b.Members[len(tc.lent)-1].Fill:
+				t.Errorf("fill of the first member = %v, want at least %v", b.Members[0].Fill, b.Members[len(tc.lent)-1].Fill)
+			case b.Spread.Mean > b.Spread.Most:
+				t.Errorf("Spread.Mean = %v, want at most %v", b.Spread.Mean, b.Spread.Most)
 			}
 		})
 	}
@@ -357,9 +443,17 @@ func TestItemCountsWithItsLargestVersion(t *testing.T) {
 	var lost uint64
 	for _, change := range []string{"leave:peer0", "leave:peer1"} {
 		o := memberstest.Value(plannerOf(p).Outlook(t.Context(), []string{change}))
-		if o.Pins != 1 || o.Older != 2 || o.Bytes != 3e6 || o.Members[0].Before.Bytes != 3e6 {
-			t.Errorf("%s: %+v", change, o)
+		switch {
+		case o.Pins != 1:
+			t.Errorf("%s: Pins = %v, want 1", change, o.Pins)
+		case o.Older != 2:
+			t.Errorf("%s: Older = %v, want 2", change, o.Older)
+		case o.Bytes != 3e6:
+			t.Errorf("%s: Bytes = %v, want 3e6", change, o.Bytes)
+		case o.Members[0].Before.Bytes != 3e6:
+			t.Errorf("%s: Members[0].Before.Bytes = %v, want 3e6", change, o.Members[0].Before.Bytes)
 		}
+
 		lost += o.Lost
 	}
 	if lost != 1 {

@@ -31,7 +31,7 @@ func TestSumsOfStaleListsAreNotShown(t *testing.T) {
 		{By: "stand-in", Volunteers: pinset.VolunteerSums{Count: 7}},
 	}
 	if got := Reported(lists); got != &lists[2] {
-		t.Errorf("got %+v", got)
+		t.Errorf("Reported = %+v, want the third list", got)
 	}
 	if got := Reported(lists[:2]); got != nil {
 		t.Errorf("without a stand-in: %+v", got)

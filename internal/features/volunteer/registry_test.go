@@ -145,7 +145,7 @@ func TestInvalidCheckInsAreNotStored(t *testing.T) {
 		"expands to a megabyte":    r.request(ann, 1, newBitset(8e6)),
 	} {
 		if needed, err := r.send(ann.key.ID(), bytes.NewReader(request)); err == nil || r.storedBytes() != before {
-			t.Errorf("%s: got %v, %v", name, needed, err)
+			t.Errorf("%s: send = %v, %v, with %v bytes stored; want an error, and still %v", name, needed, err, r.storedBytes(), before)
 		}
 	}
 
@@ -162,10 +162,10 @@ func TestReplayedCheckInChangesNothing(t *testing.T) {
 	r.report(ann, 2, 0)
 
 	if err := r.tryReport(ann, 1, 0, 1); !errors.Is(err, refusedOld) {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want %v", err, refusedOld)
 	}
 	if sums, _ := r.summarise(); sums.Once != 1e9 {
-		t.Errorf("got %+v", sums)
+		t.Errorf("Once = %v, want 1e9", sums.Once)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestCheckInForAnOlderListGetsTheNewest(t *testing.T) {
 	ann := r.newcomer("")
 	r.publish()
 	if err := r.tryReport(ann, 1); !errors.Is(err, newerList{r.root}) {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want %v", err, newerList{r.root})
 	}
 }
 

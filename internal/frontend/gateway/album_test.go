@@ -140,7 +140,7 @@ func TestAlbumReachesNothingOutsideTheShare(t *testing.T) {
 				r.Header.Set("Accept", "text/html")
 				s.newHandler(httpserver.Rules{Remote: true}).ServeHTTP(w, r)
 				if w.Code != 404 && w.Code != 400 {
-					t.Errorf("%s: got %d", r.URL, w.Code)
+					t.Errorf("%s: status = %d, want 404 or 400", r.URL, w.Code)
 				}
 			}
 		}

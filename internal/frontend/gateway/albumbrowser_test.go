@@ -94,7 +94,7 @@ func (b albumTab) check(name string) {
 		r.violations.filter(v => ['serious', 'critical'].includes(v.impact)).map(v => v.help + ': ' + v.nodes[0].html).join('\n') +
 		(document.documentElement.scrollWidth > document.documentElement.clientWidth ? 'the page is wider than the window' : ''))`)
 	if problems != "" || err != nil {
-		b.t.Errorf("%s: %s %v", name, problems, err)
+		b.t.Errorf("%s: accessibility problems %q, error %v; want none", name, problems, err)
 	}
 	if *albumPictures != "" {
 		png, _ := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))

@@ -25,7 +25,7 @@ func TestLinkSaysThatItShowsAnOlderVersion(t *testing.T) {
 
 	list, err := s.ListShares(t.Context())
 	if err != nil || len(list.Shares) != 3 {
-		t.Fatal(list, err)
+		t.Fatalf("ListShares = %+v, %v; want 3 links", list, err)
 	}
 	for _, share := range list.Shares {
 		if isUnchanged := share.CID == s.beach; share.Older == isUnchanged {
@@ -54,13 +54,13 @@ func TestEndedLinkGetsTheSamePageAsAnyOther(t *testing.T) {
 func TestLinkFromAContainerSaysThatItLacksAnAddress(t *testing.T) {
 	s := newSite(t, func(c *Config) { c.InContainer = true })
 	if r := s.reach(); r.Audience != Computer || !strings.Contains(r.Missing, "container") || !strings.Contains(r.Advice, "network.announce") {
-		t.Errorf("got %+v", r)
+		t.Errorf("reach = %+v, want only this computer, the container as the cause, and advice on network.announce", r)
 	}
 }
 
 func TestLinkFromAContainerNamesNoHiddenPort(t *testing.T) {
 	s := newSite(t, func(c *Config) { c.HiddenPorts = true })
 	if r := s.reach(); r.URL != "" || !strings.Contains(r.Advice, "share open") {
-		t.Errorf("got %+v", r)
+		t.Errorf("URL = %q, advice %q; want no URL, and \"share open\"", r.URL, r.Advice)
 	}
 }

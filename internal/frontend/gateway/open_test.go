@@ -40,8 +40,17 @@ func TestSharePortServesOnlyLinks(t *testing.T) {
 	s := newSite(t, withSharePort(&saved))
 	own := s.URL()
 	reach, err := s.OpenSharePort(t.Context())
-	if err != nil || !reach.Open || saved == "" || reach.URL == own || s.URL() != own {
-		t.Fatalf("got %+v (%v), and saved %q", reach, err, saved)
+	switch {
+	case err != nil:
+		t.Fatal(err)
+	case !reach.Open:
+		t.Fatal("reach.Open = false, want true")
+	case saved == "":
+		t.Fatal("no address was saved")
+	case reach.URL == own:
+		t.Fatalf("the share port has the gateway's own URL %s", own)
+	case s.URL() != own:
+		t.Fatalf("the gateway's own URL = %v, want %v", s.URL(), own)
 	}
 
 	link := s.share(s.holiday.String()+"/beach.txt", 0)
@@ -54,8 +63,15 @@ func TestSharePortServesOnlyLinks(t *testing.T) {
 
 	s.expect(member, at(s.holiday, "/diary.txt"), 200, "dear diary")
 	reach, err = s.CloseSharePort(t.Context())
-	if err != nil || reach.Open || saved != "" || statusOf(link.URL) != 0 {
-		t.Errorf("after closing: %+v (%v), and saved %q", reach, err, saved)
+	switch {
+	case err != nil:
+		t.Errorf("after closing: %v", err)
+	case reach.Open:
+		t.Error("after closing: reach.Open = true, want false")
+	case saved != "":
+		t.Errorf("after closing: saved = %q, want none", saved)
+	case statusOf(link.URL) != 0:
+		t.Error("after closing: the link answers, want no connection")
 	}
 }
 
@@ -93,7 +109,7 @@ func TestTokenCannotSwitchTheSharePort(t *testing.T) {
 	ctx := api.WithCaller(t.Context(), api.Caller{Admin: true})
 	_, err := onlyLocal(func(context.Context) (Reach, error) { return Reach{}, nil })(ctx)
 	if pinset.KindOf(err) != pinset.KindForbidden {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want KindForbidden", err)
 	}
 }
 

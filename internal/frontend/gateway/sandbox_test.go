@@ -43,7 +43,7 @@ func TestOnlyOwnWebsitesGetAnOrigin(t *testing.T) {
 		s.newHandler(rules).ServeHTTP(w, r)
 		h := w.Header()
 		if w.Code != row.status || h.Get("Location") != row.location || h.Get("Content-Security-Policy") != row.policy {
-			t.Errorf("%s: got %d %v", row.name, w.Code, h)
+			t.Errorf("%s: status %d, headers %v; want %d, location %q, policy %q", row.name, w.Code, h, row.status, row.location, row.policy)
 		}
 		if w.Code == http.StatusOK && h.Get("Access-Control-Allow-Origin") != "" {
 			t.Errorf("%s: other websites can read it", row.name)

@@ -32,8 +32,15 @@ func (s *site) replace(old cid.Cid, entries map[string]cid.Cid) cid.Cid {
 func (s *site) expectListed(root cid.Cid, unpinned bool) {
 	s.t.Helper()
 	list, err := s.ListShares(s.t.Context())
-	if err != nil || len(list.Shares) != 1 || list.Shares[0].Root != root || list.Shares[0].Unpinned != unpinned {
-		s.t.Errorf("got %+v (%v), want one link in %s with unpinned=%v", list.Shares, err, root, unpinned)
+	switch {
+	case err != nil:
+		s.t.Error(err)
+	case len(list.Shares) != 1:
+		s.t.Errorf("list.Shares = %+v, want one", list.Shares)
+	case list.Shares[0].Root != root:
+		s.t.Errorf("list.Shares[0].Root = %v, want %v", list.Shares[0].Root, root)
+	case list.Shares[0].Unpinned != unpinned:
+		s.t.Errorf("list.Shares[0].Unpinned = %v, want %v", list.Shares[0].Unpinned, unpinned)
 	}
 }
 

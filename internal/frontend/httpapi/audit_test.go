@@ -67,7 +67,7 @@ func TestReceiptThroughTheClient(t *testing.T) {
 	want, _ := f.Receipt(t.Context(), testCID("x"))
 	got, err := client.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("x")})
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
-		t.Errorf("%v %s", err, diff)
+		t.Errorf("error %v; receipt (-want +got):\n%s", err, diff)
 	}
 	if _, err := client.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("none")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("of what is not pinned: %v", err)
@@ -94,12 +94,12 @@ func TestAuditThroughTheClient(t *testing.T) {
 	got, err := client.Call(t.Context(), c, audit.Get, audit.Query{Since: 48 * time.Hour, Challenges: 2})
 	want, _ := f.Audit(t.Context(), 48*time.Hour, 2)
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
-		t.Errorf("%v\n%s", err, diff)
+		t.Errorf("error %v; audit (-want +got):\n%s", err, diff)
 	}
 
 	for _, bad := range [][2]int{{0, 1}, {-1, 1}, {1, -1}, {1, 1001}} {
 		if _, err := client.Call(t.Context(), c, audit.Get, audit.Query{Since: time.Duration(bad[0]) * time.Hour, Challenges: bad[1]}); pinset.KindOf(err) != pinset.KindInvalid {
-			t.Errorf("%v: %v", bad, err)
+			t.Errorf("hours and challenges %v: error = %v, want KindInvalid", bad, err)
 		}
 	}
 }
@@ -127,8 +127,15 @@ func TestDeficitThroughTheClient(t *testing.T) {
 		got = append(got, sum)
 	}
 
-	if len(got) != 2 || got[1].Short != 1 || !got[1].Since.Equal(f.short[1].Since) || !cmp.Equal(f.short[1].CID, got[1].CID, cids) {
-		t.Errorf("%+v", got)
+	switch {
+	case len(got) != 2:
+		t.Errorf("summaries = %+v, want 2", got)
+	case got[1].Short != 1:
+		t.Errorf("got[1].Short = %v, want 1", got[1].Short)
+	case !got[1].Since.Equal(f.short[1].Since):
+		t.Errorf("got[1].Since = %v, want %v", got[1].Since, f.short[1].Since)
+	case !cmp.Equal(f.short[1].CID, got[1].CID, cids):
+		t.Errorf("got[1].CID = %s, want %s", got[1].CID, f.short[1].CID)
 	}
 }
 

@@ -86,8 +86,17 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	}
 
 	got, change := reply.Pin, reply.Change
-	if time.Since(got.Created) > time.Minute || change == nil || change.Seq == 0 || change.Head != testCID("head").String() || change.Author != testPeer("self").String() {
-		t.Errorf("created %v, change %+v", got.Created, change)
+	switch {
+	case time.Since(got.Created) > time.Minute:
+		t.Errorf("Created = %v, want within the last minute", got.Created)
+	case change == nil:
+		t.Error("change is nil")
+	case change.Seq == 0:
+		t.Error("change.Seq = 0, want more")
+	case change.Head != testCID("head").String():
+		t.Errorf("change.Head = %v, want %v", change.Head, testCID("head").String())
+	case change.Author != testPeer("self").String():
+		t.Errorf("change.Author = %v, want %v", change.Author, testPeer("self").String())
 	}
 
 	want.Created, want.Rescued = got.Created, true
@@ -220,9 +229,19 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 
 	want := s.Self(ctx)
 	self, err := c.Self(ctx)
-	if err != nil || self.ClusterID != "bafycluster" || self.ClusterName != "home" || len(self.Peers) != 2 || cmp.Diff(want, self.Peer, same) != "" {
-		t.Errorf("self: %+v, %v\n%s", self, err, cmp.Diff(want, self.Peer, same))
+	switch {
+	case err != nil:
+		t.Error(err)
+	case self.ClusterID != "bafycluster":
+		t.Errorf("self.ClusterID = %q, want %q", self.ClusterID, "bafycluster")
+	case self.ClusterName != "home":
+		t.Errorf("self.ClusterName = %q, want %q", self.ClusterName, "home")
+	case len(self.Peers) != 2:
+		t.Errorf("self.Peers = %+v, want two", self.Peers)
+	case !cmp.Equal(want, self.Peer, same):
+		t.Errorf("self.Peer (-want +got):\n%s", cmp.Diff(want, self.Peer, same))
 	}
+
 	if diff := cmp.Diff(all(t, s.Peers(ctx)), all(t, c.Peers(ctx)), same); diff != "" {
 		t.Errorf("peers (-want +got)\n%s", diff)
 	}
@@ -359,8 +378,15 @@ func conformData(t *testing.T, s *served, c *client.Client) {
 	if v, err := c.Verify(ctx); err != nil || !slices.Equal(v.Damaged, []cid.Cid{testCID("damaged")}) || v.Time.IsZero() {
 		t.Errorf("Verify returned %v, %v", v, err)
 	}
-	if keys, freed, err := c.GC(ctx); err != nil || len(keys) != 2 || !keys[1].Equals(testCID("b")) || freed != 1000 {
-		t.Errorf("gc: %v, %d bytes freed, %v", keys, freed, err)
+	switch keys, freed, err := c.GC(ctx); {
+	case err != nil:
+		t.Errorf("gc: %v", err)
+	case len(keys) != 2:
+		t.Errorf("gc: keys = %+v, want two", keys)
+	case !keys[1].Equals(testCID("b")):
+		t.Errorf("gc: keys[1] = %v, want %v", keys[1], testCID("b"))
+	case freed != 1000:
+		t.Errorf("gc: bytes freed = %v, want 1000", freed)
 	}
 }
 
@@ -415,8 +441,15 @@ func last[T any](seq iter.Seq2[T, error]) (n int, err error) {
 func sameError(t *testing.T, what string, err error, k pinset.Kind) {
 	t.Helper()
 	var mine *pinset.Error
-	if !errors.As(err, &mine) || mine.Kind != k || mine.Hint != "mend it" || !strings.Contains(err.Error(), "store: broken") {
-		t.Errorf("%s: %v (%s, hint %q), want store: broken (%s, hint \"mend it\")", what, err, pinset.KindOf(err).Info().Name, pinset.HintOf(err), k.Info().Name)
+	switch {
+	case !errors.As(err, &mine):
+		t.Errorf("%s: error = %v, want a pinset.Error", what, err)
+	case mine.Kind != k:
+		t.Errorf("%s: kind = %s, want %s", what, mine.Kind.Info().Name, k.Info().Name)
+	case mine.Hint != "mend it":
+		t.Errorf("%s: hint = %q, want %q", what, mine.Hint, "mend it")
+	case !strings.Contains(err.Error(), "store: broken"):
+		t.Errorf("%s: error = %v, want %q in it", what, err, "store: broken")
 	}
 }
 
@@ -436,7 +469,7 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 	s.adminCalls = nil
 	for what, err := range map[string]error{"drain": client.Do(ctx, c, members.Drain, members.ByID{ID: bob}), "undrain": client.Do(ctx, c, members.Undrain, members.ByID{ID: bob}), "role": client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: "keeper"})} {
 		if err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s failed: %v", what, err)
 		}
 	}
 
@@ -462,7 +495,7 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 
 	slices.Sort(s.adminCalls)
 	if diff := cmp.Diff([]string{"drain " + bob.String(), "map[grace:1h]", "pause 0s " + testPeer("self").String(), "pause 2h0m0s " + testPeer("self").String(), "resume " + testPeer("self").String(), "role keeper " + bob.String(), "undrain " + bob.String()}, s.adminCalls); diff != "" {
-		t.Error(diff)
+		t.Errorf("calls (-want +got):\n%s", diff)
 	}
 }
 

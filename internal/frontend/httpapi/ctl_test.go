@@ -69,7 +69,7 @@ func TestClusterCtl(t *testing.T) {
 		out, err := exec.CommandContext(ctx, ctl, args...).CombinedOutput()
 		cancel()
 		if (err != nil) != row.fail {
-			t.Errorf("%s: %v\n%s", row.args, err, out)
+			t.Errorf("%s: error = %v, want failure: %t\n%s", row.args, err, row.fail, out)
 		}
 		for _, word := range row.says {
 			if !strings.Contains(string(out), word) {

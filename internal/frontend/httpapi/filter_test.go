@@ -37,7 +37,8 @@ func listInPages(t *testing.T, c *client.Client, filter url.Values, status strin
 				n++
 			}
 		}
-		if limit > 0 && (n > limit || more && n != limit) {
+		wrongLength := n > limit || more && n != limit
+		if limit > 0 && wrongLength {
 			t.Fatalf("a page of %d lines, limit %d, more %v", n, limit, more)
 		}
 	}

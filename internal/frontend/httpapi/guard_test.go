@@ -52,19 +52,28 @@ func ask(t *testing.T, client *http.Client, method, address string, header ...st
 
 	resp, err := client.Do(r)
 	if err != nil {
-		t.Fatalf("%s %s: %v", method, address, err)
+		t.Fatalf("send %s %s: %v", method, address, err)
 	}
 	defer resp.Body.Close()
 
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
-		t.Fatalf("%s %s: %v", method, address, err)
+		t.Fatalf("%s %s: read the body: %v", method, address, err)
 	}
 
 	var p api.Problem
 	if resp.StatusCode >= 400 && method != http.MethodHead {
-		if err := json.Unmarshal(body, &p); err != nil || p.Code != resp.StatusCode || p.Status != resp.StatusCode || p.Message == "" || p.Type == "" {
+		switch err := json.Unmarshal(body, &p); {
+		case err != nil:
 			t.Errorf("%s %s: %d with body %s: no problem JSON (%v)", method, address, resp.StatusCode, body, err)
+		case p.Code != resp.StatusCode:
+			t.Errorf("%s %s: Code = %v, want %v", method, address, p.Code, resp.StatusCode)
+		case p.Status != resp.StatusCode:
+			t.Errorf("%s %s: Status = %v, want %v", method, address, p.Status, resp.StatusCode)
+		case p.Message == "":
+			t.Errorf("%s %s: Message is empty", method, address)
+		case p.Type == "":
+			t.Errorf("%s %s: Type is empty", method, address)
 		}
 	}
 	return resp.StatusCode, resp.Header, p
@@ -97,7 +106,9 @@ func TestCSRFMatrix(t *testing.T) {
 			for _, o := range origins {
 				for _, ref := range referers {
 					for _, ua := range agents {
-						refused := !o.good || !ref.good || o.header == "" && ref.header == "" && !ua.good
+						onlyAgent := o.header == "" && ref.header == ""
+						badAgent := onlyAgent && !ua.good
+						refused := !o.good || !ref.good || badAgent
 						if !refused {
 							continue // other tests cover requests that are allowed
 						}
@@ -225,10 +236,16 @@ func TestRights(t *testing.T) {
 				if code != 403 {
 					t.Errorf("%s %s with token %q: %d", r.method, r.path, token, code)
 				}
-			case granted && (code == 401 || code == 403), !granted && code != 403:
-				t.Errorf("%s %s with token %q: %d %s", r.method, r.path, token, code, p.Message)
-			case !granted && !(strings.Contains(p.Message, token) && strings.Contains(p.Message, r.path) && strings.Contains(p.Message, string(r.scope))):
-				t.Errorf("%s %s with token %q: %q does not name user, endpoint and scope", r.method, r.path, token, p.Message)
+			case granted && (code == 401 || code == 403):
+				t.Errorf("%s %s with token %q: %d %s, want access", r.method, r.path, token, code, p.Message)
+			case !granted && code != 403:
+				t.Errorf("%s %s with token %q: %d %s, want 403", r.method, r.path, token, code, p.Message)
+			case !granted:
+				for _, part := range []string{token, r.path, string(r.scope)} {
+					if !strings.Contains(p.Message, part) {
+						t.Errorf("%s %s with token %q: %q does not name %q", r.method, r.path, token, p.Message, part)
+					}
+				}
 			}
 
 			if (code == 401 || code == 403) && s.count() != before {
@@ -338,7 +355,7 @@ func TestUnknownPathsAndMethods(t *testing.T) {
 	s := serve(t, Config{})
 	for _, row := range [][2]string{{"GET", "/nothing"}, {"GET", "/id//"}, {"GET", "/pins/../id"}, {"GET", "/version/../config"}} {
 		if code, _, p := ask(t, http.DefaultClient, row[0], s.tcp+row[1], "Authorization: Bearer admin"); code != 404 {
-			t.Errorf("%s: %d %s", row, code, p.Message)
+			t.Errorf("%s: status = %d (%s), want 404", row, code, p.Message)
 		}
 	}
 
@@ -413,7 +430,7 @@ func TestAddresses(t *testing.T) {
 	} {
 		s, err := New(row.cfg, Deps{})
 		if pinset.KindOf(err) != row.kind || !strings.Contains(err.Error(), row.says) {
-			t.Errorf("%s: %v (%s)", row.name, err, pinset.KindOf(err).Info().Name)
+			t.Errorf("%s: error = %v (%s), want %q (%s)", row.name, err, pinset.KindOf(err).Info().Name, row.says, row.kind.Info().Name)
 		}
 		if row.kind != pinset.KindInvalid && pinset.HintOf(err) == "" {
 			t.Errorf("%s: no hint", row.name)

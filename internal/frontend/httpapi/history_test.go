@@ -73,8 +73,15 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 
 	s.merged[0].Contested = append(s.merged[0].Contested, history.ContestedPin{CID: testCID("news/a").String(), Winner: testPeer("bob")})
 	got, err := client.Get(t.Context(), client.New(s.tcp, "alice"), history.ListMerges)
-	if err != nil || len(got) != 1 || len(got[0].Contested) != 1 || got[0].Contested[0].Owner != "alice" {
-		t.Errorf("who is bound to an owner sees of the merges %+v, %v", got, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case len(got) != 1:
+		t.Errorf("alice sees the merges %+v, want one", got)
+	case len(got[0].Contested) != 1:
+		t.Errorf("got[0].Contested = %+v, want one", got[0].Contested)
+	case got[0].Contested[0].Owner != "alice":
+		t.Errorf("got[0].Contested[0].Owner = %q, want %q", got[0].Contested[0].Owner, "alice")
 	}
 }
 

@@ -126,8 +126,13 @@ func TestWhatIPFSClusterIgnoresHasNoEffect(t *testing.T) {
 		for _, f := range s.Health() {
 			named = f.Detail
 		}
-		if got != tc.want || !strings.Contains(named, tc.named) || tc.named == "" && named != "" {
-			t.Errorf("%s by %s: %q is left, and health names %q", tc.request, tc.agent, got, named)
+		switch {
+		case got != tc.want:
+			t.Errorf("%s by %s: %q is left, want %q", tc.request, tc.agent, got, tc.want)
+		case !strings.Contains(named, tc.named):
+			t.Errorf("%s by %s: health names %q, want %q", tc.request, tc.agent, named, tc.named)
+		case tc.named == "" && named != "":
+			t.Errorf("%s by %s: health names %q, want nothing", tc.request, tc.agent, named)
 		}
 	}
 }

@@ -39,9 +39,19 @@ func TestLinksThroughTheClient(t *testing.T) {
 	c := client.New(serve(t, Config{}).socket, "")
 	defer c.Close()
 	all, err := client.Get(t.Context(), c, link.List)
-	if err != nil || len(all.Links) != 1 || all.Links[0].Quota != 1000 || all.Uses == nil || all.Uses.Name != "north" {
-		t.Errorf("links: %+v, %v", all, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case len(all.Links) != 1:
+		t.Errorf("all.Links = %+v, want one", all.Links)
+	case all.Links[0].Quota != 1000:
+		t.Errorf("all.Links[0].Quota = %v, want 1000", all.Links[0].Quota)
+	case all.Uses == nil:
+		t.Error("all.Uses is nil")
+	case all.Uses.Name != "north":
+		t.Errorf("all.Uses.Name = %q, want %q", all.Uses.Name, "north")
 	}
+
 	if tree, err := client.Get(t.Context(), c, link.GetTree); err != nil || len(tree) != 2 || tree[1].Depth != 1 {
 		t.Errorf("tree: %+v, %v", tree, err)
 	}

@@ -52,7 +52,7 @@ func TestMirrorsThroughTheClient(t *testing.T) {
 		got, err := client.Get(t.Context(), c, cluster.ListMirrors)
 		want, _ := f.Mirrors(t.Context())
 		if diff := cmp.Diff(want, got, same); diff != "" || err != nil || got[0].Of != of {
-			t.Errorf("%q: %v\n%s", of, err, diff)
+			t.Errorf("mirrors = %+v, %v; want the first to be of %q (-want +got):\n%s", got, err, of, diff)
 		}
 		if err := client.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: of}); err != nil {
 			t.Fatal(err)

@@ -75,9 +75,9 @@ func TestExplainHidesPinsOfOtherOwners(t *testing.T) {
 	defer c.Close()
 	e, err := client.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
 	if err != nil || len(e.Pins) != 1 || e.Pins[0].Name != "hers" {
-		t.Errorf("%+v, %v", e, err)
+		t.Errorf("explanation = %+v, %v; want only the pin \"hers\"", e, err)
 	}
 	if o, err := client.Call(t.Context(), c, plan.Get, plan.Query{}); err != nil || o.Pins != 3 || len(o.Below) != 0 {
-		t.Errorf("%+v, %v", o, err)
+		t.Errorf("Pins = %d, Below = %+v, error %v; want 3 and none", o.Pins, o.Below, err)
 	}
 }

@@ -119,7 +119,7 @@ func TestBadBodies(t *testing.T) {
 		r.Header.Set("Content-Type", row.kind)
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
-			t.Fatalf("%s: %v", row.name, err)
+			t.Fatalf("%s: send the request: %v", row.name, err)
 		}
 
 		body, _ := io.ReadAll(resp.Body)

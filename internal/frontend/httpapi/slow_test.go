@@ -114,7 +114,7 @@ func TestSlowAddIsWaitedFor(t *testing.T) {
 
 		answer, err := io.ReadAll(c)
 		if err != nil || !strings.Contains(string(answer), `"one"`) {
-			t.Errorf("%q, %v", answer, err)
+			t.Errorf("answer = %q, %v; want \"one\" in it", answer, err)
 		}
 	})
 	if f.files["one"] != "abc" {

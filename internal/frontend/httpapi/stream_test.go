@@ -296,8 +296,15 @@ func TestInterruptedDownloads(t *testing.T) {
 	}
 
 	raw, err := io.ReadAll(body)
-	if string(raw) != "some" || pinset.KindOf(err) != pinset.KindUnavailable || pinset.HintOf(err) != "wait" || !strings.Contains(fmt.Sprint(err), "nobody has it") {
-		t.Errorf("%q, %v", raw, err)
+	switch {
+	case string(raw) != "some":
+		t.Errorf("body = %q, want %q", string(raw), "some")
+	case pinset.KindOf(err) != pinset.KindUnavailable:
+		t.Errorf("error = %v, want KindUnavailable", err)
+	case pinset.HintOf(err) != "wait":
+		t.Errorf("hint = %q, want %q", pinset.HintOf(err), "wait")
+	case !strings.Contains(fmt.Sprint(err), "nobody has it"):
+		t.Errorf("error = %v, want %q in it", err, "nobody has it")
 	}
 
 	_ = body.Close()
@@ -334,7 +341,7 @@ func TestHealthAnswers(t *testing.T) {
 		s.entries = row.entries
 		code, body, err := bare(t, row.method, s.tcp+"/health"+row.query, "", row.header...)
 		if code != row.code || err != nil || !strings.Contains(body, row.says) {
-			t.Errorf("%s: %d %s, %v", row.name, code, body, err)
+			t.Errorf("%s: response = %d %s, %v; want %d with %q", row.name, code, body, err, row.code, row.says)
 		}
 		if row.header == nil && strings.Contains(body, "secret") {
 			t.Errorf("%s: told %s", row.name, body)
@@ -408,7 +415,7 @@ func BenchmarkList(b *testing.B) {
 			for b.Loop() {
 				got, err := last(c.Pins(context.Background()))
 				if err != nil || got != n {
-					b.Fatal(got, err)
+					b.Fatalf("read %d pins, %v; want %d", got, err, n)
 				}
 			}
 			b.ReportMetric(float64(n)*float64(b.N)/b.Elapsed().Seconds(), "pins/s")
@@ -433,7 +440,7 @@ func BenchmarkList(b *testing.B) {
 
 			_ = resp.Body.Close()
 			if lines != n || !errors.Is(err, io.EOF) {
-				b.Fatal(lines, err)
+				b.Fatalf("read %d lines, %v; want %d and EOF", lines, err, n)
 			}
 		}
 		b.ReportMetric(float64(n)*float64(b.N)/b.Elapsed().Seconds(), "pins/s")
@@ -515,7 +522,7 @@ func TestMediaForWebPages(t *testing.T) {
 	} {
 		code, body, err := bare(t, "GET", s.tcp+"/data/"+testCID("film").String()+"?type="+url.QueryEscape(row.kind), "", "Authorization: Bearer reader", "Range: "+row.part)
 		if code != row.code || err != nil || !strings.Contains(body, row.body) {
-			t.Errorf("%s %s: %d %s, %v", row.kind, row.part, code, body, err)
+			t.Errorf("%s %s: response = %d %s, %v; want %d with %q", row.kind, row.part, code, body, err, row.code, row.body)
 		}
 	}
 }

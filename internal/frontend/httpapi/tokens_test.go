@@ -22,18 +22,25 @@ func TestTokensThroughTheClient(t *testing.T) {
 	made, err := c.AddToken(ctx, want, "")
 	want.ID = made.ID
 	if err != nil || made.Text != "text of "+made.ID {
-		t.Fatalf("%v, %v", made, err)
+		t.Fatalf("text of the token = %q, %v; want %q", made.Text, err, "text of "+made.ID)
 	}
 	if diff := cmp.Diff(want, made.Token, same); diff != "" {
-		t.Error(diff)
+		t.Errorf("token (-want +got):\n%s", diff)
 	}
 	if made, err := c.AddToken(ctx, api.Token{Scopes: []string{"gc"}}, "bearer:0123456789abcdef01234567"); err != nil || made.Text != "" {
 		t.Errorf("with a chosen secret: %v, %v", made, err)
 	}
 
 	all, err := c.Tokens(ctx)
-	if err != nil || len(all) != 2 || all[0].ID != made.ID || strings.Contains(fmt.Sprint(all), made.Text) {
-		t.Errorf("%v, %v", all, err)
+	switch {
+	case err != nil:
+		t.Error(err)
+	case len(all) != 2:
+		t.Errorf("tokens = %v, want 2", all)
+	case all[0].ID != made.ID:
+		t.Errorf("ID of the first token = %v, want %v", all[0].ID, made.ID)
+	case strings.Contains(fmt.Sprint(all), made.Text):
+		t.Errorf("the list reveals the token's text: %v", all)
 	}
 
 	s.mu.Lock()

@@ -82,7 +82,7 @@ func TestImportVerifiesExport(t *testing.T) {
 		s.imported = nil
 		out, err := c.Import(t.Context(), strings.NewReader(strings.Join(tc.lines, "\n")), pinset.ImportOptions{})
 		if err != nil {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("%s: import: %v", tc.name, err)
 			continue
 		}
 
@@ -92,16 +92,43 @@ func TestImportVerifiesExport(t *testing.T) {
 		}
 
 		at, part, _ := strings.Cut(tc.bad, ": ")
-		if len(s.imported) != tc.good || (tc.bad == "") != (out.Bad == 0) || !strings.HasPrefix(got, at) || !strings.Contains(got, part) {
-			t.Errorf("%s: %d pins, %q, want %d and %q", tc.name, len(s.imported), got, tc.good, tc.bad)
+		switch {
+		case len(s.imported) != tc.good:
+			t.Errorf("%s: %d pins imported, want %d", tc.name, len(s.imported), tc.good)
+		case (tc.bad == "") != (out.Bad == 0):
+			t.Errorf("%s: %d bad lines (%q), want some: %t", tc.name, out.Bad, got, tc.bad != "")
+		case !strings.HasPrefix(got, at) || !strings.Contains(got, part):
+			t.Errorf("%s: first bad line = %q, want %q", tc.name, got, tc.bad)
 		}
-		if out.Signed != (tc.bad == "" || tc.name == "something follows") || tc.bad == "" && (out.Source != "pinfold" || !out.Member || out.By != s.key.ID().String()) {
-			t.Errorf("%s: %+v", tc.name, out)
+
+		intact := tc.bad == ""
+		signed := intact || tc.name == "something follows"
+		switch {
+		case out.Signed != signed:
+			t.Errorf("%s: Signed = %t, want %t", tc.name, out.Signed, signed)
+		case intact && out.Source != "pinfold":
+			t.Errorf("%s: Source = %q, want pinfold", tc.name, out.Source)
+		case intact && !out.Member:
+			t.Errorf("%s: Member = false, want true", tc.name)
+		case intact && out.By != s.key.ID().String():
+			t.Errorf("%s: By = %s, want %s", tc.name, out.By, s.key.ID())
 		}
 
 		for _, p := range s.imported {
-			if was, same := s.pins[p.Key()]; tc.bad == "" && (!same || p.Name != was.Name || p.Owner != was.Owner || p.Metadata["k"] != was.Metadata["k"] || p.Size != was.Size) {
-				t.Errorf("%s: %+v, was %+v", tc.name, p, was)
+			if !intact {
+				break
+			}
+			switch was, same := s.pins[p.Key()]; {
+			case !same:
+				t.Errorf("%s: imported %+v, which was not exported", tc.name, p)
+			case p.Name != was.Name:
+				t.Errorf("%s: Name = %q, want %q", tc.name, p.Name, was.Name)
+			case p.Owner != was.Owner:
+				t.Errorf("%s: Owner = %q, want %q", tc.name, p.Owner, was.Owner)
+			case p.Metadata["k"] != was.Metadata["k"]:
+				t.Errorf("%s: Metadata[k] = %v, want %v", tc.name, p.Metadata["k"], was.Metadata["k"])
+			case p.Size != was.Size:
+				t.Errorf("%s: Size = %v, want %v", tc.name, p.Size, was.Size)
 			}
 		}
 	}
@@ -127,15 +154,31 @@ func TestImportReportsInvalidLines(t *testing.T) {
 		lines := fmt.Sprintf("{\"cid\":%q}\n%s\n{\"cid\":%q}\n", id, tc.line, id)
 		s.imported = nil
 		out, err := client.New(s.socket, "").Import(t.Context(), strings.NewReader(lines), pinset.ImportOptions{})
-		if err != nil || out.Bad != 1 || out.BadLines[0].Line != 2 || !strings.Contains(out.BadLines[0].Error+out.BadLines[0].Value, tc.want) || len(s.imported) != 2 {
-			t.Errorf("%s: %+v, %v, %d imported", tc.name, out, err, len(s.imported))
+		switch {
+		case err != nil:
+			t.Errorf("%s: import: %v", tc.name, err)
+		case out.Bad != 1:
+			t.Errorf("%s: out.Bad = %v, want 1", tc.name, out.Bad)
+		case out.BadLines[0].Line != 2:
+			t.Errorf("%s: out.BadLines[0].Line = %v, want 2", tc.name, out.BadLines[0].Line)
+		case !strings.Contains(out.BadLines[0].Error+out.BadLines[0].Value, tc.want):
+			t.Errorf("%s: bad line = %+v, want %q in it", tc.name, out.BadLines[0], tc.want)
+		case len(s.imported) != 2:
+			t.Errorf("%s: imported = %+v, want two", tc.name, s.imported)
 		}
 	}
 
 	many := bytes.Repeat([]byte("x\n"), 500)
 	out, err := client.New(s.socket, "").Import(t.Context(), bytes.NewReader(many), pinset.ImportOptions{DryRun: true})
-	if err != nil || out.Bad != 500 || len(out.BadLines) != pinset.MaxBadLines || !out.DryRun {
-		t.Errorf("many wrong lines: %d, %d named, %v", out.Bad, len(out.BadLines), err)
+	switch {
+	case err != nil:
+		t.Errorf("many wrong lines: %v", err)
+	case out.Bad != 500:
+		t.Errorf("many wrong lines: out.Bad = %v, want 500", out.Bad)
+	case len(out.BadLines) != pinset.MaxBadLines:
+		t.Errorf("many wrong lines: len(out.BadLines) = %d, want %d", len(out.BadLines), pinset.MaxBadLines)
+	case !out.DryRun:
+		t.Error("many wrong lines: out.DryRun = false, want true")
 	}
 
 	long := strings.NewReader("\n" + strings.Repeat("x", maxLine+1))

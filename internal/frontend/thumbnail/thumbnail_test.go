@@ -111,7 +111,7 @@ func TestBlackAndWhiteScansGetThumbnails(t *testing.T) {
 
 	for format, file := range map[string][]byte{"PNG": asPNG.Bytes(), "TIFF": asTIFF} {
 		if _, err := NewMaker(1<<20).Get(t.Context(), fileOf(file)); err != nil {
-			t.Errorf("%s: %v", format, err)
+			t.Errorf("thumbnail of a %s: %v", format, err)
 		}
 	}
 }

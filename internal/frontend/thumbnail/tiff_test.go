@@ -91,7 +91,7 @@ func TestTIFFThatCannotBeReadIsTriedAgain(t *testing.T) {
 		return open(offset)
 	}
 	if _, err := NewMaker(1<<20).Get(t.Context(), f); !errors.Is(err, lost) {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want %v", err, lost)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestAFileIsNotReadAgainAndAgain(t *testing.T) {
 		_, err = r.ReadAt(make([]byte, 1), i%pieces*pieceSize)
 	}
 	if err != errReadAgain {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want %v", err, errReadAgain)
 	}
 }
 

@@ -187,7 +187,7 @@ func TestAddFromIPFS(t *testing.T) {
 		b.await("document.getElementById('notice') !== null")
 		a.mu.Lock()
 		if got := strings.Join(a.requests, " "); !strings.Contains(got, "POST /pins/"+id+"?merge=true") || strings.Contains(address, "Sea") != strings.Contains(got, "name=Sea.jpg") {
-			t.Errorf("%s: %s", address, got)
+			t.Errorf("%s: requests = %s, want a pin with merge=true, named Sea.jpg exactly if the address says so", address, got)
 		}
 		a.mu.Unlock()
 	}

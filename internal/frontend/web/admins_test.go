@@ -27,7 +27,7 @@ func TestOnlyAdminAppointsSecondOne(t *testing.T) {
 	b.press("Make admin")
 	b.sees("now has a second admin")
 	if got := a.lastRequest(); got != "POST /peers/"+testPeer("attic").String()+"/role?role=admin" {
-		t.Error(got)
+		t.Errorf("last request = %q, want the one that makes attic an admin", got)
 	}
 }
 

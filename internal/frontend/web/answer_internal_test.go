@@ -87,7 +87,7 @@ func TestStoppedBackupIsNotGreen(t *testing.T) {
 	for _, code := range []string{"source-stopped", "source-inactive", "source-failed", "source-overdue", "source-held", "source-incomplete"} {
 		f := health.Finding{Code: code, Severity: health.Warning, Title: `source "Photos" is no longer saved`}
 		if tone, title := answerWith(f); tone != toneShort || title != `Source "Photos" is no longer saved` {
-			t.Errorf("%s: %s, %q", code, tone, title)
+			t.Errorf("%s: tone %s, title %q; want %s and the finding's title, capitalised", code, tone, title, toneShort)
 		}
 		f.Peer, f.Severity = "bob", health.Note
 		if tone, title := answerWith(f); tone != toneSafe || title != "Your item is safe" {
@@ -99,7 +99,7 @@ func TestStoppedBackupIsNotGreen(t *testing.T) {
 func TestAloneInANewArchiveIsNeitherAnAlarmNorSafe(t *testing.T) {
 	o := concluded(overview.Overview{State: pinset.StateShortOfCopies, New: true})
 	if a := answerTo(o, time.Now(), false); a.Tone != toneBusy || a.Actions[0] != inviteSomeone {
-		t.Errorf("%+v", a)
+		t.Errorf("tone %s, actions %+v; want %s, and first to invite someone", a.Tone, a.Actions, toneBusy)
 	}
 }
 

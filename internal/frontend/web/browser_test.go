@@ -233,7 +233,7 @@ func eval[T any](b *tab, script string) T {
 	b.t.Helper()
 	v, err := chromedp.Run(b.ctx, chromedp.Evaluate[T](script, func(p *runtime.EvaluateParams) { p.AwaitPromise = new(true) }))
 	if err != nil {
-		b.t.Errorf("%s: %v", script[:min(len(script), 200)], err)
+		b.t.Errorf("evaluate %s: %v", script[:min(len(script), 200)], err)
 	}
 	return v
 }

@@ -278,7 +278,10 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		}
 
 		waits := slices.ContainsFunc(it.Missing, func(m judge.MissingCopy) bool { return m.Peer.String() == q.Get("peer") })
-		if s := q.Get("state"); s != "" && !strings.Contains(s, it.State.String()) || q.Get("here") == "true" && !here || q.Get("peer") != "" && !waits {
+		otherState := q.Get("state") != "" && !strings.Contains(q.Get("state"), it.State.String())
+		elsewhere := q.Get("here") == "true" && !here
+		otherPeer := q.Get("peer") != "" && !waits
+		if otherState || elsewhere || otherPeer {
 			continue
 		}
 		page.Items = append(page.Items, it)

@@ -36,7 +36,7 @@ func TestLeafTableKnowsWhatWasAddedAndNothingElse(t *testing.T) {
 
 			info, err := os.Stat(table.path)
 			if err != nil || info.Size() > 200*count {
-				t.Fatal(info, err)
+				t.Fatalf("the table's file is %+v, %v; want at most %d bytes", info, err, 200*count)
 			}
 			if err := spoil(table.path, info.Size()); err != nil {
 				t.Fatal(err)
@@ -53,8 +53,11 @@ func TestLeafTableKnowsWhatWasAddedAndNothingElse(t *testing.T) {
 			for i := range 2 * count {
 				size, known := table.size(hashOf(i))
 				mayBeLost := i < count && name != "intact"
-				if known && size != i || known != (i != count) && !mayBeLost {
-					t.Fatalf("block %d: size %d, known: %v", i, size, known)
+				switch {
+				case known && size != i:
+					t.Fatalf("block %d: size = %d, want %d", i, size, i)
+				case known != (i != count) && !mayBeLost:
+					t.Fatalf("block %d: known = %t, want %t", i, known, i != count)
 				}
 			}
 		})

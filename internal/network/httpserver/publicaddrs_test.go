@@ -25,7 +25,7 @@ func TestPublicAddrs(t *testing.T) {
 		"/ip4/8.8.8.8/tcp/4001" + id + "/p2p-circuit/ip4/10.0.0.1/tcp/80": false,
 	} {
 		if got := len(PublicAddrs([]string{addr + id})) == 1; got != want {
-			t.Errorf("%s: got %v", addr, got)
+			t.Errorf("%s: public = %v, want %v", addr, got, want)
 		}
 	}
 }

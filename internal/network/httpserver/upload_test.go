@@ -45,7 +45,7 @@ func TestUploadRecognisesADirectoryWithoutAName(t *testing.T) {
 			}
 			roots = append(roots, entries.Name())
 			if err := files.Walk(entries.Node(), func(string, files.Node) error { return nil }); err != nil {
-				t.Errorf("%s: %v", tc.name, err)
+				t.Errorf("%s: walk: %v", tc.name, err)
 			}
 		}
 

@@ -94,7 +94,7 @@ func TestPlacesOfOneSearch(t *testing.T) {
 		l := New(configured())
 		l.Prove(tc.addrs)
 		if got := l.Proven(maxProven); len(got) != tc.want {
-			t.Errorf("%s: %s", name, got)
+			t.Errorf("%s: proven nodes = %s, want %d", name, got, tc.want)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestWhatSurvivesRestart(t *testing.T) {
 
 		l := Open(path, tc.after, log)
 		if got := l.Proven(maxProven); len(got) != tc.want || (l == nil) != (tc.after == nil) {
-			t.Errorf("%s: %s", name, got)
+			t.Errorf("%s: proven nodes = %s, list is nil: %t; want %d, %t", name, got, l == nil, tc.want, tc.after == nil)
 		}
 	}
 }

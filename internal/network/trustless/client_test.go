@@ -79,7 +79,7 @@ func TestErrorsNameNoAddress(t *testing.T) {
 		&net.OpError{Op: "read", Source: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 5)}, Err: net.ErrClosed},
 	} {
 		if text := withoutAddresses(err).Error(); strings.Contains(text, "10.0.0.") {
-			t.Error(text)
+			t.Errorf("the error still names an address: %s", text)
 		}
 	}
 }

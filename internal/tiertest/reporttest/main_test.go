@@ -39,6 +39,6 @@ a_test.go:1: wrong
 	r.read(strings.NewReader(events))
 	r.print(&got)
 	if diff := cmp.Diff(want, got.String()); diff != "" {
-		t.Error(diff)
+		t.Errorf("report (-want +got):\n%s", diff)
 	}
 }

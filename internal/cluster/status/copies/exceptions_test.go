@@ -37,9 +37,16 @@ func TestExceptionsAreExact(t *testing.T) {
 
 	x := NewExceptions(entries...)
 	for hash, why := range reasons {
-		if !x.Has(hash, why) || x.Lacks(hash) != (why <= Refused) || x.Refuses(hash) != (why == Refused || why == RefusedTemporary) {
+		refused := why == Refused || why == RefusedTemporary
+		switch {
+		case !x.Has(hash, why):
 			t.Fatalf("%x has lost its reason %d", hash, why)
+		case x.Lacks(hash) != (why <= Refused):
+			t.Fatalf("Lacks(%x) = %t for reason %d, want the opposite", hash, x.Lacks(hash), why)
+		case x.Refuses(hash) != refused:
+			t.Fatalf("Refuses(%x) = %t for reason %d, want %t", hash, x.Refuses(hash), why, refused)
 		}
+
 		if other := rnd.Uint64(); x.Lacks(other) {
 			t.Fatalf("%x was never added", other)
 		}

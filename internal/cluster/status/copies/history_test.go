@@ -36,9 +36,13 @@ func TestStatusReportsFormAChain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if hash := HashOf(before); before == nil && s.PrevHash != nil || before != nil && !bytes.Equal(s.PrevHash, hash[:]) {
-			t.Errorf("seq %d names %x before it", s.Seq, s.PrevHash)
+		switch hash := HashOf(before); {
+		case before == nil && s.PrevHash != nil:
+			t.Errorf("seq %d: PrevHash = %x, want none", s.Seq, s.PrevHash)
+		case before != nil && !bytes.Equal(s.PrevHash, hash[:]):
+			t.Errorf("seq %d: PrevHash = %x, want %x", s.Seq, s.PrevHash, hash)
 		}
+
 		before = raw
 	}
 
@@ -53,7 +57,7 @@ func TestStatusReportsFormAChain(t *testing.T) {
 
 	say()
 	if rows := must(b.Earlier(ctx, c.ID(0))); len(rows) != 1 || rows[0].Seq != 4 || !bytes.Equal(rows[0].Raw, before) {
-		t.Errorf("%+v", rows)
+		t.Errorf("earlier reports = %+v, want only report 4, unchanged", rows)
 	}
 }
 
@@ -116,7 +120,16 @@ func TestHistoryIsThinnedOut(t *testing.T) {
 	}
 
 	seqs := must(openHistory(t.Context(), st)).seqs[id]
-	if n := len(seqs); n > maxKept || n < maxKept/2 || seqs[0] != 1 || seqs[n-maxKept/4] != last+1-maxKept/4 || !slices.Equal(seqs, h.seqs[id]) {
-		t.Errorf("%d reports are left: %d", n, seqs)
+	switch n := len(seqs); {
+	case n > maxKept:
+		t.Errorf("reports left = %v, want at most %v", n, maxKept)
+	case n < maxKept/2:
+		t.Errorf("reports left = %v, want at least %v", n, maxKept/2)
+	case seqs[0] != 1:
+		t.Errorf("oldest report = %v, want 1", seqs[0])
+	case seqs[n-maxKept/4] != last+1-maxKept/4:
+		t.Errorf("reports left = %d, want all of the newest %d", seqs, maxKept/4)
+	case !slices.Equal(seqs, h.seqs[id]):
+		t.Errorf("reports after reopening = %v, want %v", seqs, h.seqs[id])
 	}
 }

@@ -50,15 +50,15 @@ func TestStatusReportEncodingIsStable(t *testing.T) {
 	} {
 		raw, err := s.Seal(c.Keys[1], c.Founding.ID())
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("%s: seal: %v", name, err)
 		}
 
 		got, err := OpenStatusReport(c.Founding.ID(), raw)
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("%s: open: %v", name, err)
 		}
 		if diff := cmp.Diff(&s, got, equal); diff != "" {
-			t.Errorf("%s: %s", name, diff)
+			t.Errorf("%s: report (-want +got):\n%s", name, diff)
 		}
 
 		path := filepath.Join("testdata", name)
@@ -110,7 +110,7 @@ func TestInvalidStatusReportsAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := OpenStatusReport(c.Founding.ID(), raw); (err == nil) != (name == "nothing wrong") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error = %v, want one exactly if something is wrong", name, err)
 		}
 	}
 
@@ -131,7 +131,7 @@ func TestStatusReportOfNewerVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s, err := OpenStatusReport(c.Founding.ID(), raw); err != nil || s.Items != 5 {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("report = %+v, %v; want 5 items", s, err)
 	}
 }
 
@@ -296,7 +296,7 @@ func FuzzOpenStatusReport(f *testing.F) {
 			t.Fatal(err)
 		}
 		if got, err := OpenStatusReport(c.Founding.ID(), again); err != nil || !cmp.Equal(s, got, equal) {
-			t.Fatalf("%x: %v", payload, err)
+			t.Fatalf("report %x does not survive a round trip, error %v", payload, err)
 		}
 	})
 }
@@ -308,7 +308,7 @@ func TestReusedReportNumberIsNoticed(t *testing.T) {
 	lost, err := first.Sign(ctx, StatusReport{Items: 5})
 	own, err2 := restored.Sign(ctx, StatusReport{})
 	if err != nil || err2 != nil {
-		t.Fatal(err, err2)
+		t.Fatalf("sign: %v; sign after the restore: %v", err, err2)
 	}
 	if _, err := restored.Accept(ctx, own); err != nil || restored.IsBehind() {
 		t.Errorf("its own report makes it behind: %v", err)

@@ -117,7 +117,7 @@ func TestStateOfAnItem(t *testing.T) {
 			}
 
 			if got.State != tc.want || !cmp.Equal(causes, tc.missing) || got.Want != s.Copies+tc.short {
-				t.Errorf("got %+v", got)
+				t.Errorf("State = %v, causes = %v, Want = %v; want %v, %v, %v", got.State, causes, got.Want, tc.want, tc.missing, s.Copies+tc.short)
 			}
 		})
 	}
@@ -196,7 +196,7 @@ func TestDateAndOmittedEntries(t *testing.T) {
 	} {
 		for _, got := range []judge.Answer{judge.Item(withAllCopies(tc.pins...), judge.Circumstances{}, nil), judge.Complete(tc.pins)} {
 			if got.State != tc.state || !got.Until.Equal(tc.until) || !got.HasMinimum() {
-				t.Errorf("%s: got %+v", name, got)
+				t.Errorf("%s: State = %v, Until = %v, HasMinimum = %t; want %v, %v, true", name, got.State, got.Until, got.HasMinimum(), tc.state, tc.until)
 			}
 		}
 	}

@@ -74,9 +74,19 @@ func TestNothingIsSafeWhileCounting(t *testing.T) {
 
 		began := time.Now()
 		o := memberstest.Value(me.Overview(t.Context()))
-		if took := time.Since(began); took != 2*time.Second || !o.Counting || o.State != pinset.StateUnknown || o.Items != 10 || o.Age != 62*time.Second {
-			t.Errorf("after %s: %+v", took, o)
+		switch took := time.Since(began); {
+		case took != 2*time.Second:
+			t.Errorf("duration = %v, want %v", took, 2*time.Second)
+		case !o.Counting:
+			t.Error("Counting = false, want true")
+		case o.State != pinset.StateUnknown:
+			t.Errorf("State = %v, want %v", o.State, pinset.StateUnknown)
+		case o.Items != 10:
+			t.Errorf("Items = %v, want 10", o.Items)
+		case o.Age != 62*time.Second:
+			t.Errorf("Age = %v, want %v", o.Age, 62*time.Second)
 		}
+
 		if states := itemsInMetrics(me); states["safe"] != 0 || states["unknown"] != 10 {
 			t.Errorf("the metrics are %v", states)
 		}

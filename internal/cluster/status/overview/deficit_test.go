@@ -39,9 +39,17 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 			synctest.Wait() // for the requests of the background loops
 			asked := asker.Net.Questions()
 			d := clustertest.DeficitOf(t, asker)
-			if s := d[memberstest.CID(1)]; len(d) != short || s.Short != short || short > 0 && (clustertest.HoldingOf(s, r, h).Status != pinset.StatusClusterError || s.Since.IsZero()) {
-				t.Errorf("%s: the list is %+v", when, d)
+			switch s := d[memberstest.CID(1)]; {
+			case len(d) != short:
+				t.Errorf("%s: the list is %+v, want %d items", when, d, short)
+			case s.Short != short:
+				t.Errorf("%s: Short = %v, want %v", when, s.Short, short)
+			case short > 0 && clustertest.HoldingOf(s, r, h).Status != pinset.StatusClusterError:
+				t.Errorf("%s: the holder's status = %s, want %s", when, clustertest.HoldingOf(s, r, h).Status, pinset.StatusClusterError)
+			case short > 0 && s.Since.IsZero():
+				t.Errorf("%s: Since is not set", when)
 			}
+
 			if asker.Net.Questions() != asked {
 				t.Errorf("%s: requests were sent", when)
 			}

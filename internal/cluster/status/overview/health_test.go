@@ -220,7 +220,7 @@ func TestIncompleteStateIsNeverSafe(t *testing.T) {
 		check := func(when string, state pinset.State, title string) {
 			t.Helper()
 			if o := memberstest.Value(p.Overview(t.Context())); o.State != state || o.Title != title || (o.Verdict == pinset.VerdictOK) != (state == pinset.StateSafe) {
-				t.Errorf("%s: %s, %q", when, o.State, o.Title)
+				t.Errorf("%s: state %s, title %q, verdict %v; want %s, %q, and OK exactly if safe", when, o.State, o.Title, o.Verdict, state, title)
 			}
 		}
 
@@ -272,7 +272,7 @@ func TestNewPolicyDoesNotHideThatNoCopyIsOnline(t *testing.T) {
 
 		memberstest.Must(t, 0, p.SetPolicy(t.Context(), map[string]string{"trash": "200h"}))
 		if o := memberstest.Value(p.Overview(t.Context())); o.State != pinset.StateNoCopyOnline {
-			t.Errorf("%+v", o)
+			t.Errorf("state = %s, want %s", o.State, pinset.StateNoCopyOnline)
 		}
 	})
 }

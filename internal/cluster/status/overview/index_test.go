@@ -90,9 +90,16 @@ func TestItemsEqualAllPins(t *testing.T) {
 		}
 
 		for i, it := range page.Items {
-			if w := want[i]; q.Owned && it.Pin.Owner != "alice" || !it.Pin.Created.Equal(w.Created) && (q.Order == "" || q.Order == overview.ItemsOldest) ||
-				it.Pin.Name != w.Name && q.Order == overview.ItemsByName || it.Size != w.Size && q.Order == overview.ItemsLargest {
-				t.Fatalf("step %d, %+v: item %d is %+v, want %+v", step, q, i, it.Pin, w)
+			byAge := q.Order == "" || q.Order == overview.ItemsOldest
+			switch w := want[i]; {
+			case q.Owned && it.Pin.Owner != "alice":
+				t.Fatalf("step %d, %+v, item %d: Owner = %q, want alice", step, q, i, it.Pin.Owner)
+			case byAge && !it.Pin.Created.Equal(w.Created):
+				t.Fatalf("step %d, %+v, item %d: Created = %v, want %v", step, q, i, it.Pin.Created, w.Created)
+			case it.Pin.Name != w.Name && q.Order == overview.ItemsByName:
+				t.Fatalf("step %d, %+v, item %d: Name = %q, want %q", step, q, i, it.Pin.Name, w.Name)
+			case it.Size != w.Size && q.Order == overview.ItemsLargest:
+				t.Fatalf("step %d, %+v, item %d: Size = %d, want %d", step, q, i, it.Size, w.Size)
 			}
 		}
 	}
@@ -118,8 +125,17 @@ func TestFirstPageWithoutIndex(t *testing.T) {
 	s, q := memberstest.Value(c.Await(t.Context())), overview.ItemQuery{Limit: overview.MaxNewest / 2}
 	got, gotCIDs, ok := c.FirstPage(q, s)
 	want, wantCIDs, err := c.FindItems(t.Context(), q, s)
-	if !ok || err != nil || got.Total != want.Total || len(gotCIDs) != q.Limit || !slices.EqualFunc(gotCIDs, wantCIDs, cid.Cid.Equals) {
-		t.Errorf("%+v with %v, want %+v with %v, %v", got, gotCIDs, want, wantCIDs, err)
+	switch {
+	case !ok:
+		t.Error("FirstPage has no answer")
+	case err != nil:
+		t.Error(err)
+	case got.Total != want.Total:
+		t.Errorf("Total = %v, want %v", got.Total, want.Total)
+	case len(gotCIDs) != q.Limit:
+		t.Errorf("len(gotCIDs) = %d, want %d", len(gotCIDs), q.Limit)
+	case !slices.EqualFunc(gotCIDs, wantCIDs, cid.Cid.Equals):
+		t.Errorf("CIDs = %v, want %v", gotCIDs, wantCIDs)
 	}
 }
 

@@ -130,7 +130,7 @@ func BenchmarkManyItems(b *testing.B) {
 			c.DropIndex() // after the last page has made it in the background
 			b.StartTimer()
 			if page := items(b, overview.ItemQuery{}); page.All != *manyPins || page.Counts[pinset.StateSafe] != *manyPins {
-				b.Fatalf("%+v", page)
+				b.Fatalf("%d items with the states %v, want %d, all safe", page.All, page.Counts, *manyPins)
 			}
 		}
 	})
@@ -143,7 +143,7 @@ func BenchmarkManyItems(b *testing.B) {
 			time.Sleep(3 * time.Second) // the user reads the first page and types a word
 			b.StartTimer()
 			if page := items(b, overview.ItemQuery{Search: "holiday"}); page.All != *manyPins {
-				b.Fatalf("%+v", page)
+				b.Fatalf("All = %d, want %d", page.All, *manyPins)
 			}
 		}
 	})
@@ -155,7 +155,7 @@ func BenchmarkManyItems(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				if page := items(b, q); len(page.Items) == 0 {
-					b.Fatalf("%+v", page)
+					b.Fatalf("the page has no items: %+v", page)
 				}
 			}
 		})
@@ -170,7 +170,7 @@ func BenchmarkManyItems(b *testing.B) {
 		}
 		for b.Loop() {
 			if o, err := c.Overview(b.Context()); err != nil || o.Items != *manyPins || o.State != pinset.StateSafe {
-				b.Fatalf("%+v, %v", o, err)
+				b.Fatalf("%d items, state %s, error %v; want %d, safe", o.Items, o.State, err, *manyPins)
 			}
 		}
 	})
@@ -283,7 +283,7 @@ func BenchmarkManyVersions(b *testing.B) {
 	b.Run("overview", func(b *testing.B) {
 		for b.Loop() {
 			if o := memberstest.Value(c.Overview(b.Context())); o.State != pinset.StateSafe || o.Items != 1 {
-				b.Fatalf("%+v", o)
+				b.Fatalf("%d items, state %s; want 1, safe", o.Items, o.State)
 			}
 		}
 	})

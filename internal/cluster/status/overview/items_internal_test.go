@@ -53,7 +53,7 @@ func TestObstacles(t *testing.T) {
 		}
 		o.finish()
 		if got := o.Obstacles[0]; !got.Since.Equal(earlier) || !got.Retry.Equal(earlier) || got.Error != earlier.String() {
-			t.Errorf("%+v", got)
+			t.Errorf("obstacle = %+v, want %v in Since, Retry and Error", got, earlier)
 		}
 	}
 }

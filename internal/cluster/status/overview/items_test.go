@@ -32,12 +32,12 @@ func TestOverviewAgreesWithStatusAndHealth(t *testing.T) {
 			time.Sleep(time.Minute)
 			o, err := r.Peers[0].Overview(t.Context())
 			if err != nil || o.State != want || o.Items != 2 {
-				t.Errorf("%s: %+v, %v", when, o, err)
+				t.Errorf("%s: %d items, state %s, error %v; want 2, %s", when, o.Items, o.State, err, want)
 			}
 
 			page, err := r.Peers[0].Items(t.Context(), overview.ItemQuery{Order: overview.ItemsByName, Limit: 10})
 			if err != nil || len(page.Items) != 2 || !cmp.Equal(page.Counts, o.Counts) {
-				t.Fatalf("%s: %+v, %v", when, page, err)
+				t.Fatalf("%s: %d items, counts %v, error %v; want 2, %v", when, len(page.Items), page.Counts, err, o.Counts)
 			}
 
 			for i, it := range page.Items {
@@ -83,12 +83,23 @@ func TestOverviewShowsProgressOfOthers(t *testing.T) {
 	r.Peers[2].Tracker.Set(pinset.Local{CID: pin.CID, Status: pinset.StatusPinning, Size: 100, Progress: pinset.Progress{Bytes: 40}, Rate: 20})
 	o, err := r.Peers[0].Overview(t.Context())
 	if err != nil || o.State != pinset.StateFetching || len(o.Fetching) != 1 {
-		t.Fatalf("%+v, %v", o, err)
+		t.Fatalf("state %s, fetching %+v, error %v; want one item being fetched", o.State, o.Fetching, err)
 	}
 
 	m := o.Fetching[0].Missing[0]
-	if m.Cause != judge.CauseFetching || m.Peer != r.IDs.ID(2) || m.Progress.Bytes != 40 || m.Left != 3*time.Second || o.Left != m.Left || o.Missing != 260 {
-		t.Errorf("%+v in %+v", m, o)
+	switch {
+	case m.Cause != judge.CauseFetching:
+		t.Errorf("Cause = %v, want %v", m.Cause, judge.CauseFetching)
+	case m.Peer != r.IDs.ID(2):
+		t.Errorf("Peer = %v, want %v", m.Peer, r.IDs.ID(2))
+	case m.Progress.Bytes != 40:
+		t.Errorf("Progress.Bytes = %v, want 40", m.Progress.Bytes)
+	case m.Left != 3*time.Second:
+		t.Errorf("Left = %v, want %v", m.Left, 3*time.Second)
+	case o.Left != m.Left:
+		t.Errorf("the overview's Left = %v, want %v", o.Left, m.Left)
+	case o.Missing != 260:
+		t.Errorf("the overview's Missing = %v, want 260", o.Missing)
 	}
 }
 

@@ -30,8 +30,17 @@ func TestSplitPinIsOneItem(t *testing.T) {
 				t.Helper()
 				time.Sleep(5 * time.Minute)
 				o, page := memberstest.Value(me.Overview(t.Context())), memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Limit: 99}))
-				if o.Items != 1 || o.Counts[want] != 1 || page.All != 1 || page.Items[0].State != want || page.Items[0].Pin.CID != parent.CID {
-					t.Errorf("%d copies, %s: want one item that is %s, got %v and %v", copies, when, want, o.Counts, page.Counts)
+				switch {
+				case o.Items != 1:
+					t.Errorf("%d copies, %s: Items = %v, want 1", copies, when, o.Items)
+				case o.Counts[want] != 1:
+					t.Errorf("%d copies, %s: Counts = %v, want one item that is %s", copies, when, o.Counts, want)
+				case page.All != 1:
+					t.Errorf("%d copies, %s: page.All = %v, want 1", copies, when, page.All)
+				case page.Items[0].State != want:
+					t.Errorf("%d copies, %s: page.Items[0].State = %v, want %v", copies, when, page.Items[0].State, want)
+				case page.Items[0].Pin.CID != parent.CID:
+					t.Errorf("%d copies, %s: page.Items[0].Pin.CID = %v, want %v", copies, when, page.Items[0].Pin.CID, parent.CID)
 				}
 			}
 
@@ -142,9 +151,17 @@ func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
 			for _, online := range []int{3, 2} {
 				time.Sleep(3 * time.Minute)
 				o, it := memberstest.Value(me.Overview(t.Context())), memberstest.Value(me.Item(t.Context(), c.pin.CID))
-				if o.Fewest != 3 || o.FewestOnline != online || o.Coded != (name == "coded") || o.MembersNeeded != c.members {
-					t.Errorf("%s, %d copies online: the overview is %+v", name, online, o)
+				switch {
+				case o.Fewest != 3:
+					t.Errorf("%s, %d copies online: Fewest = %v, want 3", name, online, o.Fewest)
+				case o.FewestOnline != online:
+					t.Errorf("%s, %d copies online: FewestOnline = %v, want %v", name, online, o.FewestOnline, online)
+				case o.Coded != (name == "coded"):
+					t.Errorf("%s, %d copies online: Coded = %v, want %v", name, online, o.Coded, name == "coded")
+				case o.MembersNeeded != c.members:
+					t.Errorf("%s, %d copies online: MembersNeeded = %v, want %v", name, online, o.MembersNeeded, c.members)
 				}
+
 				if it.Online != online {
 					t.Errorf("%s: the item has %d copies online, want %d", name, it.Online, online)
 				}

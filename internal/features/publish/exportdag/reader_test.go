@@ -201,7 +201,7 @@ func TestUnsortedTableIsRefused(t *testing.T) {
 	w := writer{put: a.put}
 	root := Root{Units: w.storeUnits([]Unit{{Place: 256}, {Place: 256}})}
 	if units, err := Units(func(k cid.Cid) ([]byte, error) { return a.blocks[k], nil }, root); err == nil {
-		t.Errorf("got %v", units)
+		t.Errorf("Units = %v, want an error", units)
 	}
 }
 

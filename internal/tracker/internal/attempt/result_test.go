@@ -44,8 +44,15 @@ func TestFailed(t *testing.T) {
 	} {
 		e := (failure{stop: tc.err, received: 7}).record(testNow, k, ledger.Entry{State: pinset.StatusQueued, Attempts: tc.attempts, Partial: 7})
 		wait := time.UnixMilli(e.Retry).Sub(testNow)
-		if e.State != tc.state || e.Attempts != tc.after || wait < tc.least || wait > tc.most || e.Error == "" {
-			t.Errorf("%s: %+v after %v; want %s, %d attempts, %v..%v", tc.name, e, wait, tc.state, tc.after, tc.least, tc.most)
+		switch {
+		case e.State != tc.state:
+			t.Errorf("%s: State = %v, want %v", tc.name, e.State, tc.state)
+		case e.Attempts != tc.after:
+			t.Errorf("%s: Attempts = %v, want %v", tc.name, e.Attempts, tc.after)
+		case wait < tc.least || wait > tc.most:
+			t.Errorf("%s: wait = %v, want %v to %v", tc.name, wait, tc.least, tc.most)
+		case e.Error == "":
+			t.Errorf("%s: Error is empty", tc.name)
 		}
 	}
 

@@ -78,8 +78,15 @@ func checkQueue(t *testing.T, q *Queue, running map[*Slot]bool) {
 		runs[s.Class]++
 	}
 
-	if runs != q.runs || runs[Checking] > 2 || runs[Searching] > 2 || runs[Starting] > 2 {
-		t.Fatalf("runs %v, counted %v", runs, q.runs)
+	switch {
+	case runs != q.runs:
+		t.Fatalf("runs = %v, want %v", runs, q.runs)
+	case runs[Checking] > 2:
+		t.Fatalf("runs[Checking] = %v, want at most 2", runs[Checking])
+	case runs[Searching] > 2:
+		t.Fatalf("runs[Searching] = %v, want at most 2", runs[Searching])
+	case runs[Starting] > 2:
+		t.Fatalf("runs[Starting] = %v, want at most 2", runs[Starting])
 	}
 }
 
@@ -176,8 +183,15 @@ func TestPrioritiesHaveTheirOrder(t *testing.T) {
 		}
 	}
 
-	if got[NewPin] < 60 || got[Repair] < 15 || got[Bulk] < 3 || got[Excess] != 0 {
-		t.Errorf("of 100 turns %v", got)
+	switch {
+	case got[NewPin] < 60:
+		t.Errorf("turns of new pins = %v, want at least 60", got[NewPin])
+	case got[Repair] < 15:
+		t.Errorf("turns of repairs = %v, want at least 15", got[Repair])
+	case got[Bulk] < 3:
+		t.Errorf("turns of bulk = %v, want at least 3", got[Bulk])
+	case got[Excess] != 0:
+		t.Errorf("turns of excess = %v, want 0", got[Excess])
 	}
 }
 

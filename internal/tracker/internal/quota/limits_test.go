@@ -55,8 +55,15 @@ func TestMay(t *testing.T) {
 		{"of unknown size by day", TrafficLimits{Schedule: night, Day: gb}, spent(gb-5, gb-5), FetchRequest{}, 5, "", time.Time{}, false},
 	} {
 		got := tc.rules.May(now, tc.spent, tc.ask)
-		if got.Left != tc.left || (got.Reason == "") != (tc.why == "") || !strings.Contains(got.Reason, tc.why) || !got.Retry.Equal(tc.at) || (got.Why == pinset.ReasonTraffic) != tc.traffic {
-			t.Errorf("%s: %+v; want left %d, why %q, at %s, traffic %v", tc.name, got, tc.left, tc.why, tc.at, tc.traffic)
+		switch {
+		case got.Left != tc.left:
+			t.Errorf("%s: Left = %v, want %v", tc.name, got.Left, tc.left)
+		case (got.Reason == "") != (tc.why == "") || !strings.Contains(got.Reason, tc.why):
+			t.Errorf("%s: Reason = %q, want %q", tc.name, got.Reason, tc.why)
+		case !got.Retry.Equal(tc.at):
+			t.Errorf("%s: Retry = %v, want %v", tc.name, got.Retry, tc.at)
+		case (got.Why == pinset.ReasonTraffic) != tc.traffic:
+			t.Errorf("%s: Why = %v, want ReasonTraffic: %t", tc.name, got.Why, tc.traffic)
 		}
 	}
 }
@@ -139,9 +146,15 @@ func TestCounterMatchesListOfDownloads(t *testing.T) {
 			}
 
 			got := r.May(now, spent, FetchRequest{Size: need})
-			if got.Reason == "" && got.Left != left || got.Reason == "" && left == 0 || got.Reason != "" && need <= left {
-				t.Fatalf("%+v, %+v at %s: %+v for %d, while the list has %d left", r, spent, now, got, need, left)
+			switch {
+			case got.Reason == "" && got.Left != left:
+				t.Fatalf("%+v, %+v at %s: Left = %d, want %d", r, spent, now, got.Left, left)
+			case got.Reason == "" && left == 0:
+				t.Fatalf("%+v, %+v at %s: %d bytes are allowed, though nothing is left", r, spent, now, need)
+			case got.Reason != "" && need <= left:
+				t.Fatalf("%+v, %+v at %s: %d bytes are refused (%s), though %d are left", r, spent, now, need, got.Reason, left)
 			}
+
 			if got.Reason != "" {
 				if !got.Retry.IsZero() && got.Retry.Format("2006-01-02") == d {
 					t.Fatalf("at %s it is to be asked again at %s, which is the same day", now, got.Retry)

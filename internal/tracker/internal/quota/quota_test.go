@@ -28,8 +28,15 @@ func TestReservedSpaceIsNotAvailableToOthers(t *testing.T) {
 	if left, ok := q.Reserve(&y, 0, 60); ok || left != 40 {
 		t.Errorf("60 more of 100: %v, %d left", ok, left)
 	}
-	if s := q.Space(&y, 0); s.Used != 60 || s.Lent != 100 || !s.Over(41) || s.Over(40) {
-		t.Errorf("space %+v", s)
+	switch s := q.Space(&y, 0); {
+	case s.Used != 60:
+		t.Errorf("Used = %v, want 60", s.Used)
+	case s.Lent != 100:
+		t.Errorf("Lent = %v, want 100", s.Lent)
+	case !s.Over(41):
+		t.Error("Over(41) = false, want true")
+	case s.Over(40):
+		t.Error("Over(40) = true, want false")
 	}
 
 	q.Release(&x)

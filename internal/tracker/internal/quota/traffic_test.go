@@ -41,7 +41,7 @@ func TestReservedTrafficStaysAvailable(t *testing.T) {
 		{"the one brings more", f.Received(now, known, 61).Reason, false},
 	} {
 		if (tc.why == "") != tc.want {
-			t.Errorf("%s: %q", tc.what, tc.why)
+			t.Errorf("%s: reason to stop = %q, want the fetch to continue: %t", tc.what, tc.why, tc.want)
 		}
 	}
 }

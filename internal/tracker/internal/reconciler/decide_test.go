@@ -91,7 +91,8 @@ func with(e ledger.Entry, f func(*ledger.Entry)) ledger.Entry { f(&e); return e 
 func naive(now time.Time, f facts) verb {
 	e := f.entry
 	e.Handoff = max(e.Handoff, f.assigned.Handoff)
-	mine := f.node.depth > ledger.Nothing && strings.HasPrefix(f.node.name, "pinfold:"+testMark+" ") && (f.node.name == e.Name || f.sharedPin)
+	marked := f.node.depth > ledger.Nothing && strings.HasPrefix(f.node.name, "pinfold:"+testMark+" ")
+	mine := marked && (f.node.name == e.Name || f.sharedPin)
 	foreign := f.node.depth > ledger.Nothing && !mine
 	had := max(e.Actual, e.External, e.Handoff)
 	if mine {
@@ -106,11 +107,14 @@ func naive(now time.Time, f facts) verb {
 	graceOver := !now.Before(since.Add(f.grace))
 	obliged := had > f.assigned.Depth
 	if f.pinCount == 0 {
-		obliged = obliged && e.Handoff > ledger.Nothing && !e.Seen && !graceOver
+		awaitsPin := e.Handoff > ledger.Nothing && !e.Seen && !graceOver
+		obliged = obliged && awaitsPin
 	} else {
-		obliged = obliged && !(f.covered && (graceOver || f.node.depth == ledger.Nothing))
+		relieved := f.covered && (graceOver || f.node.depth == ledger.Nothing)
+		obliged = obliged && !relieved
 	}
-	if (e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError) && !mine && f.assigned.Handoff == ledger.Nothing {
+	unpinning := e.State == pinset.StatusUnpinQueued || e.State == pinset.StatusUnpinError
+	if unpinning && !mine && f.assigned.Handoff == ledger.Nothing {
 		obliged = false
 	}
 
@@ -130,22 +134,32 @@ func naive(now time.Time, f facts) verb {
 		fits = fits && f.space.Free >= f.space.Reserve && need <= f.space.Free-f.space.Reserve
 	}
 
+	removable := mine && e.Exists() && !f.heldElsewhere
+	tooShallow := f.node.depth < goal && (f.assigned.Depth == ledger.Nothing || f.node.depth < f.assigned.Depth)
+	needsFetch := !mine || f.node.depth < goal || f.broken
+
+	deepened := f.fetched && e.Actual < goal
+	largerThanExpected := e.Actual == ledger.Nothing && e.Partial+e.MaxPartial > 0 && e.Size > max(e.Expected, f.assigned.Size)
+	arrived := f.fetched || largerThanExpected
+	mustFit := deepened || arrived && !obliged
+	overQuota := f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used
+
 	switch {
-	case goal == ledger.Nothing && mine && e.Exists() && !f.heldElsewhere:
+	case goal == ledger.Nothing && removable:
 		return actUnpin
 	case goal == ledger.Nothing:
 		return actForget
-	case foreign && f.node.depth < goal && (f.assigned.Depth == ledger.Nothing || f.node.depth < f.assigned.Depth):
+	case foreign && tooShallow:
 		return actRefuse
 	case foreign && f.assigned.Depth == ledger.Nothing:
 		return actKeep
 	case foreign:
 		return actNothing
-	case (!mine || f.node.depth < goal || f.broken) && fits:
+	case needsFetch && fits:
 		return actFetch
-	case !mine || f.node.depth < goal || f.broken:
+	case needsFetch:
 		return actRefuse
-	case (f.fetched && e.Actual < goal || (f.fetched || e.Actual == ledger.Nothing && e.Partial+e.MaxPartial > 0 && e.Size > max(e.Expected, f.assigned.Size)) && !obliged) && !f.sharedPin && (f.space.Used > f.space.Lent || e.Size > f.space.Lent-f.space.Used):
+	case mustFit && !f.sharedPin && overQuota:
 		return actUnpin
 	case obliged:
 		return actKeep
@@ -259,7 +273,7 @@ func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
 	f := facts{cid: pinset.V1(testCID(1)), prefix: testMark, entry: e, incomplete: nodePin{ledger.WholeDAG, ourName}, periods: retention.Periods{Keep: week}}
 	a := decide(testNow, f)
 	if a.verb != actKeep || !a.entry.InTrash() || a.entry.Held() != ledger.Nothing {
-		t.Errorf("%s, %+v", a.verb, a.entry)
+		t.Errorf("action %s, entry %+v; want it kept in the trash, holding nothing", a.verb, a.entry)
 	}
 	f.entry, f.periods.Uptime = a.entry, week
 	if a := decide(testNow, f); a.verb != actUnpin || a.why.Reason != deletion.GivenUp {

@@ -88,7 +88,7 @@ func TestOnlyFreshTrashGoesWhenSpaceIsNeeded(t *testing.T) {
 		p := periodsAt(on(1))
 		p.NeedsSpace = true
 		if got := deletion.Decide(tc.state.Removal(on(1).Wall, p)); got.Allowed() != tc.goes {
-			t.Errorf("%s: got %+v", tc.name, got)
+			t.Errorf("%s: decision = %+v, want allowed: %t", tc.name, got, tc.goes)
 		}
 	}
 }

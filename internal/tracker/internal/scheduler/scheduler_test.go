@@ -84,9 +84,17 @@ func TestWithdrawnCopyIsRefusedAndNotConfirmed(t *testing.T) {
 	s, k, busy := newScheduler(t), testCID(1), testCID(2)
 	acquire(t, s, busy)
 	leases, err := s.Withdraw(t.Context(), map[cid.Cid]bool{k: true, busy: true})
-	if err != nil || len(leases) != 1 || !s.IsWithdrawn(k) || s.IsWithdrawn(busy) {
-		t.Fatalf("Withdraw = %v, %v", leases, err)
+	switch {
+	case err != nil:
+		t.Fatal(err)
+	case len(leases) != 1:
+		t.Fatalf("leases = %+v, want one", leases)
+	case !s.IsWithdrawn(k):
+		t.Fatal("the idle CID is not withdrawn")
+	case s.IsWithdrawn(busy):
+		t.Fatal("the busy CID is withdrawn")
 	}
+
 	if refused := s.Report().Refused; !slices.Equal(refused, []cid.Cid{k}) {
 		t.Errorf("the report refuses %v", refused)
 	}
