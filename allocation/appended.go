@@ -8,9 +8,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Two kinds of holders follow those that the user has named and the draw has chosen: the one with
-// the off-site copy, and mirrors. They never change the draw, so they take no copy from anybody.
-// Their copies are extra ones. They ignore the size class, and refuse what does not fit.
+// A pin's holders are first the members that the user has named, and then those that rendezvous
+// hashing selects (the draw). Two more kinds are appended: a member of another household, for an
+// off-site copy, and mirrors. Appended holders never change the draw, so they replace nobody, and
+// their copies do not count towards the minimum. They are chosen whatever the size of the DAG, and
+// refuse it if it does not fit.
 
 // appendHolders returns the named and drawn holders of a pin, followed by the appended ones.
 func (v *View) appendHolders(q query, it *Item, holders []int32) []int32 {
@@ -31,8 +33,9 @@ func (v *View) appendHolders(q query, it *Item, holders []int32) []int32 {
 	return holders
 }
 
-// offSite returns the best member of another household, if two or more holders all share one.
-// Forcing the draw apart instead would make everybody wait for a small household.
+// offSite returns the best-ranked member of another household, if a pin has two or more holders and
+// all share one household. This copy is an extra one. If it were required, a household with little
+// space would limit the whole cluster.
 func (v *View) offSite(q *query, it *Item, holders []int32) (member int32, ok bool) {
 	areAllNamed := len(holders) == len(q.include)
 	isElsewhere := func(i int32) bool { return v.household[i] != v.household[holders[0]] }
@@ -102,7 +105,8 @@ type pinsetOf struct {
 	adders  pinset.Adders
 }
 
-// pinsetOf counts the replacement of a member as that member. The peers may be gone.
+// pinsetOf returns the selector for some current or former members. A member that has replaced one of
+// them counts as that member.
 func (v *View) pinsetOf(ids ...peer.ID) pinsetOf {
 	of := pinsetOf{adders: pinset.AddersOf(ids...)}
 	for i, m := range v.members {

@@ -35,7 +35,8 @@ func ItemOf(p pinset.Pin, size uint64) Item {
 		Split: !p.Type().HasHolders(), Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
 }
 
-// PlaceOf returns the place that gives another CID the same holders as a pin has.
+// PlaceOf returns the key from which a pin's holders are computed. A pin of another CID with this
+// Place and the same options gets the same holders.
 func PlaceOf(p pinset.Pin) pinset.Place {
 	it := ItemOf(p, 0)
 	return pinset.Place(it.key())
@@ -56,7 +57,8 @@ type Placement struct {
 	Reason   string        // Shortage in words, with the numbers of members; empty if none are missing
 }
 
-// Chosen returns the holders without the appended ones. Nothing waits for those.
+// Chosen returns the holders without mirrors and the holder of the off-site copy. A client that waits
+// for copies waits only for these holders.
 func (p Placement) Chosen() []peer.ID { return slices.Clip(p.Holders[:len(p.Holders)-p.Appended]) }
 
 // View allocates pins to a fixed set of members. It is immutable.
@@ -137,8 +139,9 @@ func (v *View) Usable(r int) uint64 {
 	return usable(groups, r)
 }
 
-// Allocate returns the holders of a pin, and the reason if there are too few. A split pin lacks
-// all its copies here, so that only a look at its parts can make it safe.
+// Allocate returns the holders of a pin, and the reason if there are too few. A split pin has no
+// holders, and all its copies are reported as missing. So a caller that ignores its parts never takes
+// it for safe.
 func (v *View) Allocate(it Item) Placement {
 	if it.Split {
 		return Placement{Short: max(1, v.CopiesOf(it).Min)}

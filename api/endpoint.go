@@ -168,7 +168,8 @@ func (c Caller) Changed(asked *string) (owner string, err error) {
 }
 
 // ForItem returns the caller for a change to one of several items that have the same CID. owner is
-// the owner of that item's pin. It matters only if it is a further one, and the token may use those.
+// the owner of that item's pin. The caller acts as that owner if its token is for the default owner,
+// and pinset.IsFurtherOwner(owner) is true. Otherwise it stays as it is.
 func (c Caller) ForItem(owner string) Caller {
 	if c.Owner == "" && pinset.IsFurtherOwner(owner) {
 		c.Owner = owner

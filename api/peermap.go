@@ -69,7 +69,7 @@ func clusterWord(s *pinset.Summary, h pinset.Holding) pinset.Status {
 		return pinset.StatusPinning
 	case pinset.StatusPinned:
 		hasOnlyParts := s.Split != nil && !slices.Contains(s.Split.Whole, h.Peer)
-		if hasOnlyParts && (!s.Stored() || s.Split.Online == 0) { // the client would count each share as a copy
+		if hasOnlyParts && (!s.Stored() || s.Split.Online == 0) { // otherwise the client would count each member with some parts as a whole copy
 			return pinset.StatusPinning
 		}
 	case pinset.StatusUndefined, pinset.StatusRemote, pinset.StatusUnpinned: // it may not have heard of the last change

@@ -12,9 +12,10 @@ import (
 	"github.com/pinfold/pinfold/internal/cbor"
 )
 
-// Only the steward's acknowledgement makes a snapshot true. A member that returns may obey any
-// earlier steward, or may not know the present one yet. So each peer keeps the acknowledgements of
-// all its stewards for as long as it has the snapshot, and sends them with it.
+// A peer trusts a downloaded snapshot if its steward, the member who appoints the admins, has signed
+// an acknowledgement of it. A member that was offline may still follow an earlier steward. So each
+// peer keeps the acknowledgements of all past and present stewards for as long as it has the
+// snapshot, and sends them with it.
 
 // acksOf returns the acknowledgements of a snapshot by the stewards of a line. It takes them from
 // those that this peer knows, and from sent.
@@ -92,7 +93,7 @@ func (s *State) currentSnapshot() (snapshot *compaction.Snapshot, err error) {
 	return snapshot, err
 }
 
-// beginsTerm reports whether a delta has the charter of a later term.
+// beginsTerm reports whether a delta contains a charter that begins the term of a new steward.
 func (s *State) beginsTerm(d *pb.Delta) bool {
 	return slices.ContainsFunc(d.Elements, func(el *pb.Element) bool {
 		term, ok := identity.CharterTerm(el.Key)

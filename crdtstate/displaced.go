@@ -18,9 +18,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Members who are apart can add the same data as different items, which then have the same key. The
-// merge shows one value, and keeps the others. Such a displaced item moves to the key of its further
-// owner. Every write to a key makes that move first, because it removes all old values.
+// During a network partition, two members can add the same CID as different items. Both pins then
+// have the same key. After the merge, one value wins and hides the other, which is called displaced.
+// So that the displaced item is not lost, it moves to a key of its own; see pinset.FurtherOwner.
+// Every write to a key makes that move first, because the write removes all old values.
 
 // contestedKeys are the keys that may hide a displaced item. State.write guards them.
 type contestedKeys struct {
@@ -29,13 +30,14 @@ type contestedKeys struct {
 	wake      chan struct{}
 }
 
-// rescan has all pins looked at again.
+// rescan restarts the search for contested keys at the first pin.
 func (c *contestedKeys) rescan() {
 	c.keys = map[string]bool{}
 	c.unscanned, _, _ = merge.PinsAfter("") // the empty key is valid
 }
 
-// note is called after each merge. That can also have allowed this peer to write.
+// note records the contested keys of a merge, and wakes runMoves if any work is left. It does so even
+// without new keys, because the merge may have given this peer the right to write.
 func (c *contestedKeys) note(changes []merge.Change) {
 	for _, change := range changes {
 		if change.Contested && canHideItem(change.Key) {
@@ -259,8 +261,8 @@ func (d *draft) contested() (keys []string, err error) {
 	return keys, nil
 }
 
-// onlyMoves reports whether a delta does nothing but move items, unchanged, to their further keys.
-// For people, it then adds and removes nothing.
+// onlyMoves reports whether a delta only moves displaced items, unchanged, to their new keys. Users
+// see no addition or removal in such a delta.
 func onlyMoves(r *blocklog.Reader, d *pb.Delta) (bool, error) {
 	if len(d.Elements) == 0 || len(d.Tombstones) < len(d.Elements) {
 		return false, nil

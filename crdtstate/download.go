@@ -31,8 +31,8 @@ type download struct {
 // maxUntrusted is how many bytes of a snapshot this peer takes before it knows whom to ask for an acknowledgement.
 const maxUntrusted = 64 << 20
 
-// refusal describes the last snapshot that lacked rights. This peer does not download it again
-// until its own entries change.
+// refusal describes the last snapshot that checkRights has refused. This peer does not download it
+// again until its own members, roles or policy change.
 type refusal struct {
 	root      [32]byte
 	authority *identity.Authority

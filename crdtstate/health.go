@@ -76,7 +76,8 @@ func (p *problems) findings() (out []health.Finding) {
 			continue
 		}
 
-		// The author is no subject: a forger could name a new one for each message.
+		// Do not make the author the subject of the finding. A forger could name a new author in each
+		// message, and so raise any number of problems.
 		author := cmp.Or(k.author.String(), "unknown authors")
 		out = append(out, k.kind.Found(health.Args{"member": author}).From(x.since).Because(x.detail))
 	}

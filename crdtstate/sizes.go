@@ -23,7 +23,7 @@ import (
 // A size that is too large would stop all new copies. One that is too small only makes a member
 // begin a fetch that its disk quota ends. The size 0 says only that a member has had the data.
 
-// weight says whose claims replace those of others.
+// weight ranks the authors of sizes. An admin's claim overrides those of other members.
 type weight int
 
 const (

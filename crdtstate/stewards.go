@@ -25,8 +25,9 @@ func (s *State) AcceptStewards(line identity.Line) error {
 	return pinset.Wrap(pinset.KindUnavailable, s.cfg.Stewards.Accept(line), "accept the steward")
 }
 
-// IfAccepted returns the Authority that would result from accepting a line, as far as its changes
-// have arrived. It returns false if the charter of the line's last steward has not.
+// IfAccepted previews AcceptStewards: it returns the Authority that would result, judging by the
+// changes that have arrived. It returns false if the charter of the line's last steward has not
+// arrived.
 func (s *State) IfAccepted(line identity.Line) (*identity.Authority, bool) {
 	entries := slices.DeleteFunc(s.claims.of(line), func(e identity.Entry) bool { return !line.BeginsWith(identity.CharterLine(e)) })
 	a := s.Authority().With(entries...)
@@ -90,7 +91,7 @@ type claims struct {
 	entries map[string][]identity.Entry // by the result of Line.Marshal
 }
 
-// limitClaim returns as many of the entries as a claim may have.
+// limitClaim returns the first entries, up to a total size of maxClaimBytes.
 func limitClaim(entries []identity.Entry) []identity.Entry {
 	size := 0
 	for i, e := range entries {

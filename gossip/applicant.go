@@ -28,7 +28,7 @@ const (
 	maxSearchInterval = time.Minute // between two searches in the public network
 
 	requestMemory = time.Minute // how long an applicant remembers who has asked it; longer than a round
-	roundsToFound = 5           // for a peer that finds only itself, because a name can lead elsewhere each time
+	roundsToFound = 5           // rounds before a peer that finds only itself founds a cluster; DNS can give other addresses each time
 )
 
 // AwaitInvite is for a peer that has a secret, but no cluster. It listens, and asks the hosts until
@@ -112,13 +112,14 @@ func newApplicant(cfg Config) (_ *applicant, err error) {
 		return nil, errors.Join(err, ap.dialer.Close())
 	}
 
-	ap.dialer.RemoveStreamHandler(identify.ID) // it would overwrite what the hosts know about a running twin
+	ap.dialer.RemoveStreamHandler(identify.ID) // identify would overwrite the addresses of a running member with the same key
 	ap.listener.SetStreamHandler(secretProtocol, ap.serve)
 	return ap, nil
 }
 
-// serve says that this peer has no cluster. Only its own first host may found one on that word,
-// so peers with different lists do not found two.
+// serve answers a SecretRequest: this peer has no cluster. If it lists hosts, it lets only the first
+// of them found a cluster, and answers otherFirst to the rest. So peers with different lists do not
+// found two clusters.
 func (ap *applicant) serve(s network.Stream) {
 	defer s.Close()
 	from := s.Conn().RemotePeer()
@@ -177,7 +178,7 @@ func markSelf(answers []hostAnswer, dialer, listener peer.ID, requests []request
 		case a.peer.ID != listener || a.err != nil:
 		case slices.Contains(requests, request{dialer, a.addr}):
 			answers[i].isSelf = true
-		default: // the request has gone to a twin
+		default: // another peer with the same key has answered
 			answers[i].state = keyInUse
 		}
 	}
@@ -185,8 +186,9 @@ func markSelf(answers []hostAnswer, dialer, listener peer.ID, requests []request
 		return
 	}
 
-	// Behind a router, a peer may not reach its own address. The word of others counts for only one
-	// address, so that they cannot explain away the hosts that are off.
+	// Behind a router, a peer may not reach its own address. So a silent address counts as its own if
+	// another peer claims to have reached it there. That holds for only one address. Otherwise a liar
+	// could make this peer take all offline hosts for itself, and found a second cluster.
 	for i, a := range answers {
 		wasDialed := slices.ContainsFunc(requests, func(r request) bool { return r.dialed == a.addr })
 		if a.peer.ID == "" && a.addr != "" && wasDialed {
@@ -196,8 +198,9 @@ func markSelf(answers []hostAnswer, dialer, listener peer.ID, requests []request
 	}
 }
 
-// askersHaveNoCluster asks back those who have asked this peer. It reports whether some answer, and
-// all of these wait for this peer to found the cluster. They are not listed, so their invites do not count.
+// askersHaveNoCluster sends a request to each peer that has recently sent one here. It reports
+// whether at least one answers, and all that answer wait for this peer to found the cluster. It
+// ignores their invites, because they are not in Config.Hosts.
 func (ap *applicant) askersHaveNoCluster(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()

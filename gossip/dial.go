@@ -202,7 +202,7 @@ func (n *Network) closeRelayed() {
 			})
 		})
 		if !busy {
-			n.host.Peerstore().AddAddr(s.ID, circuitThrough(s.Relay), dialTimeout) // a last resort is then back at once
+			n.host.Peerstore().AddAddr(s.ID, circuitThrough(s.Relay), dialTimeout) // if no direct connection succeeds, the next dial can use the same relay at once
 			_ = n.host.Network().ClosePeer(s.ID)
 		}
 	}

@@ -14,7 +14,8 @@ import (
 // connects again, the other members refuse to exchange changes with it, so its state
 // never shows the eviction. Instead, their JoinResponse says so.
 
-// explainRefusal tells a former member why it has no place.
+// explainRefusal adds to a response that p was evicted, or was a guest and was dropped. It does
+// nothing for other peers.
 func (n *Network) explainRefusal(p peer.ID, resp *wire.JoinResponse) {
 	switch a := n.deps.Authority(); {
 	case !a.EverMember(p) || a.HasPlace(p):
@@ -27,7 +28,7 @@ func (n *Network) explainRefusal(p peer.ID, resp *wire.JoinResponse) {
 	resp.Stewards, resp.StewardName, resp.StewardSignature = n.ownStewards()
 }
 
-// noteResponse stores whether p has said that this peer has no place.
+// noteResponse records whether p has answered that this peer was evicted or dropped.
 func (n *Network) noteResponse(p peer.ID, resp *wire.JoinResponse) {
 	why := identity.Exclusion(resp.Excluded)
 	if why != identity.Evicted && why != identity.Dropped {
@@ -70,7 +71,7 @@ func (n *Network) Excluded() identity.Exclusion {
 	}
 
 	for _, p := range slices.Sorted(maps.Keys(refusals)) {
-		isSteward := p == a.Steward() || p == own.Steward() // a peer never gets the charter of a claim that evicts it
+		isSteward := p == a.Steward() || p == own.Steward() // an evicted peer never gets a new steward's charter, so the accepted line counts, too
 		couldEvict := isSteward || a.IsAdmin(p) && !a.IsAdmin(n.ID())
 		isBehind := !identity.Line(n.state(p).Stewards).BeginsWith(own)
 		if couldEvict && !isBehind {

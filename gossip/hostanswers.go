@@ -19,7 +19,8 @@ type Obstacle struct {
 	Advice string
 }
 
-// hostAnswer is what was said at one address. The err of the sighting can also be that of the request.
+// hostAnswer is the answer to a SecretRequest at one address. If the request has failed, sighting.err
+// has the error.
 type hostAnswer struct {
 	sighting
 	isSelf bool
@@ -64,7 +65,8 @@ func agreedInvite(answers []hostAnswer) (*identity.Invite, []Obstacle) {
 	return first.invite, nil
 }
 
-// haveSameHistory reports whether two invites agree in all that a newcomer takes on trust.
+// haveSameHistory reports whether two invites have the same rendezvous key, stewards and snapshot. A
+// newcomer cannot verify these.
 func haveSameHistory(a, b *identity.Invite) bool {
 	return a.RendezvousKey == b.RendezvousKey && slices.Equal(a.Stewards, b.Stewards) && bytes.Equal(a.Snapshot, b.Snapshot)
 }
@@ -109,8 +111,8 @@ func obstaclesToFounding(self peer.ID, answers []hostAnswer) (out []Obstacle) {
 	return out
 }
 
-// findsOnlyItself reports whether the list leads to no other peer, although it could. A name can
-// leave out the hosts that are off, so that proves nothing.
+// findsOnlyItself reports whether all listed hosts have led to this peer, and none is localhost.
+// Other peers may still exist, because DNS can leave out the hosts that are offline.
 func findsOnlyItself(answers []hostAnswer) bool {
 	return !slices.ContainsFunc(answers, func(a hostAnswer) bool { return !a.isSelf || isLocalhost(a.host) })
 }

@@ -202,7 +202,8 @@ func (n *Network) noteHosts(seen []sighting) {
 		}
 		n.foundAt(s.peer)
 
-		// With a key seed, a host can have a member's key in another cluster.
+		// A member's ID is not enough. A host that derives its key from a seed has the same ID in another
+		// cluster.
 		takesPart := a.IsMember(s.peer.ID) && !n.peers.isSilent(s.peer.ID)
 		if !takesPart && a.IsMember(n.ID()) && n.Excluded() == "" {
 			outside = append(outside, s)

@@ -16,14 +16,16 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Every member relays, because it can be the hub of a private network. But one that is not public is
-// useless to outsiders, so nobody may take it in place of a public relay, or name it in an address.
-// Older versions do both with every member that announces libp2p's hop protocol.
+// Every member runs a relay, because it can be the only one that all others reach in a private
+// network. But peers outside that network cannot use such a relay. So it must not replace a public
+// relay, or appear in a published address. Older versions do both with every member that announces
+// libp2p's hop protocol.
 
 // lastResortProtocol is what a member that is not public announces instead. It still answers the hop protocol.
 const lastResortProtocol protocol.ID = "/pinfold/hop/1"
 
-// relayHost keeps the handler of libp2p's relay, so that announce decides what the others learn.
+// relayHost intercepts the stream handler that libp2p's relay registers, so that announce can choose
+// the protocol under which other peers see it.
 type relayHost struct {
 	host.Host
 	handle network.StreamHandler

@@ -66,7 +66,7 @@ type Network struct {
 	mu        sync.Mutex
 	runCtx    context.Context
 	wanted    map[peer.ID][]cid.Cid          // heads to fetch from each peer
-	refusals  map[peer.ID]identity.Exclusion // members that have said that this peer has no place, and have not talked to it since
+	refusals  map[peer.ID]identity.Exclusion // members that have said that this peer was evicted or dropped, and have not talked to it since
 	offenders map[peer.ID]health.Finding     // members that have sent invalid data
 	closed    bool
 	tunnels   map[peer.ID]net.Listener // local ports that pinfold forwards to the IPFS nodes of members

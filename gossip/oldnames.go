@@ -34,7 +34,8 @@ func (n *Network) missesSomebody() bool {
 	return n.hasLostMember() || len(n.cfg.RendezvousKeys.All()) > 1 && n.deps.Authority().AnyMayReturn()
 }
 
-// findSleepers reads the names of old rendezvous keys.
+// findSleepers finds members that were offline while the rendezvous key changed. It reads the
+// addresses under the IPNS names of old rendezvous keys.
 func (n *Network) findSleepers(ctx context.Context, lookup int) {
 	var reads sync.WaitGroup
 	for _, rendezvous := range oldKeys(n.cfg.RendezvousKeys.All(), lookup) {

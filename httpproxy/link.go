@@ -272,8 +272,9 @@ func (c *call) quotaLeft() (uint64, error) {
 	return c.grant.Quota - min(c.grant.Quota, own.Bytes), err
 }
 
-// quotaAfterFolders is like quotaLeft, but first pays for the folder blocks of an address, which can be "".
-// Call release once they are pinned. Until then, other requests with a path wait.
+// quotaAfterFolders is like quotaLeft, but subtracts the size of the folder blocks on the path of an
+// address, which can be "". Call release once these blocks are pinned. Until then, other requests
+// with a path wait.
 func (c *call) quotaAfterFolders(address string) (left uint64, release func(), err error) {
 	if address == "" || c.grant.Quota == 0 {
 		left, err = c.quotaLeft()

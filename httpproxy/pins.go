@@ -38,7 +38,8 @@ func (c *call) ownPin(pins []pinset.Pin) *pinset.Pin {
 	return nil
 }
 
-// ownTarget returns the pin that keeps a CID for the caller's aliases, or nil.
+// ownTarget returns the pin that keeps a CID because the caller has pinned a path that leads to it,
+// or nil.
 func (c *call) ownTarget(pins []pinset.Pin) *pinset.Pin {
 	for i := range pins {
 		if p := &pins[i]; p.Owner == pinset.OwnerOfTargets(c.grant.Owner) && strings.HasPrefix(p.Name, c.grant.NamePrefix) {

@@ -116,7 +116,8 @@ func (c *call) peekStdin() []string {
 	return args
 }
 
-// noteRead counts a read for the rules on demand, unless Cluster.Open will count it.
+// noteRead counts a read for the rules that add copies of popular items, unless Cluster.Open will
+// count it.
 func (c *call) noteRead() {
 	opens := c.s.deps.Kubo == nil && c.remote == nil
 	if name := c.cmd.name; c.s.deps.Read != nil && (name == "dag/export" || !opens && (name == "cat" || name == "get")) {

@@ -83,7 +83,8 @@ func (c *call) abort(message string) {
 	c.header().Set(errorTrailer, strings.NewReplacer("\n", " ", "\r", " ").Replace(message))
 }
 
-// suspect has the copies checked that a failed command has read, because the node may have lost a block.
+// suspect requests a check of the copies that a failed command has read, because the node may have
+// lost a block.
 func (c *call) suspect() {
 	if c.cmd == nil || !readsData(c.cmd.name) || c.request.Context().Err() != nil {
 		return

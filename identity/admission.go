@@ -408,7 +408,7 @@ func (a *Authority) InvitedBy(id peer.ID) peer.ID {
 	return ""
 }
 
-// admission returns the entry that has let a peer in, or nil. It may count no longer.
+// admission returns the entry that has let a peer in, or nil. It prefers one that is still valid.
 func (a *Authority) admission(id peer.ID) *grant {
 	all := a.admitted[id]
 	if len(all) == 0 {
@@ -418,8 +418,8 @@ func (a *Authority) admission(id peer.ID) *grant {
 }
 
 // OwnGuests returns the guests that an admin's peer confirms by itself: members that came with the
-// admin's own invite, if Admit would let them in now. One that asks for another member's place needs
-// a yes to that instead. The result is sorted.
+// admin's own invite, if Admit would let them in now. It leaves out guests that ask to replace
+// another member, because a user must approve that. The result is sorted.
 func (a *Authority) OwnGuests(admin peer.ID, now time.Time) (out []peer.ID) {
 	for _, m := range a.Members() {
 		if !a.IsGuest(m.Peer) || m.Replaces != "" {
@@ -496,7 +496,7 @@ func (a *Authority) checkTicket(newcomer peer.ID, t Ticket, now time.Time) (Invi
 	if !ok {
 		return s, ErrInviteUnknown
 	}
-	if a.IsMember(newcomer) || !a.predatesRendezvousKey(a.admission(newcomer)) { // otherwise, the newcomer's earlier use is lost
+	if a.IsMember(newcomer) || !a.predatesRendezvousKey(a.admission(newcomer)) { // a newcomer that tries again does not use up the invite twice
 		s.Joined = slices.DeleteFunc(s.Joined, func(id peer.ID) bool { return id == newcomer })
 	}
 	return s, s.Check(now)

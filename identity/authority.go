@@ -133,7 +133,8 @@ func (a *Authority) With(entries ...Entry) *Authority {
 	return b
 }
 
-// findOutvoted sets a.outvoted. Absence needs no admin, and changes no right.
+// findOutvoted sets a.outvoted. Call it after a.peers and a.rights are final, because they decide who
+// may vote.
 func (a *Authority) findOutvoted() {
 	var outvoted map[peer.ID]bool
 	for id, p := range a.peers {
@@ -293,8 +294,9 @@ func (a *Authority) Absentees() (out []Record) {
 	return out
 }
 
-// IsOutvoted reports whether a peer is absent only as long as the votes make a majority. An admin
-// can make that last; see LastingAbsence.
+// IsOutvoted reports whether only the votes on its absence keep a peer from being a member. It is a
+// member again if these votes lose their majority, unless an admin has confirmed the removal with
+// LastingAbsence.
 func (a *Authority) IsOutvoted(id peer.ID) bool { return a.outvoted[id] && a.hasValidRecord(id) }
 
 // AnyMayReturn reports whether MayReturn is true for at least one peer.

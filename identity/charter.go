@@ -16,9 +16,11 @@ import (
 	"github.com/pinfold/pinfold/internal/cbor"
 )
 
-// The author of a block chooses its ancestors, so a right that is checked only there never
-// ends. One admin, the steward, therefore lists the admins in a charter. An admin's entry counts
-// only while its author is in that list, or while the charter keeps the entry.
+// The author of a block chooses its ancestors. If rights depended only on those, a demoted admin
+// could keep its rights by building on blocks from before the demotion. One admin, the steward,
+// therefore lists the current admins in an entry called the charter. An admin's entry counts, which
+// means that it has an effect, only while the charter lists its author or the entry itself
+// (charter.Keep).
 
 // CharterPrefix begins the keys of charters. The number of the term follows.
 const CharterPrefix = "/o/"
@@ -168,8 +170,8 @@ func (a *Authority) Admins() []peer.ID {
 }
 
 // NewCharter returns the change with which the last steward of a line lists the admins. next is the
-// admin who shall begin the following term, or "". The charter keeps what counts in a and was
-// written by others than these admins, except their invites.
+// admin who shall begin the following term, or "". Changes by admins who are not listed stay in
+// effect if they are in effect now, except their invites.
 //
 // An admin who is left out needs a Confirmation in the same block, to stay a member.
 func (a *Authority) NewCharter(signed SignedLine, admins []peer.ID, next peer.ID) (Element, error) {

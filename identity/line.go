@@ -14,9 +14,11 @@ import (
 	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
-// No rule about entries can end the highest key, which can always sign a second handover and
-// date it back. So each peer remembers whom it obeys, and admits no other steward's charter.
-// Only a handover or the peer's user changes that, however many members obey somebody else.
+// The log alone cannot prove who the steward is: a former steward, or the thief of its key, can
+// always sign a second handover on top of old blocks. So each peer stores which stewards it has
+// accepted ("obeys"), and admits no charter of any other. That changes in two ways: the steward hands
+// the role over, or another member claims the role and this peer's user accepts the claim. It does
+// not matter what the other members have accepted.
 
 // ErrOtherSteward means that changes depend on a steward whom this peer has not accepted.
 var ErrOtherSteward = errors.New("this computer has not accepted the steward of these changes")
@@ -24,8 +26,9 @@ var ErrOtherSteward = errors.New("this computer has not accepted the steward of 
 // MaxTerms is the maximum length of a Line.
 const MaxTerms = 256
 
-// maxHandover is the last term to which peers follow without their users. A thief could otherwise
-// use up all terms with handovers between its own keys, and leave none for a claim.
+// maxHandover is the last term in which peers accept a handover automatically. The thief of a
+// steward's key could otherwise use up all terms with handovers between its own keys, so that no
+// member could claim the role.
 const maxHandover = MaxTerms / 2
 
 // Line lists the stewards of a cluster, one for each term. It begins with the founder.
@@ -105,8 +108,9 @@ func (a *Authority) NextTerm(steward Key) (SignedLine, error) {
 	return a.line.Then(steward.ID()).Sign(a.founding, steward)
 }
 
-// Obeys reports whether a peer that has accepted a line admits a charter that names the given one.
-// Besides the stewards that it has accepted, it obeys the one to whom the current steward hands over.
+// Obeys reports whether a peer may admit a charter. accepted is the line that the peer has accepted,
+// and named is the line in the charter. It may if accepted begins with named, or if named adds only
+// the admin to whom the current steward hands over.
 func (a *Authority) Obeys(accepted, named Line) bool {
 	if !accepted.BeginsWith(a.line) {
 		accepted = a.line // the log is ahead
@@ -122,7 +126,7 @@ func (a *Authority) Obeys(accepted, named Line) bool {
 // LastClaim returns the latest term that has begun without a handover, or 0. A peer whose line
 // ends before that term follows only when its user accepts.
 func (a *Authority) LastClaim() uint64 {
-	named := map[uint64]peer.ID{} // whom the last charter of the term before names
+	named := map[uint64]peer.ID{} // for each term, the successor that the previous steward has named
 	for _, g := range a.grants {
 		if c, ok := g.what.(charter); ok {
 			named[c.term+1] = c.Next
@@ -194,7 +198,8 @@ func (s *Stewards) Line() Line {
 	return s.line
 }
 
-// Accept makes a line the accepted one, unless that begins with it already.
+// Accept replaces the accepted line. It does nothing if the accepted line already begins with the
+// given one.
 func (s *Stewards) Accept(line Line) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

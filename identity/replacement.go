@@ -20,7 +20,8 @@ func (a *Authority) Original(id peer.ID) peer.ID {
 	return id
 }
 
-// StewardHasNewComputer reports whether the steward says that it replaces the one before it.
+// StewardHasNewComputer reports whether the current steward is the previous one on a new computer,
+// according to their own records.
 func (a *Authority) StewardHasNewComputer() bool {
 	terms := len(a.line)
 	return terms > 1 && a.Original(a.line[terms-1]) == a.Original(a.line[terms-2])
@@ -45,7 +46,7 @@ func (a *Authority) JoinHeight(id peer.ID) uint64 {
 func (a *Authority) ConfirmLike(id, model peer.ID) []Element {
 	role := min(a.chosenRole(model), RoleWriter)
 	elems := []Element{Confirmation(id, role)}
-	if a.given[id] != RoleDefault && !a.IsAdmin(id) && !a.IsAdmin(model) { // that would outrank the confirmation
+	if a.given[id] != RoleDefault && !a.IsAdmin(id) && !a.IsAdmin(model) { // an earlier RoleChange would override the role in the confirmation
 		elems = append(elems, RoleChange(id, role))
 	}
 	return elems

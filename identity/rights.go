@@ -32,7 +32,7 @@ func compareGrants(x, y *grant) int {
 	return cmp.Or(cmp.Compare(x.Priority, y.Priority), bytes.Compare(x.Value, y.Value), cmp.Compare(x.Author, y.Author), cmp.Compare(x.Key, y.Key))
 }
 
-// decodeGrant returns nil if the entry is invalid, or is a peer's word about itself or a vote.
+// decodeGrant returns nil for invalid entries, and for member records, departures and votes.
 func decodeGrant(e Entry) *grant {
 	g, el := &grant{Entry: e}, Element{Key: e.Key, Value: e.Value}
 	var err error
@@ -160,7 +160,8 @@ func (r *rights) hasAdminBehind(g *grant) bool {
 	return r.charter.hasAdmin(g.Author) || r.charter.keeps(g.id)
 }
 
-// touchesAdmin reports whether an entry would take away what only the charter can.
+// touchesAdmin reports whether an entry evicts a current admin, or changes its role. Such an entry
+// has no effect, because only the charter can remove an admin.
 func (r *rights) touchesAdmin(g *grant) bool {
 	switch g.what.(type) {
 	case givenRole, eviction:
@@ -197,13 +198,15 @@ func (a *Authority) IsConfirmed(id peer.ID) bool {
 	return a.IsAdmin(id) || a.confirmed[id] != nil && !a.IsEvicted(id)
 }
 
-// IsGuest reports whether a peer has its place only as long as those who let it in have their
-// rights. A guest pins and stores as its role allows, but cannot invite, admit or vote.
+// IsGuest reports whether a peer was admitted with an invite, and no admin has confirmed it yet. It
+// drops out if the member that has invited or admitted it loses the right to do so. A guest pins and
+// stores as its role allows, but cannot invite, admit or vote.
 func (a *Authority) IsGuest(id peer.ID) bool {
 	return a.guests[id] != nil && !a.IsConfirmed(id) && !a.IsEvicted(id)
 }
 
-// HasPlace reports whether a peer is confirmed or a guest. No other peer can be a member.
+// HasPlace reports whether a peer is entitled to be a member: it is confirmed, or a guest. It may
+// still be absent, or have left.
 func (a *Authority) HasPlace(id peer.ID) bool { return a.IsConfirmed(id) || a.IsGuest(id) }
 
 // IsWriter reports whether a peer has the right to write pins. It may be absent, or have left.

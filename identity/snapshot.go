@@ -13,9 +13,9 @@ var (
 	ErrLacksRights = errors.New("this list of items lacks changes to members or roles that this computer has")
 )
 
-// Indispensable returns the entries of a that no snapshot may take away: the charters of its
-// steward, and the entries of admins that count. It judges what counts together with the entries
-// of the snapshot.
+// Indispensable returns the entries of a that no snapshot may take away: the charters of its steward,
+// and the entries of admins that count. It first adds the snapshot's entries, because a newer charter
+// among them can make older entries void.
 func (a *Authority) Indispensable(snapshot []Entry) (out []Entry) {
 	counting := a.With(snapshot...).counting
 	for _, g := range a.grants {

@@ -31,7 +31,8 @@ func (s *diskSyncer) sync() {
 		return
 	}
 
-	// The proof counts from the next sync on, because another Kubo may have stored the data so far.
+	// Find Kubo's folders for the next sync. This one must cover all file systems, because another Kubo
+	// may have stored the data.
 	s.kubo = nil
 	if !time.Now().Before(s.nextSearch) {
 		s.kubo = findLocalKubo(s.baseURL)

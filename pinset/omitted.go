@@ -43,7 +43,8 @@ func (p Pin) WithOmitted(n int) Pin {
 	return p
 }
 
-// extraInPlaceOf returns the unknown fields of an existing pin, with what p says about omitted entries.
+// extraInPlaceOf returns the unknown fields of old. If p has omittedField, its value replaces that of
+// old.
 func (p Pin) extraInPlaceOf(old Pin) cbor.Extra {
 	if raw, exists := p.extra[omittedField]; exists {
 		return withField(old.extra, omittedField, raw)

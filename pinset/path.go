@@ -110,8 +110,9 @@ func (a Address) V1() Address {
 	return Address{Root: V1(a.Root), Path: a.Path}
 }
 
-// Readings returns what an address can mean: first its path as it is, and then as that of a URL.
-// The first one that exists counts.
+// Readings returns the ways to interpret an address: with its path taken literally, then
+// percent-decoded, and then also without a URL's query and fragment. Callers use the first one that
+// exists.
 func (a Address) Readings() []Address {
 	all := []Address{a}
 	withoutQuery := a.Path

@@ -259,14 +259,14 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 			p.Item = old.ID()
 		}
 	}
-	if old.Split && p.Manifest == "" { // a pin is never joined again
+	if old.Split && p.Manifest == "" { // a split pin never becomes a whole one again
 		p.Split, p.Raid, p.Scale, p.Parts, p.Manifest = true, old.Raid, cmp.Or(old.Scale, p.Scale), old.Parts, old.Manifest
 		if old.PartSet != "" || old.Manifest != "" {
 			p.PartSet = old.PartSet
 		}
 	}
 
-	p.Rescued = old.Rescued || p.Rescued && p.IsDerived() // other options do not make an upload a rescue, but versions share parts
+	p.Rescued = old.Rescued || p.Rescued && p.IsDerived() // a user's pin keeps its value; a derived pin can be shared with a rescued version
 	p.Salt = old.Salt
 	p.extra = p.extraInPlaceOf(old)
 	return p.AddedBy(old.By)
@@ -277,13 +277,15 @@ func (p Pin) Expired(now time.Time) bool {
 	return !p.ExpireAt.IsZero() && !now.Before(p.ExpireAt)
 }
 
-// FreshTime is the time for which a peer must have had a copy so that it is never fresh trash.
+// FreshTime is the age below which a removed copy can be fresh trash, which a holder deletes early if
+// it needs the space. Older copies stay in the trash for the full time.
 const FreshTime = 24 * time.Hour
 
 // UndoNote tells users how long they can undo the removal of a pin for which IsNewRescue is true.
 const UndoNote = "You can usually undo this for 7 days, or for one hour if the space is needed."
 
-// IsNewRescue reports whether a removal of the pin would now leave fresh trash of a rescue.
+// IsNewRescue reports whether the pin has Rescued set, and is younger than FreshTime. If it is
+// removed now, its data may leave the trash early, although nobody may have an original.
 func (p Pin) IsNewRescue(now time.Time) bool { return p.Rescued && now.Sub(p.Created) < FreshTime }
 
 // Validate returns an error of KindInvalid if a field of the pin is out of range.

@@ -102,8 +102,8 @@ func (t Type) KeepsDAG() bool {
 // Fragment reports whether a pin keeps some blocks for another CID, whose status includes it.
 func (t Type) Fragment() bool { return purposeTraits[t.Purpose].fragment == yes }
 
-// Listed reports whether lists, counts and the history show a pin. The form has no say, because the
-// state counts pins by their keys.
+// Listed reports whether lists, counts and the history show a pin. It depends only on the Purpose,
+// because the state counts pins by their keys, without decoding them.
 func (t Type) Listed() bool { return purposeTraits[t.Purpose].listed == yes }
 
 // HasHolders reports whether the allocation assigns a pin's CID to members.

@@ -53,8 +53,9 @@ func (p Pin) After(versions []Pin, by peer.ID, now time.Time) Pin {
 	return p
 }
 
-// MayFollowAnother reports whether a pin's item can have an earlier pin. Every item with several pins
-// has such a one. Two members can each make a first version of a source.
+// MayFollowAnother reports whether a pin may have an earlier version. In every item with several
+// pins, this is true for at least one. It is also true for the first version of a followed source,
+// because two members can each make one.
 func (p Pin) MayFollowAnother() bool {
 	isFirstAdd := p.Number == 0 && p.Owner == "" && !p.IsPlaceholder()
 	return p.Item != 0 && !isFirstAdd

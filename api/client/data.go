@@ -67,12 +67,12 @@ func (c *Client) Read(ctx context.Context, path string) (body io.ReadCloser, siz
 	return c.read(ctx, path, url.Values{"format": {"raw"}})
 }
 
-// Preview is like Read, but does not count as a read for the rules on demand.
+// Preview is like Read, but does not count as a read for the rules that add copies of popular items.
 func (c *Client) Preview(ctx context.Context, path string) (body io.ReadCloser, size int64, err error) {
 	return c.read(ctx, path, url.Values{"format": {"raw"}, "preview": {"true"}})
 }
 
-// PreviewFrom is like ReadFrom, but does not count as a read for the rules on demand.
+// PreviewFrom is like ReadFrom, but does not count as a read; see Preview.
 func (c *Client) PreviewFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error) {
 	body, _, err := c.read(ctx, path, url.Values{"format": {"raw"}, "preview": {"true"}, "offset": {strconv.FormatInt(offset, 10)}})
 	return body, err

@@ -8,8 +8,8 @@
 //   - pin.go: ChangePin writes a pin to the replicated state, in package crdtstate. From
 //     there, internal/daemon/peer.go passes the change to package gossip, which sends it to the
 //     other members.
-//   - internal/tracker/internal/planner: each member finds out whether it should hold the pin. In the
-//     same package, run.go starts a worker, and act.go makes the IPFS node fetch the data.
+//   - internal/tracker/internal/planner: each member finds out whether it should hold the pin. Beside
+//     it, package scheduler starts a worker, and package attempt makes the IPFS node fetch the data.
 //   - status/watch.go: each member that has fetched the data tells the peer whose user is waiting.
 //   - status/statusreport.go: each member publishes signed reports of the pins that it holds.
 //   - status/status.go: Status asks the connected members for their copies of a CID, and reads the

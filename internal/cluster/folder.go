@@ -50,7 +50,8 @@ func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage
 	return out, err
 }
 
-// Preview is like Cluster.Open, but does not count as a read for the rules on demand.
+// Preview is like Cluster.Open, but does not count as a read for the rules that add copies of popular
+// items.
 func (f *Folders) Preview(ctx context.Context, path string) (files.Node, error) {
 	return unixfs.Open(ctx, f.cluster.fetcher.Reader(ctx, rootOf(path)), path)
 }

@@ -278,8 +278,8 @@ func (a *adder) itemToContinue(name string) (item pinset.Item, found bool) {
 	})
 }
 
-// overtake returns a new version with a number above those that were made while its data was read.
-// It does not include their changes, so those of other members become conflicts.
+// overtake renumbers a new version if other versions were added during its upload, so that it is
+// still the newest. It does not include their changes, so those of other members become conflicts.
 func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
 	known, found := a.itemToContinue(p.Name)
 	if !found || p.Item == 0 {

@@ -121,7 +121,8 @@ func (l *Log) KnownUpTo(author peer.ID, p pinset.DeltaSet) (uint64, error) {
 	return min(p.Seq, m.upTo(ms.late[author])), nil
 }
 
-// upTo returns a sequence number up to which no block has arrived since the moment.
+// upTo returns the highest sequence number up to which the author's blocks are still the same as at
+// the moment m. now describes the author's late blocks at present.
 func (m moment) upTo(now Late) uint64 {
 	if m.late == now.Count {
 		return m.seq

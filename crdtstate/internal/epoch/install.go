@@ -241,7 +241,8 @@ func (e *Epoch) copyBlock(c blocklog.Checked, revoked bool, rejected func(c bloc
 	return nil
 }
 
-// KeepSums lets KnownUpTo answer what it has answered in the old epoch.
+// KeepSums copies the checksums that KnownUpTo has looked up from the old epoch. So the status
+// reports of offline members still count after a compaction.
 func (e *Epoch) KeepSums(old *Epoch) error {
 	var b store.Batch
 	e.log.KeepSums(&b, old.log)

@@ -113,8 +113,10 @@ func (c *KeyState) Choose(key string, value []byte, height uint64) {
 	c.Value, c.Priority = bytes.Clone(value), height
 }
 
-// comparePins orders two values of a key by what the loser would take with it: the blocks below
-// the root, or an edit. It returns 0 if the key is not the key of a pin.
+// comparePins compares two values of a pin's key, and returns a positive number if a wins. A
+// recursive pin wins against a direct one, so that no blocks are lost. With equal modes, the later
+// version wins, so that no edit is lost. The result is 0 for a tie, and for keys of anything but
+// pins.
 func comparePins(key string, a, b []byte) int {
 	k, owner, err := pinset.ParseKey(key)
 	if err != nil || bytes.Equal(a, b) {

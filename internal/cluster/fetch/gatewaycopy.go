@@ -155,7 +155,9 @@ func (g *gatewayCopy) awaitHole(ctx context.Context, k cid.Cid) ([]byte, error) 
 	return g.ft.gateways.block(ctx, g.urls, g.asLinked(k), trustless.Patient)
 }
 
-// standBy keeps a long request for a block from holding up anything else, until ctx ends.
+// standBy runs beside a long request for the block k, until ctx ends. While the copy has nothing else
+// to do, it reports why it waits, finishes the running import, and stops the copy if a member has got
+// the block.
 func (g *gatewayCopy) standBy(ctx context.Context, k cid.Cid) {
 	for pause := time.Second; wait.Sleep(ctx, pause) == nil; pause = memberPause {
 		g.mu.Lock()

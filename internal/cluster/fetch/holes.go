@@ -211,9 +211,10 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 	return nil, errHole
 }
 
-// awaitSilence waits until a request has had its time, and no block has come for holeTime of it, or
-// until it has lost its space or its purpose. It returns false if ctx ends first. The first request for a block
-// keeps the copy active, unless too many were in vain.
+// awaitSilence returns true when the request for a block should be given up. That is so if it has
+// timed out and no block at all has come for holeTime, if its borrowed space is needed, or if the
+// gateways have finished with the block. It returns false if ctx ends first. During the first request
+// for a block, the copy does not count as stalled, unless maxMisses requests in a row have failed.
 func (c *copier) awaitSilence(ctx context.Context, h hole) bool {
 	began := time.Now()
 	timeout := wait.Backoff{First: holeTime, Max: maxHoleTime}.After(h.misses)

@@ -67,7 +67,7 @@ func (b *Blocks) remoteOrRebuilt(ctx context.Context, w wanted) ([]byte, error) 
 	if err == nil || ctx.Err() != nil {
 		return data, err
 	}
-	// Only the cluster's IPFS node takes CIDs that no pin leads to.
+	// Only a publicBlockRequest can ask for a block that is in no pin.
 	if data, ok := b.rebuild(ctx, w, scope{isInPin: w.kind != publicBlockRequest}); ok {
 		return data, nil
 	}

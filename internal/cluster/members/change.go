@@ -79,7 +79,7 @@ type Guest struct {
 	InvitedBy string  `json:"invited_by"` // name of the member who has made its invite
 }
 
-// plan is a Change as a block.
+// plan collects the entries of the block that carries out a Change.
 type plan struct {
 	now      *identity.Authority
 	base     *identity.Authority // now, without what Change.Since undoes
@@ -180,7 +180,9 @@ func (p *plan) add(ms *Members, c Change) error {
 	return pinset.Invalid("unknown action %q: want evict, role, confirm, policy, give, claim or accept", c.Action)
 }
 
-// undoSince sets p.base. A thief can have appointed any admin, so a claim goes back for all authors.
+// undoSince sets p.base to the state without the changes of rights that c.Member has made within
+// c.Since. A claim to the steward's role undoes those of all authors, because the thief of the
+// steward's key can have appointed any admin.
 func (p *plan) undoSince(ms *Members, c Change) {
 	from := ms.Now().Add(-c.Since)
 	p.base = p.now.Without(func(id identity.EntryID, author peer.ID) bool {
@@ -231,8 +233,8 @@ func (p *plan) outcome(self peer.ID, c Change) Outcome {
 	return out
 }
 
-// undone returns the keys at which Change.Since aims, and those that lose rights together with
-// them, such as a thief's guests.
+// undone returns the peers whose changes Change.Since undoes, and those that lose rights with them,
+// such as the guests of a thief.
 func (p *plan) undone(self peer.ID, c Change, after *identity.Authority) []peer.ID {
 	return slices.DeleteFunc(p.now.EverMembers(), func(id peer.ID) bool {
 		wasSteward := c.Action == ClaimSteward && (id == p.now.Steward() || id == p.base.Steward())

@@ -8,6 +8,7 @@
 // about the guests who would drop out. What a peer does without its user is in duties.go: it confirms
 // its own newcomers, and becomes the steward when the old one hands over.
 //
-// A member's new computer asks for its place (newcomputers.go). One yes then stands for several changes of
-// rights (replace.go), and an invite can give that yes in advance (promises.go).
+// A member's new computer asks to replace the old one (newcomputers.go). A user's approval, called a
+// yes, then makes several changes of rights at once (replace.go). An invite can contain that approval
+// in advance (promises.go).
 package members

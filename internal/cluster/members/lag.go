@@ -15,8 +15,8 @@ import (
 // maxLag is how long two members that are online may come no closer to each other.
 const maxLag = 10 * time.Minute
 
-// lags tells a member that is behind from one that keeps up with a stream of changes. The digests of
-// both differ from this peer's all the time.
+// lags distinguishes a member that is stuck from one that keeps up with a stream of changes. Digests
+// cannot, because both members' digests always differ from this peer's.
 type lags struct {
 	mu      sync.Mutex
 	members map[peer.ID]lag // those that are online, and have another digest

@@ -8,9 +8,10 @@ import (
 	"github.com/pinfold/pinfold/identity"
 )
 
-// A host that has lost its disk returns with its old name and a new key. So an offline member is in
-// doubt if a namesake has come after it: its copies stop counting, and the others make temporary
-// ones. Anybody can take a sleeper's name, so doubt justifies no deletion, vote or right.
+// A host that has lost its disk returns with its old name and a new key. So an offline member is "in
+// doubt" if a later member has the same name: its copies stop counting, and the others make temporary
+// ones. Anybody can take the name of an offline member, so doubt never causes a deletion, a vote or a
+// change of rights.
 
 // namesakes are two members with one name. by may have taken the place of old.
 type namesakes struct{ old, by identity.Record }
@@ -27,8 +28,8 @@ func namesakesIn(a *identity.Authority) (out []namesakes) {
 	return out
 }
 
-// unmetNamesakes returns the pairs in which old has not been shown to outlive the arrival of by. Its
-// own signed report would show that, to every member and without a clock.
+// unmetNamesakes returns the pairs in which old may have stopped before by joined: old's latest
+// status report includes no change of by. All members can check that, and it needs no clock.
 func (ms *Members) unmetNamesakes() []namesakes {
 	return slices.DeleteFunc(namesakesIn(ms.state.Authority()), func(n namesakes) bool {
 		return n.old.Peer == ms.self || ms.hasHeardOf(n.old.Peer, n.by.Peer)
@@ -63,7 +64,7 @@ func (ms *Members) hasHeardOf(member, other peer.ID) bool {
 	return report != nil && report.Vector[other].Seq > 0
 }
 
-// mayDoubtMore reports whether a member that is not in doubt has a namesake that it has not met.
+// mayDoubtMore reports whether unmetNamesakes has an old member that is not in doubt yet.
 func (ms *Members) mayDoubtMore() bool {
 	doubted := ms.Doubted()
 	return slices.ContainsFunc(ms.unmetNamesakes(), func(n namesakes) bool { return !doubted[n.old.Peer] })

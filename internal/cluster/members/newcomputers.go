@@ -12,8 +12,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A newcomer asks for a member's place by naming it in its record, or by having its name while it is
-// gone. Anybody can do both, so a request gives no right. It only raises the question that Replacer answers.
+// A newcomer asks to replace a member by naming it in Record.Replaces, or by having the same name
+// while that member is offline or absent. Anybody can do both, so the request gives no right. It only
+// makes pinfold ask a user for approval (a "yes"), which Replacer carries out.
 
 // NewComputer is a member that asks for the place of another one.
 type NewComputer struct {
@@ -28,7 +29,8 @@ type NewComputer struct {
 	hasAsked bool // false if it only has the name
 }
 
-// newComputers returns the requests that have had no yes, at most one for each member.
+// newComputers returns the requests to replace a member that still need approval, at most one for
+// each new computer.
 func (ms *Members) newComputers() (out []NewComputer) {
 	a := ms.state.Authority()
 	if !a.IsMember(ms.self) || ms.IsEvicted() {
@@ -64,7 +66,8 @@ func isSamePerson(a *identity.Authority, old, id peer.ID) bool {
 	return hasAsked || lastName(a, old) == lastName(a, id)
 }
 
-// hasHadYes reports whether a yes has nothing left to do.
+// hasHadYes reports whether the replacement of old by id is complete: id is confirmed, and old is
+// draining or out of the cluster.
 func hasHadYes(a *identity.Authority, old, id peer.ID) bool {
 	if !a.IsConfirmed(id) || a.Original(id) != a.Original(old) {
 		return false
@@ -98,7 +101,8 @@ func (ms *Members) isInQuestion(id peer.ID) bool {
 	return slices.ContainsFunc(ms.newComputers(), func(n NewComputer) bool { return n.ID == id || n.Old == id })
 }
 
-// isAskedAbout reports whether the question about a new computer stands for a claim to the steward's role.
+// isAskedAbout reports whether a claim to the steward's role comes from the steward's new computer,
+// whose request the user is already asked to approve.
 func (ms *Members) isAskedAbout(c Claim) bool {
 	steward := ms.state.Authority().Steward()
 	isClaimer := func(n NewComputer) bool { return n.ID == c.ID && n.Old == steward && n.MayAnswer }
@@ -138,7 +142,7 @@ func (ms *Members) haveRunTogether(n NewComputer) bool {
 	return !n.hasAsked && ms.hasHeardOf(n.Old, n.ID)
 }
 
-// whoSaysYes says whose yes a request needs next.
+// whoSaysYes returns advice on who must approve a new computer, and how.
 func (ms *Members) whoSaysYes(a *identity.Authority, n NewComputer) pinset.Todo {
 	yes := pinset.DoPeersReplace.With(pinset.Name(n.Name))
 	if n.MayAnswer {
@@ -240,7 +244,8 @@ func (ms *Members) checkMissedDecisions(a *identity.Authority) (out []health.Fin
 			continue
 		}
 
-		// A yes that knew of an eviction has neither removed nor drained the old computer.
+		// If the approving admin had known of the eviction, it would not have removed or drained the old
+		// computer.
 		before, _ := a.LastRecord(old)
 		tookPlace := membership.WasRemovedFor(a, old, m.Peer) || before.State == identity.Draining && before.Name == m.Name
 		yes := last(identity.Confirms, m.Peer, "")

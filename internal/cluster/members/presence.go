@@ -111,7 +111,7 @@ func silenceLimit(absent time.Duration) time.Duration {
 	return max(absent, 30*24*time.Hour)
 }
 
-// noteSilence updates isSilent. Like doubt, silence only ever makes copies and alarms.
+// noteSilence updates isSilent. Silence causes temporary copies and alarms, but never a deletion.
 func (m *memberPresence) noteSilence(now, awake time.Time, limit time.Duration) {
 	if m.known.IsZero() || m.known.After(now) {
 		m.known = now

@@ -17,9 +17,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// promise is a yes that the user has given in advance: by making an invite for a new computer, or by
-// joining as one. It is only on this peer's disk, so that nobody else can forge it. It holds only for
-// what the user was told. If it is lost or ends, the user gets the question.
+// promise is the user's advance approval of a replacement, given by making an invite for a new
+// computer, or by joining as one. It is only on this peer's disk, so that nobody else can forge it.
+// It holds only for what the user was told. If it is lost or ends, the user gets the question.
 type promise struct {
 	Old  peer.ID `cbor:"old"`
 	Step Step    `cbor:"step"`
@@ -233,7 +233,8 @@ func (r *Replacer) Run(ctx context.Context) error {
 	})
 }
 
-// keep acts on a promise if its time has come. It reports whether the promise is kept, or never will be.
+// keep carries out a promised replacement once the new computer has joined. isOver is true if the
+// promise can be deleted, because it was acted on or no longer holds.
 func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error) {
 	ms := r.ms
 	a := ms.state.Authority()
@@ -268,7 +269,8 @@ func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error)
 	return true, ctx.Err()
 }
 
-// holds reports whether all is still as the user was told.
+// holds reports whether the assumptions of a promise are still true, for example that the old
+// computer has not returned.
 func (r *Replacer) holds(a *identity.Authority, p promise) bool {
 	ms := r.ms
 	if p.New == ms.self {

@@ -124,7 +124,7 @@ func ReplacerRoutes(r interface {
 	}
 }
 
-// endOfOld returns the step with which an admin replaces a peer.
+// endOfOld returns the step by which an admin retires the old computer in a replacement.
 func (ms *Members) endOfOld(a *identity.Authority, old peer.ID) Step {
 	switch {
 	case !a.HasPlace(old):
@@ -274,8 +274,9 @@ func listOf(names []string, total int) string {
 	return text
 }
 
-// guestsOf returns the guests that would lose their place with a member, except its new computer. Rivals
-// are those that ask for a place themselves, which a confirmation could give them.
+// guestsOf returns the guests that would drop out with the member old, except its new computer by.
+// Those that ask to replace a member themselves are in rivals, because confirming them could grant
+// that request.
 func guestsOf(a *identity.Authority, old, by peer.ID) (guests, rivals []peer.ID) {
 	for _, id := range a.GuestsOf(old) {
 		switch {

@@ -48,8 +48,9 @@ func (ms *Members) RotateSecret(ctx context.Context) (Rotated, error) {
 	return Rotated{}, ms.commitWithNewKey(ctx, closings...)
 }
 
-// keepSecrets opens the secret with which this peer has founded the cluster. It also makes the
-// end of a secret final, whose maker could otherwise get the right to invite back.
+// keepSecrets opens the secret with which this peer has founded the cluster. It also writes a
+// CloseInvite for each secret that has ended without one. Such a secret would otherwise open again if
+// its maker regained the right to invite.
 func (ms *Members) keepSecrets(ctx context.Context) error {
 	ms.changing.Lock()
 	defer ms.changing.Unlock()

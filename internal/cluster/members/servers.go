@@ -10,7 +10,7 @@ import (
 
 // IsServer reports whether a member is expected never to sleep: this peer lists hosts, and the member
 // has founded the cluster, or came with a shared secret. A server's copies stop counting after
-// Config.Outage. Like doubt, that only ever makes copies and alarms.
+// Config.Outage. That causes temporary copies and alarms, but never a deletion.
 func (ms *Members) IsServer(id peer.ID) bool {
 	return ms.cfg.ListsHosts && isHost(ms.state.Authority(), id)
 }
@@ -30,8 +30,8 @@ func (ms *Members) isFromSeed(id peer.ID) bool {
 	return isKnown && ms.cfg.KeySeed != nil && ms.cfg.KeySeed.HostKey(r.Name).ID() == id
 }
 
-// withSeedAdvice puts the most likely cause first if this peer has a key seed, and should therefore be
-// the member whose name it has taken.
+// withSeedAdvice adds to a finding that the key seed may be mistyped, if this peer derives its key
+// from one and has the name of old. With the right seed, it would have that member's key, too.
 func (ms *Members) withSeedAdvice(f health.Finding, old peer.ID) health.Finding {
 	a := ms.state.Authority()
 	before, _ := a.LastRecord(old)

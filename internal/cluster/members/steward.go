@@ -231,7 +231,8 @@ func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 
 var claimAdvice = pinset.Advise("if that computer is lost, a member can become the steward: %s", pinset.DoStewardClaim)
 
-// leadToClaim replaces the hint of a refusal for lack of rights if there is no admin to ask.
+// leadToClaim changes the hint of a KindForbidden error if all admins have been away for long. The
+// new hint says how to claim the steward's role.
 func (ms *Members) leadToClaim(err error) error {
 	if err == nil || pinset.KindOf(err) != pinset.KindForbidden {
 		return err

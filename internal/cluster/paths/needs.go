@@ -65,7 +65,8 @@ func (n *needs) put(p pinset.Pin) {
 	}
 }
 
-// join returns a pin that satisfies the aliases of both. Where only one can have its way, a does.
+// join merges two pins of one CID into a pin that meets the options of both. If an option cannot be
+// merged, such as the gateway, the value of a wins.
 func (n *needs) join(a, b pinset.Pin) pinset.Pin {
 	a.Mode = min(a.Mode, b.Mode)
 	a.Replication = n.mostCopies(a.Replication, b.Replication)

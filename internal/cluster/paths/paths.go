@@ -265,7 +265,8 @@ func (ct *Controller) work(ctx context.Context) (next time.Time) {
 	return next
 }
 
-// attend makes a pass over a family, or else looks whether one would get further than the last.
+// attend runs the pass over a family if one is scheduled. Otherwise, it schedules one if a member now
+// reports a folder block that the last pass lacked.
 func (ct *Controller) attend(ctx context.Context, name string, f *family) {
 	began := time.Now()
 	if !f.passAt.IsZero() {

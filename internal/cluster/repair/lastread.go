@@ -127,8 +127,9 @@ func (n *Node) isDue(r reading) bool {
 	return !r.isWithin(readInterval) || r.Generation != n.generation.Load()
 }
 
-// nextGeneration has all copies read again before they are confirmed, and soon in the background. Copies
-// can share a block, and a disk that has lost one block has often lost more.
+// nextGeneration invalidates all earlier reads. Each copy is then read again before this peer
+// confirms it, and soon by the background check. Copies can share a block, and a disk that has lost
+// one block has often lost more.
 func (n *Node) nextGeneration() {
 	id := rand.Uint64()
 	n.epoch.Store(id)

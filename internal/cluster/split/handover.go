@@ -422,9 +422,10 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 	return false, context.Cause(ctx)
 }
 
-// askForStandIns writes the pin of a part again if it waits for an offline holder that has once reported
-// it. Such a report no longer counts, as after a change of the policy, but nobody would stand in for that
-// holder until it is absent. For a pin that it has never seen, somebody does.
+// askForStandIns makes other members take temporary copies of a part that waits for an offline
+// holder. They do not if that holder has once reported the part, even if the report no longer counts,
+// as after a change of the policy. So askForStandIns writes the part's pin again, which makes the pin
+// newer than that report.
 func (h *handover) askForStandIns(ctx context.Context, s pinset.Summary, awaited []pinset.Holding) error {
 	var pins []pinset.Pin
 	for _, p := range s.Pins {

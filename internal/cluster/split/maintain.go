@@ -362,8 +362,9 @@ func (s *Splitter) restoreParts(ctx context.Context, p pinset.Pin) error {
 	return s.splitByCID(ctx, p)
 }
 
-// hasOnlyOriginal reports whether somebody has the root of a split pin whose manifest nobody has, or
-// should have. Whoever has parts has both blocks, so that is a source of the data itself.
+// hasOnlyOriginal reports whether the manifest of a split pin is not pinned, but its root block can
+// be fetched. Call it when nobody has sent the manifest. A holder of parts has both blocks, so
+// whoever sends only the root has the original DAG.
 func (s *Splitter) hasOnlyOriginal(ctx context.Context, p pinset.Pin, anywhere ipld.NodeGetter) bool {
 	if _, err := s.manifestPin(ctx, p); pinset.KindOf(err) != pinset.KindNotFound {
 		return false

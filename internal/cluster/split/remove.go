@@ -179,8 +179,9 @@ func (s *Splitter) rootsOf(ctx context.Context, orphans []pinset.UnneededPart) (
 	return roots.Keys(), nil
 }
 
-// stillNeeds reports whether a DAG is pinned, and does not keep all that orphans have of it yet. Its pin
-// can have another owner, or have won against theirs, or be about to get a new manifest.
+// stillNeeds reports whether the orphaned parts must stay, because root is still pinned, and its own
+// copies cannot replace them yet. That pin can have another owner, have won a merge against the
+// orphans' split pin, or be about to get a new manifest.
 func (s *Splitter) stillNeeds(ctx context.Context, root cid.Cid, orphans []pinset.UnneededPart) bool {
 	pins, err := s.cfg.State.PinsOf(ctx, root)
 	isWanted := func(p pinset.Pin) bool { return p.Mode == pinset.Recursive && !p.Expired(s.members.Now()) }

@@ -201,7 +201,8 @@ func (rp *Reporter) Replaces(ctx context.Context, item cid.Cid, old []cid.Cid) b
 	return !slices.ContainsFunc(old, isOutOfReach) && rp.nobodyHas(ctx, missing, connected)
 }
 
-// isWithin reports whether this peer and the given members have all that any holder has of a CID.
+// isWithin reports whether it is enough to ask this peer and the given members for the blocks of a
+// CID: one of them has a whole copy, or they include all its holders.
 func (rp *Reporter) isWithin(ctx context.Context, k cid.Cid, ids map[peer.ID]bool) bool {
 	s, err := rp.reportedCopies(ctx, k)
 	reachesAll := err == nil

@@ -330,8 +330,9 @@ func (rp *Reporter) lacksParts(ctx context.Context, parent pinset.Pin) bool {
 	return err != nil || !isComplete(parent, n, exact)
 }
 
-// isComplete judges the result of numberOfParts. If nobody can send the manifest, it trusts the number
-// of parts only if there are no others that could stand in for a missing one.
+// isComplete reports whether all parts of a split pin have pins, given the results of numberOfParts.
+// Without the manifest, exact is false, and the number must be equal: a higher one includes parts of
+// other versions, which could hide a missing part.
 func isComplete(parent pinset.Pin, parts int, exact bool) bool {
 	return parts == int(parent.Parts) || exact && parts > int(parent.Parts)
 }
@@ -376,7 +377,8 @@ type needs struct {
 	open    map[string]bool // owners with a split pin whose parts are not known
 }
 
-// needs also adds the needed parts that lack their pin to unwritten.
+// needs returns which pins of parts the versions in the set need. It adds the needed parts that have
+// no pin to unwritten.
 func (s *partSet) needs(manifests map[string]partList, unwritten map[cid.Cid]bool) needs {
 	n := needs{byOwner: map[string]bitSet{}, open: map[string]bool{}}
 	for _, v := range s.versions {

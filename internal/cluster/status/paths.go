@@ -96,8 +96,9 @@ func (rp *Reporter) asAlias(ctx context.Context, alias pinset.Summary, r pinset.
 	return s, err
 }
 
-// lowerTo returns s with the missing copies of a folder that it needs. If the folder is not even
-// pinned, one copy is missing at least. A member's copy then counts only if it has both.
+// lowerTo limits the copies in s to those of a folder block on its path, without which the path
+// cannot be read. A folder without a pin has no copies. If the folder lacks more copies than s, a
+// member that lacks the folder does not count as a holder of s.
 func lowerTo(s, folder pinset.Summary) pinset.Summary {
 	isPinned := len(folder.Pins) > 0
 	if !isPinned {

@@ -158,7 +158,8 @@ func (rp *Reporter) countKept(parent pinset.Pin, kept keptParts, offline map[pee
 	return a
 }
 
-// graver returns the reason that stands for two parts of a member. Their order does not matter.
+// graver returns the more important of two reasons why a member lacks parts. The order of the
+// arguments does not matter.
 func graver(a, b pinset.Reason) pinset.Reason {
 	switch {
 	case a.IsTrouble() && b.IsTrouble():

@@ -55,7 +55,9 @@ func (c *Cutter) cutStripe(p Part) error {
 	return c.pass(shards)
 }
 
-// fits reports whether listed shards differ from an outline only in the CIDs of the parity.
+// fits reports whether a stripe of the earlier version can be reused, because encoding the new data
+// would give the same shards. outline is the result of outlineStripe for the new data. Its parity
+// was not computed, so the CIDs of parity shards are not compared.
 func (c *Cutter) fits(stripe []Listing, outline []Part) bool {
 	return slices.EqualFunc(stripe, outline, func(l Listing, p Part) bool {
 		if int(p.Shard) > c.raid.Data() {

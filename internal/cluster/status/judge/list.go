@@ -48,7 +48,8 @@ func (l List) State() pinset.State {
 	return l.sought
 }
 
-// Linking returns the state of a row together with another one, whose address its data contains.
+// Linking returns the state of a row whose data refers to the address of another row, which has the
+// state link.
 func Linking(row, link pinset.State) pinset.State {
 	if link == pinset.StateNotFound || link.IsOutOfReach() { // the row itself can still be read
 		link = pinset.StatePartlyFound

@@ -26,7 +26,8 @@ func (f *Facts) split(now Circumstances, all Fetches) Answer {
 		return out
 	}
 
-	// As without parts, the rest may exist if nobody has space to search for f.
+	// The missing data may exist if its holders have no space to search for it. The same rule applies to
+	// a pin without parts.
 	out.State = pinset.StatePartlyFound
 	for _, id := range f.Split.RefusersOfGaps() {
 		out.State = pinset.StateShortOfCopies

@@ -63,7 +63,7 @@ func (c *class) hasOwner(owner string) bool {
 	return strings.Contains(ownerEnd+c.owners, ownerEnd+owner+ownerEnd)
 }
 
-// isOnlyInLists is like AreRows.
+// isOnlyInLists reports whether only lists have pinned the CID; see AreRows.
 func (c *class) isOnlyInLists() bool { return c.inLists && c.items == 0 }
 
 // details says what a CID lacks.

@@ -91,7 +91,7 @@ func (it *Item) prove(isCurrent bool) {
 	it.List.Counts = proven(it.List.Counts, isCurrent)
 }
 
-// proven returns some counts after judge.Proven.
+// proven returns a copy of the counts in which judge.Proven was applied to each state.
 func proven(counts map[pinset.State]int, isCurrent bool) map[pinset.State]int {
 	out := map[pinset.State]int{}
 	for s, n := range counts {

@@ -16,17 +16,18 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// An item that is below its minimum makes progress if it gains a copy, or bytes beyond its highest mark.
-// While it awaits its turn, so does each step of that member's queue. A change of its state is no progress.
+// An item with too few copies makes progress if it has more copies or more fetched bytes than before.
+// While it is queued at a member, any progress of that queue counts, too. A change of its state alone
+// does not.
 
-// progress is the highest mark of a CID.
+// progress is the high-water mark of a CID's copies and fetched bytes.
 type progress struct {
 	Moved  int64  `json:"moved"` // when the mark last rose, in Unix nanoseconds
 	Copies int    `json:"copies,omitempty"`
 	Bytes  uint64 `json:"bytes,omitempty"`
 }
 
-// after returns the mark once an item has been seen as it is now.
+// after returns p, raised to the item's present copies or bytes if these are higher.
 func (p progress) after(it *Item, now time.Time) progress {
 	var bytes uint64
 	for _, m := range it.Missing {

@@ -80,7 +80,8 @@ func Open(ctx context.Context, cfg Config) (*Account, error) {
 	}, nil
 }
 
-// WatchCopies is the tracker's method of this name.
+// WatchCopies sets the function that is called when this peer may have gained or lost a copy; see
+// Tracker.WatchCopies.
 func (a *Account) WatchCopies(changed func(cid.Cid)) { a.watcher.Store(&changed) }
 
 // Count adds up the entries of the ledger, unless that was done before. It must not be called concurrently.

@@ -60,14 +60,14 @@ func (d *Demand) ForUpload(bytes uint64) {
 	d.isNew, d.hasFailed = true, false
 }
 
-// UploadFailed ends UploadBytes.
+// UploadFailed records that the upload has ended without a pin. UploadBytes then returns 0.
 func (d *Demand) UploadFailed() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.hasFailed = true
 }
 
-// TakeUpload returns these bytes, and whether they were set since the last call.
+// TakeUpload returns the bytes of the last ForUpload, and whether they were set since the last call.
 func (d *Demand) TakeUpload() (bytes uint64, isNew bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -29,7 +29,8 @@ func (a *Account) RemnantSize(k cid.Cid) uint64 {
 	return size
 }
 
-// CountedFor returns the bytes that count for a parent and its remnants, except the base of a new one.
+// CountedFor returns how many bytes of the quota the incomplete DAG k and its remnants use. It leaves
+// out the remnant that is the base of added, the entry of a new remnant.
 func (a *Account) CountedFor(k cid.Cid, parent, added ledger.Entry) uint64 {
 	bytes := parent.UsedBytes()
 	for _, other := range a.Remnants(k) {

@@ -33,7 +33,8 @@ func (a *Account) NoteUnpinned(bytes uint64) {
 	}
 }
 
-// ForgetUnpinned ends that after a garbage collection, for the data that has no ledger entry yet.
+// ForgetUnpinned stops counting the data of NoteUnpinned that has no ledger entry yet. Call it after
+// a garbage collection.
 func (a *Account) ForgetUnpinned() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

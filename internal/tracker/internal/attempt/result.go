@@ -86,7 +86,7 @@ type failure struct {
 
 // record returns the ledger entry after the attempt.
 func (f failure) record(now time.Time, k cid.Cid, e ledger.Entry) ledger.Entry {
-	receivedMore := f.received > e.Partial+(e.Partial+f.kept)/100 // a source that only drips does not keep the pauses short
+	receivedMore := f.received > e.Partial+(e.Partial+f.kept)/100 // a few more bytes are not enough to reset the backoff
 	if receivedMore && (f.end == Stalled || f.end == Paused) {
 		e.Attempts = 0
 	}
@@ -111,7 +111,7 @@ func (f failure) record(now time.Time, k cid.Cid, e ledger.Entry) ledger.Entry {
 		return scheduler.Refuse(now, k, e, pinset.ReasonLowerCluster, scheduler.Details(f.err))
 	case OverQuota, DiskLow:
 		e.Expected = max(e.Expected, f.received, f.size)
-		if e.Need() == 0 { // trash gives way only to a known need; a measured size replaces this one
+		if e.Need() == 0 { // trash is reclaimed only for a fetch of known size; a measured size replaces this guess
 			e.NoteClaim(f.denied)
 		}
 		if f.end == DiskLow {

@@ -141,7 +141,8 @@ func (w *watchdog) State() scheduler.FetchState {
 	return s
 }
 
-// withReason gives a fetch that has got no data the reason that its source has named, if any.
+// withReason replaces the error of a stalled fetch by the explanation of its gateway or cluster, if
+// there is one.
 func (w *watchdog) withReason(why stop) stop {
 	w.mu.Lock()
 	defer w.mu.Unlock()

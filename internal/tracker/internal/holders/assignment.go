@@ -168,7 +168,9 @@ func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it al
 // newPinTime is how long before a member's last message a pin can have been made, and still be new to it.
 const newPinTime = 10 * time.Minute
 
-// withSleepers adds the members that have only just gone offline, if a pin is new. Old data waits for them.
+// withSleepers returns away, plus the members that have gone offline so recently that they are not in
+// it yet. It adds a member only if it may have missed the pin; see newPinTime. So new pins get
+// handoff replicas at once, while older ones wait for the member to return.
 func (h *Holders) withSleepers(away map[peer.ID]bool, p pinset.Pin) map[peer.ID]bool {
 	all := away
 	for id, lastSeen := range h.cfg.Absence.Asleep() {

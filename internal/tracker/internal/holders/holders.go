@@ -76,8 +76,8 @@ type Absence interface {
 	// The caller must not modify the maps. The channel
 	// closes when a map changes, or when a member starts or stops refusing a pin.
 	Away() (away, uncounted map[peer.ID]bool, changed <-chan struct{})
-	// Absent returns the uncounted members that have been offline for days. Only that may make a
-	// deletion easier, because anybody can cast doubt on a sleeper.
+	// Absent returns the uncounted members that have been offline for days. Use only these to justify a
+	// deletion. Anybody can make an offline member uncounted, by joining with its name.
 	Absent() map[peer.ID]bool
 	// Unable returns the members that report that they cannot serve their copies. The caller must not
 	// modify the map. The channel of Away closes when it changes.

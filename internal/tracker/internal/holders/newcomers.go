@@ -39,7 +39,8 @@ func firstPinned(firstSeen int64, pins []pinset.Pin) int64 {
 	return first
 }
 
-// witnessFor returns a further requirement if newcomers could meet the given one.
+// witnessFor returns an additional requirement if a newcomer is among the holders in r: one copy must
+// be on a holder that is neither a newcomer nor an admin who has confirmed one.
 func (h *Holders) witnessFor(r Requirement, newcomers []pinset.Newcomer) []Requirement {
 	isHolder := func(n pinset.Newcomer) bool { return slices.Contains(r.Among, n.ID) }
 	if !slices.ContainsFunc(newcomers, isHolder) {

@@ -73,7 +73,8 @@ func (l Lane) CanWait() bool { return l != Urgent && l != NewPin && !l.IsSearch(
 // IsSearch reports whether the jobs in the lane wait for a provider.
 func (l Lane) IsSearch() bool { return l >= Unasked }
 
-// Unrationed returns the lane in which a search does not count as a repeated one.
+// Unrationed returns Search in place of NoProvider, so that maxRepeats does not limit the job. It
+// returns other lanes as they are.
 func (l Lane) Unrationed() Lane {
 	if l == NoProvider {
 		return Search

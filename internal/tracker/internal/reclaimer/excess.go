@@ -70,12 +70,14 @@ const (
 	forRetry // of an upload that was refused, and that may never come
 )
 
-// takes reports whether a copy may give way.
+// takes reports whether a copy may be deleted for this purpose. An upload never takes the last copy
+// outside a household.
 func (p purpose) takes(c *Candidate) bool {
 	return p == forFetches || !holders.IsLastOutside(c.required)
 }
 
-// lastKind returns the last kind of copy that gives way. An upload must pass through this peer.
+// lastKind returns the most valuable kind of copy that may be deleted for this purpose. An upload may
+// take more than a fetch, because no other member can receive it instead.
 func (p purpose) lastKind() kind {
 	if p == forUpload {
 		return replaceable

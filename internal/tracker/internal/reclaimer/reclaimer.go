@@ -147,7 +147,8 @@ func (r *Reclaimer) purposeOfDemand() purpose {
 	return forUpload
 }
 
-// shortage changes whenever a refused copy may have got a chance.
+// shortage is a summary that Run compares with the previous one. If it has changed, there may be a
+// new way to make room for a refused copy.
 type shortage struct {
 	version uint64 // of the report
 	fresh   uint64 // bytes of fresh trash

@@ -122,7 +122,8 @@ func (rc *Reconciler) keepUnpinned(ctx context.Context, k cid.Cid) error {
 	return err
 }
 
-// isBeyondHelp reports whether an error of makeRemnant is no reason to put off a garbage collection.
+// isBeyondHelp reports whether a retry of makeRemnant would fail in the same way, so that a garbage
+// collection need not wait for it.
 func isBeyondHelp(err error) bool {
 	switch pinset.KindOf(err) {
 	case pinset.KindNotFound, pinset.KindConflict, pinset.KindRefused, pinset.KindInvalid:

@@ -24,7 +24,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// FreshTime is the time for which a peer must have had a copy so that it is never fresh trash.
+// FreshTime is the age below which a removed copy can be fresh trash; see Retention.IsFresh.
 const FreshTime = pinset.FreshTime
 
 // Retention is the state of one copy. Only After changes it. The zero value is a new copy.
@@ -357,11 +357,12 @@ func (r Retention) IsFresh() bool {
 	return began != 0 && isRecent(s.FirstSeen, s.FirstSeenUp)
 }
 
-// GivesWay reports whether the space of a removed copy can be had now, as of the last event Removed.
+// GivesWay reports whether a removed copy may be deleted now if its space is needed. For a rescue,
+// the result is as old as the last event Removed.
 func (r Retention) GivesWay() bool { return r.IsFresh() && (!r.s.Rescued || r.s.UndoOver) }
 
-// IsDue reports whether a worker should look at a copy in the trash, because its time there is over, or
-// the hour of a rescue.
+// IsDue reports whether a worker should look at a copy in the trash: its time there is over, or it
+// is fresh trash of a rescue whose deletion.UndoTime has just ended.
 func (r Retention) IsDue(now time.Time, p Periods) bool {
 	p.NeedsSpace = !r.s.Cut && !r.GivesWay()
 	return r.TimeLeft(now, p) == 0
