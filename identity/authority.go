@@ -16,13 +16,38 @@ import (
 // It is computed from entries in blocks that Check has accepted. Their order does not
 // matter, so all members get the same result. New fields must not depend on the order,
 // either. Entries that cannot be decoded are ignored.
+//
+// Reinstated and FromEvidence set fields directly, so their results do not follow from any entries.
+// Only read from such an Authority: With and Without would undo some of those changes.
 type Authority struct {
+	// founding is never nil, and is the same in every Authority that is derived from this one.
 	founding *Founding
-	peers    map[peer.ID]*peerInfo // never changed
-	outvoted map[peer.ID]bool      // peers that more than half of the voters call absent
-	height   uint64                // greatest height of an entry
+
+	// peers has each peer that a member record, a departure or a vote is about. With never removes
+	// one. A peer in it need not be a member, or even have a record; see EverMember.
+	//
+	// Invariant: no value is nil. Authorities share the map and its values, so clone both before a
+	// change.
+	peers map[peer.ID]*peerInfo
+
+	// outvoted has the peers that more than half of the voters call absent. It follows from peers and
+	// rights, and is computed anew when either changes. Outvoted peers still count as voters, so no
+	// result depends on another one.
+	//
+	// Invariant: each key is in peers, and each value is true.
+	outvoted map[peer.ID]bool
+
+	// height is the greatest height of an entry that With has seen. Without does not lower it.
+	//
+	// Invariant: no entry is higher, so the entries that After adds are the newest.
+	height uint64
+
+	// rights never depends on peers or outvoted. So a member keeps its role when it is absent or
+	// leaves.
 	rights
 
+	// members caches the result of Members, and only that method may read it. These are the only
+	// fields that change after construction. So never copy an Authority, or compare these fields.
 	membersOnce sync.Once
 	members     []Record
 }

@@ -93,26 +93,41 @@ func decodeAdminRemoval(e Entry) (target peer.ID, what any) {
 	return "", nil
 }
 
-// rights is what follows from all grants. It is immutable.
+// rights is what follows from all grants. It is immutable. derive computes it from scratch, because a
+// new charter can make old grants void, or valid again. So even an eviction can be undone.
 type rights struct {
-	grants   []*grant // sorted by compareGrants
-	counting []*grant // the entries of admins that count, in the same order
+	// grants has all grants, including void ones. counting has those that need an admin and are in
+	// effect.
+	//
+	// Invariant: both are sorted by compareGrants, and have no ID twice. counting is a subset of
+	// grants.
+	grants   []*grant
+	counting []*grant
 
-	charter    charter
-	line       Line
-	policy     register[Policy]
+	// charter is the last charter of the highest term. Before the first one, the founder is the
+	// steward and the only admin.
+	//
+	// Invariant: line has charter.term+1 stewards, and ends with charter.steward.
+	charter charter
+	line    Line
+
+	// The fields from here to absentBelow follow from counting alone. For the numbers, the highest
+	// value wins. For the others, the last grant does.
+	policy     register[Policy] // if it was never written, the founding policy applies
 	rendezvous register[rendezvousRecord]
-	level      uint64
-	links      map[peer.ID]Link
+	level      uint64           // at least 1
+	links      map[peer.ID]Link // includes removed links
 
-	given        map[peer.ID]Role
-	confirmed    map[peer.ID]*grant
+	// Invariant: no current admin is in given or evictedBelow; see touchesAdmin.
+	given        map[peer.ID]Role   // overrides the role in a confirmation or an admission
+	confirmed    map[peer.ID]*grant // each is a confirmation; an evicted peer stays in the map
 	evictedBelow map[peer.ID]uint64 // records with an incarnation below this number are invalid, because an admin has evicted the peer
 	absentBelow  map[peer.ID]uint64 // records with an incarnation below this number are invalid, because the peer was removed for absence
 
-	invites  map[peer.ID]*inviteInfo
-	guests   map[peer.ID]*grant   // highest admission that counts, also for peers that were confirmed since
-	admitted map[peer.ID][]*grant // all admissions of each peer
+	// Invariant: guests[id] is one of admitted[id], and its invite is in invites.
+	invites  map[peer.ID]*inviteInfo // by public key; includes closed and void invites
+	guests   map[peer.ID]*grant      // highest admission that counts, also for peers that were confirmed since
+	admitted map[peer.ID][]*grant    // all admissions of each peer, in the order of grants
 }
 
 // derive sets a.rights. It decides in this order: the charter, the entries of admins, and then

@@ -16,7 +16,7 @@ import (
 // merge. The rest of each key is the index that the comment names.
 const (
 	checkpointKey = 'c'
-	hashKey       = 'd' // number of the last commit, and the hash of all current keys and values; written by Close
+	hashKey       = 'd' // number of the last commit, and the hash of all current keys and values; written by SaveHash
 	controlKey    = 'a' // sets of control blocks (blocks that change members, roles or the policy), indexed by SetID; a set contains the positions of its blocks
 	unsignedKey   = 'q' // deltas that this peer must sign again after a compaction, indexed by number
 	downloadKey   = 'w' // see Epoch.LastDownload
@@ -35,7 +35,7 @@ type checkpoint struct {
 	Set       blocklog.SetID // identifies the set of all control blocks (blocks that change members, roles or the policy)
 	Heads     []Head         // sorted by CID; only Pos and Height are stored
 	Changes   uint64         // how many values were set or removed since the snapshot
-	Uncounted bool           // true if Open has to compute Pins and the hash of the state; Close sets it to false
+	Uncounted bool           // true if Open has to compute Pins and the hash of the state; SaveHash sets it to false
 }
 
 const checkpointVersion = 1

@@ -33,17 +33,55 @@ import (
 // Epoch is the state in one store. Only one goroutine at a time may write. Other
 // goroutines can use DB and Reader at any time, and only see committed changes.
 //
+// A block is first admitted, which changes only log and controls, and then committed. The
+// invariants below hold between calls, from the moment that Open returns.
+//
 // After an error from Commit, the Epoch must be closed and opened again. After an error
 // from Admit, this is only necessary if the store has failed.
 type Epoch struct {
-	db         store.DB
-	reader     *blocklog.Reader
-	log        *blocklog.Log
-	merger     *merge.Merger
-	controls   *controls
-	hash       SetHash // hash of all current keys and values
+	// db has all committed blocks, and the values that result from them. Admit never writes to it.
+	db store.DB
+
+	// reader reads the committed blocks from db. Neither field changes after Open, which is why other
+	// goroutines can use them.
+	reader *blocklog.Reader
+
+	// log has the committed blocks, followed by the admitted ones. A block keeps its position for the
+	// whole epoch.
+	//
+	// Invariant: each parent of a block has a lower position, or was dropped by the snapshot.
+	log *blocklog.Log
+
+	// merger computes the value of each key.
+	//
+	// Invariant: it has merged exactly the committed blocks, in the order of the log. So Live does not
+	// see an admitted block.
+	merger *merge.Merger
+
+	// controls computes the members and their permissions. Unlike merger, it includes the admitted
+	// blocks, because the next block can depend on them.
+	//
+	// Invariant: controls.current identifies the set of all control blocks in log. It differs from
+	// checkpoint.Set exactly if one of them is not committed yet.
+	controls *controls
+
+	// hash covers each key that has a value after the last commit, with that value. It does not depend
+	// on the order of the blocks.
+	//
+	// Commit updates it only in memory. The hash in db is out of date while checkpoint.Uncounted is
+	// set.
+	hash SetHash
+
+	// checkpoint describes the last commit. Commit replaces it together with hash, and only after the
+	// write has succeeded. Its slice Heads is never changed in place.
+	//
+	// Invariant: checkpoint.Blocks + len(log.Uncommitted()) == log.Len(), and checkpoint.Heads are the
+	// heads of merger.
 	checkpoint checkpoint
-	download   string // see LastDownload
+
+	// download is the value under downloadKey; see LastDownload. It is set before the epoch becomes
+	// the current one, and then never changes.
+	download string
 }
 
 // Head is a block that is not a parent of any other block.

@@ -21,10 +21,10 @@
 // All sizes are in bytes. Three of them say what a replica uses. Entry.UsedBytes is the largest of
 // those that apply:
 //
-//   - Size is what the pinned DAG uses, with repeated blocks counted once. It is 0 while the replica is
-//     not pinned or not measured. For a version, it can be an upper bound: the size of the base plus
-//     the new blocks, at most 1/15 above the declared size. If the node could not measure the DAG,
-//     Size is an estimate, and Estimated is true.
+//   - Size is what the pinned DAG uses, with repeated blocks counted once. It applies only while the
+//     replica is pinned, and is 0 until measured. For a version, it can be an upper bound: the size of
+//     the base plus the new blocks, at most 1/15 above the declared size. If the node could not measure
+//     the DAG, Size is an estimate, and Estimated is true.
 //   - Partial is data on the node that no pin holds: what failed fetches have left, or a copy that was
 //     unpinned and that the node has not deleted yet. A remnant takes it over by pinning that data.
 //   - MaxPartial is the most that the running fetch can have stored. It is written before the data,
