@@ -27,8 +27,11 @@ const (
 	maxAskInterval    = 10 * time.Second
 	maxSearchInterval = time.Minute // between two searches in the public network
 
-	requestMemory = time.Minute // how long an applicant remembers who has asked it; longer than a round
-	roundsToFound = 5           // rounds before a peer that finds only itself founds a cluster; DNS can give other addresses each time
+	// requestMemory is how long an applicant remembers who has asked it. It must exceed a round of the
+	// other applicants, which takes maxAskInterval and a few times hostTimeout.
+	requestMemory = time.Minute
+
+	roundsToFound = 5 // rounds before a peer that finds only itself founds a cluster; DNS can give other addresses each time
 )
 
 // AwaitInvite is for a peer that has a secret, but no cluster. It listens, and asks the hosts until

@@ -68,6 +68,9 @@ type Config struct {
 	Log *slog.Logger
 }
 
+// defaultHeartbeat is the default of Config.Heartbeat. A member counts as offline after three times
+// that setting (members.Config.OnlineTimeout), so scale and jitter together must stretch it by
+// less. With identity.MaxMembers, they stretch it by up to 2.25.
 const defaultHeartbeat = 30 * time.Second
 
 func (c Config) withDefaults() Config {

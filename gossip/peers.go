@@ -145,7 +145,8 @@ func (n *Network) StewardName(steward peer.ID) (name string) {
 	return name
 }
 
-// silentTime is longer than the time between two regular heartbeats of any member.
+// silentTime must exceed the time between two regular heartbeats of any member. Apart from jitter,
+// that is at most maxInterval, or the member's Config.Heartbeat if that is longer.
 const silentTime = 5 * time.Minute
 
 func (t *peerTable) isSilent(p peer.ID) bool {

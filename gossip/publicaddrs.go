@@ -28,12 +28,16 @@ import (
 // contains the encrypted addresses of members.
 
 const (
-	maxPublished    = 6 << 10        // maximum size of the published addresses in bytes, because an IPNS record has at most 10 KiB
-	publishInterval = 6 * time.Hour  // time after which this peer publishes its addresses again; must divide 24 hours evenly
-	addrsLifetime   = 48 * time.Hour // time for which the published addresses are valid
-	lookupTimeout   = time.Minute
-	minLookup       = 4 * time.Second // minimum time between two lookups; members that start together often need a second one
-	maxLookup       = 15 * time.Minute
+	maxPublished    = 6 << 10       // maximum size of the published addresses in bytes, because an IPNS record has at most 10 KiB
+	publishInterval = 6 * time.Hour // time after which this peer publishes its addresses again; must divide 24 hours evenly
+
+	// addrsLifetime is how long published addresses are valid. It must cover two days, because
+	// readPublishedAddrs falls back to yesterday's record.
+	addrsLifetime = 48 * time.Hour
+
+	lookupTimeout = time.Minute
+	minLookup     = 4 * time.Second // minimum time between two lookups; members that start together often need a second one
+	maxLookup     = 15 * time.Minute
 
 	metadataKey = "addresses" // name of the field of the IPNS record that contains the addresses
 )

@@ -79,7 +79,8 @@ func changeMute(endpoint api.Endpoint[overview.MuteRequest, health.Finding]) cli
 	})
 }
 
-// firstCountTime is a little longer than a new peer searches for the others before it calls them offline.
+// firstCountTime must be a little longer than startTime in package members, for which a new peer
+// searches for the others before it calls them offline.
 const firstCountTime = 32 * time.Second
 
 // awaitFirstCount waits while a peer that has just started cannot tell yet whether its items are safe.

@@ -101,8 +101,9 @@ func addReported(p *pinset.Peer, m about) {
 	p.IPFS.Error = m.Node.Error
 }
 
-// answerWait is how long Peers waits for the members. A frozen computer stays connected for a while.
-// A member whose IPFS node hangs needs a second to say so.
+// answerWait is how long Peers waits for the members. A frozen computer stays connected for a
+// while. It must exceed identityWait in package fetch, which a member needs to say that its IPFS
+// node hangs.
 const answerWait = 1250 * time.Millisecond
 
 // Peers yields the state of all members, sorted by id. For a member that does not answer at once,

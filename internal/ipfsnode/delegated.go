@@ -48,7 +48,8 @@ func delegatedClients(cfg Config) (clients []*delegatedClient) {
 	return clients
 }
 
-// answerLife is how long an answer shows that a router can be reached. A whole search fits into it.
+// answerLife is how long an answer shows that a router can be reached. It must exceed a whole
+// search, which is searchTimeout in the tracker's package attempt.
 const answerLife = time.Minute
 
 func (d *delegatedClient) isReachable() bool {

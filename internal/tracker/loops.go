@@ -31,7 +31,9 @@ func (t *Tracker) resyncAlways(ctx context.Context) error {
 	})
 }
 
-const uptimeInterval = 10 * time.Minute // minimum time between two saves of the uptime while the peer runs
+// uptimeInterval is the minimum time between two saves of the uptime while the peer runs, and so
+// about what a crash loses. Retention.CouldBecomeFresh needs that to be less than pinset.FreshTime.
+const uptimeInterval = 10 * time.Minute
 
 // resync notices what has changed on the node without the tracker.
 func (t *Tracker) resync(ctx context.Context) error {
@@ -70,7 +72,10 @@ func (t *Tracker) resync(ctx context.Context) error {
 
 const (
 	firstResyncWait = 30 * time.Second // how long the search for unlisted pins waits for the first resync
-	resyncValidity  = 10 * time.Minute // how long a resync that has found no unlisted pin replaces that search
+
+	// resyncValidity is how long a resync that has found no unlisted pin replaces that search. It must
+	// exceed Config.ResyncInterval, or the search runs between two resyncs.
+	resyncValidity = 10 * time.Minute
 )
 
 func (t *Tracker) postponeUnlisted(d time.Duration) { t.unlistedDue.Store(new(time.Now().Add(d))) }

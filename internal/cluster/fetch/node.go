@@ -68,7 +68,8 @@ func (ft *Fetcher) askNode(ctx context.Context, id peer.ID) (pinset.NodeID, erro
 // isLink reports whether a peer uses another cluster as its IPFS node.
 func isLink(n pinset.NodeID) bool { return n.Peer != "" && len(n.Addresses) == 0 }
 
-// identityWait is short, because people and other members wait for the answer.
+// identityWait is short, because people and other members wait for the answer. It must stay below
+// answerWait in package cluster.
 const identityWait = time.Second
 
 // identifyNode asks this peer's IPFS node for its ID and addresses. After an error, it

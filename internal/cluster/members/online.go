@@ -251,6 +251,7 @@ func (ms *Members) isAlone(a pinset.Agreement) bool {
 }
 
 // startTime is how long a peer connects to the others before it reports them as offline.
+// firstCountTime in package cli must be longer.
 const startTime = 30 * time.Second
 
 // Starting reports whether this peer has just started or woken up, and still connects to the

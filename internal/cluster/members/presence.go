@@ -138,7 +138,8 @@ func (m *memberPresence) noteStewards(now time.Time, s pinset.PeerState, own ide
 }
 
 const (
-	// After a pause of sleepGap between two updates, this machine was probably asleep.
+	// sleepGap is the pause between two updates after which this machine was probably asleep. It must
+	// be well above monitorInterval, the usual pause.
 	sleepGap = 2 * time.Minute
 
 	// savePresence is the time between two writes of the offline times to disk.

@@ -13,8 +13,11 @@ import (
 )
 
 const (
-	readAtOnce = 256 << 20       // size in bytes up to which a copy is read while a member waits for the answer
-	answerTime = 5 * time.Second // how long a member waits for that
+	readAtOnce = 256 << 20 // size in bytes up to which a copy is read while a member waits for the answer
+
+	// answerTime is how long such reads may delay the answer. It must be well below
+	// members.TaskTimeout, after which the member gives up.
+	answerTime = 5 * time.Second
 )
 
 // Readable is for a member that wants to delete its copies. It returns those of this peer's copies

@@ -208,7 +208,8 @@ func (s source) withAddedItem(ctx context.Context) (source, error) {
 // seconds. Versions alone do not show whether a folder is unchanged or forgotten.
 const saves pinset.RecordKind[int64] = "saved"
 
-// savedInterval is the least time between two updates of a record in saves.
+// savedInterval is the least time between two updates of a record in saves. Other members see a
+// time that is up to this much too old, so it must be well below overdueAfter.
 const savedInterval = 6 * time.Hour
 
 // publishedSave returns the time in saves, or zero.

@@ -28,8 +28,12 @@ const (
 	pinName    = "published state"
 	keep       = 10                         // number of versions that stay
 	recordLife = 100 * 365 * 24 * time.Hour // validity of an IPNS record, which must outlive its publisher
-	renewAfter = 23 * time.Hour             // age at which a version is replaced without a change, to show that its publisher is alive
-	allMembers = 1000                       // number of copies; with pinset.Everywhere, each offline member would make the pin unsafe
+
+	// renewAfter is the age at which a version is replaced without a change, to show that its
+	// publisher is alive. It must be well below listname.StaleAfter.
+	renewAfter = 23 * time.Hour
+
+	allMembers = 1000 // number of copies; with pinset.Everywhere, each offline member would make the pin unsafe
 )
 
 // publish makes a new version, unless today's is still true. It returns the newest version.

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	checkInInterval  = 24 * time.Hour
-	announceInterval = 4 * time.Hour // the DHT forgets an IPNS record after two days
+	checkInInterval  = 24 * time.Hour // must be well below maxSilence
+	announceInterval = 4 * time.Hour  // the DHT forgets an IPNS record after two days
 )
 
 // pass brings the pins in step with the newest list. The caller must hold the turn.

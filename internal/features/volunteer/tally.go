@@ -17,8 +17,11 @@ import (
 
 const (
 	maxVolunteers = 2000
-	maxTallyBytes = 200_000_000        // for the bits of all volunteers; above 400,000 units, it allows fewer volunteers
-	maxSilence    = 7 * 24 * time.Hour // after which a volunteer's claims end
+	maxTallyBytes = 200_000_000 // for the bits of all volunteers; above 400,000 units, it allows fewer volunteers
+
+	// maxSilence is the time without a check-in after which a volunteer's claims end. It is several
+	// times checkInInterval, so that a volunteer can miss some.
+	maxSilence = 7 * 24 * time.Hour
 )
 
 const (

@@ -16,7 +16,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// offlineAfter is the age of a member's last report at which its metrics become invalid.
+// offlineAfter is the age of a member's last report at which its metrics become invalid. It must
+// exceed the time between two heartbeats (network.heartbeat), or an idle member's metrics expire.
 const offlineAfter = time.Minute
 
 func (s *Server) version(c *call) error {

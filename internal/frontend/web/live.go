@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	aliveInterval = 4 * time.Second  // time between two signs of life; app.js gives up after 10 seconds
+	aliveInterval = 4 * time.Second  // time between two signs of life; must be well below maxSilence in app.js
 	maxPageAge    = 30 * time.Second // time after which a page is updated anyway, for times, events and settings
 )
 

@@ -20,6 +20,7 @@ import (
 const maxWait = 2 * time.Second
 
 // The pause between two updates for which nobody has asked. Within these limits, they take 1 % of the time.
+// maxPause must be well below judge.MaxLate, after which the counts are out of date.
 const (
 	minPause = 20 * time.Second
 	maxPause = time.Minute

@@ -9,7 +9,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// StaleAfter is the age at which other admins stand in for the publisher of a list.
+// StaleAfter is the age at which other admins stand in for the publisher of a list. It must be well
+// above renewAfter in package publish, the age at which a running publisher renews its list.
 const StaleAfter = 3 * 24 * time.Hour
 
 // lookup returns the newest lists of the cluster under these names, as far as there are any.

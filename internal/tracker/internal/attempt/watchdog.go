@@ -22,9 +22,17 @@ import (
 // running fetch pauses for that: its attempt ends, and the next one begins at once.
 
 const (
-	stallTimeout  = time.Second      // time after which a fetch that has received nothing gives its slot to another fetch
+	// stallTimeout is the time after which a fetch that has received nothing gives its slot to another
+	// fetch. It must exceed firstBlockTime, so that the members are asked first, and batchDelay plus
+	// batchTimeout in package ipfsclient, for which a healthy fetch can wait.
+	stallTimeout = time.Second
+
 	searchTimeout = 30 * time.Second // time without progress after which a search for a provider is postponed
-	answerTimeout = 8 * time.Second  // how long a fetch without any activity waits for the members and the gateway
+
+	// answerTimeout is how long a fetch without any activity waits for the members and the gateway. It
+	// must exceed firstBlockTime plus hasTimeout in package fetch, the time that the members have to
+	// answer.
+	answerTimeout = 8 * time.Second
 
 	stillTime = 10 * time.Second // time without progress after which a fetch pauses
 	keptShare = 4                // it does so only if its new bytes exceed 1/keptShare of its remnant, because each remnant reads all blocks

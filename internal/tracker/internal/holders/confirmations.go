@@ -22,6 +22,8 @@ import (
 // MaxBatch is the maximum number of CIDs in one request for confirmations.
 const MaxBatch = 256
 
+// Each of these must be shorter than the next. Otherwise a confirmation could expire while its member
+// is not asked again, or be recent without counting.
 const (
 	confirmFresh  = time.Minute        // a member is not asked again for this long after it has confirmed a copy
 	confirmRecent = 24 * time.Hour     // maximum age of the latest confirmation of a CID

@@ -19,7 +19,8 @@ import (
 // says so, and lists all copies as missing. Each counts again once the node has confirmed its pin.
 
 // restartTime is how long the IPFS node may be offline, counted from its last answer, before its
-// copies stop counting.
+// copies stop counting. It must be well above probeInterval in package tracker, which decides how
+// old that answer is.
 const restartTime = time.Minute
 
 // outageKey exists while the copies do not count because the IPFS node is offline.

@@ -30,10 +30,14 @@ import (
 )
 
 const (
-	Interval       = 2 * time.Second  // minimum time between two searches for excess replicas in the background
-	maxBackoff     = time.Minute      // time between two such searches if they find nothing
-	youngPin       = 10 * time.Minute // age up to which the holders of a pin are probably still fetching it
-	reportWait     = 15 * time.Second // maximum time until this peer's status report lists a refusal
+	Interval   = 2 * time.Second  // minimum time between two searches for excess replicas in the background
+	maxBackoff = time.Minute      // time between two such searches if they find nothing
+	youngPin   = 10 * time.Minute // age up to which the holders of a pin are probably still fetching it
+
+	// reportWait is the maximum time until this peer's status report lists a refusal. It must be well
+	// above statusReportInterval in package status.
+	reportWait = 15 * time.Second
+
 	refusalSettles = 20 * time.Second // time that a full member may need to make room for a new pin
 	uploadRoomWait = 20 * time.Second // how long an upload waits for space that it may not need
 	importRoomWait = time.Minute      // how long an import waits for space that it needs
