@@ -1,8 +1,10 @@
 package compaction
 
 import (
+	"bytes"
 	"encoding/hex"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -151,30 +153,53 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+// allOrders returns every order of the records. It checks that want of them are different.
+func allOrders[T any](t *testing.T, records []T, want int) [][]T {
+	t.Helper()
+	orders := [][]T{nil}
+	for _, r := range records {
+		var longer [][]T
+		for _, order := range orders {
+			for i := range len(order) + 1 {
+				longer = append(longer, slices.Insert(slices.Clone(order), i, r))
+			}
+		}
+		orders = longer
+	}
+
+	seen := map[string]bool{}
+	for _, order := range orders {
+		seen[fmt.Sprint(order)] = true
+	}
+	if len(seen) != want {
+		t.Fatalf("saw %d different orders, want %d", len(seen), want)
+	}
+	return orders
+}
+
 // The same records give the same result in any order.
 func TestRecordsConverge(t *testing.T) {
 	s := signer{t, identitytest.New(t, 2)}
-	records := []*Proposal{s.propose(0, 1, 1, "a"), s.propose(0, 1, 1, "b"), s.propose(1, 1, 1, "a"), s.propose(1, 1, 2, "a"), s.propose(1, 2, 1, "a")}
-	var want []byte
-	for n := range 24 {
-		order := slices.Clone(records)
-		for i := range order {
-			j := (i*7 + n*5) % len(order)
-			order[i], order[j] = order[j], order[i]
-		}
+	one, other := s.propose(0, 1, 1, "a"), s.propose(0, 1, 1, "b")
+	newest := s.propose(1, 2, 1, "a")
+	records := []*Proposal{one, other, s.propose(1, 1, 1, "a"), s.propose(1, 1, 2, "a"), newest}
 
-		var b Records
+	// Each member's newest proposal stays. Of two that contradict each other, the greater one does.
+	var want Records
+	want.AddProposal(newest)
+	want.AddProposal(slices.MaxFunc(records[:2], func(p, q *Proposal) int { return bytes.Compare(p.Raw, q.Raw) }))
+
+	for n, order := range allOrders(t, records, 120) {
+		var got Records
 		for _, r := range order {
-			b.AddProposal(r)
+			got.AddProposal(r)
 		}
 
-		if len(b.Conflicts()) != 1 || b.Conflicts()[s.ID(0)] == "" {
-			t.Fatalf("conflicts: %v", b.Conflicts())
+		if conflicts := got.Conflicts(); len(conflicts) != 1 || conflicts[s.ID(0)] == "" {
+			t.Fatalf("order %d: conflicts = %v, want one of %s", n, conflicts, s.ID(0))
 		}
-		if n == 0 {
-			want = b.Digest()
-		} else if diff := cmp.Diff(want, b.Digest()); diff != "" {
-			t.Fatalf("order %d: %s", n, diff)
+		if got.Digest() == nil || !bytes.Equal(got.Digest(), want.Digest()) {
+			t.Fatalf("order %d: digest = %x, want %x, which is not empty", n, got.Digest(), want.Digest())
 		}
 	}
 }
@@ -192,13 +217,7 @@ func TestAcksOfTwoEpochsAreKept(t *testing.T) {
 		return a != nil && a.Root == [32]byte{root}
 	}
 	var want []byte
-	for n := range 120 {
-		order, left := []*Ack{}, slices.Clone(acks)
-		for k := n; len(left) > 0; k /= len(left) + 1 {
-			i := k % len(left)
-			order, left = append(order, left[i]), slices.Delete(left, i, i+1)
-		}
-
+	for n, order := range allOrders(t, acks, 120) {
 		var b Records
 		for _, a := range order {
 			b.AddAck(a)
