@@ -4,7 +4,9 @@ import (
 	"flag"
 	"fmt"
 	"math/rand"
+	"reflect"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -134,6 +136,30 @@ func TestWithDoesNotChangeItsReceiver(t *testing.T) {
 		a.With(all[i:]...)
 		if again := identity.NewAuthority(c.Founding, all[:i]...); !identitytest.SameAuthority(a, again) {
 			t.Fatalf("seed %d: With changed its receiver", seed)
+		}
+	}
+}
+
+func TestSameAuthorityComparesOnlyContent(t *testing.T) {
+	c := identitytest.New(t, 3)
+	a := c.Authority(3)
+	a.Members()
+
+	// If two goroutines call Members at once, the second one takes this lock after the first has returned.
+	field := reflect.ValueOf(a).Elem().FieldByName("membersOnce").FieldByName("m")
+	lock := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface().(sync.Locker)
+	lock.Lock()
+	defer lock.Unlock()
+	if !identitytest.SameAuthority(a, c.Authority(3)) {
+		t.Error("equal Authorities differ while another goroutine is in Members")
+	}
+
+	for name, e := range map[string]identity.Element{
+		"a role": identity.RoleChange(c.ID(1), identity.RoleKeeper),
+		"a vote": must1(a.AbsenceVote(c.ID(1), c.ID(0))),
+	} {
+		if identitytest.SameAuthority(a, a.With(entry(c.ID(0), 1, e))) {
+			t.Errorf("%s makes no difference", name)
 		}
 	}
 }

@@ -81,7 +81,10 @@ func FuzzControl(f *testing.F) {
 	f.Add(identity.FormatKey, must1(identity.EncodeFormat(2)))
 	f.Add(identity.RemovalKey(c.ID(1), 0, c.ID(0)), must1(identity.CauseAdmin.Encode()))
 	f.Add(identity.MemberKey(c.ID(0)), c.Seal(0, c.Record(0)))
-	a := c.Authority(4)
+	f.Add(identity.RemovalKey(c.ID(1), 0, c.ID(0)), must1(identity.CauseAbsent.Encode()))
+
+	// Even an ignored entry raises the height, which alone must not count as a change.
+	a := c.Authority(4).With(identity.Entry{Priority: 9})
 	f.Fuzz(func(t *testing.T, key string, value []byte) {
 		err := a.Check(c.ID(0), []identity.Element{{Key: key, Value: value}})
 		b := a.With(identity.Entry{Author: c.ID(0), Priority: 9, Key: key, Value: value})

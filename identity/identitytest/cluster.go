@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -136,9 +137,20 @@ func RoleChange(t testing.TB, a *identity.Authority, id peer.ID, role identity.R
 	return append(rest, charter)
 }
 
-// SameAuthority reports whether all fields of two Authorities are equal.
+// SameAuthority reports whether two Authorities have the same content in all fields. Other
+// goroutines may use them meanwhile.
 func SameAuthority(a, b *identity.Authority) bool {
-	a.Members() // compute the cached member lists before comparing
-	b.Members()
-	return reflect.DeepEqual(a, b)
+	return reflect.DeepEqual(content(a), content(b))
+}
+
+// content returns pointers to the fields of a. It leaves out the sync.Once, whose mutex another
+// caller of Members can still hold.
+func content(a *identity.Authority) (fields []any) {
+	a.Members() // fills the cache
+	for field, value := range reflect.ValueOf(a).Elem().Fields() {
+		if field.Type != reflect.TypeFor[sync.Once]() {
+			fields = append(fields, reflect.NewAt(field.Type, value.Addr().UnsafePointer()).Interface())
+		}
+	}
+	return fields
 }
