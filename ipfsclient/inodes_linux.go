@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // inodeCounter counts the inodes of Kubo's disk, which Kubo does not report. The zero value is ready
@@ -18,7 +18,7 @@ type inodeCounter struct {
 }
 
 // count returns zero unless the Kubo at a URL is a process on this computer; see findLocalKubo.
-func (c *inodeCounter) count(baseURL string) (n pinset.Inodes) {
+func (c *inodeCounter) count(baseURL string) (n inode.Inodes) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.kubo != nil && !c.kubo.isUnchanged() {

@@ -7,7 +7,7 @@
 //
 // Each pin has a Type. The tables in type.go say what each type means.
 //
-// The package does no I/O and imports no other package of pinfold except internal/cbor.
+// The package does no I/O. Of pinfold, it imports only cbor, inode, shell and spelling, which do none either.
 // Every valid pin has exactly one encoding, which does not depend on the clock, the
 // locale or the order of maps. If an older version of pinfold changes a pin, it keeps the
 // fields that newer versions have added.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/pinfold/pinfold/internal/spelling"
 )
 
 // Kind classifies an error. Info returns the exit code and the HTTP status for it.
@@ -106,7 +108,7 @@ func (e *Error) WithCause(cause error) *Error {
 
 // Suggest adds the hint "did you mean X?" if a known word is similar to the typed one.
 func (e *Error) Suggest(typed string, known []string) *Error {
-	if near := Nearest(typed, known); near != "" {
+	if near := spelling.Nearest(typed, known); near != "" {
 		return e.WithHint("did you mean %s?", near)
 	}
 	return e

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pinfold/pinfold/internal/shell"
 )
 
 // Action is something that a user can do about a problem. The terminal prints a command for it, and
@@ -14,18 +16,21 @@ type Action struct {
 	Remote bool       `json:"remote,omitempty"` // whether it is done on another computer, usually by somebody else
 }
 
+// Name is an argument of a command that is never a flag, whatever it looks like.
+type Name string
+
 // With returns an action of this kind. It formats each argument as fmt.Sprint does, and quotes it for a
-// shell if it needs that, unless it has the type Shell.
+// shell if it needs that, unless it has the type shell.Text.
 //
 // Only the flags in actionFlags are flags. If another argument begins with a dash, "--" ends the flags.
-// For a kind that has flags, pass a text from outside the program as a Name, or through Quote.
+// For a kind that has flags, pass a text from outside the program as a Name, or through shell.Quote.
 func (k ActionKind) With(args ...any) Action {
 	var all, flags, names []string
 	isValue := false
 	for _, arg := range args {
 		word := fmt.Sprint(arg)
-		if _, isShell := arg.(Shell); !isShell {
-			word = ShellWord(word)
+		if _, isShell := arg.(shell.Text); !isShell {
+			word = shell.Word(word)
 		}
 		all = append(all, word)
 

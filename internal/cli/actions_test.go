@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -62,7 +63,7 @@ func TestEachCommandEndsItsLineAndStaysWhole(t *testing.T) {
 	a.Metadata = map[string]any{"program": "pinfold --dir d", "home": "pinfold --dir d"}
 	long := strings.Repeat("a,  (b)\u3000`c`: pinfold gc. It's ", 4)
 	hostile := pinset.DoDrain.With(long)
-	printed := "pinfold --dir d drain " + pinset.ShellWord(long)
+	printed := "pinfold --dir d drain " + shell.Word(long)
 
 	for want, todo := range map[string]pinset.Todo{
 		printed: pinset.Advise("%s", hostile),

@@ -77,7 +77,7 @@ func programFor(a *cli.App, subcommand string) string {
 	return fmt.Sprint(a.Metadata["program"])
 }
 
-// quoted matches a text in quotes, or an escaped character, as pinset.Quote writes them.
+// quoted matches a text in quotes, or an escaped character, as shell.Quote writes them.
 const quoted = `(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.)`
 
 // commandInHint matches the beginning of a command. It also matches what only looks like one, so that

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/internal/spelling"
 )
 
 // waitState matches the values of --wait, which is the only flag whose value is optional.
@@ -101,7 +101,7 @@ func similarFlag(flags []cli.Flag, word string) string {
 	for _, f := range flags {
 		names = append(names, f.Names()...)
 	}
-	if near := pinset.Nearest(flagName(word), names); len(near) > 1 {
+	if near := spelling.Nearest(flagName(word), names); len(near) > 1 {
 		return "--" + near
 	}
 	return ""
@@ -119,5 +119,5 @@ func similarCommand(commands []*cli.Command, given string) string {
 	for _, cmd := range commands {
 		names = append(names, cmd.Name)
 	}
-	return pinset.Nearest(given, names)
+	return spelling.Nearest(given, names)
 }

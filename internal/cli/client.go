@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -135,7 +136,7 @@ func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, 
 			found = m.ID
 			ref := id[len(id)-idEnd:]
 			if m.Ref != "" {
-				ref = string(pinset.Quote(m.Ref))
+				ref = string(shell.Quote(m.Ref))
 			}
 			matches = append(matches, fmt.Sprintf("\n  %s  %s", ref, memberState(m, !m.Self && !m.Connected, time.Now())))
 		}

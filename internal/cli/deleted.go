@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,7 +57,7 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 	versions = slices.DeleteFunc(versions, func(v cluster.FileVersion) bool { return v.Change == "absent" || v.Change == "same" })
 	if len(versions) == 0 {
 		item := strings.TrimSuffix(strings.TrimRight(c.Args().First(), "/"), "/"+q.Path)
-		return pinset.NotFound("no version has %q", q.Path).WithHint("list the deleted files: %s", pinset.DoPinDeleted.With(pinset.Quote(item)))
+		return pinset.NotFound("no version has %q", q.Path).WithHint("list the deleted files: %s", pinset.DoPinDeleted.With(shell.Quote(item)))
 	}
 
 	return show(c, versions, func(c *cli.Context, versions []cluster.FileVersion) {
@@ -73,7 +74,7 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 		}
 
 		if last > 0 && !strings.Contains(c.Args().First(), q.CID.String()) {
-			fmt.Fprint(c.App.ErrWriter, advise(c, "to fetch one: %s\n", pinset.DoGet.With(pinset.Quote(c.Args().First()), "--version", last)))
+			fmt.Fprint(c.App.ErrWriter, advise(c, "to fetch one: %s\n", pinset.DoGet.With(shell.Quote(c.Args().First()), "--version", last)))
 		}
 	})
 }
@@ -119,5 +120,5 @@ func printDeleted(c *cli.Context, files []cluster.DeletedFile) {
 	for _, f := range files {
 		fmt.Fprintf(c.App.Writer, "%s  %10d  %10s  %s\n", f.Gone.Local().Format("2006-01-02 15:04"), f.Version, pinset.FormatSize(f.File.Size), oneLine(f.File.Name))
 	}
-	fmt.Fprint(c.App.ErrWriter, advise(c, "to bring %s back: %s\n", count(len(files), "file"), pinset.DoPinDeleted.With(pinset.Quote(c.Args().First()), "--restore", "DIR")))
+	fmt.Fprint(c.App.ErrWriter, advise(c, "to bring %s back: %s\n", count(len(files), "file"), pinset.DoPinDeleted.With(shell.Quote(c.Args().First()), "--restore", "DIR")))
 }

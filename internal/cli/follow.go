@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -174,7 +175,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
 	if s.OnRequest && !r.Once {
-		has += "\nit looks again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(pinset.Quote(s.Name)))
+		has += "\nit looks again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(shell.Quote(s.Name)))
 	}
 	if s.Earlier != nil {
 		has += broughtBack(c, s, r.Source)
@@ -259,7 +260,7 @@ func broughtBack(c *cli.Context, s follow.Source, path string) string {
 	for _, name := range e.Differing {
 		text += "\n  " + oneLine(name)
 	}
-	return text + "\n" + advise(c, "that version stays until you accept them: %s", pinset.DoFollowSyncForce.With(pinset.Quote(s.Name)))
+	return text + "\n" + advise(c, "that version stays until you accept them: %s", pinset.DoFollowSyncForce.With(shell.Quote(s.Name)))
 }
 
 func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {

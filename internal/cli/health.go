@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -196,7 +197,7 @@ func printFindings(c *cli.Context, findings []health.Finding) {
 	for _, f := range findings {
 		label := f.Code
 		if f.Subject != "" && f.State != "" {
-			label += " " + pinset.ShellWord(f.Subject)
+			label += " " + shell.Word(f.Subject)
 		}
 		if since := since(f.Since, time.Now()); since != "" {
 			label += ", " + since

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -82,7 +83,7 @@ func statInFolder(c *cli.Context, running *client.Client, arg string, at api.Fol
 	entry, err := running.Stat(c.Context, at.CID.String()+"/"+at.Path)
 	if errors.Is(err, pinset.ErrNoSuchPath) {
 		item := strings.TrimSuffix(strings.TrimRight(arg, "/"), "/"+at.Path)
-		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithHint("list its files with: %s", pinset.DoLs.With("-r", pinset.Quote(item)))
+		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithHint("list its files with: %s", pinset.DoLs.With("-r", shell.Quote(item)))
 	}
 	return entry, err
 }

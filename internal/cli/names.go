@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -154,7 +155,7 @@ func otherPeers(c *cli.Context) (others []datadir.Dir) {
 
 // lineInCluster returns a command line for the peer in dir, in place of the one that the line selects.
 func lineInCluster(line []string, dir datadir.Dir) pinset.Action {
-	words := []any{pinset.Shell(dir.Program())}
+	words := []any{shell.Text(dir.Program())}
 	for i := 0; i < len(line); i++ {
 		flag, _, hasValue := strings.Cut(line[i], "=")
 		switch {

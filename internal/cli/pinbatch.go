@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -115,7 +116,7 @@ func checkCAR(name string) error {
 	defer f.Close()
 
 	if _, err := car.NewBlockReader(f); err != nil {
-		return pinset.Invalid("%s is not a CAR file: %v", name, err).WithHint("to keep it as a file: %s", pinset.DoAdd.With(pinset.Quote(name)))
+		return pinset.Invalid("%s is not a CAR file: %v", name, err).WithHint("to keep it as a file: %s", pinset.DoAdd.With(shell.Quote(name)))
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -311,7 +312,7 @@ func unknownRemovedName(c *cli.Context, running *client.Client, name string) err
 	owner := pinset.ListOwner + list
 	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
 		if err == nil {
-			hint = pinset.Advise("it is a list. To bring back all its removed rows: %s", pinset.DoPinRestore.With("--all", "--owner", pinset.Quote(owner)))
+			hint = pinset.Advise("it is a list. To bring back all its removed rows: %s", pinset.DoPinRestore.With("--all", "--owner", shell.Quote(owner)))
 			break
 		}
 	}

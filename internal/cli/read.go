@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -173,5 +174,5 @@ func withVersionsHint(err error, asked, path string) error {
 	if !errors.Is(err, pinset.ErrNoSuchPath) || strings.Contains(asked, root) {
 		return err
 	}
-	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: %s", pinset.DoPinVersions.With(pinset.Quote(asked)))
+	return pinset.NotFound("%s does not exist in this version", asked).WithHint("look for it in the other versions: %s", pinset.DoPinVersions.With(shell.Quote(asked)))
 }

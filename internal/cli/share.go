@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -228,7 +229,7 @@ func sharesAfterEviction(c *cli.Context, running *client.Client, before gateway.
 
 	for _, name := range after.NamesOfLatest() {
 		text += fmt.Sprintf("\n%s can still read new versions of %q through its share link.\n  To end it: %s",
-			member, name, advise(c, "%s", pinset.DoShareRm.With(pinset.Quote(name))))
+			member, name, advise(c, "%s", pinset.DoShareRm.With(shell.Quote(name))))
 	}
 	return text
 }

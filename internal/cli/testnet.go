@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
 )
@@ -201,7 +202,7 @@ func spreadSample(c *cli.Context, net *testnet.Network, clusters []*testnet.Netw
 	out := c.App.Writer
 	for _, n := range clusters {
 		for _, p := range n.Peers {
-			fmt.Fprintf(out, "%s: %s --dir %s status\n", p.Name, testnetProgram(c), pinset.ShellWord(p.Dir))
+			fmt.Fprintf(out, "%s: %s --dir %s status\n", p.Name, testnetProgram(c), shell.Word(p.Dir))
 		}
 	}
 
@@ -228,7 +229,7 @@ func testnetCommands(c *cli.Context, net *testnet.Network) (string, error) {
 	if !c.IsSet("topology") && len(net.Peers) > 1 {
 		in := ""
 		if c.IsSet("keep") {
-			in = " --in " + pinset.ShellWord(net.Dir())
+			in = " --in " + shell.Word(net.Dir())
 		}
 		var others []string
 		for _, p := range net.Peers[1:] {
@@ -237,7 +238,7 @@ func testnetCommands(c *cli.Context, net *testnet.Network) (string, error) {
 		lines = append(lines, fmt.Sprintf("  %s testnet cut%s p1 %s", program, in, strings.Join(others, ",")), fmt.Sprintf("  %s testnet heal%s", program, in))
 	}
 	for _, command := range []string{"add FILE", "status --merges"} {
-		lines = append(lines, fmt.Sprintf("  %s --dir %s %s", program, pinset.ShellWord(first.Dir), command))
+		lines = append(lines, fmt.Sprintf("  %s --dir %s %s", program, shell.Word(first.Dir), command))
 	}
 	if c.IsSet("homes") { // other programs on this computer cannot reach a peer in a simulated home
 		return strings.Join(lines, "\n"), nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -122,7 +123,7 @@ func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) 
 	}
 	n, name := c.Int("version"), versions[0].Name
 	if n < 1 || n > len(versions) {
-		return nil, pinset.NotFound("%q has %s, so there is no version %d", name, count(len(versions), "version"), n).WithHint("%s", pinset.DoPinVersions.With(pinset.Quote(name)))
+		return nil, pinset.NotFound("%q has %s, so there is no version %d", name, count(len(versions), "version"), n).WithHint("%s", pinset.DoPinVersions.With(shell.Quote(name)))
 	}
 	return versions[n-1 : n], nil
 }
@@ -161,7 +162,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 		name := versions[0].Name
 		if ask := asker(c); ask == nil || !ask(fmt.Sprintf("Remove all %d versions of %q?", len(versions), name)) {
 			return nil, pinset.Errorf(pinset.KindConflict, "nothing was removed: %q has %d versions", name, len(versions)).
-				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(pinset.Quote(name)))
+				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(shell.Quote(name)))
 		}
 	}
 

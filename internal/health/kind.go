@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -140,7 +141,7 @@ func (a Args) fillCure(cure pinset.Todo) (out pinset.Todo) {
 			if argument.MatchString(word) {
 				words = append(words, pinset.Name(a.text(word)))
 			} else {
-				words = append(words, pinset.Shell(word))
+				words = append(words, shell.Text(word))
 			}
 		}
 		filled := action.Kind.With(words...)

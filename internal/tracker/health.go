@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -80,7 +81,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 
 	var todo pinset.Todo
 	if inodes := t.account.Now().Inodes; inodes.Lack(1) {
-		space, todo = pinset.FormatSize(free)+" are free, but "+inodes.Shortage(), pinset.Advise(pinset.InodesAdvice)
+		space, todo = pinset.FormatSize(free)+" are free, but "+inodes.Shortage(), pinset.Advise(inode.Advice)
 	}
 
 	add(belowReserve && !p.Storage.Present(), kindDiskReserve.Found(nil).Because(space).WithCure(todo))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -234,7 +235,7 @@ func TestAddSaysForWhatItWaits(t *testing.T) {
 // inodesNode reports the given inodes.
 type inodesNode struct {
 	Node
-	inodes *atomic.Pointer[pinset.Inodes]
+	inodes *atomic.Pointer[inode.Inodes]
 }
 
 func (n inodesNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
@@ -247,8 +248,8 @@ func TestLastInodesStayFree(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r, c := newRig(t), testCID(1)
 		r.node = r.world.Node()
-		var inodes atomic.Pointer[pinset.Inodes]
-		inodes.Store(&pinset.Inodes{Free: 50, Total: 1000})
+		var inodes atomic.Pointer[inode.Inodes]
+		inodes.Store(&inode.Inodes{Free: 50, Total: 1000})
 		r.deps = func(d *Deps) { d.Node = inodesNode{d.Node, &inodes} }
 		defer r.start().stop()
 
@@ -264,7 +265,7 @@ func TestLastInodesStayFree(t *testing.T) {
 		}
 		u.Done(false)
 
-		inodes.Store(&pinset.Inodes{}) // as on btrfs
+		inodes.Store(&inode.Inodes{}) // as on btrfs
 		settle(time.Minute)
 		r.wantStatus(c, pinset.StatusPinned)
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/frontend/web"
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -307,7 +308,7 @@ type nodeWithoutInodes struct{ ipfsclient.Node }
 
 func (n nodeWithoutInodes) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	stat, err := n.Node.RepoStat(ctx)
-	stat.Inodes = pinset.Inodes{Free: 1, Total: 1000}
+	stat.Inodes = inode.Inodes{Free: 1, Total: 1000}
 	return stat, err
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/internal/spelling"
 )
 
 // EnvName returns, for example, PINFOLD_IPFS_API for the setting "ipfs.api".
@@ -49,7 +49,7 @@ func IgnoredVariables(environ []string) (warnings []string) {
 		rest, isOurs := strings.CutPrefix(name, prefix)
 		matches := func(k string) bool { return rest == k || strings.HasSuffix(k, "_") && strings.HasPrefix(rest, k) }
 
-		switch nearest := pinset.Nearest(strings.ToUpper(rest), known); {
+		switch nearest := spelling.Nearest(strings.ToUpper(rest), known); {
 		case name == "CLUSTER_SECRET":
 			warnings = append(warnings, "CLUSTER_SECRET is ignored, because some ipfs-clusters publish theirs; put a new secret into PINFOLD_SECRET")
 		case !isOurs || slices.ContainsFunc(known, matches):

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -104,7 +105,7 @@ func (errBeforeRelease) Unwrap() error { return identity.ErrOlder }
 func (d Dir) olderError(why error) error {
 	return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, why).
 		WithHint("nothing in it was changed. Save the items with that version: %s. Keep it running, found a new cluster in another directory, and run there: %s",
-			pinset.DoStateExport.With(pinset.Shell(">"), "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
+			pinset.DoStateExport.With(shell.Text(">"), "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
 }
 
 // RefuseNewer returns an error if a newer version has upgraded the directory of any peer of this

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -29,7 +30,7 @@ func One(ctx context.Context, source Source, from, to string, o Options) (Result
 	record := RecordName + "-" + pathTag(from) // the data itself cannot contain this name
 	if exists(to) && !o.IntoExisting && !exists(filepath.Join(to, record)) {
 		return Result{}, pinset.Errorf(pinset.KindConflict, "%s already exists", to).
-			WithHint("choose another name with -o NAME, or add what it lacks: %s", pinset.DoGet.With(pinset.Quote(cmp.Or(o.Asked, from)), "-o", pinset.Quote(to)))
+			WithHint("choose another name with -o NAME, or add what it lacks: %s", pinset.DoGet.With(shell.Quote(cmp.Or(o.Asked, from)), "-o", shell.Quote(to)))
 	}
 
 	top, isCAR, err := statOrCAR(ctx, source, from, o)

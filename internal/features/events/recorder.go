@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/journal"
 	"github.com/pinfold/pinfold/internal/storage/stored"
 	"github.com/pinfold/pinfold/pinset"
@@ -193,7 +194,7 @@ func (c Change) event(author string) health.Event {
 		e.Text = author + " restored " + list
 	case health.EventRepaired:
 		e.Text = repairText(author, c)
-		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", pinset.Shell(">"), "report.html"))
+		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", shell.Text(">"), "report.html"))
 	default:
 		e.Text, e.Peer, e.Name = expiredText(list, c), "", ""
 	}

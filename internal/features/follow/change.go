@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -163,7 +164,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	case other.isOthers() && other.abandoned() == "", other.waitsFor() != "":
 		return taken.WithHint("choose another name with --name\n%s", other.takeOverAdvice())
 	case exists && (def.Source != s.def.Source || !isSame && other.abandoned() == ""):
-		return taken.WithHint("choose another name with --name, or first run: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)))
+		return taken.WithHint("choose another name with --name, or first run: %s", pinset.DoFollowRm.With(shell.Quote(s.name)))
 	case !exists && len(defs) >= maxSources:
 		return pinset.Errorf(pinset.KindRefused, "a cluster can follow at most %d sources", maxSources)
 	}
@@ -172,7 +173,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	// versions, and versions are not the pins of a node.
 	pins, err := s.pins(ctx)
 	if len(pins) > 0 && (pins[0].Place == 0) == s.def.hasVersions() {
-		return taken.WithHint("choose another name with --name, or remove its items: %s", pinset.DoFollowRmUnpin.With(pinset.Quote(s.name)))
+		return taken.WithHint("choose another name with --name, or remove its items: %s", pinset.DoFollowRmUnpin.With(shell.Quote(s.name)))
 	}
 	return err
 }
@@ -208,7 +209,7 @@ func CheckRenews[N int | uint32](n N) error {
 func (q SyncQuery) Check() error {
 	if q.Renews > 0 && !q.Force {
 		return pinset.Invalid("--renews also accepts what the source has lost, so it needs --force").
-			WithHint("%s", pinset.DoFollowSyncForce.With("--renews", q.Renews, pinset.Quote(q.Name)))
+			WithHint("%s", pinset.DoFollowSyncForce.With("--renews", q.Renews, shell.Quote(q.Name)))
 	}
 	return CheckRenews(q.Renews)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -62,7 +63,7 @@ func (o FolderOptions) format() Format {
 // options is like Definition.keepOptions.
 func (f Format) options() (text string) {
 	if f.Chunker != "" {
-		text += " --chunker " + pinset.ShellWord(f.Chunker)
+		text += " --chunker " + shell.Word(f.Chunker)
 	}
 	if f.CIDVersion != nil {
 		text += " --cid-version " + strconv.Itoa(*f.CIDVersion)
@@ -152,14 +153,14 @@ func (d Definition) pinOptions() (text string) {
 		value := d.Options[name]
 		switch key, isMeta := strings.CutPrefix(name, "meta-"); {
 		case isMeta:
-			text += " --meta " + pinset.ShellWord(key+"="+value)
+			text += " --meta " + shell.Word(key+"="+value)
 		case name == "origins": // only the API has this option
 		case name == "user-allocations":
-			text += " --on " + pinset.ShellWord(value)
+			text += " --on " + shell.Word(value)
 		case name == "split" && value == "true":
 			text += " --split"
 		default:
-			text += " " + pinset.ShellWord("--"+name) + "=" + pinset.ShellWord(value)
+			text += " " + shell.Word("--"+name) + "=" + shell.Word(value)
 		}
 	}
 	return text

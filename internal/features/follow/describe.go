@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
@@ -165,7 +166,7 @@ func StateOf(f health.Finding) SourceState {
 }
 
 func (s source) reviveAdvice() pinset.Todo {
-	remove := pinset.DoFollowRm.With(pinset.Quote(s.name))
+	remove := pinset.DoFollowRm.With(shell.Quote(s.name))
 	if s.def.kind() == KindName {
 		return pinset.Advise("%s", remove)
 	}
@@ -175,7 +176,7 @@ func (s source) reviveAdvice() pinset.Todo {
 
 	advice := pinset.Advise("run %q on the computer that has the source", s.addAgain())
 	if s.mayContinue() {
-		advice = pinset.Advise("bring its files back, and go on with it: %s", pinset.DoFollowAdd.With("FOLDER", "--name", pinset.Quote(s.name)))
+		advice = pinset.Advise("bring its files back, and go on with it: %s", pinset.DoFollowAdd.With("FOLDER", "--name", shell.Quote(s.name)))
 		return pinset.Advise("%s\nOr remove it: %s", advice, remove)
 	}
 	if s.def.kind() == KindNode {
@@ -190,12 +191,12 @@ func (s source) reviveAdvice() pinset.Todo {
 // addAgain returns the command that goes on with the source under its name.
 func (s source) addAgain() pinset.Action {
 	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"}[s.def.kind()], "SOURCE")
-	return pinset.DoFollowAdd.With(what, "--name", pinset.Quote(s.name)+pinset.Shell(s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions()))
+	return pinset.DoFollowAdd.With(what, "--name", shell.Quote(s.name)+shell.Text(s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions()))
 }
 
 // takeOverAdvice says how this member, with its role, can go on with the source of another one.
 func (s source) takeOverAdvice() pinset.Todo {
-	stop := pinset.DoFollowRm.With(pinset.Quote(s.name))
+	stop := pinset.DoFollowRm.With(shell.Quote(s.name))
 	first := pinset.Advise("first stop it: %s", stop)
 	if s.members.CheckWriter() != nil {
 		first = pinset.Advise("ask an admin to make you a writer, and to run: %s", stop.Elsewhere())
@@ -306,7 +307,7 @@ func (s source) describeOmitted(ctx context.Context) (detail string, advice pins
 		return "", advice
 	}
 
-	sync := pinset.DoFollowSync.With(pinset.Quote(s.name))
+	sync := pinset.DoFollowSync.With(shell.Quote(s.name))
 	sync.Remote = s.isOthers()
 	detail = english.Plural(versions[len(versions)-1].Omitted(), "entry", "entries") + " of the folder could not be read properly"
 	return detail, pinset.Advise("to see which, and to try again, run on %s: %s", s.members.NameOf(s.def.Peer), sync)
@@ -337,8 +338,8 @@ func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string
 // is held as such, it describes the held version p, and does not advise restoring it.
 func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pinset.Todo) {
 	const minute = "2 Jan 15:04"
-	advice = pinset.Advise("to list the removed files: %s", pinset.DoPinDeleted.With(pinset.Quote(p.Name)))
-	listAll := pinset.DoPinVersions.With(pinset.Quote(p.Name))
+	advice = pinset.Advise("to list the removed files: %s", pinset.DoPinDeleted.With(shell.Quote(p.Name)))
+	listAll := pinset.DoPinVersions.With(shell.Quote(p.Name))
 	good := slices.IndexFunc(versions, isLastGood)
 	if good < 0 {
 		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Noted().Held, p.Created.Local().Format(minute))

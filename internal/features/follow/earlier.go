@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -377,7 +378,7 @@ func (s source) retryAdvice(isMissing bool) pinset.Todo {
 		return pinset.Advise("try again when the other members are online. What has arrived stays")
 	}
 	return pinset.Advise("try again when the cause is gone. What has arrived stays\n"+
-		"To go on without the rest, first stop following it, and then follow it under the same name: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)))
+		"To go on without the rest, first stop following it, and then follow it under the same name: %s", pinset.DoFollowRm.With(shell.Quote(s.name)))
 }
 
 // hiddenFinder notes whether a listed name begins with a dot.

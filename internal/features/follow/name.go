@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/boxo/ipns"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -49,7 +50,7 @@ func (s source) readName(ctx context.Context, versions []pinset.Pin) (content, e
 	if r := resolved.Record; r != nil && isOutdated(*r, versions) {
 		return content{}, pinset.Errorf(pinset.KindConflict, "the newest record of /ipns/%s has ended, and %w", r.Name, errOlderRecord).
 			WithHint("ask its owner to publish it with a higher number: ipfs name publish --sequence %d --lifetime 8760h CID. If the numbers have begun again, and you trust the record for %s: %s",
-				highestSeq(r.Name, versions)+1, resolved.Path, pinset.DoFollowSyncForce.With(pinset.Quote(s.name)))
+				highestSeq(r.Name, versions)+1, resolved.Path, pinset.DoFollowSyncForce.With(shell.Quote(s.name)))
 	}
 
 	root, err := s.resolvePath(lookup, resolved.Path)

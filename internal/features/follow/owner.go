@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -90,7 +91,7 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 		advice := s.reviveAdvice()
 		if exists {
 			advice = pinset.Advise("forget it on this computer: %s\nUnless that member has taken it over from you, add it again under another name: %s",
-				pinset.DoFollowRm.With(pinset.Quote(name)), pinset.DoFollowAdd.With("SOURCE", "--name", "NAME"))
+				pinset.DoFollowRm.With(shell.Quote(name)), pinset.DoFollowAdd.With("SOURCE", "--name", "NAME"))
 		}
 
 		out = append(out, kindStopped.Found(health.Args{"source": name}).About(name).Because(why).WithCure(advice))
@@ -110,7 +111,7 @@ func (s source) checkMayStop() error {
 		return nil
 	}
 	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(cmp.Or(s.waitsFor(), s.def.Peer))).
-		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(pinset.Quote(s.name)).Elsewhere())
+		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(shell.Quote(s.name)).Elsewhere())
 }
 
 // stop ends a source. That of another member keeps its record, so that its owner learns of it.

@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -108,7 +109,7 @@ type Acceptance struct {
 }
 
 func (a Acceptance) advice(options ...any) pinset.Todo {
-	command := pinset.DoFollowSyncForce.With(append(options, pinset.Quote(a.Source))...)
+	command := pinset.DoFollowSyncForce.With(append(options, shell.Quote(a.Source))...)
 	if a.Member == "" {
 		return pinset.Advise("run: %s", command)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -95,7 +96,7 @@ func (s *Simulation) domains(home string) []string {
 	slices.Sort(known)
 	out := strings.Split(home, "/")
 	for _, d := range out {
-		if near := pinset.Nearest(d, known); near != "" && near != d {
+		if near := spelling.Nearest(d, known); near != "" && near != d {
 			s.Warnings = append(s.Warnings, fmt.Sprintf("no member lives at %q; did you mean %s?", d, near))
 		}
 	}

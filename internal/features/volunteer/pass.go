@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/publish/listname"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -76,7 +77,7 @@ func (fl *Follower) resolve(ctx context.Context, force bool) (found listname.Fou
 	}
 
 	if isQuestion(err) {
-		answer := pinset.DoWithCluster.With(pinset.Quote(fl.cfg.ClusterName()), "volunteer", "/ipns/NAME")
+		answer := pinset.DoWithCluster.With(shell.Quote(fl.cfg.ClusterName()), "volunteer", "/ipns/NAME")
 		return found, pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("%s. Then run: %s", pinset.TodoOf(err), answer)
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -85,7 +86,7 @@ func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
 		}
 		if savesIt && isWatched(source) {
 			return pinset.Errorf(pinset.KindRefused, "%s would come back, because the cluster follows its source", nameOf(&p)).
-				WithHint("%s, and then remove it", pinset.DoFollowRm.With(pinset.Quote(source.Name)))
+				WithHint("%s, and then remove it", pinset.DoFollowRm.With(shell.Quote(source.Name)))
 		}
 	}
 	return err

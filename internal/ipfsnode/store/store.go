@@ -27,6 +27,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -401,7 +402,7 @@ func (s *Store) AllKeysChan(context.Context) (<-chan cid.Cid, error) {
 func (s *Store) Free() (uint64, error) { return disk.Free(s.cfg.Dir) }
 
 // Inodes counts the files that the disk can hold.
-func (s *Store) Inodes() (n pinset.Inodes) {
+func (s *Store) Inodes() (n inode.Inodes) {
 	n.Free, n.Total = disk.Inodes(s.cfg.Dir)
 	return n
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ipfs/boxo/datastore/dshelp"
 	ds "github.com/ipfs/go-datastore"
 
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -179,7 +180,7 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 			WithHint("free some disk space, or remove something and then run: %s", pinset.DoGC)
 	}
 	if inodes.Lack(1) {
-		return pinset.Errorf(pinset.KindRefused, "%w: %s", pinset.ErrDiskFull, inodes.Shortage()).WithHint(pinset.InodesAdvice)
+		return pinset.Errorf(pinset.KindRefused, "%w: %s", pinset.ErrDiskFull, inodes.Shortage()).WithHint(inode.Advice)
 	}
 	if total+padding > u.saved.Bound+u.saved.Padding {
 		if err := u.save(usageRecord{Bound: total + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced}); err != nil {

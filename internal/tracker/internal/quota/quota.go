@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -324,7 +325,7 @@ type Space struct {
 	Trash    uint64 // the part of Used that the data of removed pins uses, except fresh trash
 	Overhead uint64 // the part of Used that files take in addition to their sizes
 	Wanted   uint64 // bytes that the replica must leave for more important data
-	Inodes   pinset.Inodes
+	Inodes   inode.Inodes
 	Known    bool
 	Cluster  string // name of the cluster that provides the space, or "" if a disk does
 }

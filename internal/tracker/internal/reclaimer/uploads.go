@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
@@ -149,7 +150,7 @@ func (u *Upload) checkSpace() error {
 
 // bytesFor returns how many bytes an upload may read before the inodes are counted again. Even tiny files
 // then take only half of the reserve.
-func bytesFor(n pinset.Inodes) uint64 {
+func bytesFor(n inode.Inodes) uint64 {
 	if n.Total == 0 {
 		return MaxUploadStep
 	}
@@ -157,10 +158,10 @@ func bytesFor(n pinset.Inodes) uint64 {
 	return max(min(files, MaxUploadStep), 1) * quota.TinyBlock
 }
 
-func (u *Upload) belowReserve(free, reserve uint64, inodes pinset.Inodes) error {
+func (u *Upload) belowReserve(free, reserve uint64, inodes inode.Inodes) error {
 	u.r.account.Demand.ForUpload(max(2*u.read, UploadStep)) // so that the next attempt gets further
 	if inodes.Lack(1) {
-		return pinset.Errorf(pinset.KindRefused, "%w: %s", account.ErrDiskReserve, inodes.Shortage()).WithHint(pinset.InodesAdvice)
+		return pinset.Errorf(pinset.KindRefused, "%w: %s", account.ErrDiskReserve, inodes.Shortage()).WithHint(inode.Advice)
 	}
 	return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", account.ErrDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
 		WithHint("free some disk space")

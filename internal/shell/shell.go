@@ -1,4 +1,5 @@
-package pinset
+// Package shell quotes the arguments of commands that people paste into a shell.
+package shell
 
 import (
 	"regexp"
@@ -7,18 +8,15 @@ import (
 	"strings"
 )
 
-// Shell is a part of a command as it is typed into a shell. Never convert a text from outside the
+// Text is a part of a command as it is typed into a shell. Never convert a text from outside the
 // program to it; use Quote.
-type Shell string
-
-// Name is an argument of a command that is never a flag, whatever it looks like.
-type Name string
+type Text string
 
 // Quote returns a text as one argument of a command that people paste into a shell of this system.
-func Quote(text string) Shell { return Shell(quote(runtime.GOOS, text)) }
+func Quote(text string) Text { return Text(quote(runtime.GOOS, text)) }
 
-// ShellWord is like Quote, but adds quotes only if the text needs them.
-func ShellWord(text string) string { return shellWord(runtime.GOOS, text) }
+// Word is like Quote, but adds quotes only if the text needs them.
+func Word(text string) string { return word(runtime.GOOS, text) }
 
 // These match the texts that a shell takes as they are.
 var (
@@ -26,7 +24,7 @@ var (
 	plainOnWindows = regexp.MustCompile(`^([\pL\pN_./\\:+…][\pL\pN_./\\:@+=~…-]*|-[\w-]*)$`)
 )
 
-func shellWord(system, text string) string {
+func word(system, text string) string {
 	plain := plainOnUnix
 	if system == "windows" {
 		plain = plainOnWindows
