@@ -32,7 +32,8 @@ func TestMirrorTakesNoCopyFromAnybody(t *testing.T) {
 	cases(t, 200, 6, func(d *dice, members []Member, p Policy, v *View, it Item) {
 		it.By = pinset.AddersOf(members[d.below(len(members))].ID)
 		if d.chance(20) {
-			it.Raid, it.Shard = pinset.UsualRaid, uint8(1+d.below(6))
+			it.Raid = pinset.UsualRaid
+			it.Shard = uint8(1 + d.below(6))
 		}
 
 		more := d.following(normalised(members))
@@ -64,7 +65,8 @@ func TestMutualMirrorsBothHoldEverything(t *testing.T) {
 }
 
 func TestMirrorHoldsWhatTheOtherHoldsOrHasAdded(t *testing.T) {
-	alice, laptop := Member{ID: "alice", Cap: 1000}, Member{ID: "laptop", Cap: 1000, Replaces: "alice"}
+	alice := Member{ID: "alice", Cap: 1000}
+	laptop := Member{ID: "laptop", Cap: 1000, Replaces: "alice"}
 	for name, tc := range map[string]struct {
 		member        Member
 		holder, adder peer.ID
@@ -90,7 +92,8 @@ func TestMirrorHoldsWhatTheOtherHoldsOrHasAdded(t *testing.T) {
 }
 
 func TestOffSiteCopy(t *testing.T) {
-	home, region := []string{"", "one"}, []string{"fr", ""}
+	home := []string{"", "one"}
+	region := []string{"fr", ""}
 	for name, tc := range map[string]struct {
 		large []string // domains of the three large members
 		item  Item

@@ -15,7 +15,8 @@ import (
 // members' weights and the exact target. The target is the number of remaining copies times
 // the group's share of the remaining capacity.
 func groupRates(v *View, p *plan, copies int) (rate, target []float64, remaining int) {
-	at, certain := map[int32]int{}, map[int32]bool{}
+	at := map[int32]int{}
+	certain := map[int32]bool{}
 	var shares []float64
 	sum := 0.0
 	for _, c := range p.members {
@@ -28,7 +29,8 @@ func groupRates(v *View, p *plan, copies int) (rate, target []float64, remaining
 		if !ok {
 			i = len(rate)
 			at[c.group] = i
-			rate, shares = append(rate, 0), append(shares, 0)
+			rate = append(rate, 0)
+			shares = append(shares, 0)
 		}
 
 		rate[i] += c.weight
@@ -47,9 +49,11 @@ func groupRates(v *View, p *plan, copies int) (rate, target []float64, remaining
 // inclusionBySimpson returns the probability of each weight to be among the first r
 // arrivals. Unlike the solver, it uses Simpson's rule, with 64 points per octave.
 func inclusionBySimpson(rate []float64, r int) []float64 {
-	slowest, fastest := slices.Min(rate), slices.Max(rate)
+	slowest := slices.Min(rate)
+	fastest := slices.Max(rate)
 	const points = 64
-	from, octaves := math.Log2(1e-7/fastest), 0
+	from := math.Log2(1e-7 / fastest)
+	octaves := 0
 	for ; math.Exp2(from+float64(octaves))*slowest < 40; octaves++ {
 	}
 
@@ -104,7 +108,8 @@ func TestSolvedSharesAreTheTargets(t *testing.T) {
 		sizes = sizes[:2]
 	}
 
-	worst, naive := 0.0, 0.0
+	worst := 0.0
+	naive := 0.0
 	for _, n := range sizes {
 		for r := 1; r <= 4; r++ {
 			for seed := range max(1, 40/n) {
@@ -255,7 +260,8 @@ func chances(v *View, r int) map[peer.ID]float64 {
 		whole[c.group] += float64(v.effective[c.member])
 	}
 
-	out, at := map[peer.ID]float64{}, map[int32]int{}
+	out := map[peer.ID]float64{}
+	at := map[int32]int{}
 	for _, c := range p.members {
 		share := 1.0
 		if c.weight < certainWeight {

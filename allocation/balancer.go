@@ -36,19 +36,23 @@ func (c *Balancer) ChooseSalt(v *View, it Item) uint8 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.digest != v.digest || c.load == nil {
-		c.digest, c.load = v.digest, make([]float64, len(v.members))
+		c.digest = v.digest
+		c.load = make([]float64, len(v.members))
 	}
 
 	var best []int32
 	var salt uint8
 	least := math.Inf(1)
 	for it.Salt = 0; it.Salt < saltChoices; it.Salt++ {
-		line, fill := p.order(it.key(), q.copies()), 0.0
+		line := p.order(it.key(), q.copies())
+		fill := 0.0
 		for _, m := range line {
 			fill += c.load[m] / float64(v.effective[m])
 		}
 		if fill < least {
-			best, salt, least = line, it.Salt, fill
+			best = line
+			salt = it.Salt
+			least = fill
 		}
 	}
 

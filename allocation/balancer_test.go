@@ -78,7 +78,8 @@ func TestChoicesFillHouseholdsEvenly(t *testing.T) {
 	d := dice(1)
 	members := d.flat(6)
 	for i := range members {
-		members[i].Cap, members[i].Domains = 1<<20, []string{[]string{"north", "south"}[i%2]}
+		members[i].Cap = 1 << 20
+		members[i].Domains = []string{[]string{"north", "south"}[i%2]}
 	}
 	v := NewView(members, Policy{})
 	if worst := unevenness(v, placed(&d, v, 1, 2000, 2), 2); worst > 0.01 {
@@ -91,7 +92,8 @@ func TestChoicesFillHouseholdsEvenly(t *testing.T) {
 func TestChoicesFitItemsOfKnownSize(t *testing.T) {
 	tiertest.Second(t, "allocates very many pins")
 	const r, fill = 3, 0.85
-	alone, chosen := 0.0, 0.0
+	alone := 0.0
+	chosen := 0.0
 	clusters := amount(t, 4, 10, 400)
 	for seed := range clusters {
 		d := dice(seed)

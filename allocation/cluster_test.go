@@ -69,7 +69,8 @@ func (d *dice) hash() multihash.Multihash {
 // sizes returns the sizes in bytes of at least the given number of items, which add up to
 // total. The sizes are log-normal. Items above 1 GiB are cut into shards of 256 MiB.
 func (d *dice) sizes(items int, total float64) []uint64 {
-	raw, sum := make([]float64, items), 0.0
+	raw := make([]float64, items)
+	sum := 0.0
 	for i := range raw {
 		z := math.Sqrt(-2*math.Log(d.uniform())) * math.Cos(2*math.Pi*d.uniform())
 		raw[i] = min(math.Exp(2.7*z), 250_000)

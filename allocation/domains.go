@@ -228,7 +228,8 @@ func (v *View) shortage(q *query) (pinset.Reason, string) {
 			details += fmt.Sprintf("; %d %s", count[r], q.text(r))
 		}
 		if count[r] > most {
-			why, most = exclusionReasons[r], count[r]
+			why = exclusionReasons[r]
+			most = count[r]
 		}
 	}
 	return why, why.Words() + ": " + details

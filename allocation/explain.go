@@ -26,7 +26,9 @@ const (
 // hold the pin come first, best first. Explain does not set the fields Name and Lent of
 // the results.
 func (v *View) Explain(it Item) []pinset.RankedMember {
-	q, placed, ranked := v.query(&it), v.Allocate(it), v.Ranked(it)
+	q := v.query(&it)
+	placed := v.Allocate(it)
+	ranked := v.Ranked(it)
 	p := v.plan(&q)
 	rows := make([]pinset.RankedMember, 0, len(v.members))
 	done := make([]bool, len(v.members))
@@ -48,7 +50,8 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 			add(i, Spare, p.why(i, at-len(q.include), "gets a copy if a holder leaves"))
 		}
 
-		rows[at].Rank, rows[at].Share = at+1, float64(v.effective[i])
+		rows[at].Rank = at + 1
+		rows[at].Share = float64(v.effective[i])
 		total += rows[at].Share
 	}
 
@@ -78,11 +81,14 @@ func (v *View) explainAppended(q *query, it *Item, rows []pinset.RankedMember) {
 		row := &rows[slices.IndexFunc(rows, func(r pinset.RankedMember) bool { return r.Peer == m.ID })]
 		switch {
 		case hasOffSite && i == offSite:
-			row.Role, row.Rule = OffSite, "the other holders share a household"
+			row.Role = OffSite
+			row.Rule = "the other holders share a household"
 		case m.Mirror:
-			row.Role, row.Rule = Mirroring, "mirrors everything"
+			row.Role = Mirroring
+			row.Rule = "mirrors everything"
 		default:
-			row.Role, row.Rule = Mirroring, "mirrors a member that holds the item, or has added it"
+			row.Role = Mirroring
+			row.Rule = "mirrors a member that holds the item, or has added it"
 		}
 	}
 }

@@ -12,7 +12,8 @@ import (
 func TestExplainAgreesWithAllocate(t *testing.T) {
 	cases(t, 120, 5, func(d *dice, members []Member, p Policy, v *View, it Item) {
 		var ranked, holders, mirrors []peer.ID
-		binding, seen := 0, map[peer.ID]bool{}
+		binding := 0
+		seen := map[peer.ID]bool{}
 		for _, r := range v.Explain(it) {
 			if seen[r.Peer] {
 				t.Fatalf("row %+v repeats a member", r)
@@ -62,12 +63,17 @@ func TestExplainSaysWhy(t *testing.T) {
 	var d dice
 	members := d.flat(12)
 	for i := range members {
-		members[i].Cap, members[i].Domains = 1<<20, []string{string(rune('a' + i/2))}
+		members[i].Cap = 1 << 20
+		members[i].Domains = []string{string(rune('a' + i/2))}
 	}
 
-	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
-	members[1].Cap, members[4].Cap = 4096, 4096
-	members[6].Cap, members[7].Cap = 1<<21, 1<<21 // site d has half of the capacity
+	members[0].State = Draining
+	members[1].Mirror = true
+	members[2].Cap = 0
+	members[1].Cap = 4096
+	members[4].Cap = 4096
+	members[6].Cap = 1 << 21 // site d has half of the capacity
+	members[7].Cap = 1 << 21
 	it := Item{Hash: d.hash(), Size: 1 << 30, Include: []peer.ID{members[8].ID}}
 	v := NewView(members, Policy{})
 	got := map[string]int{}

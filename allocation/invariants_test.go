@@ -37,7 +37,8 @@ func TestOrderOfInputsDoesNotMatter(t *testing.T) {
 		}
 
 		turned := it
-		turned.Tags, turned.Include = slices.Clone(it.Tags), slices.Clone(it.Include)
+		turned.Tags = slices.Clone(it.Tags)
+		turned.Include = slices.Clone(it.Include)
 		slices.Reverse(turned.Tags)
 		slices.Reverse(turned.Include)
 		turned.Include = append(turned.Include, turned.Include...)
@@ -54,7 +55,8 @@ func TestViewIsItsOwn(t *testing.T) {
 	before := v.Allocate(it)
 	got := v.Members()
 	for i := range members {
-		members[i].Cap, got[i].Cap = 1, 1
+		members[i].Cap = 1
+		got[i].Cap = 1
 		for j := range got[i].Tags {
 			got[i].Tags[j] = "changed"
 		}
@@ -185,9 +187,11 @@ func TestDomainsAreIgnoredIfTheyCostTooMuchCapacity(t *testing.T) {
 		members[i].Domains = []string{"large"}
 	}
 
-	members[0].Domains, members[1].Domains = []string{"small"}, []string{"small"}
+	members[0].Domains = []string{"small"}
+	members[1].Domains = []string{"small"}
 	for small, strict := range map[uint64]bool{102_400: true, 68_267: true, 68_266: false, 1: false} {
-		members[0].Cap, members[1].Cap = small, small
+		members[0].Cap = small
+		members[1].Cap = small
 		v := NewView(members, Policy{})
 		if _, level := v.strictGroups(v.eligible(&query{}), 2); (level == 0) != strict {
 			t.Errorf("%d MiB: copies are apart at level %d, strict is %v", small, level, strict)
@@ -253,8 +257,11 @@ func TestUnusedTagsDoNotMatter(t *testing.T) {
 func TestDrainingMemberHoldsNothingAndEmptyOneOnlyIfNamed(t *testing.T) {
 	var d dice
 	members := d.flat(10)
-	members[0].State, members[1].Mirror, members[2].Cap = Draining, true, 0
-	members[0].Mirror, members[2].Mirror = true, true
+	members[0].State = Draining
+	members[1].Mirror = true
+	members[2].Cap = 0
+	members[0].Mirror = true
+	members[2].Mirror = true
 	v := NewView(members, Policy{})
 	for range 300 {
 		it := Item{Hash: d.hash(), Replication: pinset.Replication{Min: 2, Max: 5}}
@@ -282,7 +289,8 @@ func TestDrainingMemberHoldsNothingAndEmptyOneOnlyIfNamed(t *testing.T) {
 func TestOnFixedRatesOnlyTheChangedMemberMoves(t *testing.T) {
 	for seed := range tiertest.Seeds(0, 200) {
 		d := dice(seed)
-		n, r := 4+d.below(30), 1+d.below(3)
+		n := 4 + d.below(30)
+		r := 1 + d.below(3)
 		v := NewView(d.flat(n), Policy{})
 		p := v.newPlan(&query{}, r)
 		certain := slices.IndexFunc(p.members, func(c candidate) bool { return c.weight < certainWeight })
@@ -360,8 +368,12 @@ func TestInvalidReplicationIsHandled(t *testing.T) {
 func TestShortageIsExplained(t *testing.T) {
 	var d dice
 	members := d.flat(6)
-	members[0].State, members[1].State, members[2].Mirror = Left, Draining, true
-	members[3].Cap, members[4].Cap, members[5].Tags = 4096, 0, []string{"eu"}
+	members[0].State = Left
+	members[1].State = Draining
+	members[2].Mirror = true
+	members[3].Cap = 4096
+	members[4].Cap = 0
+	members[5].Tags = []string{"eu"}
 	got := NewView(members, Policy{}).Allocate(Item{Hash: d.hash(), Size: 1 << 30, Tags: []string{"eu"}})
 	const want = `too few members have the required tags: 1 of 5 members can hold it; 1 draining; 1 lending no space; 2 without the tags eu`
 	if got.Reason != want || got.Short != 1 || len(got.Holders) != 1 {

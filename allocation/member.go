@@ -106,7 +106,8 @@ func normalised(in []Member) []Member {
 	out := make([]Member, len(in))
 	for i, m := range in {
 		m.Domains = slices.Clone(m.Domains)
-		m.Tags, m.Mirrors = sortedSet(m.Tags), sortedSet(m.Mirrors)
+		m.Tags = sortedSet(m.Tags)
+		m.Mirrors = sortedSet(m.Mirrors)
 		out[i] = m
 	}
 	slices.SortFunc(out, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })

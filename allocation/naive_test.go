@@ -136,7 +136,8 @@ func naiveFloat(v *big.Int) float64 { return float64(v.Uint64()) }
 // each.
 func naivePlan(eligible []Member, r int, days uint64) (map[peer.ID]naiveRow, int) {
 	single := naiveGroups(eligible, -1, days)
-	groups, strict := single, -1
+	groups := single
+	strict := -1
 	for level := range 8 {
 		deepest := 0
 		for _, m := range eligible {
@@ -165,7 +166,8 @@ func naivePlan(eligible []Member, r int, days uint64) (map[peer.ID]naiveRow, int
 			rows[m.ID] = naiveRow{m, 0, naiveFloat(naiveShare(m, days)), groups[0].id}
 		}
 		total.Sub(total, groups[0].share)
-		groups, r = groups[1:], r-1
+		groups = groups[1:]
+		r = r - 1
 	}
 
 	var lambda []float64
@@ -238,7 +240,9 @@ func naivePoisson(s []float64, skip, r int) []float64 {
 
 func naiveInclusion(w []float64, r int) []float64 {
 	n := len(w)
-	pi, lastQ, lastT := make([]float64, n), make([]float64, n), make([]float64, n)
+	pi := make([]float64, n)
+	lastQ := make([]float64, n)
+	lastT := make([]float64, n)
 	for i := range lastT {
 		lastT[i] = 1
 	}
@@ -261,7 +265,8 @@ func naiveInclusion(w []float64, r int) []float64 {
 		all := naivePoisson(s, -1, r)
 		most := 0.0
 		for i := range s {
-			q, t := 1-s[i], 0.0
+			q := 1 - s[i]
+			t := 0.0
 			if s[i] >= 0.5 {
 				d := 0.0
 				for j := range all {
@@ -275,7 +280,8 @@ func naiveInclusion(w []float64, r int) []float64 {
 			}
 
 			pi[i] += float64(float64((q-lastQ[i])*(t+lastT[i])) / 2)
-			lastQ[i], lastT[i] = q, t
+			lastQ[i] = q
+			lastT[i] = t
 			most = math.Max(most, t)
 		}
 
@@ -384,7 +390,8 @@ func naiveAllocate(members []Member, p Policy, it Item) Placement {
 
 // naiveChoose returns the named and drawn holders, and the order of all candidates.
 func naiveChoose(members []Member, p Policy, it Item) (Placement, []peer.ID) {
-	days, want := p.FillDays, it.Replication
+	days := p.FillDays
+	want := it.Replication
 	if days == 0 {
 		days = 30
 	}

@@ -130,10 +130,12 @@ func draw(item, member uint64) float64 {
 func negLog(x float64) float64 {
 	f, exp := math.Frexp(x)
 	if f < math.Sqrt2/2 {
-		f, exp = 2*f, exp-1
+		f = 2 * f
+		exp = exp - 1
 	}
 	s := (f - 1) / (f + 1)
-	square, sum := float64(s*s), 0.0
+	square := float64(s * s)
+	sum := 0.0
 	for n := 15.0; n > 0; n -= 2 { // x = f * 2^exp, and ln f = 2 * (s + s^3/3 + s^5/5 + ...)
 		sum = float64(sum*square) + 1/n
 	}

@@ -64,7 +64,8 @@ func (v *View) newPlan(q *query, copies int) *plan {
 
 	groups, level := v.strictGroups(members, copies)
 	if q.shards > 0 {
-		groups, level = v.homes(members), -1
+		groups = v.homes(members)
+		level = -1
 	}
 
 	p := &plan{groups: len(groups), level: level}
@@ -169,7 +170,9 @@ func (in *integration) inclusion(w []float64) []float64 {
 	largest := 0.0
 	for i := range w {
 		largest = max(largest, w[i])
-		in.chance[i], in.prevBelow[i], in.prevWin[i] = 0, 0, 1
+		in.chance[i] = 0
+		in.prevBelow[i] = 0
+		in.prevWin[i] = 1
 	}
 
 	threshold := 1.0 / (1 << 20) / largest
@@ -214,7 +217,8 @@ func (in *integration) step(above []float64) float64 {
 
 		q := 1 - s
 		in.chance[i] += float64(float64(float64(q-in.prevBelow[i])*float64(t+in.prevWin[i])) / 2)
-		in.prevBelow[i], in.prevWin[i] = q, t
+		in.prevBelow[i] = q
+		in.prevWin[i] = t
 		free = max(free, t)
 	}
 	return free

@@ -17,7 +17,8 @@ func TestPerRegionPutsOneCopyInEachRegion(t *testing.T) {
 		m := Member{ID: d.peerID(), Cap: gib << 10}
 		region[m.ID] = "none " + string(m.ID)
 		if name != "" {
-			m.Domains, region[m.ID] = []string{name, fmt.Sprint("home ", len(members))}, name
+			m.Domains = []string{name, fmt.Sprint("home ", len(members))}
+			region[m.ID] = name
 		}
 		members = append(members, m)
 	}
@@ -34,7 +35,8 @@ func TestPerRegionPutsOneCopyInEachRegion(t *testing.T) {
 		}
 
 		for range 100 {
-			it, seen := Item{Hash: d.hash()}, map[string]bool{}
+			it := Item{Hash: d.hash()}
+			seen := map[string]bool{}
 			placed := v.Allocate(it)
 			for _, id := range placed.Holders {
 				seen[region[id]] = true

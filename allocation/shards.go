@@ -23,7 +23,8 @@ func (v *View) homes(members []int32) []group {
 // erasure code of a pin.
 func (v *View) CheckCode(it Item) error {
 	q := query{tags: it.Tags}
-	members, n := v.eligible(&q), it.Raid.Shards()
+	members := v.eligible(&q)
+	n := it.Raid.Shards()
 	if len(members) < n {
 		_, why := v.shortage(&q)
 		return pinset.Errorf(pinset.KindRefused, "the code %s needs %d members, but %s", it.Raid, n, why).

@@ -34,7 +34,8 @@ func TestShardsAreAsFarApartAsPossible(t *testing.T) {
 	for _, c := range []struct{ members, homes, perMember, perHome int }{{6, 6, 1, 1}, {12, 7, 1, 1}, {9, 3, 1, 2}, {4, 4, 2, 2}, {1, 1, 6, 6}} {
 		v := viewInHomes(c.members, c.homes)
 		for stripe := range 100 {
-			onMember, inHome := map[peer.ID]int{}, map[byte]int{}
+			onMember := map[peer.ID]int{}
+			inHome := map[byte]int{}
 			holders := stripeHolders(v, stripe)
 			for shard, id := range holders {
 				onMember[id]++
@@ -64,7 +65,9 @@ func TestShardsAreAsFarApartAsPossible(t *testing.T) {
 
 func TestFewShardsMoveWhenAMemberLeaves(t *testing.T) {
 	before := viewInHomes(10, 10)
-	after, moved, lost := before.Without("0/0"), 0, 0
+	after := before.Without("0/0")
+	moved := 0
+	lost := 0
 	for stripe := range 500 {
 		was, is := stripeHolders(before, stripe), stripeHolders(after, stripe)
 		for shard := range was {
@@ -112,7 +115,8 @@ func TestCodeNeedsEnoughMembersAndHomes(t *testing.T) {
 }
 
 func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
-	v, two := viewInHomes(9, 3), pinset.Replication{Min: 2, Max: 2}
+	v := viewInHomes(9, 3)
+	two := pinset.Replication{Min: 2, Max: 2}
 	for name, c := range map[string]struct {
 		item    Item
 		holders int

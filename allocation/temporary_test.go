@@ -58,7 +58,8 @@ func TestTemporaryHoldersAreNextInRankOrder(t *testing.T) {
 func TestNetworkPartitionMovesNothing(t *testing.T) {
 	d := dice(60)
 	members := shuffled(&d, d.plain(100))
-	v, other := NewView(members, Policy{}), NewView(shuffled(&d, members), Policy{})
+	v := NewView(members, Policy{})
+	other := NewView(shuffled(&d, members), Policy{})
 	away := [2]map[peer.ID]bool{{}, {}} // for each side, the members on the other side
 	for i, m := range members {
 		side := min(1, i/60)
@@ -90,7 +91,8 @@ func TestNetworkPartitionMovesNothing(t *testing.T) {
 		if reachable < before.Required || len(stands) > 0 && reachable != before.Required {
 			t.Fatalf("%d copies on side %d, %d of them interim: want %d", reachable, side, len(stands), before.Required)
 		}
-		canonical, interim = canonical+len(before.Holders), interim+len(stands)
+		canonical = canonical + len(before.Holders)
+		interim = interim + len(stands)
 		if left := v.TemporaryHolders(it, nil); len(left) > 0 { // after the network has healed
 			t.Fatalf("%v go on standing in", left)
 		}

@@ -68,7 +68,8 @@ func (r *vectorReader) read(f []string) {
 	case "solve":
 		r.expect(floatText(calibrate(floats(f[2]), int(number(f[1], 10)))), f[3])
 	case "cluster":
-		r.members, r.view = nil, nil
+		r.members = nil
+		r.view = nil
 	case "policy":
 		r.policy = Policy{
 			FillDays:    number(f[2], 10),
@@ -233,7 +234,8 @@ func TestSum(t *testing.T) {
 // the vectors file. The name consists of the kind of cluster, the number of members and
 // the number of items.
 func sum(name []string, allocate func([]Member, Policy) func(Item) Placement) string {
-	n, items := int(number(name[1], 10)), int(number(name[2], 10))
+	n := int(number(name[1], 10))
+	items := int(number(name[2], 10))
 	d := dice(n)
 	members := map[string]func(int) []Member{"plain": d.plain, "flat": d.flat, "motley": d.motley}[name[0]](n)
 	place := allocate(members, Policy{})

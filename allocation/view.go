@@ -169,7 +169,8 @@ func (v *View) choose(q *query, it *Item) []int32 {
 		return v.shardHolder(q, it)
 	}
 
-	p, copies := v.plan(q), q.copies()
+	p := v.plan(q)
+	copies := q.copies()
 	if q.every {
 		copies = len(p.members)
 	}

@@ -81,8 +81,10 @@ func newYear(d *dice, members, items, octaves int, fill float64) *year {
 
 	y.view = NewView(y.members, Policy{})
 	for _, size := range d.sizes(items, fill*float64(y.view.Usable(yearMax))*(1<<20)) {
-		y.bytes, y.name = append(y.bytes, size), append(y.name, d.next())
-		y.is, y.disk = append(y.is, [yearMax]int32{-1, -1, -1}), append(y.disk, nil)
+		y.bytes = append(y.bytes, size)
+		y.name = append(y.name, d.next())
+		y.is = append(y.is, [yearMax]int32{-1, -1, -1})
+		y.disk = append(y.disk, nil)
 	}
 
 	y.assignAll(y.allocate())
@@ -102,7 +104,9 @@ func (y *year) join(m Member) {
 	m.Cap = 32_000_000_000 >> 20 << y.below(y.octaves)
 	m.Cap += y.next() % m.Cap
 	y.at[m.ID] = int32(len(y.members))
-	y.members, y.absent, y.stored = append(y.members, m), append(y.absent, absence{}), append(y.stored, 0)
+	y.members = append(y.members, m)
+	y.absent = append(y.absent, absence{})
+	y.stored = append(y.stored, 0)
 }
 
 func (y *year) away(m int32) bool {
@@ -173,7 +177,8 @@ func (y *year) assignAll(all [][yearMax]int32) int {
 }
 
 func (y *year) assign(i int32, is [yearMax]int32) int {
-	was, moves := y.is[i], 0
+	was := y.is[i]
+	moves := 0
 	if is == was {
 		return 0
 	}
@@ -337,14 +342,17 @@ func (y *year) outages(days int) {
 func (y *year) evictions() int {
 	n := 0
 	for i := range y.members {
-		m, a := &y.members[i], &y.absent[i]
+		m := &y.members[i]
+		a := &y.absent[i]
 		switch {
 		case m.State == Active && y.away(int32(i)) && y.now-a.from > grace:
-			m.State, a.evicted = Left, true
+			m.State = Left
+			a.evicted = true
 			y.tally.evictions++
 			n++
 		case a.evicted && y.now >= a.until:
-			m.State, a.evicted = Active, false
+			m.State = Active
+			a.evicted = false
 			m.Incarnation++
 			n++
 		}
@@ -354,7 +362,8 @@ func (y *year) evictions() int {
 
 // records updates the members' own records at the end of a step.
 func (y *year) records() {
-	assigned, leaving := make([]uint64, len(y.members)), make([]bool, len(y.members))
+	assigned := make([]uint64, len(y.members))
+	leaving := make([]bool, len(y.members))
 	for i, is := range y.is {
 		for _, m := range is {
 			if m >= 0 {

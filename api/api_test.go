@@ -99,7 +99,9 @@ func randomSummary(r *rand.Rand) pinset.Summary {
 		h.Local = pinset.Local{CID: s.CID, Mode: pinset.Mode(r.IntN(2)), Status: pinset.Status(r.IntN(int(pinset.StatusClusterError) + 1)),
 			Size: r.Uint64N(1e12), Attempts: r.IntN(9), Error: texts[r.IntN(len(texts))], Temporary: r.IntN(2) == 0, External: r.IntN(2) == 0}
 		if r.IntN(2) == 0 {
-			h.IPFS, h.Since, h.Retry = testPeer("ipfs"), time.Unix(r.Int64N(4e9), r.Int64N(1e9)).UTC(), time.Unix(r.Int64N(4e9), 0).UTC()
+			h.IPFS = testPeer("ipfs")
+			h.Since = time.Unix(r.Int64N(4e9), r.Int64N(1e9)).UTC()
+			h.Retry = time.Unix(r.Int64N(4e9), 0).UTC()
 			h.Progress = pinset.Progress{Blocks: r.Uint64N(1000), Bytes: r.Uint64()}
 		}
 		s.Holdings = append(s.Holdings, h)
@@ -108,12 +110,14 @@ func randomSummary(r *rand.Rand) pinset.Summary {
 }
 
 func TestEncoderMatchesEncodingJSON(t *testing.T) {
-	r, e := rand.New(rand.NewPCG(1, 2)), &api.Encoder{}
+	r := rand.New(rand.NewPCG(1, 2))
+	e := &api.Encoder{}
 	for range 5000 {
 		p := randomPin(r)
 		plain := p.Object()
 		plain.Allocations = append(plain.Allocations, p.Allocations...)
-		plain.Change, plain.Changed = p.Change, p.Changed
+		plain.Change = p.Change
+		plain.Changed = p.Changed
 		want, err := json.Marshal(plain)
 		if err != nil {
 			t.Fatal(err)
@@ -125,7 +129,8 @@ func TestEncoderMatchesEncodingJSON(t *testing.T) {
 }
 
 func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
-	r, e := rand.New(rand.NewPCG(7, 8)), &api.Encoder{}
+	r := rand.New(rand.NewPCG(7, 8))
+	e := &api.Encoder{}
 	for range tiertest.Pick(t, 500, 5000) {
 		s := randomSummary(r)
 		if r.IntN(2) == 0 { // the case that the api.Encoder writes itself
@@ -151,7 +156,8 @@ func TestEncoderMatchesEncodingJSONForStatuses(t *testing.T) {
 }
 
 func TestPinRoundTrip(t *testing.T) {
-	r, e := rand.New(rand.NewPCG(3, 4)), &api.Encoder{}
+	r := rand.New(rand.NewPCG(3, 4))
+	e := &api.Encoder{}
 	for range tiertest.Pick(t, 500, 5000) {
 		p := randomPin(r)
 		line := e.Pin(nil, p)

@@ -99,7 +99,8 @@ func NewPeer(p pinset.Peer, connected ...pinset.Peer) Peer {
 		o.Failure = p.Name + " is offline, or not connected to this computer"
 	}
 	for _, other := range connected {
-		o.Peers, o.PeerAddresses = append(o.Peers, other.ID), append(o.PeerAddresses, other.Addresses...)
+		o.Peers = append(o.Peers, other.ID)
+		o.PeerAddresses = append(o.PeerAddresses, other.Addresses...)
 	}
 	return o
 }
@@ -280,7 +281,10 @@ func byPeer(holdings []pinset.Holding) map[string]Holding {
 func newStatus(s pinset.Summary, m PeerMap) Status {
 	o := Status{CID: s.CID.String(), PeerMap: byPeer(m.Entries), Details: byPeer(m.Details), Min: s.Want.Min, Max: s.Want.Max, Summary: s}
 	if len(s.Pins) > 0 {
-		o.Name, o.Origins, o.Created, o.Metadata = s.Pins[0].Name, s.Pins[0].Origins, s.Pins[0].Created, s.Pins[0].Metadata
+		o.Name = s.Pins[0].Name
+		o.Origins = s.Pins[0].Origins
+		o.Created = s.Pins[0].Created
+		o.Metadata = s.Pins[0].Metadata
 	}
 	return o
 }

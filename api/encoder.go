@@ -160,7 +160,16 @@ func (e *Encoder) holding(b []byte, h pinset.Holding) []byte {
 }
 
 func (e *Encoder) hasRareFields(p pinset.Pin) bool {
-	p.CID, p.Name, p.Replication, p.Include, p.ExpireAt, p.Created, p.Owner, p.Tags, p.Size, p.Salt = cid.Undef, "", pinset.Replication{}, nil, time.Time{}, time.Time{}, "", nil, 0, 0
+	p.CID = cid.Undef
+	p.Name = ""
+	p.Replication = pinset.Replication{}
+	p.Include = nil
+	p.ExpireAt = time.Time{}
+	p.Created = time.Time{}
+	p.Owner = ""
+	p.Tags = nil
+	p.Size = 0
+	p.Salt = 0
 	p.Rescued = false
 	p.Had = false
 	p.By = nil // is not in the JSON

@@ -48,7 +48,8 @@ const maxRecordBytes = 64 << 10
 // records, so similar exports share most lines.
 func WriteHead(e pinset.Export, signature []byte, write func(line any) error) error {
 	var lines []ExportRecords
-	total, room := 0, 0
+	total := 0
+	room := 0
 	for _, key := range slices.Sorted(maps.Keys(e.Records)) {
 		if room <= 0 {
 			lines = append(lines, ExportRecords{Records: map[string][]byte{}})

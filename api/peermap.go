@@ -32,11 +32,13 @@ func Translate(s *pinset.Summary) PeerMap {
 			m.Details = append(m.Details, own)
 			continue
 		case !h.Answers():
-			h.Status, h.Error = pinset.StatusClusterError, cmp.Or(h.Error, "this member does not answer")
+			h.Status = pinset.StatusClusterError
+			h.Error = cmp.Or(h.Error, "this member does not answer")
 		case isNodeDown(h) && h.Status == pinset.StatusUnexpected: // it has had the data
 			h.Status = pinset.StatusClusterError
 		case cannotTake(h) && (!h.Assigned || isMadeUp && !isForAll):
-			h.Status, h.Error = pinset.StatusRemote, ""
+			h.Status = pinset.StatusRemote
+			h.Error = ""
 		default:
 			h.Status = clusterWord(s, h)
 		}

@@ -15,7 +15,9 @@ func TestTranslate(t *testing.T) {
 	holder := func(s pinset.Status) pinset.Holding {
 		return pinset.Holding{Assigned: true, Local: pinset.Local{Status: s}}
 	}
-	has, full, off := holder(pinset.StatusPinned), holder(pinset.StatusRefused), holder(pinset.StatusClusterError)
+	has := holder(pinset.StatusPinned)
+	full := holder(pinset.StatusRefused)
+	off := holder(pinset.StatusClusterError)
 	sleeper := pinset.Holding{Assigned: true, Silent: true, Local: has.Local}
 	nodeDown := func(s pinset.Status) pinset.Holding {
 		return pinset.Holding{Assigned: true, Local: pinset.Local{Status: s, Reason: pinset.ReasonNodeDown}}

@@ -31,7 +31,9 @@ func NewChange(c pinset.ChangeID) *pinset.Change {
 
 func (p Pin) object() pinset.PinObject {
 	o := p.Object()
-	o.Allocations, o.Change, o.Changed = append(o.Allocations, p.Allocations...), p.Change, p.Changed
+	o.Allocations = append(o.Allocations, p.Allocations...)
+	o.Change = p.Change
+	o.Changed = p.Changed
 	return o
 }
 
@@ -43,7 +45,9 @@ func (p *Pin) UnmarshalJSON(text []byte) error {
 	var o pinset.PinObject
 	err := json.Unmarshal(text, &o)
 	if err == nil {
-		p.Allocations, p.Change, p.Changed = o.Allocations, o.Change, o.Changed
+		p.Allocations = o.Allocations
+		p.Change = o.Change
+		p.Changed = o.Changed
 		p.Pin, err = o.Pin()
 	}
 	return err

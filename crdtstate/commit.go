@@ -142,7 +142,8 @@ func (s *State) commitGroup(group []*request, coverHeads bool) {
 	change, err := s.writeGroup(group, coverHeads)
 	for _, r := range group {
 		if r.err == nil {
-			r.change, r.err = change, err
+			r.change = change
+			r.err = err
 		}
 	}
 
@@ -200,7 +201,8 @@ func (s *State) writeGroup(group []*request, coverHeads bool) (pinset.ChangeID, 
 			return change, err
 		}
 
-		change.Seq, change.Head = b.Seq, b.CID
+		change.Seq = b.Seq
+		change.Head = b.CID
 		if len(d.ops) == 0 {
 			return change, nil
 		}

@@ -48,7 +48,8 @@ func (q *commitQueue) nextGroup(ctx context.Context) (group []*request, ok bool)
 
 	timeout := time.After(min(gatherFactor*q.lastTook, maxGather))
 	for changes, bytes := 0, 0; ; {
-		changes, bytes = changes+len(r.ops), bytes+r.bytes
+		changes = changes + len(r.ops)
+		bytes = bytes + r.bytes
 		if len(group) > 0 && (changes > MaxOps || bytes > maxGroupBytes || r.isControl()) {
 			q.next = r
 			return group, true
@@ -73,5 +74,6 @@ func (q *commitQueue) nextGroup(ctx context.Context) (group []*request, ok bool)
 }
 
 func (q *commitQueue) done(calls int, took time.Duration) {
-	q.expected, q.lastTook = max(calls+len(q.requests), q.expected/2), took
+	q.expected = max(calls+len(q.requests), q.expected/2)
+	q.lastTook = took
 }

@@ -47,7 +47,8 @@ type savedCompaction struct {
 func (s *State) loadCompactor() error {
 	c := &s.compactor
 	c.records = &compaction.Records{}
-	c.wake, c.signed = make(chan struct{}, 1), make(chan []byte, maxSigned)
+	c.wake = make(chan struct{}, 1)
+	c.signed = make(chan []byte, maxSigned)
 	raw, err := s.cfg.Disk.ReadCompaction()
 	if err != nil || raw == nil {
 		return err
@@ -80,7 +81,8 @@ func (s *State) loadCompactor() error {
 	}
 
 	if len(frontier) > 0 && len(saved.Root) == len(c.root) && frontier[0].Epoch == s.number+1 {
-		c.frontier, c.root = frontier, [32]byte(saved.Root)
+		c.frontier = frontier
+		c.root = [32]byte(saved.Root)
 	}
 	return nil
 }
@@ -89,7 +91,8 @@ func (s *State) loadCompactor() error {
 func (s *State) saveCompactor(records *compaction.Records, frontier []*compaction.Proposal, root [32]byte) error {
 	saved := savedCompaction{Records: records.All(), Kept: rawAcks(s.compactor.kept)}
 	for _, p := range frontier {
-		saved.Frontier, saved.Root = append(saved.Frontier, p.Raw), root[:]
+		saved.Frontier = append(saved.Frontier, p.Raw)
+		saved.Root = root[:]
 	}
 
 	raw, err := cbor.Marshal(saved)
@@ -100,7 +103,9 @@ func (s *State) saveCompactor(records *compaction.Records, frontier []*compactio
 		return err
 	}
 
-	s.compactor.records, s.compactor.frontier, s.compactor.root = records, frontier, root
+	s.compactor.records = records
+	s.compactor.frontier = frontier
+	s.compactor.root = root
 	return nil
 }
 
@@ -239,14 +244,16 @@ func (s *State) compactStep(ctx context.Context) (more bool, err error) {
 func (s *State) decide() (compaction.Decision, *view) {
 	now := s.view.Load()
 	s.swap.RLock()
-	number, isOpen := s.number, s.epoch != nil
+	number := s.number
+	isOpen := s.epoch != nil
 	s.swap.RUnlock()
 	c := &s.compactor
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if len(c.frontier) > 0 && c.frontier[0].Epoch != number+1 { // after an error of SetCurrent, the next epoch may already have begun
-		c.frontier, c.requested = nil, false
+		c.frontier = nil
+		c.requested = false
 	}
 	return compaction.Decide(compaction.View{
 		Self: s.self, Epoch: number, Members: memberIDs(now.authority), Steward: s.Stewards().Steward(),

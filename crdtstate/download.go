@@ -168,7 +168,8 @@ func (s *State) checkEarly(d *download, n int, chunk []byte) error {
 	}
 
 	_, err = s.checkTrust(d.snapshot, d.control, d.acks)
-	d.trusted, d.control = err == nil, nil
+	d.trusted = err == nil
+	d.control = nil
 	return err
 }
 

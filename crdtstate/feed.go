@@ -88,7 +88,9 @@ func (s *State) SubscribeBatches(pause time.Duration) *Feed {
 }
 
 func (fs *feeds) subscribe(f *Feed) *Feed {
-	f.feeds, f.cids, f.wake = fs, map[cid.Cid]bool{}, make(chan struct{}, 1)
+	f.feeds = fs
+	f.cids = map[cid.Cid]bool{}
+	f.wake = make(chan struct{}, 1)
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	fs.open[f] = struct{}{}
@@ -157,7 +159,9 @@ func (f *Feed) take() (c pinset.Changes, changed, closed bool) {
 	}
 
 	f.cids = map[cid.Cid]bool{} // a cleared map keeps its size, so one large batch would slow down all later ones
-	f.rescan, f.authority, f.records = false, false, false
+	f.rescan = false
+	f.authority = false
+	f.records = false
 	f.advanced = false
 	return c, true, f.closed
 }
@@ -215,7 +219,8 @@ func (f *Feed) add(changed []changedCID, authority, records bool) {
 	if f.ignoresPins {
 		changed = nil
 	}
-	f.authority, f.records = f.authority || authority, f.records || records
+	f.authority = f.authority || authority
+	f.records = f.records || records
 	for _, c := range changed {
 		if sized, found := f.cids[c.cid]; !f.rescan && (!found || sized) {
 			f.cids[c.cid] = c.sized
@@ -235,7 +240,9 @@ func (fs *feeds) rescan() {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for f := range fs.open {
-		f.rescan, f.authority, f.records = true, true, true
+		f.rescan = true
+		f.authority = true
+		f.records = true
 		clear(f.cids)
 		wait.Signal(f.wake)
 	}

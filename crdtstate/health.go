@@ -52,7 +52,8 @@ func (p *problems) add(kind *health.Kind, author peer.ID, detail string) {
 	if p.found[k] == nil {
 		p.found[k] = &problem{since: time.Now()}
 	}
-	p.found[k].detail, p.found[k].last = detail, time.Now()
+	p.found[k].detail = detail
+	p.found[k].last = time.Now()
 }
 
 func (p *problems) markSolved(kind *health.Kind) {

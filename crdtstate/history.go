@@ -235,7 +235,8 @@ func separateReplaced(gone []pinset.RemovedKey, d *pb.Delta) (removed []pinset.R
 
 // removedValues returns the selected keys that a delta removed or set again, with the values that they had.
 func removedValues(r *blocklog.Reader, d *pb.Delta, selects func(key string) bool) (out []pinset.RemovedKey, err error) {
-	index, winners := map[string]int{}, []merge.KeyState{} // index maps the key of a pin to its position in both out and winners
+	index := map[string]int{} // index maps the key of a pin to its position in both out and winners
+	winners := []merge.KeyState{}
 	reader := elementReader{r: r}
 	for _, t := range d.Tombstones {
 		if !selects(t.Key) {
@@ -253,7 +254,8 @@ func removedValues(r *blocklog.Reader, d *pb.Delta, selects func(key string) boo
 		if !again {
 			index[t.Key] = len(out)
 			i = len(out)
-			out, winners = append(out, pinset.RemovedKey{Key: t.Key}), append(winners, merge.KeyState{})
+			out = append(out, pinset.RemovedKey{Key: t.Key})
+			winners = append(winners, merge.KeyState{})
 		}
 
 		winners[i].Choose(t.Key, value, height)
@@ -282,7 +284,9 @@ func (r *elementReader) read(t *pb.Element) (value []byte, height uint64, err er
 	if t.Id == r.id {
 		return r.values[t.Key], r.height, nil
 	}
-	r.id, r.height, r.values = t.Id, 0, nil
+	r.id = t.Id
+	r.height = 0
+	r.values = nil
 	c, err := blocklog.RemovedBlock(t)
 	if err != nil {
 		return nil, 0, err
@@ -299,7 +303,8 @@ func (r *elementReader) read(t *pb.Element) (value []byte, height uint64, err er
 	}
 
 	r.author = b.Author
-	r.height, r.values = b.Delta.Priority, make(map[string][]byte, len(b.Delta.Elements))
+	r.height = b.Delta.Priority
+	r.values = make(map[string][]byte, len(b.Delta.Elements))
 	for _, el := range b.Delta.Elements {
 		r.values[el.Key] = el.Value
 	}

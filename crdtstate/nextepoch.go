@@ -42,7 +42,8 @@ func (s *State) buildNext(ctx context.Context, frontier []*compaction.Proposal) 
 	var heads []cid.Cid
 	var members []peer.ID
 	for _, p := range frontier {
-		heads, members = append(heads, p.Heads...), append(members, p.Author)
+		heads = append(heads, p.Heads...)
+		members = append(members, p.Author)
 	}
 
 	for _, h := range heads {
@@ -267,7 +268,8 @@ func (s *State) swapEpochs(ctx context.Context) (old *epoch.Epoch, err error) {
 
 	old = s.epoch
 	s.swap.Lock()
-	s.epoch, s.number = n.epoch, n.number
+	s.epoch = n.epoch
+	s.number = n.number
 	err = s.publishAll()
 	s.swap.Unlock()
 	if canDiffer {

@@ -281,7 +281,8 @@ func (s *State) sortedPage(ctx context.Context, q pinset.PinQuery, size int) (pa
 	sortAndCut := func() {
 		slices.SortFunc(page, func(a, b sortedPin) int { return a.at.Compare(b.at) })
 		if len(page) > size {
-			page, more = page[:size], true
+			page = page[:size]
+			more = true
 		}
 	}
 

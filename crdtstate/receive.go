@@ -78,7 +78,8 @@ func readGroup(ctx context.Context, nextBlock func() ([]byte, error)) (raws [][]
 		if err != nil {
 			return raws, err
 		}
-		raws, bytes = append(raws, raw), bytes+len(raw)
+		raws = append(raws, raw)
+		bytes = bytes + len(raw)
 	}
 	return raws, nil
 }
@@ -155,7 +156,8 @@ func (d *delivery) stage(ctx context.Context, b blocklog.Checked) error {
 
 	d.staged[b.CID] = len(d.blocks)
 	d.blocks = append(d.blocks, &b)
-	d.newBytes, d.newCount = d.newBytes+len(b.Raw), d.newCount+1
+	d.newBytes = d.newBytes + len(b.Raw)
+	d.newCount = d.newCount + 1
 	if d.newCount < maxStagedBlocks && d.newBytes < maxStagedBytes {
 		return nil
 	}
@@ -246,7 +248,8 @@ func (d *delivery) keepUnconfirmed() error {
 	authority := d.s.Authority()
 	rest := d.blocks[:0]
 	clear(d.staged)
-	d.newBytes, d.newCount = 0, 0
+	d.newBytes = 0
+	d.newCount = 0
 	bytes := 0 // total size of the remaining blocks
 	for _, b := range d.blocks {
 		if b == nil {

@@ -39,12 +39,14 @@ func (s *State) checkRollback() (err error) {
 		}
 	}
 
-	own, members := s.epoch.Seq(s.self), len(s.Authority().Members())
+	own := s.epoch.Seq(s.self)
+	members := len(s.Authority().Members())
 	if s.Authority().IsMember(s.self) {
 		members--
 	}
 
-	reason, level := "", slog.LevelWarn
+	reason := ""
+	level := slog.LevelWarn
 	switch {
 	case s.cfg.PauseSigning:
 		level = slog.LevelInfo // every peer pauses at its first start after joining
@@ -58,7 +60,9 @@ func (s *State) checkRollback() (err error) {
 	}
 
 	s.rollback.mu.Lock()
-	s.rollback.reason, s.rollback.signed, s.rollback.since = reason, signed, time.Now()
+	s.rollback.reason = reason
+	s.rollback.signed = signed
+	s.rollback.since = time.Now()
 	s.rollback.mu.Unlock()
 	if reason != "" {
 		s.log.Log(context.Background(), level, "no changes are possible until this computer reaches another member", "reason", reason)

@@ -123,7 +123,8 @@ func chooseSize(a *identity.Authority, claims []sizeClaim) (size uint64) {
 		switch w := weightOf(a, c.Author); {
 		case w == ignored, c.bytes == 0:
 		case w > best, w == best && c.bytes < size:
-			best, size = w, c.bytes
+			best = w
+			size = c.bytes
 		}
 	}
 	return size

@@ -43,7 +43,9 @@ func (s *State) lineWith(entries []identity.Entry) (identity.Line, error) {
 	}
 	charters := slices.DeleteFunc(slices.Clone(entries), func(e identity.Entry) bool { return !isCharter(e) })
 	slices.SortFunc(charters, func(x, y identity.Entry) int { return cmp.Compare(term(x), term(y)) })
-	accepted, known, own := s.Stewards(), s.Authority(), s.founding()
+	accepted := s.Stewards()
+	known := s.Authority()
+	own := s.founding()
 	for _, e := range charters {
 		named := identity.CharterLine(e)
 		if named == nil {
@@ -56,7 +58,8 @@ func (s *State) lineWith(entries []identity.Entry) (identity.Line, error) {
 		if term(e) > own.Term()+1 {
 			return nil, fmt.Errorf("%w: the charter of a steward is missing", ErrRefused)
 		}
-		known, own = known.With(e), own.With(e)
+		known = known.With(e)
+		own = own.With(e)
 	}
 
 	if accepted.BeginsWith(known.Line()) {

@@ -11,7 +11,8 @@ import (
 func TestClosedInviteStopsPeerThatStayedConnected(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
-		a, spare := c.start(c.keys[0], nil), c.key()
+		a := c.start(c.keys[0], nil)
+		spare := c.key()
 		ticket, err := c.invite(a).Ticket(spare.ID())
 		if err != nil {
 			t.Fatal(err)

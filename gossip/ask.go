@@ -133,7 +133,8 @@ func (n *Network) reply(ctx context.Context, p peer.ID, req []byte, w *bufio.Wri
 	err := n.deps.Answerer.Answer(ctx, p, req, func(b []byte) error {
 		timeout.Reset(answerTimeout)
 		if b == nil {
-			writeErr, flushed = w.Flush(), time.Now()
+			writeErr = w.Flush()
+			flushed = time.Now()
 			return writeErr
 		}
 		if len(b) == 0 || len(b) > maxAskFrame {
@@ -142,7 +143,8 @@ func (n *Network) reply(ctx context.Context, p peer.ID, req []byte, w *bufio.Wri
 
 		writeErr = wire.WriteFrame(w, b)
 		if writeErr == nil && time.Since(flushed) > flushInterval {
-			writeErr, flushed = w.Flush(), time.Now()
+			writeErr = w.Flush()
+			flushed = time.Now()
 		}
 		return writeErr
 	})

@@ -267,13 +267,15 @@ func (n *Network) disconnectStrangers(now time.Time) {
 		return true
 	})
 
-	conns, relays := n.host.Network().Conns(), map[peer.ID]bool{}
+	conns := n.host.Network().Conns()
+	relays := map[peer.ID]bool{}
 	for _, c := range conns {
 		relays[relayOf(c.RemoteMultiaddr())] = true
 	}
 
 	for _, c := range conns {
-		p, limit := c.RemotePeer(), visitTime
+		p := c.RemotePeer()
+		limit := visitTime
 		if c.Stat().Direction == network.DirOutbound {
 			limit = dialedTime
 		}

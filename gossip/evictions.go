@@ -65,7 +65,8 @@ func (n *Network) Refusals() map[peer.ID]identity.Exclusion {
 // evict this peer counts, however many others agree. The steward believes nobody.
 func (n *Network) Excluded() identity.Exclusion {
 	refusals := n.Refusals()
-	a, own := n.deps.Authority(), n.cfg.Stewards.Line()
+	a := n.deps.Authority()
+	own := n.cfg.Stewards.Line()
 	if len(refusals) == 0 || own.Steward() == n.ID() {
 		return ""
 	}

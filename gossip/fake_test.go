@@ -119,7 +119,8 @@ func (l *fakeLog) admit(raw []byte) (cid.Cid, error) {
 	for _, p := range parents {
 		delete(l.heads, p)
 	}
-	l.raw[c], l.heads[c] = raw, true
+	l.raw[c] = raw
+	l.heads[c] = true
 	l.order = append(l.order, c)
 	return c, nil
 }
@@ -435,7 +436,8 @@ func (c *testCluster) config(k identity.Key) Config {
 	cfg.Ticket, _ = c.invite().Ticket(k.ID())
 	if c.net != nil {
 		h := c.net.HostConfig(int(c.hosts.Add(1)))
-		cfg.Listen, cfg.NewHost = []ma.Multiaddr{h.Listen}, h.NewHost
+		cfg.Listen = []ma.Multiaddr{h.Listen}
+		cfg.NewHost = h.NewHost
 	}
 	if os.Getenv("GOSSIP_LOG") != "" {
 		cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("me", k.ID().String()[44:])
@@ -447,7 +449,8 @@ func (c *testCluster) config(k identity.Key) Config {
 func (c *testCluster) start(k identity.Key, tune func(*Config, *Deps)) *testPeer {
 	c.t.Helper()
 	p := &testPeer{log: newFakeLog(k), records: &fakeRecords{by: make(map[peer.ID][]byte)}}
-	cfg, deps := c.config(k), Deps{
+	cfg := c.config(k)
+	deps := Deps{
 		Blocks: p.log, Summary: p.log.summary, Authority: c.Authority, StatusReports: p.records, Epochs: &fakeEpochs{},
 		Answerer: answerFunc(func(context.Context, peer.ID, []byte, func([]byte) error) error { return errors.New("no answer") }),
 		Refused:  func(error) bool { return false },

@@ -128,7 +128,8 @@ const (
 func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) {
 	scaled := rcmgr.DefaultLimits
 	for _, limit := range []*rcmgr.BaseLimit{&scaled.SystemBaseLimit, &scaled.TransientBaseLimit} {
-		limit.ConnsInbound, limit.Conns = 3*maxConnsPerIP, 4*maxConnsPerIP
+		limit.ConnsInbound = 3 * maxConnsPerIP
+		limit.Conns = 4 * maxConnsPerIP
 	}
 
 	libp2p.SetDefaultServiceLimits(&scaled)

@@ -230,7 +230,8 @@ func (o *outsiders) set(now time.Time, seen []sighting) {
 	}
 
 	o.looked = now
-	o.seen, o.since = seen, since
+	o.seen = seen
+	o.since = since
 }
 
 func (o *outsiders) any() bool {

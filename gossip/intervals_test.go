@@ -60,7 +60,8 @@ func TestOnlyNewAddressesOfMembersAreStored(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		n := c.start(c.keys[0], nil)
-		first, second := sealedAddrs(t, c.keys[1], 5, "/ip4/127.9.0.1/tcp/1"), sealedAddrs(t, c.keys[1], 6, "/ip4/127.9.0.2/tcp/1")
+		first := sealedAddrs(t, c.keys[1], 5, "/ip4/127.9.0.1/tcp/1")
+		second := sealedAddrs(t, c.keys[1], 6, "/ip4/127.9.0.2/tcp/1")
 		n.storeAddrs(false, first)
 		if got := n.peerRecord(c.keys[1].ID()); got == nil || got.Seq != 5 {
 			t.Fatalf("stored %v", got)
@@ -164,7 +165,8 @@ func TestReachesAll(t *testing.T) {
 		n := c.start(c.keys[0], nil)
 		heard := c.keys[1].ID()
 		n.peers.onHeartbeat(heard, &wire.Heartbeat{Digest: make([]byte, 32)})
-		heartbeat, pin := &wire.Message{Heartbeat: &wire.Heartbeat{}}, &wire.Message{Heads: [][]byte{{1}}}
+		heartbeat := &wire.Message{Heartbeat: &wire.Heartbeat{}}
+		pin := &wire.Message{Heads: [][]byte{{1}}}
 		for _, tc := range []struct {
 			name       string
 			topicPeers []peer.ID

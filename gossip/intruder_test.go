@@ -41,7 +41,8 @@ const relaySecret = "open sesame"
 // startRelay starts a relay with relaySecret, and returns its address.
 func startRelay(t *testing.T, key identity.Key) peer.AddrInfo {
 	ctx, stop := context.WithCancel(t.Context())
-	started, done := make(chan []ma.Multiaddr, 1), make(chan error, 1)
+	started := make(chan []ma.Multiaddr, 1)
+	done := make(chan error, 1)
 	go func() {
 		done <- RunRelay(ctx, key, relaySecret, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, func(addrs []ma.Multiaddr) { started <- addrs })
 	}()
@@ -93,7 +94,8 @@ func TestIntrudersGetNowhere(t *testing.T) {
 	go echo(node)
 	a := c.start(c.keys[0], func(cfg *Config, d *Deps) {
 		bootstrap(r)(cfg, d)
-		cfg.Relay, cfg.Relays = true, []peer.AddrInfo{public}
+		cfg.Relay = true
+		cfg.Relays = []peer.AddrInfo{public}
 		cfg.RelaySecrets = map[peer.ID]string{public.ID: relaySecret}
 		d.NodeAddrs = func(context.Context) ([]ma.Multiaddr, error) {
 			addr, err := manet.FromNetAddr(node.Addr())

@@ -102,7 +102,8 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 		n.log.Info("a peer is joining", "peer", p, "name", rec.Name)
 	}
 
-	resp.Founding, resp.Addresses = n.cfg.Founding.Marshal(), n.allSignedAddrs()
+	resp.Founding = n.cfg.Founding.Marshal()
+	resp.Addresses = n.allSignedAddrs()
 	resp.RendezvousKeys = n.cfg.RendezvousKeys.Export(a)
 	return resp
 }
@@ -120,7 +121,8 @@ func (n *Network) offlineNamesake(name string) (id []byte, seen uint64) {
 			return a.IsConfirmed(o.Peer) && a.Original(o.Peer) == a.Original(m.Peer) && a.JoinHeight(o.Peer) > a.JoinHeight(m.Peer)
 		})
 		if m.Name == name && !isOnline && !isReplaced && (id == nil || s.LastSeen.After(last)) {
-			id, last = []byte(m.Peer), s.LastSeen
+			id = []byte(m.Peer)
+			last = s.LastSeen
 		}
 	}
 

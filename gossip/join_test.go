@@ -118,7 +118,8 @@ func TestJoinRefused(t *testing.T) {
 		other := newTestCluster(t, 1)
 		k, foreign := c.key(), c.key()
 		wrongCluster, wrongKey := c.invite(a), c.invite(a)
-		wrongCluster.Cluster, wrongKey.Key = other.founding.ID(), other.inviteKey
+		wrongCluster.Cluster = other.founding.ID()
+		wrongKey.Key = other.inviteKey
 		for _, tc := range []struct {
 			name   string
 			invite identity.Invite
@@ -164,7 +165,8 @@ func TestFullClusterAdmitsNobody(t *testing.T) {
 func TestJoiningEndsWithTheConnection(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
-		a, k := c.start(c.keys[0], nil), c.key()
+		a := c.start(c.keys[0], nil)
+		k := c.key()
 		if _, err := FetchFounding(t.Context(), c.config(k), c.invite(a), c.record(k)); err != nil {
 			t.Fatal(err)
 		}
@@ -252,7 +254,8 @@ func TestJoinCausesNoHealthFindings(t *testing.T) {
 			With(identity.Entry{Author: k.ID(), Priority: 1, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
 		j := c.start(k, func(cfg *Config, d *Deps) {
 			bootstrap(a, b)(cfg, d)
-			cfg.Record, d.Authority = c.joinRecord(k), func() *identity.Authority { return own }
+			cfg.Record = c.joinRecord(k)
+			d.Authority = func() *identity.Authority { return own }
 		})
 		eventually(t, "connected to both", func() bool { return len(j.connected()) == 2 })
 		j.Announce(j.log.write([]byte("my record")))
@@ -299,12 +302,14 @@ func TestRemovedMemberIsDisconnected(t *testing.T) {
 func TestPeerEvictedRightAfterJoiningGetsNoNewChanges(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
-		a, k := c.start(c.keys[0], nil), c.key()
+		a := c.start(c.keys[0], nil)
+		k := c.key()
 		own := c.Authority().After(c.keys[0].ID(), identity.Confirmation(k.ID(), identity.RoleDefault)).
 			With(identity.Entry{Author: k.ID(), Priority: 1, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
 		j := c.start(k, func(cfg *Config, d *Deps) {
 			bootstrap(a)(cfg, d)
-			cfg.Record, d.Authority = c.joinRecord(k), func() *identity.Authority { return own }
+			cfg.Record = c.joinRecord(k)
+			d.Authority = func() *identity.Authority { return own }
 		})
 		eventually(t, "both take part in the topic", func() bool { return a.pubsubStream(j) != nil && j.pubsubStream(a) != nil })
 		a.Announce(a.log.write([]byte("before")))
@@ -329,13 +334,15 @@ func TestEvictedPeerIsTold(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		a := c.start(c.keys[0], nil)
-		out, before := c.keys[1], c.Authority()
+		out := c.keys[1]
+		before := c.Authority()
 		a.gater.joining.Store(out.ID(), true)
 		c.remove(out.ID())
 		a.log.write([]byte("new"))
 		b := c.start(out, func(cfg *Config, d *Deps) {
 			bootstrap(a)(cfg, d)
-			cfg.Record, d.Authority = c.joinRecord(out), func() *identity.Authority { return before }
+			cfg.Record = c.joinRecord(out)
+			d.Authority = func() *identity.Authority { return before }
 		})
 		eventually(t, "it is told", func() bool { return b.Excluded() == identity.Evicted })
 		if b.log.size() > 0 {
@@ -352,7 +359,9 @@ func TestEvictedPeerIsTold(t *testing.T) {
 func TestOutdatedEvictionIsIgnored(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		founder, admin, evicted := c.keys[0].ID(), c.keys[1].ID(), c.keys[2]
+		founder := c.keys[0].ID()
+		admin := c.keys[1].ID()
+		evicted := c.keys[2]
 		var own atomic.Pointer[identity.Authority]
 		charter, err := c.Authority().NewCharter(c.Authority().SignedLine(), []peer.ID{admin}, "")
 		if err != nil {
@@ -365,7 +374,8 @@ func TestOutdatedEvictionIsIgnored(t *testing.T) {
 		})
 		b := c.start(evicted, func(cfg *Config, d *Deps) {
 			bootstrap(a)(cfg, d)
-			cfg.Record, d.Authority = c.joinRecord(evicted), own.Load
+			cfg.Record = c.joinRecord(evicted)
+			d.Authority = own.Load
 		})
 		eventually(t, "it is told", func() bool { return b.Excluded() == identity.Evicted })
 		a.stop()

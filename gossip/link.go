@@ -34,7 +34,8 @@ type Link struct {
 // the fields Listen, Public, Relays, NewHost and Log of cfg.
 func OpenLink(cfg Config, invite identity.LinkInvite) (*Link, error) {
 	cfg = cfg.withDefaults()
-	cfg.Key, cfg.Bootstrap = invite.Key, invite.Peers
+	cfg.Key = invite.Key
+	cfg.Bootstrap = invite.Peers
 	noMembers := func() *identity.Authority { return new(identity.Authority) }
 	n := &Network{
 		cfg: cfg, deps: Deps{Authority: noMembers}, log: cfg.Log.With("component", "link"), peers: newPeerTable(nil),

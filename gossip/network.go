@@ -300,9 +300,12 @@ func (n *Network) watchConnections(ctx context.Context, events event.Subscriptio
 }
 
 func (n *Network) maintain(ctx context.Context) {
-	now, tick := time.Now(), time.NewTicker(time.Second)
+	now := time.Now()
+	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	lastExchange, interval, nextDirect := now, jitter(exchangeInterval), now.Add(directInterval)
+	lastExchange := now
+	interval := jitter(exchangeInterval)
+	nextDirect := now.Add(directInterval)
 	for {
 		n.dialMembers(ctx)
 		select {
@@ -317,7 +320,8 @@ func (n *Network) maintain(ctx context.Context) {
 			pause = wait.Backoff{First: time.Second, Max: interval}.After(int(failed))
 		}
 		if now.Sub(lastExchange) > pause {
-			lastExchange, interval = now, jitter(n.scaled(exchangeInterval))
+			lastExchange = now
+			interval = jitter(n.scaled(exchangeInterval))
 			if connected := n.connected(); len(connected) > 0 {
 				n.queueExchange(connected[0])
 			}

@@ -198,7 +198,8 @@ func TestStatusReportsReachAllMembers(t *testing.T) {
 func TestReportWithReusedNumberComesBack(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		_, ps := startThree(t)
-		lost, own := statusReportOf(ps[0].ID(), 3, 100), statusReportOf(ps[0].ID(), 3, 50)
+		lost := statusReportOf(ps[0].ID(), 3, 100)
+		own := statusReportOf(ps[0].ID(), 3, 50)
 		_, _ = ps[0].records.Accept(t.Context(), own)
 		for _, p := range ps[1:] {
 			_, _ = p.records.Accept(t.Context(), lost)

@@ -54,7 +54,9 @@ func localDHT(t *testing.T, c *testCluster) *publicNetwork {
 // startWithSecrets starts a peer with its own rendezvous keys and Authority.
 func (c *testCluster) startWithSecrets(i int, rendezvousKeys *identity.RendezvousKeys, a *identity.Authority, public *publicNetwork) *testPeer {
 	return c.start(c.keys[i], func(cfg *Config, deps *Deps) {
-		cfg.RendezvousKeys, cfg.Public, cfg.Record = rendezvousKeys, public.nodes, c.joinRecord(c.keys[i])
+		cfg.RendezvousKeys = rendezvousKeys
+		cfg.Public = public.nodes
+		cfg.Record = c.joinRecord(c.keys[i])
 		deps.Authority = func() *identity.Authority { return a }
 	})
 }
@@ -74,7 +76,9 @@ func TestOldSecretFindsNobodyButSleepersAreFound(t *testing.T) {
 	for name, absent := range map[string]bool{"a member": false, "removed for its absence": true} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestClusterOverTCP(t, 3)
-			public, before, rendezvous := localDHT(t, c), c.Authority(), identity.RendezvousKey{2}
+			public := localDHT(t, c)
+			before := c.Authority()
+			rendezvous := identity.RendezvousKey{2}
 			admin, sleeperID := c.keys[0].ID(), c.keys[1].ID()
 			c.remove(c.keys[2].ID())
 			e, err := c.Authority().RendezvousChange(rendezvous)

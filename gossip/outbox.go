@@ -70,7 +70,8 @@ func (o *outbox) announce(head cid.Cid, block []byte) {
 	o.announced += len(block)
 	switch {
 	case len(block) == 0 || len(block) > wire.MaxInline || o.bytes+len(block) > maxQueuedBlocks:
-		o.next.Blocks, o.bytes = nil, maxQueuedBlocks // without this delta, receivers could not use later ones, so the message contains no deltas at all
+		o.next.Blocks = nil // without this delta, receivers could not use later ones, so the message contains no deltas at all
+		o.bytes = maxQueuedBlocks
 	default:
 		o.next.Blocks = append(o.next.Blocks, block)
 		o.bytes += len(block)
@@ -85,7 +86,9 @@ func (o *outbox) take(withStatusReport bool) *wire.Message {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m := o.next
-	o.next, o.bytes, o.announced = wire.Message{}, 0, 0
+	o.next = wire.Message{}
+	o.bytes = 0
+	o.announced = 0
 	if !withStatusReport {
 		m.StatusReport, o.next.StatusReport = nil, m.StatusReport
 	}

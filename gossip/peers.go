@@ -74,11 +74,15 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 		return nil, false
 	}
 	t.update(p, func(info *peerInfo) {
-		info.LastSeen, info.StatusReport = time.Now(), h.Seq
+		info.LastSeen = time.Now()
+		info.StatusReport = h.Seq
 		info.Epoch = h.Epoch
 		info.CannotWrite = writeFault(h.CannotWrite)
 		info.ClockAhead = time.Until(time.UnixMicro(int64(h.Number)))
-		info.Heads, info.Count, info.Digest, info.Blocks = heads, h.Count, [32]byte(h.Digest), h.Blocks
+		info.Heads = heads
+		info.Count = h.Count
+		info.Digest = [32]byte(h.Digest)
+		info.Blocks = h.Blocks
 		if info.FirstHeads == nil && time.Since(info.disconnected) > forwardTime {
 			info.FirstHeads = append([]cid.Cid{}, heads...)
 		}
@@ -90,7 +94,10 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 const forwardTime = 250 * time.Millisecond
 
 func (t *peerTable) onDisconnect(p peer.ID) {
-	t.update(p, func(info *peerInfo) { info.disconnected, info.FirstHeads = time.Now(), nil })
+	t.update(p, func(info *peerInfo) {
+		info.disconnected = time.Now()
+		info.FirstHeads = nil
+	})
 }
 
 // writeFault reads Heartbeat.CannotWrite. A later version can send other reasons.
@@ -112,7 +119,8 @@ func (t *peerTable) setStewards(p peer.ID, later []peer.ID, name string, signatu
 	line := append(identity.Line{t.founding.Founder()}, later...)
 	isSigned := identity.SignedLine{Line: line, Signature: signature}.IsValid(t.founding)
 	t.update(p, func(info *peerInfo) {
-		info.Stewards, info.StewardsSigned = line, isSigned
+		info.Stewards = line
+		info.StewardsSigned = isSigned
 		info.stewardName = name
 	})
 	return true
@@ -121,7 +129,8 @@ func (t *peerTable) setStewards(p peer.ID, later []peer.ID, name string, signatu
 // ownStewards returns the stewards after the founder that this peer has accepted. It also returns
 // the name of the last one and its signature of the line, if they are known.
 func (n *Network) ownStewards() (later []peer.ID, name string, signature []byte) {
-	a, line := n.deps.Authority(), n.cfg.Stewards.Line()
+	a := n.deps.Authority()
+	line := n.cfg.Stewards.Line()
 	if m, ok := a.LastRecord(line.Steward()); ok && len(line) > 1 {
 		name = m.Name
 	}
@@ -179,7 +188,9 @@ func (t *peerTable) dialed(p peer.ID, err error) {
 	t.update(p, func(info *peerInfo) {
 		info.dialing = false
 		if err == nil {
-			info.failures, info.Error, info.nextDial = 0, "", time.Time{}
+			info.failures = 0
+			info.Error = ""
+			info.nextDial = time.Time{}
 			return
 		}
 		info.Error = describeDialError(err)
@@ -196,7 +207,8 @@ func (t *peerTable) retryWithin(within time.Duration) {
 	now := time.Now()
 	for _, info := range t.peers {
 		if soon := now.Add(rand.N(within + 1)); info.nextDial.After(soon) {
-			info.nextDial, info.failures = soon, 0
+			info.nextDial = soon
+			info.failures = 0
 		}
 	}
 }
@@ -241,7 +253,9 @@ func (n *Network) state(p peer.ID) (s pinset.PeerState) {
 			s.Sync = &progress
 		}
 	})
-	s.ID, s.Addrs, s.Connected = p, n.addrsOf(p), isConnected
+	s.ID = p
+	s.Addrs = n.addrsOf(p)
+	s.Connected = isConnected
 	if s.Connected {
 		s.Connection, s.Relay = n.connectionTo(p)
 	}

@@ -51,7 +51,8 @@ func (n *publicNetwork) relays(ctx context.Context) ([]peer.AddrInfo, error) {
 		return n.known, nil
 	}
 
-	n.known, n.next = nil, time.Now().Add(retryRelays)
+	n.known = nil
+	n.next = time.Now().Add(retryRelays)
 	err := n.use(ctx, func(h host.Host, d *dht.IpfsDHT) error {
 		_, _ = d.GetClosestPeers(ctx, h.ID().String()) // the ID is random; even a failed lookup connects to nodes
 		for _, p := range h.Network().Peers() {

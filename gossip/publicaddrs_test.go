@@ -74,7 +74,8 @@ func TestMissingAddressesArePublishedAgain(t *testing.T) {
 
 	c := &testCluster{}
 	me, other := c.key(), c.key()
-	own, full := record(me, 2), bytes.Repeat([]byte("x"), maxPublished)
+	own := record(me, 2)
+	full := bytes.Repeat([]byte("x"), maxPublished)
 	for name, tc := range map[string]struct {
 		addrs [][]byte
 		want  bool

@@ -150,7 +150,8 @@ func (n *Network) hasInternet() bool {
 	if time.Now().After(n.internet.until) {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
-		n.internet.online, n.internet.until = n.public.answers(ctx), time.Now().Add(offlineTTL)
+		n.internet.online = n.public.answers(ctx)
+		n.internet.until = time.Now().Add(offlineTTL)
 		if n.internet.online {
 			n.internet.until = time.Now().Add(onlineTTL)
 		}
@@ -165,10 +166,12 @@ func (n *Network) connectionTo(p peer.ID) (kind pinset.Connection, relay peer.ID
 		a := c.RemoteMultiaddr()
 		switch {
 		case isRelayed(a) && kind == pinset.NotConnected:
-			kind, relay = pinset.ConnectionRelayed, relayOf(a)
+			kind = pinset.ConnectionRelayed
+			relay = relayOf(a)
 		case isRelayed(a):
 		case publicaddr.Is(a):
-			kind, relay = pinset.ConnectionDirect, ""
+			kind = pinset.ConnectionDirect
+			relay = ""
 		default:
 			return pinset.ConnectionLocal, ""
 		}

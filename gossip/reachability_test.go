@@ -102,7 +102,8 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 		}
 	}()
 
-	asked, answer := make(chan struct{}), make(chan struct{})
+	asked := make(chan struct{})
+	answer := make(chan struct{})
 	a := c.start(c.keys[0], func(cfg *Config, d *Deps) {
 		cfg.Relay = true
 		d.Answerer = answerFunc(func(_ context.Context, _ peer.ID, _ []byte, reply func([]byte) error) error {

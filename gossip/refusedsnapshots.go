@@ -56,7 +56,8 @@ func (r *refusedSnapshots) current(epoch uint64) map[peer.ID]refusedSnapshot {
 }
 
 func (n *Network) snapshotFindings() (out []health.Finding) {
-	a, steward := n.deps.Authority(), n.cfg.Stewards.Line().Steward()
+	a := n.deps.Authority()
+	steward := n.cfg.Stewards.Line().Steward()
 	name := func(id peer.ID) string {
 		if r, ok := a.LastRecord(id); ok {
 			return r.Name

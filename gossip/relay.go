@@ -190,7 +190,10 @@ func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.
 func relayResources() relay.Resources {
 	res := relay.DefaultResources()
 	res.Limit = nil
-	res.MaxReservations, res.MaxReservationsPerIP, res.MaxReservationsPerASN = 512, maxConnsPerIP, 512
-	res.MaxCircuits, res.BufferSize = identity.MaxMembers, 64<<10
+	res.MaxReservations = 512
+	res.MaxReservationsPerIP = maxConnsPerIP
+	res.MaxReservationsPerASN = 512
+	res.MaxCircuits = identity.MaxMembers
+	res.BufferSize = 64 << 10
 	return res
 }

@@ -111,7 +111,8 @@ func TestPeerRecognisesItsOwnAddress(t *testing.T) {
 
 func TestListedHostIsReportedOnceItHasHadTimeToJoin(t *testing.T) {
 	var o outsiders
-	began, stranger := time.Now(), []sighting{{host: "b", addr: "b"}}
+	began := time.Now()
+	stranger := []sighting{{host: "b", addr: "b"}}
 	for _, step := range []struct {
 		after time.Duration
 		seen  []sighting

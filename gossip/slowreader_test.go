@@ -61,7 +61,8 @@ func TestPeerThatNeverReadsUsesFewResources(t *testing.T) {
 			})
 			defer a.stop()
 
-			goroutines, before := runtime.NumGoroutine(), inUse()
+			goroutines := runtime.NumGoroutine()
+			before := inUse()
 			req := wire.Request{Heartbeat: wire.Heartbeat{Digest: make([]byte, 32)}, Exchange: tc.deltas == 0, Want: wire.CIDBytes(a.log.sorted())}
 			open := c.sendWithoutReading(t, 2, a, req, streams)
 

@@ -90,7 +90,12 @@ func meshParams(members int) pubsub.GossipSubParams {
 	if members > fullMeshMembers {
 		p.HistoryGossip = 2
 	}
-	p.D, p.Dlo, p.Dhi, p.Dscore, p.Dout, p.Dlazy = 2, 2, 8, 2, 0, 2
+	p.D = 2
+	p.Dlo = 2
+	p.Dhi = 8
+	p.Dscore = 2
+	p.Dout = 0
+	p.Dlazy = 2
 	p.GossipFactor = 0
 	return p
 }
@@ -110,9 +115,11 @@ func (n *Network) validate(_ context.Context, from peer.ID, m *pubsub.Message) p
 	if from == n.ID() {
 		return pubsub.ValidationAccept
 	}
-	author, forward := from, pubsub.ValidationIgnore
+	author := from
+	forward := pubsub.ValidationIgnore
 	if m.Signature != nil {
-		author, forward = m.GetFrom(), pubsub.ValidationAccept
+		author = m.GetFrom()
+		forward = pubsub.ValidationAccept
 	}
 	if n.gater.Status(author) == unknownPeer { // the author was removed, or is a new member whose member record has not arrived yet
 		return pubsub.ValidationIgnore
@@ -264,10 +271,15 @@ func (n *Network) nextMessage(p *publisher, now time.Time) *wire.Message {
 		addrs := string(n.signedAddrs(n.ID()))
 		withAddrs := now.Sub(p.lastAddrs) > addrsInterval || addrs != p.addrs
 		h := n.heartbeat(withAddrs)
-		m.Heartbeat, p.stewards = &h, stewards
-		p.summary, p.lastHeartbeat, p.regular, p.soon = s, now, now.Add(jitter(n.scaled(n.cfg.Heartbeat))), false
+		m.Heartbeat = &h
+		p.stewards = stewards
+		p.summary = s
+		p.lastHeartbeat = now
+		p.regular = now.Add(jitter(n.scaled(n.cfg.Heartbeat)))
+		p.soon = false
 		if withAddrs {
-			p.lastAddrs, p.addrs = now, addrs
+			p.lastAddrs = now
+			p.addrs = addrs
 		}
 	}
 	return m

@@ -188,7 +188,8 @@ func (n *Network) sendDeltas(ctx context.Context, s wire.TimedStream, req *wire.
 // compactionRecords returns the compaction records to send to another peer. It selects
 // some at random if they do not fit into one message.
 func (n *Network) compactionRecords() [][]byte {
-	records, size := n.deps.Epochs.CompactionRecords(), 0
+	records := n.deps.Epochs.CompactionRecords()
+	size := 0
 	rand.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
 	for i, raw := range records {
 		size += len(raw)

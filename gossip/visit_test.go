@@ -15,7 +15,8 @@ import (
 func TestStrangerVisitsOnlyWhileItIsServed(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		cluster, ps := startThree(t)
-		alice, stranger := ps[0], cluster.start(cluster.key(), bootstrap())
+		alice := ps[0]
+		stranger := cluster.start(cluster.key(), bootstrap())
 		visit := func(size int) (string, error) {
 			answer, err := stranger.Visit(t.Context(), alice.ID(), alice.Contact(), "/echo", make([]byte, size), 100)
 			return string(answer), err

@@ -72,14 +72,19 @@ func (c *call) embeddedAddOptions(o *pinset.AddOptions) error {
 		return errorf("pin-name option requires pin to be set")
 	}
 
-	o.CIDVersion, o.Chunker, o.OnlyHash, o.NoPin = int(c.number("cid-version", 0)), c.options["chunker"], c.flag("only-hash", false), !c.flag("pin", true)
+	o.CIDVersion = int(c.number("cid-version", 0))
+	o.Chunker = c.options["chunker"]
+	o.OnlyHash = c.flag("only-hash", false)
+	o.NoPin = !c.flag("pin", true)
 	if c.has("raw-leaves") {
 		rawLeaves := c.flag("raw-leaves", false)
 		o.RawLeaves = &rawLeaves
 	}
 
 	o.NodeDefaults = true
-	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = c.has("cid-version"), c.has("hash"), c.has("trickle")
+	o.Given.CIDVersion = c.has("cid-version")
+	o.Given.Hash = c.has("hash")
+	o.Given.Trickle = c.has("trickle")
 	return parseLayout(c.options, o)
 }
 
@@ -109,7 +114,9 @@ func parseLayout(opts options, o *pinset.AddOptions) error {
 	}
 
 	l.Trickle = has("trickle")
-	l.FileLinks, l.DirectoryLinks, l.Fanout = number("max-file-links"), number("max-directory-links"), number("max-hamt-fanout")
+	l.FileLinks = number("max-file-links")
+	l.DirectoryLinks = number("max-directory-links")
+	l.Fanout = number("max-hamt-fanout")
 	if l.FileLinks < 0 || l.FileLinks == 1 { // a tree whose nodes have only one link would never end
 		return fmt.Errorf("max-file-links %d: want at least 2", l.FileLinks)
 	}
@@ -129,7 +136,8 @@ func parseLayout(opts options, o *pinset.AddOptions) error {
 		return errors.New(`option "mtime-nsecs" requires "mtime" to be provided as well`)
 	}
 
-	l.KeepMode, l.KeepMtime = has("preserve-mode"), has("preserve-mtime")
+	l.KeepMode = has("preserve-mode")
+	l.KeepMtime = has("preserve-mtime")
 	if l.KeepMode || l.KeepMtime || l.Mode != 0 || !l.Mtime.IsZero() { // such files need UnixFS nodes, because a raw block cannot store the mode and the modification time
 		if o.RawLeaves != nil && *o.RawLeaves {
 			return errors.New("raw-leaves can't be used with UnixFS metadata like mode or modification time")
@@ -148,7 +156,9 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	}
 
 	uploaded := httpserver.NewUpload(dir, &opts)
-	out, silent, roots := c.newStream(), c.flag("silent", false), 0
+	out := c.newStream()
+	silent := c.flag("silent", false)
+	roots := 0
 	var incomplete []cid.Cid // CIDs of new pins that could still lack copies
 	for e, err := range httpserver.AfterUpload(c.request, c.s.deps.Cluster.Add(c.ctx, uploaded, opts, pinset.Pin{Owner: c.grant.Owner, Name: opts.Name, Split: c.flag(splitOption, false)})) {
 		if err != nil {
@@ -188,7 +198,8 @@ func (c *call) newAddedMessage(e pinset.Added) kuborpc.Added {
 		m.Bytes = e.Bytes
 		return m
 	}
-	m.Hash, m.Size = c.enc.encode(e.CID), strconv.FormatUint(e.Size, 10)
+	m.Hash = c.enc.encode(e.CID)
+	m.Size = strconv.FormatUint(e.Size, 10)
 	if m.Name == e.CID.String() { // Kubo uses the CID as the name of an entry without a name
 		m.Name = m.Hash
 	}

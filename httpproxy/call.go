@@ -156,7 +156,8 @@ func (c *call) serve(rules httpserver.Rules) (err error) {
 }
 
 func (c *call) preflight(rules httpserver.Rules) error {
-	h, origin := c.header(), c.request.Header.Get("Origin")
+	h := c.header()
+	origin := c.request.Header.Get("Origin")
 	h.Set("Allow", "OPTIONS, POST")
 	if c.request.Header.Get("Access-Control-Request-Method") != "" && rules.AllowsOrigin(origin) {
 		h.Set("Access-Control-Allow-Origin", origin)

@@ -81,7 +81,8 @@ func (c *call) formatCIDs(f cidForm) error {
 
 		m.Formatted = text
 		if err != nil {
-			m.Formatted, m.ErrorMsg = "", err.Error()
+			m.Formatted = ""
+			m.ErrorMsg = err.Error()
 		}
 		if err := out.send(m); err != nil {
 			return out.end(err)
@@ -166,10 +167,14 @@ func (c *call) cidInspect() error {
 		base, _ = cid.ExtractEncoding(m.Cid) // cannot fail, because the CID is valid
 	}
 
-	m.Multibase.Prefix, m.Multibase.Name = string(rune(base)), multibase.EncodingToStr[base]
-	m.Multicodec.Code, m.Multicodec.Name = k.Type(), nameOrUnknown(mc.Code(k.Type()).String())
-	m.Multihash.Code, m.Multihash.Name = h.Code, nameOrUnknown(multihash.Codes[h.Code])
-	m.Multihash.Length, m.Multihash.Digest = h.Length, hex.EncodeToString(h.Digest)
+	m.Multibase.Prefix = string(rune(base))
+	m.Multibase.Name = multibase.EncodingToStr[base]
+	m.Multicodec.Code = k.Type()
+	m.Multicodec.Name = nameOrUnknown(mc.Code(k.Type()).String())
+	m.Multihash.Code = h.Code
+	m.Multihash.Name = nameOrUnknown(multihash.Codes[h.Code])
+	m.Multihash.Length = h.Length
+	m.Multihash.Digest = hex.EncodeToString(h.Digest)
 	if k.Type() == cid.DagProtobuf && h.Code == multihash.SHA2_256 && h.Length == 32 {
 		m.CidV0 = cid.NewCidV0(k.Hash()).String()
 	}

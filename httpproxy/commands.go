@@ -26,7 +26,10 @@ type command struct {
 // clusterCommands returns the commands that pinfold answers itself, whichever IPFS node
 // it uses.
 func clusterCommands() []command {
-	read, pin, add, path := pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdd, []string{"ipfs-path"}
+	read := pinset.ScopeRead
+	pin := pinset.ScopePin
+	add := pinset.ScopeAdd
+	path := []string{"ipfs-path"}
 	return []command{
 		{name: "version", scope: read, run: (*call).version},
 		{name: "id", scope: read, run: (*call).id},
@@ -49,8 +52,12 @@ func clusterCommands() []command {
 // Kubo, pinfold forwards the requests. For the embedded node, the field run contains the
 // function that answers the command. Without such a function, the client gets an error.
 func nodeCommands() []command {
-	read, files := pinset.ScopeRead, pinset.ScopeFiles
-	path, root, block, sourceAndDest := []string{"path"}, []string{"root"}, []string{"cid"}, []string{"source", "dest"}
+	read := pinset.ScopeRead
+	files := pinset.ScopeFiles
+	path := []string{"path"}
+	root := []string{"root"}
+	block := []string{"cid"}
+	sourceAndDest := []string{"source", "dest"}
 	return []command{
 		{name: "commands", scope: read, run: (*call).listCommands},
 		{name: "cat", scope: read, args: path, stdin: true, run: (*call).cat},
@@ -147,13 +154,18 @@ func (s *Server) commandTable() map[string]*command {
 		}
 		switch {
 		case s.deps.Kubo != nil && c.name == "block/rm": // Kubo also deletes blocks that the owner's MFS needs
-			c.run, c.forwarded, c.scope = (*call).forward, true, pinset.ScopeAdmin
+			c.run = (*call).forward
+			c.forwarded = true
+			c.scope = pinset.ScopeAdmin
 		case s.deps.Kubo != nil && c.name == "diag/cmds":
-			c.run, c.forwarded = (*call).activeCommands, true
+			c.run = (*call).activeCommands
+			c.forwarded = true
 		case s.deps.Kubo != nil:
-			c.run, c.forwarded = (*call).forward, true
+			c.run = (*call).forward
+			c.forwarded = true
 		case c.run == nil:
-			c.run, c.forwarded = (*call).needsKubo, true
+			c.run = (*call).needsKubo
+			c.forwarded = true
 		}
 		out[c.name] = &c
 	}

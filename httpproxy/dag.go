@@ -163,7 +163,8 @@ type dagSummary struct {
 }
 
 func (c *call) dagStat() error {
-	sum, earlier := dagSummary{Ratio: 1}, dagwalk.Set{}
+	sum := dagSummary{Ratio: 1}
+	earlier := dagwalk.Set{}
 	for i, arg := range c.args {
 		root, inside, err := c.resolveInside(arg)
 		if err != nil {
@@ -187,7 +188,8 @@ func (c *call) dagStat() error {
 			if i < len(c.args)-1 { // so a single DAG needs no memory
 				earlier.Visit(b.Cid())
 			}
-			sum.UniqueBlocks, sum.TotalSize = sum.UniqueBlocks+1, sum.TotalSize+size
+			sum.UniqueBlocks = sum.UniqueBlocks + 1
+			sum.TotalSize = sum.TotalSize + size
 		}
 		sum.DagStats = append(sum.DagStats, stat)
 	}
@@ -205,7 +207,8 @@ func (c *call) dagExport() error {
 		if !c.flag("offline", true) {
 			return errors.New("--local-only implies --offline and cannot be combined with --offline=false; please drop one of them")
 		}
-		c.ctx, dag = c.s.deps.Embedded.Offline(c.ctx), c.s.deps.Embedded.LocalDAG
+		c.ctx = c.s.deps.Embedded.Offline(c.ctx)
+		dag = c.s.deps.Embedded.LocalDAG
 	}
 
 	root, err := c.resolve(c.args[0])

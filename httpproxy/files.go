@@ -126,7 +126,8 @@ func statOf(nd ipld.Node) (kuborpc.FileStat, error) {
 		return s, err
 	}
 
-	s.Size, s.Blocks = u.FileSize(), len(nd.Links())
+	s.Size = u.FileSize()
+	s.Blocks = len(nd.Links())
 	if u.IsDir() {
 		s.Type = "directory"
 	}
@@ -136,7 +137,8 @@ func statOf(nd ipld.Node) (kuborpc.FileStat, error) {
 		s.Mode = fmt.Sprintf("%04o", uint32(os.ModeSymlink|0o777))
 	}
 	if at := u.ModTime(); !at.IsZero() {
-		s.Mtime, s.MtimeNsecs = at.Unix(), at.Nanosecond()
+		s.Mtime = at.Unix()
+		s.MtimeNsecs = at.Nanosecond()
 	}
 	return s, nil
 }

@@ -114,7 +114,8 @@ func (c *call) cidBuilder() (cid.Builder, error) {
 		return nil, fmt.Errorf("unrecognized hash function: %q", c.options["hash"])
 	}
 
-	prefix.MhType, prefix.MhLength = code, -1
+	prefix.MhType = code
+	prefix.MhLength = -1
 	return prefix, nil
 }
 

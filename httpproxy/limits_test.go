@@ -239,7 +239,8 @@ func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 			}
 
 			for _, path := range []string{"pin/ls", "version"} {
-				start, l := time.Now(), d.dial()
+				start := time.Now()
+				l := d.dial()
 				if code, body, err := l.call("POST", path); code != 200 || err != nil || time.Since(start) != 0 {
 					t.Fatalf("%s beside them: %d %s %v after %s", path, code, body, err, time.Since(start))
 				}
@@ -324,7 +325,8 @@ func TestTimeouts(t *testing.T) {
 
 	t.Run("a header, byte by byte", func(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T, d *pipeServer) {
-			l, start := d.dial(), time.Now()
+			l := d.dial()
+			start := time.Now()
 			defer l.Close()
 			go func() { _, _ = io.Copy(io.Discard, l.in) }()
 			for err := error(nil); err == nil && time.Since(start) < time.Hour; time.Sleep(time.Second) {
@@ -339,7 +341,8 @@ func TestTimeouts(t *testing.T) {
 	t.Run("an answer that is not taken", func(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T, d *pipeServer) {
 			d.many = 20000
-			l, start := d.dial(), time.Now()
+			l := d.dial()
+			start := time.Now()
 			defer l.Close()
 			if _, err := io.WriteString(l, "POST /api/v0/pin/ls?stream=true HTTP/1.1\r\nHost: localhost:9095\r\n\r\n"); err != nil {
 				t.Fatal(err)
@@ -424,7 +427,8 @@ func TestPinAddEndsWhenClientDisconnects(t *testing.T) {
 func TestPinLsEndsWhenClientDisconnects(t *testing.T) {
 	for _, deaf := range []bool{false, true} {
 		inVirtualTime(t, func(t *testing.T, d *pipeServer) {
-			d.many, d.deaf = 1<<22, deaf
+			d.many = 1 << 22
+			d.deaf = deaf
 			l := d.dial()
 			if _, err := io.WriteString(l, "POST /api/v0/pin/ls?stream=true HTTP/1.1\r\nHost: localhost:9095\r\n\r\n"); err != nil {
 				t.Fatal(err)

@@ -44,14 +44,17 @@ func (c *call) useLinkCommand() error {
 
 	cmd := *c.cmd
 	if run != nil {
-		cmd.run, cmd.forwarded = run, false
+		cmd.run = run
+		cmd.forwarded = false
 	}
 
 	switch cmd.name {
 	case "files/stat":
 		cmd.scope = pinset.ScopeRead // linkRead refuses paths in the mutable file system
 	case "key/sign":
-		cmd.scope, cmd.file, cmd.unlisted = pinset.ScopeRead, "data", false
+		cmd.scope = pinset.ScopeRead
+		cmd.file = "data"
+		cmd.unlisted = false
 	}
 
 	c.cmd = &cmd
@@ -88,7 +91,8 @@ func (c *call) linkID() error {
 	}
 
 	info, _ := c.clusterInfo()
-	info.Member, info.Addresses = c.s.cfg.Member(), c.s.deps.Cluster.LinkAddrs()
+	info.Member = c.s.cfg.Member()
+	info.Addresses = c.s.deps.Cluster.LinkAddrs()
 	var m struct {
 		kuborpc.Identity
 		Pinfold struct {
@@ -97,7 +101,9 @@ func (c *call) linkID() error {
 		}
 	}
 
-	m.ID, m.AgentVersion, m.Pinfold.Cluster = id.String(), "pinfold/"+c.s.cfg.Version, info
+	m.ID = id.String()
+	m.AgentVersion = "pinfold/" + c.s.cfg.Version
+	m.Pinfold.Cluster = info
 	if tree {
 		if m.Pinfold.Tree, err = c.s.deps.Cluster.Tree(c.ctx, kuborpc.Passed(c.ctx)); err != nil {
 			return err

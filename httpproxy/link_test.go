@@ -208,7 +208,8 @@ func TestLinkedClusterMayRemoveAllItsPins(t *testing.T) {
 func TestLinkedClusterPinsOnlyWithPinAdd(t *testing.T) {
 	n := newNorth()
 	n.kubo = `{"Key":"` + n.pins[0].CID.String() + `","Size":1}` + "\n"
-	body, contentType := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\nContent-Type: application/octet-stream\r\n\r\nx\r\n--b--\r\n", "multipart/form-data; boundary=b"
+	body := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\nContent-Type: application/octet-stream\r\n\r\nx\r\n--b--\r\n"
+	contentType := "multipart/form-data; boundary=b"
 	if w := n.ask("block/put?pin=true", strings.NewReader(body), contentType); w.Code != http.StatusForbidden {
 		t.Errorf("with a pin: %d %s", w.Code, w.Body)
 	}

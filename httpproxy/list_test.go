@@ -104,7 +104,8 @@ func TestPinLsShowsOnlyOwnPins(t *testing.T) {
 		return httpserver.Grant{Scopes: []pinset.Scope{pinset.ScopeRead}, Owner: "a", NamePrefix: "a/"}, nil
 	}}}
 	s.commands = s.commandTable()
-	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "http://127.0.0.1:9095/api/v0/pin/ls", nil)
+	w := httptest.NewRecorder()
+	r := httptest.NewRequest("POST", "http://127.0.0.1:9095/api/v0/pin/ls", nil)
 	r.Header.Set("Authorization", "Bearer x")
 	handler{s, httpserver.Rules{Port: "9095"}}.ServeHTTP(w, r)
 	var got struct{ Keys map[string]kuborpc.Pin }

@@ -25,7 +25,8 @@ import (
 
 func (c *call) ls() error {
 	stream := c.flag("stream", false)
-	out, complete := c.newStream(), kuborpc.List{}
+	out := c.newStream()
+	complete := kuborpc.List{}
 	for _, arg := range c.args {
 		object := kuborpc.Directory{Hash: arg, Links: []kuborpc.Entry{}}
 		for e, err := range c.entries(arg) {
@@ -115,7 +116,8 @@ func linksOf(ctx context.Context, dag ipld.DAGService, nd ipld.Node) ([]*ipld.Li
 func (c *call) entry(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (kuborpc.Entry, error) {
 	e := kuborpc.Entry{Name: l.Name, Hash: c.enc.encode(l.Cid), ModTime: time.Time{}.Format(time.RFC3339)}
 	if l.Cid.Type() == cid.Raw {
-		e.Type, e.Size = kuborpc.TypeFile, l.Size
+		e.Type = kuborpc.TypeFile
+		e.Size = l.Size
 	}
 	if l.Cid.Type() != cid.DagProtobuf || !c.flag("resolve-type", true) && !c.flag("size", true) {
 		return e, nil
@@ -131,11 +133,15 @@ func (c *call) entry(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (ku
 		return e, nil // the entry is not a UnixFS file or directory
 	}
 
-	e.Type, e.Size, e.Mode, e.ModTime = kuborpc.TypeFile, u.FileSize(), uint32(u.Mode()), u.ModTime().Format(time.RFC3339Nano)
+	e.Type = kuborpc.TypeFile
+	e.Size = u.FileSize()
+	e.Mode = uint32(u.Mode())
+	e.ModTime = u.ModTime().Format(time.RFC3339Nano)
 	if u.IsDir() {
 		e.Type = kuborpc.TypeDirectory
 	} else if u.Type() == unixfs.TSymlink {
-		e.Type, e.Target = kuborpc.TypeSymlink, string(u.Data())
+		e.Type = kuborpc.TypeSymlink
+		e.Target = string(u.Data())
 	}
 	return e, nil
 }

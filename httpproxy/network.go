@@ -137,7 +137,8 @@ func (c *call) swarmConnect() error {
 
 // swarmAddrs lists the addresses of all nodes that the embedded node knows.
 func (c *call) swarmAddrs() error {
-	store, addrs := c.s.deps.Embedded.Peerstore(), map[string][]string{}
+	store := c.s.deps.Embedded.Peerstore()
+	addrs := map[string][]string{}
 	for _, id := range store.PeersWithAddrs() {
 		for _, a := range store.Addrs(id) {
 			addrs[id.String()] = append(addrs[id.String()], a.String())
@@ -242,7 +243,8 @@ func (c *call) findPeer() error {
 	if node, err := c.s.deps.Node.Identity(c.ctx); err != nil || node.Peer == id {
 		return cmp.Or(err, errors.New("finding your own node in the DHT is currently not supported"))
 	}
-	out, info := c.newStream(), c.s.deps.Embedded.Peerstore().PeerInfo(id)
+	out := c.newStream()
+	info := c.s.deps.Embedded.Peerstore().PeerInfo(id)
 	if len(info.Addrs) == 0 {
 		return out.end(cmp.Or(out.send(&routing.QueryEvent{Type: routing.QueryError, Extra: routing.ErrNotFound.Error()}), routing.ErrNotFound))
 	}
@@ -265,7 +267,8 @@ func (c *call) findProviders() error {
 	}
 
 	found := map[peer.ID]bool{} // several members can use the same IPFS node
-	out, limit := c.newStream(), int(c.number("num-providers", 20))
+	out := c.newStream()
+	limit := int(c.number("num-providers", 20))
 	for _, h := range s.Holdings {
 		if h.Status != pinset.StatusPinned || h.IPFS == "" || found[h.IPFS] || len(found) >= limit {
 			continue

@@ -52,7 +52,8 @@ func parseOptions(command string, query url.Values) (options, error) {
 			return nil, badRequest("expected key %s to have only a single value, received %v", name, values)
 		}
 
-		kind, err := "", error(nil)
+		kind := ""
+		err := error(nil)
 		if slices.Contains(boolOptions, name) && values[0] != "" {
 			kind = "bool"
 			_, err = strconv.ParseBool(values[0])

@@ -79,7 +79,8 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 	if report != nil {
 		reportTotal = func(at waitProgress) error {
 			current = at.Progress
-			at.Blocks, at.Bytes = finished.Blocks+at.Blocks, finished.Bytes+at.Bytes
+			at.Blocks = finished.Blocks + at.Blocks
+			at.Bytes = finished.Bytes + at.Bytes
 			return report(at)
 		}
 	}
@@ -99,7 +100,9 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 			return m, err
 		}
 
-		finished.Blocks, finished.Bytes, current = finished.Blocks+current.Blocks, finished.Bytes+current.Bytes, pinset.Progress{}
+		finished.Blocks = finished.Blocks + current.Blocks
+		finished.Bytes = finished.Bytes + current.Bytes
+		current = pinset.Progress{}
 		m.Pins = append(m.Pins, c.enc.encode(k))
 	}
 	return m, nil
@@ -148,7 +151,8 @@ func (c *call) pin(k cid.Cid, address string, recursive bool) error {
 			return p, errorf("pin: %s already pinned recursively", k)
 		}
 
-		p.CID, p.Mode = k, pinset.Recursive
+		p.CID = k
+		p.Mode = pinset.Recursive
 		p.Address = cmp.Or(address, p.Address)
 		p.Rescued = c.grant.Rescues()
 		switch {

@@ -73,7 +73,8 @@ func (k kept) IsMember(id peer.ID) bool { return k.members[id] }
 func TestExpiredPinCountsAsRemoved(t *testing.T) {
 	other := cid.MustParse("bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy")
 	past, future := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	here, gone := peer.ID("here"), peer.ID("gone")
+	here := peer.ID("here")
+	gone := peer.ID("gone")
 	both := []peer.ID{gone, here}
 	for _, tc := range []struct {
 		name, path string

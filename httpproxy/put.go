@@ -87,7 +87,8 @@ func (c *call) blockPut() error {
 // blockPrefix returns the kind of CID that block/put must create. Kubo's Go client still
 // sends the old option format.
 func (c *call) blockPrefix() (cid.Prefix, error) {
-	codec, format := cmp.Or(c.options["cid-codec"], "raw"), c.options["format"]
+	codec := cmp.Or(c.options["cid-codec"], "raw")
+	format := c.options["format"]
 	if format != "" && codec != "raw" {
 		return cid.Prefix{}, errors.New(`unable to use "format" (deprecated) and a custom "cid-codec" at the same time`)
 	}
@@ -226,7 +227,8 @@ func (c *call) put(read func(io.Reader) (blocks.Block, error), line func(blocks.
 // stores the blocks. If the client also wants to pin them, they are pinned in the
 // cluster, and not only on this Kubo.
 func (c *call) putWithKubo() error {
-	pins, query := c.flag("pin", false), c.query()
+	pins := c.flag("pin", false)
+	query := c.query()
 	query.Del("pin")
 	r, err := c.send(query, pins)
 	if err != nil {
@@ -427,7 +429,8 @@ func (im *carImport) pinAll(file string, roots []cid.Cid) (lines []byte, err err
 				PinErrorMsg string
 			}
 		}
-		m.Root.Cid, m.Root.PinErrorMsg = kuborpc.LinkTo(k), problems[i]
+		m.Root.Cid = kuborpc.LinkTo(k)
+		m.Root.PinErrorMsg = problems[i]
 		lines = append(lines, encodeJSON(m)...)
 	}
 	return lines, nil

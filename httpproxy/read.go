@@ -121,7 +121,8 @@ func (c *call) cat() error { return c.sendFiles(c.args, c.number("length", math.
 
 // sendFiles sends the content of files, one after the other, from --offset on.
 func (c *call) sendFiles(args []string, length int64) error {
-	offset, total := c.number("offset", 0), int64(0)
+	offset := c.number("offset", 0)
+	total := int64(0)
 	if offset < 0 {
 		return errorf("cannot specify negative offset")
 	}
@@ -155,7 +156,9 @@ func (c *call) sendFiles(args []string, length int64) error {
 		}
 
 		take := min(size-skip, length)
-		offset, length, total = offset-skip, length-take, total+take
+		offset = offset - skip
+		length = length - take
+		total = total + take
 		parts = append(parts, io.LimitReader(f, take))
 	}
 
@@ -179,7 +182,8 @@ func (c *call) open(arg string) (files.Node, error) {
 // get answers `ipfs get` with a tar archive of the file or directory. With --compress
 // but without --archive, it sends one file in the format of gzip.
 func (c *call) get() error {
-	compress, level := c.flag("compress", false), int(c.number("compression-level", gzip.DefaultCompression))
+	compress := c.flag("compress", false)
+	level := int(c.number("compression-level", gzip.DefaultCompression))
 	if compress && level != gzip.DefaultCompression && (level < gzip.BestSpeed || level > gzip.BestCompression) {
 		return errorf("compression level must be between 1 and 9")
 	}
@@ -195,7 +199,9 @@ func (c *call) get() error {
 		size = -1
 	}
 
-	name, file, archive := gopath.Base(c.args[0]), files.ToFile(nd), c.flag("archive", false)
+	name := gopath.Base(c.args[0])
+	file := files.ToFile(nd)
+	archive := c.flag("archive", false)
 	if !compress {
 		return writeTar(c.startBytes("application/x-tar", size), name, nd)
 	}

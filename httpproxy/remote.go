@@ -78,7 +78,8 @@ func (c *call) chooseSource(query url.Values) error {
 		if c.resolved == nil {
 			c.resolved = map[string]string{}
 		}
-		c.resolved[arg], args[i] = to.Path, to.Path
+		c.resolved[arg] = to.Path
+		args[i] = to.Path
 	}
 
 	ctx := c.ctx

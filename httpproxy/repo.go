@@ -65,7 +65,8 @@ func (c *call) id() error {
 		kuborpc.Identity
 		Pinfold kuborpc.Cluster
 	}{Identity: newIdentity(node.Peer)}
-	m.Addresses, m.AgentVersion = node.Addresses, node.Agent
+	m.Addresses = node.Addresses
+	m.AgentVersion = node.Agent
 	m.Protocols = []string{"/ipfs/bitswap", "/ipfs/bitswap/1.0.0", "/ipfs/bitswap/1.1.0", "/ipfs/bitswap/1.2.0", "/ipfs/id/1.0.0", "/ipfs/ping/1.0.0"}
 	info, _ := c.clusterInfo()
 	m.Pinfold = info
@@ -106,7 +107,9 @@ func (c *call) repoStat() error {
 		if err != nil {
 			return err
 		}
-		m.NumObjects, m.RepoPath, m.Version = agreement.Count, "/pinfold/"+c.s.cfg.Cluster, "fs-repo@"+repoVersion
+		m.NumObjects = agreement.Count
+		m.RepoPath = "/pinfold/" + c.s.cfg.Cluster
+		m.Version = "fs-repo@" + repoVersion
 	}
 	return c.writeJSON(m)
 }
@@ -114,7 +117,9 @@ func (c *call) repoStat() error {
 func (c *call) repoVersion() error { return c.writeJSON(struct{ Version string }{repoVersion}) }
 
 func (c *call) repoGC() error {
-	out, streamErrors, silent := c.newStream(), c.flag("stream-errors", false), c.flag("silent", false)
+	out := c.newStream()
+	streamErrors := c.flag("stream-errors", false)
+	silent := c.flag("silent", false)
 	for k, err := range c.s.deps.Cluster.GC(c.ctx) {
 		switch {
 		case err == nil && silent:

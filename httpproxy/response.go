@@ -104,8 +104,10 @@ func isReadError(message string) bool {
 // begin sends the status and the headers that all of Kubo's responses have.
 func (c *call) begin(status int, contentType string) {
 	h := c.header()
-	h["Access-Control-Allow-Headers"], h["Access-Control-Expose-Headers"] = []string{exposedHeaders}, []string{exposedHeaders}
-	h["Trailer"], h["Content-Type"] = []string{errorTrailer}, []string{contentType}
+	h["Access-Control-Allow-Headers"] = []string{exposedHeaders}
+	h["Access-Control-Expose-Headers"] = []string{exposedHeaders}
+	h["Trailer"] = []string{errorTrailer}
+	h["Content-Type"] = []string{contentType}
 	c.writeHeader(status)
 }
 

@@ -99,7 +99,8 @@ func (c *call) wait(ctx context.Context, k cid.Cid, w waitLevel, report func(wai
 		done = w.isReached(s)
 		isOld := done && c.maxSize == 0 // the pin was complete before this request, so it must stay
 		if quota != nil && !isOld && !c.s.quotas.fits(quota, s.DataSize()) {
-			done, refused = false, true
+			done = false
+			refused = true
 			return cmp.Or(c.s.undoPin(context.WithoutCancel(ctx), quota, c.wasDirect), c.errQuota())
 		}
 

@@ -41,7 +41,8 @@ func (c *call) serveWebUI(rules httpserver.Rules) error {
 		return err
 	}
 
-	at, isDir := path.Clean("/"+c.request.URL.Path), strings.HasSuffix(c.request.URL.Path, "/")
+	at := path.Clean("/" + c.request.URL.Path)
+	isDir := strings.HasSuffix(c.request.URL.Path, "/")
 	switch {
 	case at == "/webui", at == WebUIPath && !isDir:
 		// The address is relative, so that it also works below a path of a reverse proxy.

@@ -10,7 +10,8 @@ import (
 )
 
 func TestInvitesAndAdmissions(t *testing.T) {
-	c, now := identitytest.New(t, 6), identitytest.Start()
+	c := identitytest.New(t, 6)
+	now := identitytest.Start()
 	entries := []identity.Entry{c.Entry(0), c.Entry(1), entry(c.ID(0), 3, identity.Confirmation(c.ID(1), identity.RoleDefault))}
 	a := identity.NewAuthority(c.Founding, entries...)
 	write := func(author int, e identity.Element, valid bool) {

@@ -216,7 +216,8 @@ func addRecord(e Entry, edit func(peer.ID) *peerInfo) {
 	}
 	p := edit(r.Peer)
 	p.record.update(r, e)
-	p.maxSeq, p.maxIncarnation = max(p.maxSeq, r.Seq), max(p.maxIncarnation, r.Incarnation)
+	p.maxSeq = max(p.maxSeq, r.Seq)
+	p.maxIncarnation = max(p.maxIncarnation, r.Incarnation)
 }
 
 // addRemoval adds a departure, or a vote that a peer is absent.
@@ -371,7 +372,9 @@ func (a *Authority) Reinstated(id peer.ID) *Authority {
 	b := &Authority{founding: a.founding, peers: maps.Clone(a.peers), outvoted: maps.Clone(a.outvoted), height: a.height, rights: a.rights}
 	b.peers[id] = b.peers[id].clone()
 	b.peers[id].leftBelow = 0
-	b.absentBelow, b.evictedBelow, b.confirmed = maps.Clone(a.absentBelow), maps.Clone(a.evictedBelow), maps.Clone(a.confirmed)
+	b.absentBelow = maps.Clone(a.absentBelow)
+	b.evictedBelow = maps.Clone(a.evictedBelow)
+	b.confirmed = maps.Clone(a.confirmed)
 	delete(b.outvoted, id)
 	delete(b.absentBelow, id)
 	delete(b.evictedBelow, id)

@@ -35,7 +35,9 @@ func randomEntries(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 		switch rnd.Intn(10) {
 		case 0, 1, 2:
 			r := c.Record(i)
-			r.Seq, r.Incarnation, r.Level = 1+uint64(rnd.Intn(9)), uint64(rnd.Intn(3)), 1+uint64(rnd.Intn(3))
+			r.Seq = 1 + uint64(rnd.Intn(9))
+			r.Incarnation = uint64(rnd.Intn(3))
+			r.Level = 1 + uint64(rnd.Intn(3))
 			r.State = []identity.MemberState{identity.Active, identity.Draining}[rnd.Intn(2)]
 			add(i, identity.MemberKey(c.ID(i)), c.Seal(i, r))
 		case 3:
@@ -45,7 +47,8 @@ func randomEntries(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 			add(i, identity.RemovalKey(c.ID(j), uint64(rnd.Intn(2)), c.ID(i)), must1(cause.Encode()))
 		case 6:
 			p := identity.DefaultPolicy()
-			p.Writers, p.FillDays = []identity.Writers{identity.AllMembers, identity.ListedWriters}[rnd.Intn(2)], 1+uint64(rnd.Intn(3))
+			p.Writers = []identity.Writers{identity.AllMembers, identity.ListedWriters}[rnd.Intn(2)]
+			p.FillDays = 1 + uint64(rnd.Intn(3))
 			add(i, identity.PolicyKey, must1(p.Encode()))
 		case 8:
 			e := identity.Confirmation(c.ID(j), identity.Role(rnd.Intn(4)))
@@ -118,7 +121,8 @@ func compareAnswers(t *testing.T, c *identitytest.Cluster, want, got *identity.A
 		}
 		for j := range c.Keys {
 			e := identity.Element{Key: identity.RemovalKey(c.ID(j), 0, c.ID(i)), Value: must1(identity.CauseMajority.Encode())}
-			x, y := want.Check(c.ID(i), []identity.Element{e}), got.Check(c.ID(i), []identity.Element{e})
+			x := want.Check(c.ID(i), []identity.Element{e})
+			y := got.Check(c.ID(i), []identity.Element{e})
 			if fmt.Sprint(x) != fmt.Sprint(y) {
 				t.Fatalf("%s: verdict on %s: %v, want %v", where, e.Key, y, x)
 			}
@@ -166,7 +170,8 @@ func TestSameAuthorityComparesOnlyContent(t *testing.T) {
 
 func BenchmarkAuthorityWithARecordAmong1000(b *testing.B) {
 	c := identitytest.New(b, 1000)
-	a, e := c.Authority(999), c.Entry(999)
+	a := c.Authority(999)
+	e := c.Entry(999)
 	b.ReportAllocs()
 	for b.Loop() {
 		a.With(e)

@@ -81,7 +81,8 @@ func decodeCharter(author peer.ID, e Element) (charter, error) {
 		return charter{}, fmt.Errorf("decode charter: %w", err)
 	}
 
-	c.term, c.steward = term, author
+	c.term = term
+	c.steward = author
 	if err := c.validate(); err != nil {
 		return charter{}, fmt.Errorf("%s: %w", e.Key, err)
 	}
@@ -175,7 +176,8 @@ func (a *Authority) Admins() []peer.ID {
 //
 // An admin who is left out needs a Confirmation in the same block, to stay a member.
 func (a *Authority) NewCharter(signed SignedLine, admins []peer.ID, next peer.ID) (Element, error) {
-	steward, term := signed.Line.Steward(), uint64(len(signed.Line)-1)
+	steward := signed.Line.Steward()
+	term := uint64(len(signed.Line) - 1)
 	c := charter{Next: next, Before: signed.Line[:term], Signature: signed.Signature, steward: steward}
 	c.Admins = slices.DeleteFunc(slices.Clone(admins), func(id peer.ID) bool { return id == steward })
 	slices.Sort(c.Admins)

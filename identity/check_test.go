@@ -134,7 +134,8 @@ func TestCheck(t *testing.T) {
 		}, want: "seq"},
 		{name: "a record with a seq above the winner, below a loser", author: 1, before: func(g *ground) {
 			// two records with conflicting order: seq 9 with a low priority, seq 3 with a high one
-			high, low := g.record(1, func(r *identity.Record) { r.Seq = 9 }), g.record(1, func(r *identity.Record) { r.Seq = 3 })
+			high := g.record(1, func(r *identity.Record) { r.Seq = 9 })
+			low := g.record(1, func(r *identity.Record) { r.Seq = 3 })
 			g.a = g.a.With(identity.Entry{Author: g.ID(1), Priority: 3, Key: high.Key, Value: high.Value},
 				identity.Entry{Author: g.ID(1), Priority: 9, Key: low.Key, Value: low.Value})
 		}, elems: func(g *ground) []identity.Element {
@@ -440,7 +441,9 @@ func TestCheckOfPinsDoesNotAllocate(t *testing.T) {
 
 func BenchmarkCheckPinDelta(b *testing.B) {
 	c := identitytest.New(b, 4)
-	a, id, elems := c.Authority(4), c.ID(1), []identity.Element{pin()}
+	a := c.Authority(4)
+	id := c.ID(1)
+	elems := []identity.Element{pin()}
 	for b.Loop() {
 		if err := a.Check(id, elems); err != nil {
 			b.Fatal(err)

@@ -315,7 +315,8 @@ func DecodePolicy(value []byte) (Policy, error) {
 	}
 
 	p := r.Policy
-	p.extra, p.Trash = extra, defaultTrash
+	p.extra = extra
+	p.Trash = defaultTrash
 	if r.Trash != nil {
 		p.Trash = time.Duration(min(*r.Trash, longestTime+1)) * time.Second
 	}

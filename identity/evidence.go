@@ -13,9 +13,11 @@ func (a *Authority) Evidence() []Entry {
 	for _, m := range a.Members() {
 		id := m.Peer
 		out = append(out, Entry{Author: id, Key: MemberKey(id), Value: a.peers[id].record.raw})
-		role, usual := a.chosenRole(id), RoleDefault
+		role := a.chosenRole(id)
+		usual := RoleDefault
 		if id == a.founding.founder {
-			role, usual = a.Role(id), RoleAdmin
+			role = a.Role(id)
+			usual = RoleAdmin
 		}
 		if role != usual {
 			value, _ := role.Encode() // encoding a single string cannot fail

@@ -28,8 +28,17 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 func fullRecord(c *identitytest.Cluster) identity.Record {
 	r := c.Record(1)
-	r.Name, r.InPerDay, r.Region, r.Household, r.Tags, r.Mirrors = "böb", 5e9, "fr", "household-12", []string{"eu", "ssd"}, []string{"alice"}
-	r.State, r.Incarnation, r.IPFSPeer, r.Seq, r.Level = identity.Draining, 2, c.ID(2), 7, 1
+	r.Name = "böb"
+	r.InPerDay = 5e9
+	r.Region = "fr"
+	r.Household = "household-12"
+	r.Tags = []string{"eu", "ssd"}
+	r.Mirrors = []string{"alice"}
+	r.State = identity.Draining
+	r.Incarnation = 2
+	r.IPFSPeer = c.ID(2)
+	r.Seq = 7
+	r.Level = 1
 	return r
 }
 
@@ -47,7 +56,9 @@ func testInvite(t testing.TB) identity.Invite {
 func TestGoldenFormats(t *testing.T) {
 	c := identitytest.New(t, 3)
 	policy := identity.DefaultPolicy()
-	policy.Writers, policy.Min, policy.Max = identity.ListedWriters, -1, -1
+	policy.Writers = identity.ListedWriters
+	policy.Min = -1
+	policy.Max = -1
 	open := identity.DefaultPolicy()
 	open.Public = true
 	sealed, err := identity.Seal(c.Keys[1], "statement", c.Founding.ID(), []byte{0xa0})

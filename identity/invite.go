@@ -141,7 +141,10 @@ func ParseInvite(text string) (Invite, error) {
 		return Invite{}, fmt.Errorf("read invite: %w", err)
 	}
 
-	i.RendezvousKey, i.Nodes, i.Stewards, i.Snapshot = RendezvousKey(body.RendezvousKey), body.Nodes, body.Stewards, body.Snapshot
+	i.RendezvousKey = RendezvousKey(body.RendezvousKey)
+	i.Nodes = body.Nodes
+	i.Stewards = body.Stewards
+	i.Snapshot = body.Snapshot
 	i.Replaces = body.Replaces
 	return i, nil
 }

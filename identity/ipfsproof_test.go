@@ -41,7 +41,8 @@ func TestIPFSProofIsValidForOneMemberAndCluster(t *testing.T) {
 		"an id that is no id": {peer.ID("x"), word(node, words, cluster, c.ID(1)), false},
 	} {
 		r := c.Record(1)
-		r.IPFSPeer, r.IPFSProof = row.ipfs, row.proof
+		r.IPFSPeer = row.ipfs
+		r.IPFSProof = row.proof
 		if got := r.HasValidIPFSProof(cluster); got != row.want {
 			t.Errorf("%s: %v, want %v", name, got, row.want)
 		}

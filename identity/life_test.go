@@ -59,7 +59,8 @@ func (h history) with(entries ...identity.Entry) history {
 	for _, e := range entries {
 		h.height = max(h.height, e.Priority)
 	}
-	h.Authority, h.entries = h.With(entries...), slices.Concat(h.entries, entries)
+	h.Authority = h.With(entries...)
+	h.entries = slices.Concat(h.entries, entries)
 	return h
 }
 
@@ -139,13 +140,15 @@ func (l *life) record(h history, id peer.ID) identity.Element {
 
 func (l *life) policy(fillDays uint64) identity.Element {
 	p := identity.DefaultPolicy()
-	p.FillDays, p.AdminsInvite = fillDays, l.dice.Intn(5) == 0
+	p.FillDays = fillDays
+	p.AdminsInvite = l.dice.Intn(5) == 0
 	return policyElement(p)
 }
 
 // join returns the newcomer, or "" if the rules do not let it in. An admin confirms its own.
 func (l *life) join(h *history, maker, admitter peer.ID, role identity.Role) peer.ID {
-	invite, id := identity.Invite{Cluster: l.c.Founding.ID(), Key: l.newKey()}, l.newKey().ID()
+	invite := identity.Invite{Cluster: l.c.Founding.ID(), Key: l.newKey()}
+	id := l.newKey().ID()
 	if l.trySign(h, maker, must1(identity.Terms{Role: role, Uses: 1}.Element(invite.Key.ID()))) != nil {
 		return ""
 	}
@@ -226,7 +229,8 @@ type wish struct {
 // act runs one command by one of the given members. It returns nil if they can do nothing.
 func (l *life) act(h *history, side []peer.ID) *wish {
 	side = slices.DeleteFunc(slices.Clone(side), func(id peer.ID) bool { return !h.IsMember(id) || l.loot[id] })
-	admin, what := l.pick(side, h.IsAdmin), l.dice.Intn(11)
+	admin := l.pick(side, h.IsAdmin)
+	what := l.dice.Intn(11)
 	if maker := l.pick(side, h.MayAdmit); what < 4 && maker != "" && len(l.roles) < 9 {
 		role := []identity.Role{identity.RoleWriter, identity.RoleWriter, identity.RoleKeeper}[l.dice.Intn(3)]
 		if id := l.join(h, maker, l.pick(side, h.MayAdmit), role); id != "" {
@@ -292,9 +296,11 @@ func (l *life) split() {
 
 	l.dice.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	cut := 1 + l.dice.Intn(len(members)-1)
-	wishes, seen := map[peer.ID][]wish{}, map[peer.ID]bool{} // the steward has seen what those on its side did
+	wishes := map[peer.ID][]wish{}
+	seen := map[peer.ID]bool{} // the steward has seen what those on its side did
 	for _, side := range [][]peer.ID{members[:cut], members[cut:]} {
-		h, last := old, map[peer.ID]wish{}
+		h := old
+		last := map[peer.ID]wish{}
 		for _, id := range side {
 			seen[id] = slices.Contains(side, old.Steward())
 		}
@@ -325,7 +331,8 @@ func (l *life) checkMerge(old history, id peer.ID, said, firm []wish) {
 	got := wish{peer: id, fillDays: l.now.Policy().FillDays}
 	was := wish{peer: id, fillDays: l.fillDays}
 	if id != "" {
-		got, was = wish{peer: id, role: l.roleNow(id)}, wish{peer: id, role: l.roles[id]}
+		got = wish{peer: id, role: l.roleNow(id)}
+		was = wish{peer: id, role: l.roles[id]}
 	}
 
 	is := func(w wish) bool { return w.role == got.role && w.fillDays == got.fillDays }
@@ -384,13 +391,15 @@ func (l *life) handOverTo(heir peer.ID) {
 	if heir == "" {
 		return
 	}
-	h, line := &l.now, l.now.Line()
+	h := &l.now
+	line := l.now.Line()
 	l.charter(h, *h, l.steward, h.Term(), append(h.AllAdmins(), heir), heir)
 	if !h.Obeys(line, line.Then(heir)) || h.Obeys(line, line.Then(l.steward)) {
 		l.t.Fatal("(d) peers do not follow the handover, and only that")
 	}
 	l.charter(h, *h, heir, h.Term()+1, h.AllAdmins(), "")
-	l.steward, l.roles[heir] = heir, identity.RoleAdmin
+	l.steward = heir
+	l.roles[heir] = identity.RoleAdmin
 }
 
 // claim is `pinfold steward claim`, with the admins and the kept entries of base.
@@ -401,7 +410,8 @@ func (l *life) claim(base history, heir peer.ID) {
 	}
 	l.charter(h, base, heir, h.Term()+1, without(base.AllAdmins(), l.steward), "", identity.Eviction(l.steward, heir))
 	l.note(wish{peer: l.steward, role: evicted})
-	l.steward, l.roles[heir] = heir, identity.RoleAdmin
+	l.steward = heir
+	l.roles[heir] = identity.RoleAdmin
 }
 
 func (l *life) stewardDies() {
@@ -412,7 +422,8 @@ func (l *life) stewardDies() {
 
 // theft lets the thief of the steward's key strike first. Then a member claims the role.
 func (l *life) theft() {
-	heir, before := l.heir(), l.now
+	heir := l.heir()
+	before := l.now
 	if heir == "" {
 		return
 	}
@@ -483,7 +494,8 @@ func (l *life) replaceAll() {
 }
 
 func (l *life) checkWishes() {
-	h, got := l.now, map[peer.ID]identity.Role{}
+	h := l.now
+	got := map[peer.ID]identity.Role{}
 	for _, id := range h.EverMembers() {
 		if h.IsEvicted(id) && l.roles[id] != evicted && l.hadEviction(id) { // from a split, in which the other side made it an admin
 			l.note(wish{peer: id, role: evicted})
@@ -503,7 +515,8 @@ func (l *life) checkWishes() {
 
 // anything returns a random change that an attacker with the given keys might want.
 func (l *life) anything(h history, author peer.ID, keys []peer.ID) identity.Element {
-	own, anybody := keys[l.dice.Intn(len(keys))], l.pick(h.EverMembers(), h.EverMember)
+	own := keys[l.dice.Intn(len(keys))]
+	anybody := l.pick(h.EverMembers(), h.EverMember)
 	last, _ := h.LastRecord(anybody)
 	removal := func(cause identity.Cause) identity.Element {
 		return identity.Element{Key: identity.RemovalKey(anybody, last.Incarnation, author), Value: must1(cause.Encode())}
@@ -602,7 +615,8 @@ func (l *life) attack() {
 // addPuppet lets a peer in for which either the maker of the invite or the admitter has no right.
 func (l *life) addPuppet(keys []peer.ID, add func(peer.ID, identity.Element)) {
 	h := l.now
-	maker, admitter := l.pick(keys, func(id peer.ID) bool { return !h.MayAdmit(id) }), l.steward
+	maker := l.pick(keys, func(id peer.ID) bool { return !h.MayAdmit(id) })
+	admitter := l.steward
 	if maker == "" {
 		return
 	}
@@ -610,7 +624,8 @@ func (l *life) addPuppet(keys []peer.ID, add func(peer.ID, identity.Element)) {
 		maker, admitter = admitter, maker
 	}
 
-	invite, id := identity.Invite{Cluster: l.c.Founding.ID(), Key: l.newKey()}, l.newKey().ID()
+	invite := identity.Invite{Cluster: l.c.Founding.ID(), Key: l.newKey()}
+	id := l.newKey().ID()
 	terms := must1(identity.Terms{}.Element(invite.Key.ID()))
 	add(maker, terms)
 	add(admitter, must1(h.After(l.steward, terms).Admit(id, must1(invite.Ticket(id)), identitytest.Start())))

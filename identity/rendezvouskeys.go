@@ -160,7 +160,8 @@ func (s *RendezvousKeys) set(list []RendezvousKey, next *RendezvousKey) error {
 			return err
 		}
 	}
-	s.list, s.next = list, next
+	s.list = list
+	s.next = next
 	return nil
 }
 
@@ -211,7 +212,8 @@ func (s *RendezvousKeys) Adopt(a *Authority, theirs []RendezvousKey) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	list, newest := slices.Clone(s.list), theirs[len(theirs)-1]
+	list := slices.Clone(s.list)
+	newest := theirs[len(theirs)-1]
 	for _, rendezvous := range theirs {
 		if !slices.Contains(list, rendezvous) {
 			list = append(list, rendezvous)

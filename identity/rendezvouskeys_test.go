@@ -92,10 +92,13 @@ func TestPreparedSecretSurvivesACrash(t *testing.T) {
 
 func TestSecretsAreSharedOnlyWithTheirState(t *testing.T) {
 	c := identitytest.New(t, 1)
-	first, second, third := c.RendezvousKey, identity.RendezvousKey{2}, identity.RendezvousKey{3}
+	first := c.RendezvousKey
+	second := identity.RendezvousKey{2}
+	third := identity.RendezvousKey{3}
 	before := c.Authority(1)
 	now := before.With(withSecret(t, c, before, 0, third, 9))
-	admin, member := identity.NewRendezvousKeys(first, second, third), identity.NewRendezvousKeys(first)
+	admin := identity.NewRendezvousKeys(first, second, third)
+	member := identity.NewRendezvousKeys(first)
 	if got, _ := identity.ImportRendezvousKeys(admin.Export(before)); !slices.Equal(got, []identity.RendezvousKey{first}) {
 		t.Errorf("a peer that does not know the evictions yet gives away %d rendezvous keys", len(got))
 	}

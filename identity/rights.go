@@ -34,7 +34,8 @@ func compareGrants(x, y *grant) int {
 
 // decodeGrant returns nil for invalid entries, and for member records, departures and votes.
 func decodeGrant(e Entry) *grant {
-	g, el := &grant{Entry: e}, Element{Key: e.Key, Value: e.Value}
+	g := &grant{Entry: e}
+	el := Element{Key: e.Key, Value: e.Value}
 	var err error
 	switch prefix(e.Key) {
 	case 'o':
@@ -366,21 +367,27 @@ func (a *Authority) voidChange(g *grant) (_ VoidChange, differs bool) {
 	v := VoidChange{ID: g.id, Author: g.Author}
 	switch what := g.what.(type) {
 	case eviction:
-		v.Evicts, differs = g.target, !a.IsEvicted(g.target)
+		v.Evicts = g.target
+		differs = !a.IsEvicted(g.target)
 	case confirmation:
-		v.Confirms, differs = g.target, !a.IsConfirmed(g.target) && !a.IsEvicted(g.target)
+		v.Confirms = g.target
+		differs = !a.IsConfirmed(g.target) && !a.IsEvicted(g.target)
 	case givenRole:
-		v.RoleOf, v.Role = g.target, Role(what)
+		v.RoleOf = g.target
+		v.Role = Role(what)
 		differs = a.given[g.target] != v.Role && !a.IsEvicted(g.target)
 	case closing:
 		i := a.invites[g.target]
-		v.Closes, differs = g.target, i != nil && i.counts && !i.closed
+		v.Closes = g.target
+		differs = i != nil && i.counts && !i.closed
 	case Policy:
-		v.Policy, differs = &what, !bytes.Equal(g.Value, a.policy.raw)
+		v.Policy = &what
+		differs = !bytes.Equal(g.Value, a.policy.raw)
 	case Link:
 		now := a.links[g.target]
 		now.Author = what.Author
-		v.Link, differs = &what, now != what
+		v.Link = &what
+		differs = now != what
 	}
 	return v, differs
 }

@@ -42,7 +42,8 @@ func TestSecretEndsWithItsRendezvousKey(t *testing.T) {
 
 	start := c.Authority(3)
 	start = start.After(steward, identitytest.RoleChange(t, start, admin, identity.RoleAdmin)...)
-	first, second := opening(start, identity.RendezvousKey{1}), opening(start, identity.RendezvousKey{2})
+	first := opening(start, identity.RendezvousKey{1})
+	second := opening(start, identity.RendezvousKey{2})
 	open := start.After(steward, first...)
 	rotated := open.After(admin, second[1])
 

@@ -156,8 +156,11 @@ func (s *TokenStore) add(t Token, secret string, now time.Time) (Token, error) {
 		return Token{}, errors.New("create token: no scope given")
 	}
 	hash := hashToken(secret)
-	t.ID, t.Created, t.Expires = hash[:12], now.UTC().Truncate(time.Second), t.Expires.UTC()
-	t.Scopes, t.Endpoint = slices.Clone(t.Scopes), ""
+	t.ID = hash[:12]
+	t.Created = now.UTC().Truncate(time.Second)
+	t.Expires = t.Expires.UTC()
+	t.Scopes = slices.Clone(t.Scopes)
+	t.Endpoint = ""
 
 	stored := storedToken{t, hash}
 	s.mu.Lock()
@@ -270,7 +273,8 @@ func (s *TokenStore) replace(tokens map[string]storedToken, revoked []string) er
 		return err
 	}
 
-	s.tokens, s.revoked = tokens, revoked
+	s.tokens = tokens
+	s.revoked = revoked
 	return nil
 }
 

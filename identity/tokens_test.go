@@ -24,7 +24,8 @@ func openTokens(t *testing.T, path string) *identity.TokenStore {
 }
 
 func TestTokens(t *testing.T) {
-	path, now := filepath.Join(t.TempDir(), "tokens.json"), identitytest.Start()
+	path := filepath.Join(t.TempDir(), "tokens.json")
+	now := identitytest.Start()
 	s := openTokens(t, path)
 	text, made, err := s.Create(identity.Token{Note: "cron", Scopes: []string{"pin", "read"}, Owner: "alice", NamePrefix: "a/", Expires: now.Add(time.Hour)}, now)
 	if err != nil {
@@ -66,7 +67,8 @@ func TestTokens(t *testing.T) {
 }
 
 func TestRevokedTokens(t *testing.T) {
-	path, now := filepath.Join(t.TempDir(), "tokens.json"), identitytest.Start()
+	path := filepath.Join(t.TempDir(), "tokens.json")
+	now := identitytest.Start()
 	s := openTokens(t, path)
 	text, made, err := s.Create(identity.Token{Scopes: []string{"read"}}, now)
 	must(t, text, err)
@@ -90,7 +92,8 @@ func TestRevokedTokens(t *testing.T) {
 
 // A change that cannot be written to disk has no effect.
 func TestTokenChangesNeedTheDisk(t *testing.T) {
-	dir, now := t.TempDir(), identitytest.Start()
+	dir := t.TempDir()
+	now := identitytest.Start()
 	path := filepath.Join(dir, "sub", "tokens.json")
 	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -114,8 +117,10 @@ func TestTokenChangesNeedTheDisk(t *testing.T) {
 }
 
 func TestAdminTokenIsCreatedOnce(t *testing.T) {
-	dir, now := t.TempDir(), identitytest.Start()
-	s, path := openTokens(t, filepath.Join(dir, "tokens.json")), filepath.Join(dir, "admin")
+	dir := t.TempDir()
+	now := identitytest.Start()
+	s := openTokens(t, filepath.Join(dir, "tokens.json"))
+	path := filepath.Join(dir, "admin")
 	admin := identity.Token{Note: "admin", Scopes: []string{"admin"}}
 	first, err := s.AdminToken(path, admin, now)
 	must(t, first, err)
@@ -141,8 +146,10 @@ func TestAdminTokenIsCreatedOnce(t *testing.T) {
 
 // Users can continue to use the secrets from Kubo's API.Authorizations.
 func TestImportKuboSecrets(t *testing.T) {
-	path, now := filepath.Join(t.TempDir(), "tokens.json"), identitytest.Start()
-	s, read := openTokens(t, path), identity.Token{Scopes: []string{"read"}}
+	path := filepath.Join(t.TempDir(), "tokens.json")
+	now := identitytest.Start()
+	s := openTokens(t, path)
+	read := identity.Token{Scopes: []string{"read"}}
 	const long = "0123456789abcdef01234567"
 	for _, tc := range []struct{ secret, text string }{
 		{"bearer:b" + long, "b" + long}, {"basic:alice:c" + long, "c" + long}, {"n" + long, "n" + long},

@@ -89,7 +89,8 @@ func EncodeCAR(root cid.Cid, dag iter.Seq2[blocks.Block, error]) io.ReadCloser {
 				break
 			}
 			// The writer of go-car would keep an index of all blocks in memory.
-			k, data := b.Cid().Bytes(), b.RawData()
+			k := b.Cid().Bytes()
+			data := b.RawData()
 			frame := binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64+len(k)+len(data)), uint64(len(k)+len(data)))
 			_, err = w.Write(append(append(frame, k...), data...))
 		}

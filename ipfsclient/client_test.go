@@ -139,7 +139,8 @@ func TestWrongProtocol(t *testing.T) {
 		}
 	}()
 
-	plain, secure := httptest.NewServer(kubo(page)), httptest.NewUnstartedServer(kubo(page))
+	plain := httptest.NewServer(kubo(page))
+	secure := httptest.NewUnstartedServer(kubo(page))
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
 	secure.StartTLS()
 	defer plain.Close()
@@ -353,7 +354,8 @@ func TestDetect(t *testing.T) {
 				t.Skip("something is listening on Kubo's default port")
 			}
 
-			env, home := t.TempDir(), disktest.TempHome(t)
+			env := t.TempDir()
+			home := disktest.TempHome(t)
 			t.Setenv("IPFS_PATH", env)
 			for dir, content := range map[string]string{env: tc.env, filepath.Join(home, ".ipfs"): tc.home} {
 				if content == "" {
@@ -465,7 +467,8 @@ func TestKuboLosesDataInPowerCut(t *testing.T) {
 			}
 		}
 
-		sync, c.baseURL = true, "http://kubo/api/v0/"
+		sync = true
+		c.baseURL = "http://kubo/api/v0/"
 		if got, err := c.Risks(t.Context()); err != nil || got.LosesDataInPowerCut {
 			t.Error("Kubo syncs its disk")
 		}
@@ -497,7 +500,8 @@ func TestKuboDatastoreConfig(t *testing.T) {
 
 func TestReplacedNodeIsAskedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, version := "ipfs-cluster/ipfsproxy", "0.42.0"
+		server := "ipfs-cluster/ipfsproxy"
+		version := "0.42.0"
 		c, _ := served(t, Config{}, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			if version == "" {
 				panic(http.ErrAbortHandler)

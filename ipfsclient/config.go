@@ -193,7 +193,8 @@ func Detect(ctx context.Context, auth string) (Config, error) {
 }
 
 func probe(ctx context.Context, cfg Config) error {
-	cfg.DialTimeout, cfg.IdleTimeout = 2*time.Second, 5*time.Second
+	cfg.DialTimeout = 2 * time.Second
+	cfg.IdleTimeout = 5 * time.Second
 	c, err := New(cfg)
 	if err != nil {
 		return err

@@ -22,10 +22,12 @@ func (c *inodeCounter) count(baseURL string) (n inode.Inodes) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.kubo != nil && !c.kubo.isUnchanged() {
-		c.kubo, c.nextSearch = nil, time.Time{}
+		c.kubo = nil
+		c.nextSearch = time.Time{}
 	}
 	if c.kubo == nil && !time.Now().Before(c.nextSearch) {
-		c.kubo, c.nextSearch = findLocalKubo(baseURL), time.Now().Add(searchPause)
+		c.kubo = findLocalKubo(baseURL)
+		c.nextSearch = time.Now().Add(searchPause)
 	}
 
 	if c.kubo != nil {

@@ -304,7 +304,8 @@ func TestKuboRepoStat(t *testing.T) {
 }
 
 func TestKuboPinsAStream(t *testing.T) {
-	from, to := kubotest.Start(t), kubotest.Start(t, kubotest.Set("Internal.Bitswap.BroadcastControl.Enable", false))
+	from := kubotest.Start(t)
+	to := kubotest.Start(t, kubotest.Set("Internal.Bitswap.BroadcastControl.Enable", false))
 	source, c := client(t, from), client(t, to)
 	var roots []cid.Cid
 	for i := range 32 {

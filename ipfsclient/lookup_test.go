@@ -31,13 +31,15 @@ func (p *pinned) pin(mode string, ks ...cid.Cid) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, k := range ks {
-		p.pins[k.String()], p.order = mode, append(p.order, k.String())
+		p.pins[k.String()] = mode
+		p.order = append(p.order, k.String())
 	}
 }
 
 func (p *pinned) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
-	mode, about := r.FormValue("type"), r.Form["arg"]
+	mode := r.FormValue("type")
+	about := r.Form["arg"]
 	p.requests[mode]++
 	var lines []string
 	line := func(k string) { lines = append(lines, fmt.Sprintf(`{"Cid":%q,"Type":%q}`+"\n", k, mode)) }

@@ -48,10 +48,12 @@ func (c *Client) countBlocks(ctx context.Context, size uint64) {
 	limited, cancel := context.WithTimeout(ctx, maxCountTime)
 	defer cancel()
 	var stat struct{ NumObjects uint64 }
-	began, last := time.Now(), &c.counted
+	began := time.Now()
+	last := &c.counted
 	err := c.call(limited, request{command: "repo/stat", idle: c.cfg.IdleTimeout}, &stat)
 	if err == nil {
-		last.blocks, last.size = stat.NumObjects, size
+		last.blocks = stat.NumObjects
+		last.size = size
 	}
 	if took := time.Since(began); took > quickCount {
 		last.next = time.Now().Add(30 * took)

@@ -39,7 +39,8 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 		stat.Max = 0
 	}
 	if c.isCluster() {
-		stat.Free, stat.Cluster = stat.Max-min(stat.Max, stat.Used), c.cfg.API
+		stat.Free = stat.Max - min(stat.Max, stat.Used)
+		stat.Cluster = c.cfg.API
 		return stat, nil
 	}
 
@@ -222,9 +223,11 @@ func (c *Client) Sync(context.Context) error {
 		return nil
 	}
 	time.Sleep(time.Until(d.next))
-	covered, start := d.wanted.Load(), time.Now()
+	covered := d.wanted.Load()
+	start := time.Now()
 	c.syncDisk()
-	d.done, d.next = covered, time.Now().Add(min(max(time.Since(start), minSyncPause), time.Second))
+	d.done = covered
+	d.next = time.Now().Add(min(max(time.Since(start), minSyncPause), time.Second))
 	return nil
 }
 

@@ -82,7 +82,8 @@ func appendLicenses(out *bytes.Buffer, module, dir string) error {
 // goLines runs the go command with further environment variables, and returns the lines that it prints.
 func goLines(env []string, args ...string) ([]string, error) {
 	cmd := exec.Command("go", args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), env...), os.Stderr
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("run go %s: %w", args[0], err)

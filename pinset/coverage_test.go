@@ -7,7 +7,8 @@ import (
 )
 
 func TestCoverage(t *testing.T) {
-	code, carol := Raid(4<<8|2), []SplitShare{{Name: "carol", Held: 1, Offline: true}}
+	code := Raid(4<<8 | 2)
+	carol := []SplitShare{{Name: "carol", Held: 1, Offline: true}}
 	for want, a := range map[string]SplitStatus{
 		"100 % has 1 copy or more, 62 % has 2, 40 % has 3":                                   {Bytes: 100, ByCopies: []uint64{0, 38, 22, 40}, Copies: 1, Online: 1},
 		"100 % has 1 copy or more, 100 % has 2; each part has at least 2 copies, 1 online":   {Bytes: 1, ByCopies: []uint64{0, 0, 1}, Copies: 2, Online: 1},

@@ -81,7 +81,8 @@ func (e *Error) Unwrap() error {
 func (e *Error) WithHint(format string, args ...any) *Error {
 	c := *e
 	todo := Advise(format, args...)
-	c.Hint, c.actions = todo.Advice, todo.Actions
+	c.Hint = todo.Advice
+	c.actions = todo.Actions
 	return &c
 }
 
@@ -101,7 +102,8 @@ func (c Cause) Error() string { return string(c) }
 // WithCause returns a copy of the error that has the same text, and also wraps cause.
 func (e *Error) WithCause(cause error) *Error {
 	c := *e
-	c.Msg, c.Err = e.Error(), nil
+	c.Msg = e.Error()
+	c.Err = nil
 	c.cause = errors.Join(e.Unwrap(), cause)
 	return &c
 }

@@ -118,7 +118,8 @@ func TestConflicts(t *testing.T) {
 			}
 		}
 
-		item, got := pinset.GroupItems(pins)[0], ""
+		item := pinset.GroupItems(pins)[0]
+		got := ""
 		for _, i := range item.Conflicts {
 			got += item.Versions[i].Name
 			if want := made[rune((row.base + " ")[0])].CID; item.CommonBase(i) != want {

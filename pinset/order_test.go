@@ -21,7 +21,8 @@ func someCIDs(t *testing.T, rnd *rand.Rand) cid.Cid {
 
 	kind := uint64(multihash.IDENTITY)
 	if rnd.Intn(2) == 0 {
-		kind, digest = multihash.SHA2_256, append(make([]byte, 32-len(digest)), digest...)
+		kind = multihash.SHA2_256
+		digest = append(make([]byte, 32-len(digest)), digest...)
 	}
 
 	h, err := multihash.Encode(digest, kind)

@@ -60,7 +60,8 @@ func (p Pin) withAddressesOf(old Pin) Pin {
 		return p
 	}
 	own := p.Addresses()
-	p.Address, p.AlsoAt = old.Address, slices.Clone(old.AlsoAt)
+	p.Address = old.Address
+	p.AlsoAt = slices.Clone(old.AlsoAt)
 	known := p.Addresses()
 	for _, a := range own {
 		if !slices.ContainsFunc(known, func(k Address) bool { return k.V1() == a.V1() }) {
@@ -273,9 +274,13 @@ func (p Pin) WithLayout(ctx context.Context, state RecordReader) (Pin, error) {
 	}
 
 	split := p
-	split.Split, split.Raid = true, l.Raid
-	split.Size, split.Scale = l.Size, l.Scale
-	split.Parts, split.Manifest, split.PartSet = l.Parts, l.Manifest, l.PartSet
+	split.Split = true
+	split.Raid = l.Raid
+	split.Size = l.Size
+	split.Scale = l.Scale
+	split.Parts = l.Parts
+	split.Manifest = l.Manifest
+	split.PartSet = l.PartSet
 	if split.Validate() != nil {
 		return p, nil
 	}

@@ -217,10 +217,16 @@ func (p Pin) Key() string { return Key(p.CID, p.Owner) }
 // ForCID returns a copy of the pin for another CID, with the same owner and options. It is
 // an item of its own.
 func (p Pin) ForCID(to cid.Cid) Pin {
-	p.CID, p.Size, p.Salt, p.Created = to, 0, 0, time.Time{}
-	p.Parts, p.Manifest, p.PartSet = 0, "", ""
+	p.CID = to
+	p.Size = 0
+	p.Salt = 0
+	p.Created = time.Time{}
+	p.Parts = 0
+	p.Manifest = ""
+	p.PartSet = ""
 	p.Gateway = "" // it must not learn a CID that may be private
-	p.Address, p.AlsoAt = "", nil
+	p.Address = ""
+	p.AlsoAt = nil
 	p.Linked = ""
 	return p.WithNotes((*Notes).keepForNextVersion).AsNewItem(0)
 }
@@ -254,13 +260,19 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	}
 	p = p.withAddressesOf(old)
 	if p.Item == 0 && !p.IsDerived() {
-		p.Item, p.Number, p.Seen = old.Item, old.Number, old.Seen
+		p.Item = old.Item
+		p.Number = old.Number
+		p.Seen = old.Seen
 		if unix(p.Created) != unix(old.Created) {
 			p.Item = old.ID()
 		}
 	}
 	if old.Split && p.Manifest == "" { // a split pin never becomes a whole one again
-		p.Split, p.Raid, p.Scale, p.Parts, p.Manifest = true, old.Raid, cmp.Or(old.Scale, p.Scale), old.Parts, old.Manifest
+		p.Split = true
+		p.Raid = old.Raid
+		p.Scale = cmp.Or(old.Scale, p.Scale)
+		p.Parts = old.Parts
+		p.Manifest = old.Manifest
 		if old.PartSet != "" || old.Manifest != "" {
 			p.PartSet = old.PartSet
 		}

@@ -225,7 +225,8 @@ func BenchmarkDecode(b *testing.B) {
 }
 
 func TestOnlyANewPinBecomesARescue(t *testing.T) {
-	upload, rescue := Pin{}, Pin{Rescued: true}
+	upload := Pin{}
+	rescue := Pin{Rescued: true}
 	if rescue.InPlaceOf(upload).Rescued {
 		t.Error("other options have made an upload a rescue")
 	}

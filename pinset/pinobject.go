@@ -65,8 +65,11 @@ func (p Pin) Object() PinObject {
 // Pin returns the pin that the object describes, or an error if its CID is invalid.
 func (o *PinObject) Pin() (p Pin, err error) {
 	p = Pin(o.pinFields)
-	p.Name, p.Mode, p.Replication = o.Name, o.Mode, Replication{o.Min, o.Max}
-	p.Created, p.ExpireAt = o.Timestamp.UTC(), o.ExpireAt.UTC()
+	p.Name = o.Name
+	p.Mode = o.Mode
+	p.Replication = Replication{o.Min, o.Max}
+	p.Created = o.Timestamp.UTC()
+	p.ExpireAt = o.ExpireAt.UTC()
 	if len(o.Include) > 0 {
 		p.Include = o.Include
 	}

@@ -181,7 +181,8 @@ func (r Reason) Text(member string) string {
 // of the member that has the reason, or "" if that is the user's own peer.
 func (r Reason) Cure(other string) Todo {
 	info := r.info()
-	cure, action := info.cure, info.action
+	cure := info.cure
+	action := info.action
 	if cure == "" {
 		return Todo{}
 	}

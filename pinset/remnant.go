@@ -43,7 +43,8 @@ type Kept struct {
 
 // String returns a text such as "298 of 300 files" or "12 of at least 15 blocks".
 func (k Kept) String() string {
-	unit, total := "files", humanize.Comma(int64(k.Total))
+	unit := "files"
+	total := humanize.Comma(int64(k.Total))
 	if k.Blocks {
 		unit = "blocks"
 	}

@@ -21,7 +21,8 @@ func FormatSize(n uint64) string {
 	if n < 1000 {
 		return strconv.FormatUint(n, 10) + " B"
 	}
-	f, i := float64(n), -1
+	f := float64(n)
+	i := -1
 	for f >= 999.5 && i < 5 {
 		f /= 1000
 		i++

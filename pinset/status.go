@@ -175,7 +175,8 @@ func (s *Summary) Existing() Summary {
 
 // Stored reports whether the CID has enough copies, or one on each assigned member.
 func (s *Summary) Stored() bool {
-	need, able := s.Want.Min, len(s.Allocation)
+	need := s.Want.Min
+	able := len(s.Allocation)
 	if need < 0 || need > able {
 		need = able
 	}

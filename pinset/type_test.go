@@ -32,7 +32,8 @@ func TestTypeOfPin(t *testing.T) {
 	const file = "bafkqaaa"
 	const address = file + "/a"
 	const usual = "listed trash exported published quota"
-	alias, placeholder := AliasCID(address), PlaceholderCID("a")
+	alias := AliasCID(address)
+	placeholder := PlaceholderCID("a")
 
 	for name, tc := range map[string]struct {
 		pin    Pin

@@ -110,7 +110,8 @@ func newArchive(tb testing.TB, parts, blocks int) *archive {
 		averagePart = 64 << 10 // of smaller blocks
 		indexBytes  = 100      // for each block
 	)
-	blockSize, blocksInFile := wholePart, 1
+	blockSize := wholePart
+	blocksInFile := 1
 	if blocks > parts {
 		blockSize = max(32, averagePart/(blocks/parts)-indexBytes)
 		blocksInFile = 10

@@ -261,8 +261,10 @@ var invitePattern = regexp.MustCompile(`\S{100,}`)
 // file that older versions of pinfold cannot read.
 func (c *benchCluster) addPinfold(b *testing.B) {
 	// Each listener gets its own IP address. On 127.0.0.1, another socket could take the port first.
-	dir, port := b.TempDir(), testnettest.FreePort(b)
-	rest, proxy := fmt.Sprintf("127.0.1.%d:%s", c.peers+1, port), fmt.Sprintf("127.0.2.%d:%s", c.peers+1, port)
+	dir := b.TempDir()
+	port := testnettest.FreePort(b)
+	rest := fmt.Sprintf("127.0.1.%d:%s", c.peers+1, port)
+	proxy := fmt.Sprintf("127.0.2.%d:%s", c.peers+1, port)
 	pinfold := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(c.exe, append([]string{"--dir", dir}, args...)...)
 		cmd.Env = append(os.Environ(), fmt.Sprint("PINFOLD_NAME=p", c.peers+1), "PINFOLD_GIVE=1TB",
@@ -305,7 +307,9 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		c.restURL, c.proxyURL, c.token = "http://"+rest, "http://"+proxy, strings.TrimSpace(string(token))
+		c.restURL = "http://" + rest
+		c.proxyURL = "http://" + proxy
+		c.token = strings.TrimSpace(string(token))
 		c.founder = up
 	}
 }
@@ -314,7 +318,8 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 // place of the CID.
 func (c *benchCluster) measure(b *testing.B, clients int, urlFormat string) {
 	awaitIdle(b)
-	began, pins := time.Now(), 0
+	began := time.Now()
+	pins := 0
 	_, cpu := processorTime()
 	for time.Since(began) < *pinFor {
 		c.pin(b, clients, 100*clients, urlFormat)

@@ -74,7 +74,8 @@ func newChaos(t *testing.T) *chaos {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.kubos, c.nodes = append(c.kubos, k), append(c.nodes, node)
+		c.kubos = append(c.kubos, k)
+		c.nodes = append(c.nodes, node)
 	}
 	c.addFiles()
 	c.pinAsOwner()
@@ -236,7 +237,8 @@ func (c *chaos) awaitNodes() {
 			if time.Now().Before(nextTry) {
 				return errors.New("waiting before the next list")
 			}
-			began, have := time.Now(), 0
+			began := time.Now()
+			have := 0
 			for p, err := range node.Pins(c.t.Context()) {
 				if err != nil {
 					return err

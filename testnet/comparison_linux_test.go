@@ -118,7 +118,8 @@ func (c *comparison) chart(b *testing.B) []byte {
 	}
 
 	for i, row := range c.rows {
-		left, top := i%2*panelWidth, legend+i/2*panelHeight
+		left := i % 2 * panelWidth
+		top := legend + i/2*panelHeight
 		box := charts.NewBox(left, top, left+panelWidth, top+panelHeight)
 		must(b, p.Child(charts.PainterBoxOption(box)).BarChart(c.panel(row)))
 	}

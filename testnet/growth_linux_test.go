@@ -40,10 +40,12 @@ func TestOneChangeReadsLittle(t *testing.T) {
 	tiertest.Second(t, "writes and reads a large folder")
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: *growthMembers, Give: "200GB"})
-	p, folder := n.Peers[0], t.TempDir()
+	p := n.Peers[0]
+	folder := t.TempDir()
 	size := fillFolder(t, filepath.Join(folder, "photos"), *growthPhotos, 3_000_000) + fillFolder(t, filepath.Join(folder, "notes"), *growthFiles, 6000)
 	measure := func(what string, times int, pass func() (follow.Source, error)) (read uint64) {
-		before, began := procSum(n, "io", "rchar"), time.Now()
+		before := procSum(n, "io", "rchar")
+		began := time.Now()
 		for range times {
 			source, err := pass()
 			if err != nil {
@@ -75,7 +77,8 @@ func TestOneChangeReadsLittle(t *testing.T) {
 
 // fillFolder writes files with old dates, 100 in each directory, and returns their size.
 func fillFolder(t testing.TB, folder string, count, size int) int {
-	old, data := time.Now().Add(-time.Hour), make([]byte, size)
+	old := time.Now().Add(-time.Hour)
+	data := make([]byte, size)
 	for i := range count {
 		_, _ = rand.Read(data) // never fails
 		name := filepath.Join(folder, numberedPath(i))
@@ -147,11 +150,13 @@ func measureRestic(t *testing.T, folder string) {
 	run := func(what string, args ...string) {
 		cmd := exec.Command("restic", append(args, "--no-cache", "--repo", repo)...)
 		cmd.Env = append(os.Environ(), "RESTIC_PASSWORD=test")
-		before, began := procNumber("/proc/self/io", "rchar"), time.Now() // includes the children that have ended
+		before := procNumber("/proc/self/io", "rchar") // includes the children that have ended
+		began := time.Now()
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("restic: %v: %s", err, out)
 		}
-		read, memory := procNumber("/proc/self/io", "rchar")-before, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss
+		read := procNumber("/proc/self/io", "rchar") - before
+		memory := cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss
 		t.Logf("restic, %s: %.1f s, %.1f MB read; peak memory %d MB", what, time.Since(began).Seconds(), float64(read)/1e6, memory/1000)
 	}
 

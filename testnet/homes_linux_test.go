@@ -220,7 +220,8 @@ func (h *homesTimes) check(ts *testscript.TestScript, limit string) {
 
 // until runs a program repeatedly until its output matches a regular expression.
 func until(ts *testscript.TestScript, text string, command ...string) {
-	want, start := regexp.MustCompile(text), time.Now()
+	want := regexp.MustCompile(text)
+	start := time.Now()
 	for {
 		began := time.Now()
 		cmd := exec.Command(filepath.Join(ts.Getenv("P"), command[0]), command[1:]...)

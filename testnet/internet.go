@@ -94,7 +94,8 @@ func (n *Internet) StartIPFS(ctx context.Context, dir string) (bootstrap []strin
 			WithHint("install it: https://docs.ipfs.tech/install/command-line/")
 	}
 
-	addrs, errs := make([][]string, publicNodes), make([]error, publicNodes)
+	addrs := make([][]string, publicNodes)
+	errs := make([]error, publicNodes)
 	if addrs[0], errs[0] = n.startPublicNode(ctx, dir, 1, nil); errs[0] != nil {
 		return nil, errs[0]
 	}

@@ -34,7 +34,8 @@ func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
 	tiertest.Release(t, "real peers go through each kind of data")
 	source := kubotest.Start(t)
 	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "9MB"})
-	ctx, steward := t.Context(), n.Peers[0].Client
+	ctx := t.Context()
+	steward := n.Peers[0].Client
 	_, err := client.Call(ctx, steward, members.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
 	must(t, err)
 	connect(t, source, n)

@@ -71,7 +71,9 @@ func (p *Peer) look(ctx context.Context) (View, error) {
 		return v, err
 	}
 	agreement, err := client.Get(ctx, p.Client, members.GetAgreement)
-	v.Items, v.Copies, v.Digest = o.Items, o.Here, agreement.Digest
+	v.Items = o.Items
+	v.Copies = o.Here
+	v.Digest = agreement.Digest
 	return v, err
 }
 

@@ -165,7 +165,8 @@ func moveClocks(tb testing.TB, p *testnet.Peer, ahead time.Duration) {
 	symbols, err := vdso.DynamicSymbols()
 	must(tb, err)
 	i := slices.IndexFunc(symbols, func(s elf.Symbol) bool { return s.Name == "__vdso_clock_gettime" })
-	entry, unused := begin+int64(symbols[i].Value), end-32
+	entry := begin + int64(symbols[i].Value)
+	unused := end - 32
 
 	number := func(n int64) []byte { return binary.LittleEndian.AppendUint32(nil, uint32(n)) }
 	_, err = memory.WriteAt(slices.Concat(

@@ -72,17 +72,24 @@ func (p *Peer) configure(give, kubo string, public []string) (err error) {
 		return err
 	}
 
-	cfg.Name, cfg.IPFS.Node = p.Name, "embedded"
+	cfg.Name = p.Name
+	cfg.IPFS.Node = "embedded"
 	if kubo != "" {
-		cfg.IPFS.Node, cfg.IPFS.API = "kubo", kubo
+		cfg.IPFS.Node = "kubo"
+		cfg.IPFS.API = kubo
 	}
 
-	cfg.Network.Bootstrap, cfg.Network.Delegated = public, nil
+	cfg.Network.Bootstrap = public
+	cfg.Network.Delegated = nil
 	if p.internet == nil {
 		cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
-		cfg.Network.MDNS, cfg.Network.PortMap, cfg.Network.Relay = false, false, false
+		cfg.Network.MDNS = false
+		cfg.Network.PortMap = false
+		cfg.Network.Relay = false
 		cfg.Network.Heartbeat = 2 * time.Second
-		cfg.API.Listen, cfg.Proxy.Listen, cfg.Gateway.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+		cfg.API.Listen = "127.0.0.1:0"
+		cfg.Proxy.Listen = "127.0.0.1:0"
+		cfg.Gateway.Listen = "127.0.0.1:0"
 		cfg.IPFS.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
 		cfg.Tracker.Grace = time.Minute
 	}

@@ -25,7 +25,8 @@ import (
 func TestReplaceTheClusterBelow(t *testing.T) {
 	tiertest.Second(t, "starts several clusters, and moves their data")
 	t.Parallel()
-	old, fresh := testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "old"}), testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "new"})
+	old := testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "old"})
+	fresh := testnettest.Start(t, testnet.Options{Peers: 1, Cluster: "new"})
 	above := testnettest.Start(t, testnet.Options{Peers: 2, Links: []string{inviteLink(t, old, "p1"), inviteLink(t, old, "p2")}})
 	setPolicy(t, above, "replication", "1")
 	files := addFiles(t, above.Peers[0])
@@ -37,7 +38,9 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	}
 
 	awaitConnected(t, above)
-	p1, p2, p3 := above.Peers[0].Client, above.Peers[1].Client, above.Peers[2]
+	p1 := above.Peers[0].Client
+	p2 := above.Peers[1].Client
+	p3 := above.Peers[2]
 	self, err := p3.Client.Self(t.Context())
 	if err == nil {
 		handover := members.Change{Action: members.GiveSteward, Member: self.Peer.ID} // the steward cannot leave

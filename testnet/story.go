@@ -41,8 +41,11 @@ type Story struct {
 func NewStory(n *Network) *Story {
 	s := &Story{net: n, added: map[string]cid.Cid{}}
 	p1, p2, p3 := n.Peers[0], n.Peers[1], n.Peers[2]
-	together, apart, survivors := [][]*Peer{{p1, p2, p3}}, [][]*Peer{{p1, p2}, {p3}}, [][]*Peer{{p1, p2}}
-	first, merged := []string{"diary", "letter", "map"}, []string{"diary", "film", "photo", "song"}
+	together := [][]*Peer{{p1, p2, p3}}
+	apart := [][]*Peer{{p1, p2}, {p3}}
+	survivors := [][]*Peer{{p1, p2}}
+	first := []string{"diary", "letter", "map"}
+	merged := []string{"diary", "film", "photo", "song"}
 
 	s.Steps = []Step{{
 		Sentence: "Three members have started, and form a cluster. None of them is the leader.",

@@ -114,7 +114,9 @@ func Start(ctx context.Context, opts Options) (_ *Network, err error) {
 // that cluster as its IPFS node.
 func (n *Network) AddPeer(ctx context.Context, link string) error {
 	p := newPeer(n.opts.Dir, len(n.Peers))
-	p.exe, p.env, p.internet = n.opts.Exe, n.opts.Env, n.internet
+	p.exe = n.opts.Exe
+	p.env = n.opts.Env
+	p.internet = n.internet
 	n.Peers = append(n.Peers, p)
 	if err := n.startPeer(ctx, p, len(n.Peers)-1, link); err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)

@@ -50,7 +50,10 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 
 	started := map[string]*Network{}
 	for _, c := range clusters {
-		opts.Peers, opts.Cluster, opts.Dir, opts.Links = 2, c.name, DefaultDir()+"-"+c.name, nil
+		opts.Peers = 2
+		opts.Cluster = c.name
+		opts.Dir = DefaultDir() + "-" + c.name
+		opts.Links = nil
 		for i, below := range c.uses {
 			invite, err := client.Call(ctx, started[below].Peers[0].Client, link.Invite, api.BodyOf(link.LinkRequest{Name: fmt.Sprintf("%s-p%d", c.name, i+1), Scope: string(pinset.ScopePin)}))
 			if err != nil {
@@ -64,7 +67,8 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 			return out, fmt.Errorf("start cluster %s: %w", c.name, err)
 		}
 
-		out, started[c.name] = append(out, n), n
+		out = append(out, n)
+		started[c.name] = n
 		if len(c.uses) > 0 && c.uses[0] == c.uses[1] { // both peers use the same cluster as their IPFS node, so their copies count as one
 			n.copies = 1
 			if _, err := client.Call(ctx, n.Peers[0].Client, members.SetPolicy, api.BodyOf(map[string]string{"replication": "1"})); err != nil {

@@ -44,14 +44,16 @@ func New(address, token string) *Client {
 		base = strings.TrimSuffix(address, "/")
 	case strings.ContainsAny(address, `/\`), strings.HasSuffix(address, ".sock"):
 		base = "http://pinfold"
-		path, tcp := strings.TrimPrefix(address, "unix:"), dial
+		path := strings.TrimPrefix(address, "unix:")
+		tcp := dial
 		dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return disk.WithSocketPath(path, func(at string) (net.Conn, error) { return tcp(ctx, "unix", at) })
 		}
 	}
 
 	c := NewWithDialer(base, dial)
-	c.token, c.address = token, address
+	c.token = token
+	c.address = address
 	return c
 }
 

@@ -228,7 +228,8 @@ func (c *Client) blocks(ctx context.Context, path string) (list blockList, err e
 		}
 		for _, p := range o.Peers {
 			list.Freed += p.Freed
-			list.Bytes, list.Time = p.Bytes, p.Time
+			list.Bytes = p.Bytes
+			list.Time = p.Time
 			for _, k := range p.Keys {
 				id, err := cid.Decode(k.Key)
 				if err != nil {

@@ -65,7 +65,8 @@ func newRequest(e api.Spec, in any) (request, error) {
 			if err != nil {
 				return q, pinset.Wrap(pinset.KindInternal, err, "encode the request")
 			}
-			q.kind, q.body = "application/json", bytes.NewReader(raw)
+			q.kind = "application/json"
+			q.body = bytes.NewReader(raw)
 			continue
 		}
 		if p.In == "query" && v.IsZero() && p.Field.Tag.Get("default") == "" {

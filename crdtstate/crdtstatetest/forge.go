@@ -37,7 +37,8 @@ func Forge(ctx context.Context, from *crdtstate.State, omit func(key string) boo
 		return nil, err
 	}
 
-	cluster, pieces := from.Authority().Founding().ID(), frames[2:]
+	cluster := from.Authority().Founding().ID()
+	pieces := frames[2:]
 	snapshot, chunks, err := forgeChunks(cluster, honest, pieces[:len(honest.Counts)], omit)
 	if err != nil {
 		return nil, err
@@ -81,7 +82,8 @@ func forgeChunks(cluster identity.ClusterID, honest *compaction.Snapshot, chunks
 	}
 
 	root := honest.Root
-	root.Epoch, root.Prev = honest.Epoch+1, honest.Hash()
+	root.Epoch = honest.Epoch + 1
+	root.Prev = honest.Hash()
 	if err := chunker.End(&root); err != nil {
 		return nil, nil, err
 	}

@@ -57,16 +57,21 @@ func (s *scanner) head() (major byte, arg uint64, err error) {
 		return major, uint64(info), nil
 	}
 
-	size, least := 0, uint64(0)
+	size := 0
+	least := uint64(0)
 	switch info {
 	case 24:
-		size, least = 1, 24
+		size = 1
+		least = 24
 	case 25:
-		size, least = 2, 1<<8
+		size = 2
+		least = 1 << 8
 	case 26:
-		size, least = 4, 1<<16
+		size = 4
+		least = 1 << 16
 	case 27:
-		size, least = 8, 1<<32
+		size = 8
+		least = 1 << 32
 	default:
 		return 0, 0, fmt.Errorf("%w: indefinite length", ErrNotCanonical)
 	}

@@ -26,7 +26,8 @@ func (ins inputs) trees() (trees []*folder.Tree) {
 func (ins inputs) count() (files int, bytes int64) {
 	for _, t := range ins.trees() {
 		n, size := t.Count()
-		files, bytes = files+n, bytes+size
+		files = files + n
+		bytes = bytes + size
 	}
 	return files, bytes
 }

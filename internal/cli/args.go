@@ -31,17 +31,20 @@ func reorderFlags(a *cli.App, args []string) []string {
 		}
 		if len(word) < 2 || word[0] != '-' {
 			if next := findCommand(command.Subcommands, word); next != nil && len(positional) == 0 {
-				path, command = append(path, word), next
+				path = append(path, word)
+				command = next
 			} else {
 				positional = append(positional, word)
 			}
 			continue
 		}
 
-		owner, into := command.Flags, &local
+		owner := command.Flags
+		into := &local
 		shared := findFlag(a.Flags, word)
 		if len(path) == 0 || (findFlag(command.Flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
-			owner, into = a.Flags, &global
+			owner = a.Flags
+			into = &global
 		}
 
 		hasState := len(rest) > 0 && waitState.MatchString(rest[0])

@@ -42,7 +42,8 @@ func TestFlagsWorkAfterArguments(t *testing.T) {
 func TestOneOptionSkipsQuestions(t *testing.T) {
 	walk(app(Streams{}).Commands, nil, func(path []string, c *cli.Command) {
 		for _, f := range c.Flags {
-			name, usage := f.Names()[0], f.(cli.DocGenerationFlag).GetUsage()
+			name := f.Names()[0]
+			usage := f.(cli.DocGenerationFlag).GetUsage()
 			if strings.Contains(usage, "do not ask") && name != "yes" {
 				t.Errorf("%s: --%s skips a question, so call it --yes", strings.Join(path, " "), name)
 			}

@@ -48,7 +48,8 @@ func (a *autostart) State(ctx context.Context) api.Autostart {
 	if time.Now().After(a.until) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		a.state, a.until = a.findState(ctx), time.Now().Add(10*time.Second)
+		a.state = a.findState(ctx)
+		a.until = time.Now().Add(10 * time.Second)
 	}
 	return a.state
 }

@@ -167,7 +167,8 @@ func spawn(c *cli.Context, options daemon.Options, ended chan<- struct{}) error 
 	}
 
 	cmd := exec.Command(program, "--dir", home, "service", "run")
-	cmd.Dir, cmd.SysProcAttr = home, detached()
+	cmd.Dir = home
+	cmd.SysProcAttr = detached()
 	cmd.Env = config.EnvironWithSecrets()
 	if err := cmd.Start(); err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "start pinfold in the background")

@@ -178,7 +178,8 @@ func TestDamagedCARFilesAreRejected(t *testing.T) {
 }
 
 func TestOneNewPinChangesFewBlocks(t *testing.T) {
-	known, fresh := map[cid.Cid]bool{}, 0
+	known := map[cid.Cid]bool{}
+	fresh := 0
 	for _, first := range []int{1, 0} { // the second export has one more pin at the beginning
 		fresh = 0
 		lines := func(yield func([]byte, error) bool) {

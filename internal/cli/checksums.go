@@ -45,7 +45,8 @@ func listTree(c *cli.Context, source *listfolder.Reader, from string) error {
 }
 
 func printListed(c *cli.Context, e save.Listed) error {
-	e.Name, e.RawName = e.Path, nil
+	e.Name = e.Path
+	e.RawName = nil
 	if !utf8.ValidString(e.Path) {
 		e.RawName = []byte(e.Path)
 	}

@@ -21,7 +21,8 @@ import (
 
 // concluded returns an overview of three items with the verdict that the peer would give.
 func concluded(o overview.Overview, worst pinset.State, findings ...health.Finding) overview.Overview {
-	o.Items, o.Findings = 3, findings
+	o.Items = 3
+	o.Findings = findings
 	o.Counts = map[pinset.State]int{pinset.StateSafe: 2}
 	o.Counts[worst]++
 	o.Conclude(judge.Proofs{Counted: judge.Proof{Holds: !o.Counting}, Heard: judge.Proof{Holds: !o.CutOff}, Reported: judge.Proof{Holds: true}})

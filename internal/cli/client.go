@@ -53,13 +53,15 @@ func connect(c *cli.Context) (*client.Client, error) {
 		return running, nil
 	}
 
-	address, token := c.String("api"), secretOption(c, "token", "PINFOLD_TOKEN")
+	address := c.String("api")
+	token := secretOption(c, "token", "PINFOLD_TOKEN")
 	if address == "" {
 		dir, err := directory(c)
 		if err != nil {
 			return nil, err
 		}
-		address, token = dir.Socket(), ""
+		address = dir.Socket()
+		token = ""
 		if !listening(address) {
 			if other := anyPeer(dir); other != nil {
 				return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold does not run in %s", dir).WithHint("to see why: %s", dir.Do(pinset.DoClusterLs))

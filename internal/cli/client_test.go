@@ -31,7 +31,8 @@ func TestMembersWithTheSameName(t *testing.T) {
 			t.Fatal(err)
 		}
 		id := key.ID().String()
-		lines, ends = append(lines, string(line)), append(ends, id[len(id)-6:])
+		lines = append(lines, string(line))
+		ends = append(ends, id[len(id)-6:])
 	}
 
 	evicted := ""

@@ -173,9 +173,14 @@ func printClusters(c *cli.Context, all []api.Cluster) {
 
 	t := newTable(c, "NAME", "MEMBERS", "ITEMS", "USED", "LENDS", "STATE")
 	for _, k := range all {
-		members, pins, used, state := "-", "-", "-", cmp.Or(clusterStates[k.State], k.State)
+		members := "-"
+		pins := "-"
+		used := "-"
+		state := cmp.Or(clusterStates[k.State], k.State)
 		if k.Running {
-			members, pins, used = strconv.Itoa(k.Members), strconv.FormatUint(k.Pins, 10), pinset.FormatSize(k.Used)
+			members = strconv.Itoa(k.Members)
+			pins = strconv.FormatUint(k.Pins, 10)
+			used = pinset.FormatSize(k.Used)
 		}
 		if k.Isolated {
 			state += ", isolated"

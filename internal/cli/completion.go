@@ -95,7 +95,8 @@ type openLine struct {
 func readLine(a *cli.App, words []string) openLine {
 	global := a.VisibleFlags()
 	line := openLine{commands: a.Commands, flags: global}
-	path, usage := "", ""
+	path := ""
+	usage := ""
 	for i := 0; i < len(words); i++ {
 		switch word, next := words[i], findCommand(line.commands, words[i]); {
 		case word == "--":
@@ -120,8 +121,10 @@ func readLine(a *cli.App, words []string) openLine {
 		default:
 			own := next.VisibleFlags()
 			replaced := func(f cli.Flag) bool { return findFlag(own, f.Names()[0]) != nil }
-			line.commands, line.flags = next.Subcommands, append(own, slices.DeleteFunc(slices.Clone(global), replaced)...)
-			path, usage = strings.TrimSpace(path+" "+next.Name), next.ArgsUsage
+			line.commands = next.Subcommands
+			line.flags = append(own, slices.DeleteFunc(slices.Clone(global), replaced)...)
+			path = strings.TrimSpace(path + " " + next.Name)
+			usage = next.ArgsUsage
 			line.kind = kindOfArguments(path)
 		}
 	}

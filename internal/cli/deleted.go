@@ -63,9 +63,11 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 	return show(c, versions, func(c *cli.Context, versions []cluster.FileVersion) {
 		last := 0
 		for _, v := range versions {
-			bytes, what := "-", v.Change
+			bytes := "-"
+			what := v.Change
 			if v.File != nil {
-				bytes, last = pinset.FormatSize(v.File.Size), v.Version
+				bytes = pinset.FormatSize(v.File.Size)
+				last = v.Version
 			}
 			if v.Change == "unknown" {
 				what = "unknown, because the data could not be read"

@@ -34,7 +34,8 @@ func unknownWord(words []string) string {
 	a := app(Streams{})
 	command := &cli.Command{Subcommands: a.Commands}
 	for i := 0; i < len(words); i++ {
-		word, flags := words[i], append(command.Flags, a.Flags...)
+		word := words[i]
+		flags := append(command.Flags, a.Flags...)
 		switch sub := findCommand(command.Subcommands, word); {
 		case sub != nil:
 			command = sub

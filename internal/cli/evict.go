@@ -148,7 +148,8 @@ func formerNamed(all []members.FormerMember, name string) (id peer.ID, err error
 	for _, m := range all {
 		isNamed := m.Name == name || len(name) >= idEnd && strings.HasSuffix(m.ID.String(), name)
 		if isNamed && m.ID != id {
-			id, matches = m.ID, append(matches, m.ID.String())
+			id = m.ID
+			matches = append(matches, m.ID.String())
 		}
 	}
 	if len(matches) > 1 {

@@ -397,7 +397,9 @@ func printSources(c *cli.Context, sources []follow.Source) {
 	t := newTable(c, "NAME", "SOURCE", "VERSIONS", "CHANGED", "SAVED", "STATE")
 	var notes []string
 	for _, s := range sources {
-		source, versions, changed := s.Source, fmt.Sprint(s.Pins), "never"
+		source := s.Source
+		versions := fmt.Sprint(s.Pins)
+		changed := "never"
 		if c.Bool("wide") && s.Path != "" {
 			source += ": " + s.Path
 		} else if letters := []rune(source); !c.Bool("wide") && len(letters) > 32 {

@@ -218,14 +218,18 @@ func incomplete(c *cli.Context, to string, problems []save.Problem) error {
 		return p.IsLost() && !isInList
 	})
 
-	kind, hint := pinset.KindConflict, "see the reasons above. Save these files on another disk, or remove the cause and run the command again"
+	kind := pinset.KindConflict
+	hint := "see the reasons above. Save these files on another disk, or remove the cause and run the command again"
 	switch {
 	case lacksData && c.IsSet("disk"):
-		kind, hint = pinset.KindNotFound, "add the disks of other members, each with --disk. Then run the command again, which continues where it stopped"
+		kind = pinset.KindNotFound
+		hint = "add the disks of other members, each with --disk. Then run the command again, which continues where it stopped"
 	case lacksData && !lacksItems:
-		kind, hint = pinset.KindInternal, listfolder.ReportName+" has the state of each address. If you run the same command later, it adds what the members have found"
+		kind = pinset.KindInternal
+		hint = listfolder.ReportName + " has the state of each address. If you run the same command later, it adds what the members have found"
 	case lacksData:
-		kind, hint = pinset.KindNotFound, "to see whether the data was never found or its members are offline: pinfold status CID. If you run the same command later, it continues where it stopped"
+		kind = pinset.KindNotFound
+		hint = "to see whether the data was never found or its members are offline: pinfold status CID. If you run the same command later, it continues where it stopped"
 	case differs:
 		hint = "to replace the files that have other content, add --force. To keep both, save to another directory"
 	}

@@ -36,7 +36,8 @@ func newHandoverProgress(c *cli.Context, bar *progressbar.ProgressBar) *handover
 func (p *handoverProgress) update(h pinset.Handover) {
 	if h.Bytes > p.bytes {
 		_ = p.bar.Add64(int64(h.Bytes - p.bytes))
-		p.moved, p.told = time.Now(), false
+		p.moved = time.Now()
+		p.told = false
 	}
 	p.bytes = h.Bytes
 	if len(h.WaitsFor) > 0 && !p.told && time.Since(p.moved) > handoverTimeout {

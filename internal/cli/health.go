@@ -158,7 +158,8 @@ func followEvents(c *cli.Context, running *client.Client, query events.Query) er
 	query.Follow = true
 	for hasSaid := false; ; {
 		n, err := forEach(client.Stream(c.Context, running, events.List, query), func(e health.Event) error {
-			query.After, query.Last = int(e.ID), 0
+			query.After = int(e.ID)
+			query.Last = 0
 			return show(c, e, printEvent)
 		})
 		mayReturn := err == nil || pinset.KindOf(err) == pinset.KindUnavailable && query.After > 0

@@ -91,7 +91,8 @@ func printInviteNotes(out io.Writer, invite pinset.Invite, newcomer, closeComman
 		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
 	}
 
-	who, until := "any number of "+newcomer+"s", "you close it"
+	who := "any number of " + newcomer + "s"
+	until := "you close it"
 	if invite.Uses > 0 {
 		who = count(invite.Uses, newcomer)
 	}

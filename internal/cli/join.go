@@ -87,7 +87,8 @@ func readInvite(c *cli.Context, parse func(text string) error) (string, error) {
 	if onTerminal(c.App.Reader) {
 		fmt.Fprintln(c.App.ErrWriter, "Paste the invite and press Enter:")
 	}
-	text, in := "", bufio.NewReader(c.App.Reader)
+	text := ""
+	in := bufio.NewReader(c.App.Reader)
 	for {
 		line, err := in.ReadString('\n')
 		text += line
@@ -230,7 +231,8 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		return joined, err
 	}
 	if options.ClusterName != "" && !joined.Known && c.String("api") == "" {
-		joined.Name, err = options.ClusterName, options.Dir.Rename(joined.Cluster, options.ClusterName)
+		joined.Name = options.ClusterName
+		err = options.Dir.Rename(joined.Cluster, options.ClusterName)
 	}
 	return joined, err
 }

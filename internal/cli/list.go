@@ -127,7 +127,8 @@ func printAddressLists(c *cli.Context, all []lists.List) {
 }
 
 func addToList(c *cli.Context, running *client.Client) error {
-	list, options := listNamed(c), lists.Options{Replication: c.String("replication")}
+	list := listNamed(c)
+	options := lists.Options{Replication: c.String("replication")}
 	if c.IsSet("from") {
 		options.Gateway = new(c.String("from"))
 	}

@@ -58,7 +58,9 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		names[p.ID] = p.Title()
 	}
 
-	out, now, wide := c.App.Writer, time.Now(), c.Bool("wide")
+	out := c.App.Writer
+	now := time.Now()
+	wide := c.Bool("wide")
 	titles := []string{"NAME", "STATE", "CONNECTION", "USED", "LENDS", "ROLE"}
 	hasHouseholds := slices.ContainsFunc(peers, func(p pinset.Peer) bool { return p.Household != "" })
 	if hasHouseholds {
@@ -124,7 +126,8 @@ func printOutdated(c *cli.Context, peers []pinset.Peer) {
 	newest := ""
 	for _, p := range peers {
 		if p.UpdateTo != "" {
-			names, newest = append(names, fmt.Sprintf("%s (has %s)", p.Name, cmp.Or(p.Version, "an older version"))), p.UpdateTo
+			names = append(names, fmt.Sprintf("%s (has %s)", p.Name, cmp.Or(p.Version, "an older version")))
+			newest = p.UpdateTo
 		}
 	}
 	if len(names) > 0 {
@@ -346,7 +349,9 @@ func printMirrors(c *cli.Context, all []pinset.Mirror) {
 
 	t := newTable(c, "MIRROR", "OF", "TO FETCH", "ITEMS", "SIZE", "LAST CHANGE", "NOTE")
 	for _, m := range all {
-		who, of, changed := m.Name, cmp.Or(m.OfName, m.Of), ""
+		who := m.Name
+		of := cmp.Or(m.OfName, m.Of)
+		changed := ""
 		if m.Self {
 			who = "this computer"
 		}

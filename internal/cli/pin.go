@@ -307,7 +307,8 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 		if at < 0 {
 			return "", nil, unknownName(c, running, arg)
 		}
-		name, below = name[:at], path[at:]
+		name = name[:at]
+		below = path[at:]
 	}
 }
 

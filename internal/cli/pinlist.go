@@ -106,7 +106,8 @@ func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.
 		return listParts(c, running, cids)
 	}
 
-	out, rest := c.App.Writer, ""
+	out := c.App.Writer
+	rest := ""
 	filter.Set("newest", newestOnly(c))
 	sortsHere := false
 	unsafe := unsafeItems{}

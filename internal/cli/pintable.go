@@ -82,7 +82,8 @@ func (t *pinTable) flush() error {
 
 // format puts the CID on a second line if the terminal is too narrow for one.
 func (t *pinTable) format(p pinset.Pin) string {
-	name, bytes := pinName(p), cmp.Or(size(p.Size), "-")
+	name := pinName(p)
+	bytes := cmp.Or(size(p.Size), "-")
 	if t.isInConflict != nil && t.isInConflict(p) {
 		name += " (conflict)"
 	}

@@ -13,7 +13,8 @@ import (
 var longCID = cid.MustParse("bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi")
 
 func TestLongNamesLeaveSpaceForTheCID(t *testing.T) {
-	onTerminal, inPipe := pinTable{columns: width}, pinTable{}
+	onTerminal := pinTable{columns: width}
+	inPipe := pinTable{}
 	for _, name := range []string{"sample", "films/été 2024 in the mountains.tar"} {
 		pin := pinset.Pin{CID: longCID, Name: name, Size: 1500}
 		for line := range strings.Lines(onTerminal.format(pin)) {

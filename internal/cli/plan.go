@@ -50,9 +50,11 @@ func printExplained(c *cli.Context, p plan.ExplainedPin) {
 		owner = ""
 	}
 
-	how, each := replicationText(pinset.Replication{Min: p.Min, Max: p.Max})+" "+english.PluralWord(p.Max, "copy", ""), " each"
+	how := replicationText(pinset.Replication{Min: p.Min, Max: p.Max}) + " " + english.PluralWord(p.Max, "copy", "")
+	each := " each"
 	if p.Raid != 0 {
-		how, each = "stored as "+p.Raid.String(), ""
+		how = "stored as " + p.Raid.String()
+		each = ""
 	}
 
 	fmt.Fprintf(out, "%s%s: %s", cmp.Or(oneLine(p.Name), "unnamed item"), owner, how)

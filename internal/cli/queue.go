@@ -173,7 +173,8 @@ func verifyCommand() *cli.Command {
 
 // printVerified prints the result of verify. A check that has broken off shows only the damage.
 func printVerified(c *cli.Context, v client.Verified, complete bool) error {
-	damaged, lines := []string{}, []string{}
+	damaged := []string{}
+	lines := []string{}
 	for _, id := range v.Damaged {
 		damaged = append(damaged, id.String())
 		lines = append(lines, "damaged: "+id.String())
@@ -185,7 +186,8 @@ func printVerified(c *cli.Context, v client.Verified, complete bool) error {
 		if v.Bytes > 0 {
 			amount = " (" + pinset.FormatSize(v.Bytes) + " on the disk)"
 		}
-		fields["time"], fields["bytes"] = v.Time, v.Bytes
+		fields["time"] = v.Time
+		fields["bytes"] = v.Bytes
 		lines = append(lines, fmt.Sprintf("%s: read all blocks%s, %s damaged", v.Time.Local().Format("2006-01-02 15:04 MST"), amount, count(len(damaged), "block")))
 	}
 	if len(lines) == 0 {
@@ -239,7 +241,8 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 	t := tableTo(out, titles...)
 	t.Wide = wide
 	row := func(item pinset.QueueItem, note string) {
-		speed, left := "", ""
+		speed := ""
+		left := ""
 		if item.Rate > 0 {
 			speed = pinset.FormatSize(item.Rate) + "/s"
 		}
@@ -269,9 +272,11 @@ func printQueue(out io.Writer, q pinset.Queue, names func(pinset.QueueItem) stri
 	}
 
 	for _, item := range q.Later {
-		note, step := why(item), "retry "
+		note := why(item)
+		step := "retry "
 		if item.Temporary {
-			note, step = cmp.Or(note, "temporary copy"), "next check "
+			note = cmp.Or(note, "temporary copy")
+			step = "next check "
 		}
 		if item.Reason != pinset.ReasonPaused { // a pause may have no end
 			note = strings.TrimPrefix(note+"; "+step+next(item.Retry, now), "; ")

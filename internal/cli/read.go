@@ -100,9 +100,12 @@ func printLink(c *cli.Context, link api.Link) error {
 		link.Content = nil
 		return printJSON(c, link)
 	}
-	name, id, size := oneLine(link.Name), "", pinset.FormatSize(link.Size)
+	name := oneLine(link.Name)
+	id := ""
+	size := pinset.FormatSize(link.Size)
 	if link.Dir {
-		name, size = name+"/", "-"
+		name = name + "/"
+		size = "-"
 	}
 	if link.Missing {
 		size = "missing"

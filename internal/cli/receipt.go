@@ -66,7 +66,8 @@ func verifyReceipt(c *cli.Context) error {
 		return err
 	}
 	if !exact && !slices.Contains(found.Faults, doc.ChangedFault()) {
-		found.Valid, found.ValidIfSteward = false, nil
+		found.Valid = false
+		found.ValidIfSteward = nil
 		found.Faults = append(found.Faults, doc.ChangedFault())
 	}
 

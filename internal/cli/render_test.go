@@ -148,7 +148,8 @@ func TestHoldingNoteSaysThatAMemberIsOffline(t *testing.T) {
 }
 
 func TestUnknownCID(t *testing.T) {
-	remote, failed := pinset.Local{Status: pinset.StatusRemote}, pinset.Local{Status: pinset.StatusUnpinError}
+	remote := pinset.Local{Status: pinset.StatusRemote}
+	failed := pinset.Local{Status: pinset.StatusUnpinError}
 	for name, tc := range map[string]struct {
 		s    pinset.Summary
 		want bool

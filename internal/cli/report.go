@@ -66,7 +66,8 @@ func exactOutput(c *cli.Context) io.Writer {
 }
 
 func printReport(c *cli.Context, cl audit.ReceiptClaims) {
-	out, r := c.App.Writer, cl.Report
+	out := c.App.Writer
+	r := cl.Report
 	fmt.Fprintf(out, "audit report of %s\n%s\n\n", audit.FormatTime(cl.At), r.Verdict())
 	t := newTable(c, "MEMBER", "HOLDS", "LAST READ ALL", "SIGNED")
 	for _, m := range r.Members {

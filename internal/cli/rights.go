@@ -73,7 +73,9 @@ func planWithGuests(c *cli.Context, running *client.Client, change *members.Chan
 
 // withAnswers adds the options of the command to a change.
 func withAnswers(c *cli.Context, change members.Change) members.Change {
-	change.Since, change.Guests, change.Revive = c.Duration("since"), c.String("guests"), c.Bool("yes")
+	change.Since = c.Duration("since")
+	change.Guests = c.String("guests")
+	change.Revive = c.Bool("yes")
 	return change
 }
 

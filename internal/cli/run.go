@@ -112,7 +112,8 @@ func printError(a *cli.App, args []string, s Streams, err error) int {
 
 	if wantsJSON(args) {
 		problem := api.NewProblem(err, 0)
-		problem.Message, problem.Hint = text, layOut(a, pinset.TodoOf(err))
+		problem.Message = text
+		problem.Hint = layOut(a, pinset.TodoOf(err))
 		_ = json.NewEncoder(s.Err).Encode(problem) // there is no other place to report a failure
 		return pinset.KindOf(err).Info().Exit
 	}
@@ -282,7 +283,8 @@ func commandMissing(c *cli.Context) error {
 		return cli.ShowSubcommandHelp(c)
 	}
 
-	given, parent := c.Args().First(), c.Command.HelpName
+	given := c.Args().First()
+	parent := c.Command.HelpName
 	e := pinset.Invalid("unknown command %q", strings.TrimPrefix(parent+" "+given, "pinfold "))
 	near := similarCommand(c.Command.Subcommands, given)
 	if other, ok := strings.CutPrefix("pinfold "+otherNames[given], parent+" "); ok && other != "" {

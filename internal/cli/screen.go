@@ -80,7 +80,9 @@ func printScreen(c *cli.Context, running *client.Client) (err error) {
 
 // String returns the verdict and the members, and between them as many entries as fit.
 func (s *screen) String() string {
-	top, bottom, entries := s.verdict(), s.members(), s.entries()
+	top := s.verdict()
+	bottom := s.members()
+	entries := s.entries()
 	middle := strings.Join(entries, "")
 	room := screenLines - height(top+bottom) - 2
 	for n := len(entries) - 1; n >= 0 && height(middle) > room; n-- {
@@ -265,7 +267,8 @@ func (s *screen) causes() (entries []string) {
 		slices.Sort(names)
 		subject, helper := someOf(names), someOf(names)
 		if len(names) > 1 {
-			subject, helper = "each of "+subject, "them"
+			subject = "each of " + subject
+			helper = "them"
 		}
 		if isHere {
 			helper = ""
@@ -302,7 +305,8 @@ func (s *screen) members() string {
 
 	type row struct{ name, state string }
 	var troubled, well []row
-	online, nameWidth := 0, 0
+	online := 0
+	nameWidth := 0
 	for _, p := range slices.SortedFunc(slices.Values(s.peers), func(a, b pinset.Peer) int { return cmp.Compare(a.Name, b.Name) }) {
 		isOffline := slices.Contains(s.agreement.Offline, p.ID)
 		if !isOffline && !unreached(p) {
@@ -319,7 +323,8 @@ func (s *screen) members() string {
 		}
 	}
 
-	rows, more := troubled, ""
+	rows := troubled
+	more := ""
 	if len(s.peers) <= fewMembers {
 		rows = append(rows, well...)
 	} else if len(rows) > fewMembers {

@@ -279,7 +279,8 @@ type serviceRun struct {
 
 func (p *serviceRun) Start(service.Service) error {
 	ctx, stop := context.WithCancel(p.ctx)
-	p.stop, p.done = stop, make(chan error, 1)
+	p.stop = stop
+	p.done = make(chan error, 1)
 	go func() {
 		err := p.run(ctx)
 		if errors.Is(err, context.Canceled) { // a stop while a peer starts is no failure

@@ -38,7 +38,8 @@ func TestEachDirectoryHasItsOwnService(t *testing.T) {
 	home := disktest.TempHome(t)
 	t.Setenv("PINFOLD_PATH", "")
 	def := serviceConfig(datadir.Dir(filepath.Join(home, ".pinfold")), false).Name
-	second, third := serviceConfig("/a", false).Name, serviceConfig("/b", false).Name
+	second := serviceConfig("/a", false).Name
+	third := serviceConfig("/b", false).Name
 	if def != "pinfold" || second == def || second == third {
 		t.Errorf("names of the services: %s, %s, %s", def, second, third)
 	}

@@ -19,7 +19,8 @@ import (
 
 // writeSplit is writeSummary for a split pin.
 func writeSplit(out io.Writer, s pinset.Summary, local bool) {
-	a, now := s.Split, time.Now()
+	a := s.Split
+	now := time.Now()
 	headline := a.Layout(s.SplitSize())
 	if s.Remnant != nil {
 		headline = describeRemnant(s.Remnant)

@@ -476,7 +476,8 @@ func resolution(t history.ContestedPin, names func(peer.ID) string) string {
 	for i, id := range t.Others {
 		others[i] = names(id)
 	}
-	losers, winner := strings.Join(others, ", "), names(t.Winner)
+	losers := strings.Join(others, ", ")
+	winner := names(t.Winner)
 	if t.Kept {
 		return fmt.Sprintf("removed by %s while %s pinned it: it stays pinned", losers, winner)
 	}

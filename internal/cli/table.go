@@ -83,7 +83,8 @@ func (t *table) Flush() {
 	var b strings.Builder
 	widths, last := t.widths()
 	for _, row := range t.rows {
-		line, at := "", 0
+		line := ""
+		at := 0
 		for i, cell := range row {
 			switch {
 			case i == last:
@@ -152,7 +153,8 @@ func since(t, now time.Time) string {
 
 // clock returns text such as "14:05", or "2027-01-31 14:05" if this is not today.
 func clock(t, now time.Time) string {
-	t, now = t.Local(), now.Local()
+	t = t.Local()
+	now = now.Local()
 	if t.Year() == now.Year() && t.YearDay() == now.YearDay() {
 		return t.Format("15:04")
 	}

@@ -77,7 +77,9 @@ func takeOver(c *cli.Context, running *client.Client) error {
 		listed = len(report.Left)
 	}
 
-	q.DryRun, report.Taken, report.Spare = false, 0, 0
+	q.DryRun = false
+	report.Taken = 0
+	report.Spare = 0
 	if _, err := report.add(c, running, q, pins); err != nil { // only the pins that the user has agreed to
 		return pinset.Errorf(pinset.KindOf(err), "stopped after %s: %w", count(report.Taken, "pin"), err).WithHint("no data is lost; run the command again")
 	}
@@ -121,7 +123,8 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 			switch out.Name = pins[done].Name; out.Outcome {
 			case pinset.PinTaken:
 				taken = append(taken, pins[done])
-				r.Taken, r.Bytes = r.Taken+1, r.Bytes+out.Bytes
+				r.Taken = r.Taken + 1
+				r.Bytes = r.Bytes + out.Bytes
 				if out.Spare {
 					r.Spare++
 				}
@@ -189,7 +192,8 @@ func stoppedOldPeer(c *cli.Context) (peer.ID, error) {
 }
 
 func printTakeOver(c *cli.Context, r takeOverReport) {
-	out, byReason := c.App.Writer, map[string][]pinset.TakeOver{}
+	out := c.App.Writer
+	byReason := map[string][]pinset.TakeOver{}
 	for _, p := range r.Left {
 		byReason[p.Reason] = append(byReason[p.Reason], p)
 	}

@@ -109,7 +109,8 @@ func runTestnet(c *cli.Context) error {
 	fmt.Fprintln(out, "starting the members …")
 	opts := testnet.Options{Peers: c.Int("peers"), Dir: c.String("keep"), Keep: c.IsSet("keep"), Exe: exe, Give: c.String("give")}
 	if c.IsSet("homes") {
-		opts.Peers, opts.Homes = c.Int("homes"), strings.Split(c.String("nat"), ",")
+		opts.Peers = c.Int("homes")
+		opts.Homes = strings.Split(c.String("nat"), ",")
 	}
 	if c.Bool("kubo") {
 		opts.Kubos = opts.Peers
@@ -212,7 +213,8 @@ func spreadSample(c *cli.Context, net *testnet.Network, clusters []*testnet.Netw
 		return err
 	}
 
-	first, wait := net.Peers[0].Client, url.Values{"merge": {"true"}, "wait": {"pinned"}, "wait-timeout": {"1h"}}
+	first := net.Peers[0].Client
+	wait := url.Values{"merge": {"true"}, "wait": {"pinned"}, "wait-timeout": {"1h"}}
 	if _, err := pinWatched(c, first, root.String(), wait); err != nil {
 		return err
 	}
@@ -224,7 +226,8 @@ func spreadSample(c *cli.Context, net *testnet.Network, clusters []*testnet.Netw
 
 // testnetCommands returns a text with the commands that the user can try.
 func testnetCommands(c *cli.Context, net *testnet.Network) (string, error) {
-	program, first := testnetProgram(c), net.Peers[0]
+	program := testnetProgram(c)
+	first := net.Peers[0]
 	lines := []string{"", "The members run on until Ctrl-C. Try this in another terminal:"}
 	if !c.IsSet("topology") && len(net.Peers) > 1 {
 		in := ""

@@ -34,7 +34,8 @@ func newBoard(out io.Writer, net *testnet.Network) *board {
 	b := &board{net: net, out: out}
 	if terminal, ok := raw(out).(*os.File); ok && os.Getenv("TERM") != "dumb" {
 		_, rows, err := term.GetSize(int(terminal.Fd()))
-		b.out, b.isLive = terminal, err == nil && len(net.Peers)+4 < rows // the cursor cannot return to lines that have scrolled away
+		b.out = terminal
+		b.isLive = err == nil && len(net.Peers)+4 < rows // the cursor cannot return to lines that have scrolled away
 	}
 	return b
 }

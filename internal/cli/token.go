@@ -116,7 +116,8 @@ func tokenRights(c *cli.Context) (t api.Token, err error) {
 		t.Scopes = strings.Split(strings.Join(c.StringSlice("scope"), ","), ",")
 	}
 
-	t.Owner, t.NamePrefix = cmp.Or(c.String("owner"), t.Owner), c.String("prefix")
+	t.Owner = cmp.Or(c.String("owner"), t.Owner)
+	t.NamePrefix = c.String("prefix")
 	if c.IsSet("quota") {
 		if t.Quota, err = pinset.ParseSize(c.String("quota")); err != nil || t.Quota == 0 {
 			return t, pinset.Invalid("--quota %s: want a size greater than 0, as in 10GB", c.String("quota"))

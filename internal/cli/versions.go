@@ -121,7 +121,8 @@ func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) 
 	if !c.IsSet("version") {
 		return versions, nil
 	}
-	n, name := c.Int("version"), versions[0].Name
+	n := c.Int("version")
+	name := versions[0].Name
 	if n < 1 || n > len(versions) {
 		return nil, pinset.NotFound("%q has %s, so there is no version %d", name, count(len(versions), "version"), n).WithHint("%s", pinset.DoPinVersions.With(shell.Quote(name)))
 	}

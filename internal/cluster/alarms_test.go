@@ -68,7 +68,8 @@ func TestMissingProofsEndWhenTheyArrive(t *testing.T) {
 func TestEvictionEndsTheAlarmAboutASharedIPFSNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
-		p, node := r.Peers[0], r.Peers[1].Node
+		p := r.Peers[0]
+		node := r.Peers[1].Node
 		r.Uses(1, node)
 		r.Uses(2, node)
 		p.LearnNode(r.IDs.ID(1), fetch.NodeInfo{Peer: node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})

@@ -13,12 +13,15 @@ import (
 // Capacity returns how much disk space the members lend and use, and how much data fits
 // with one copy, two copies, and so on.
 func (c *Cluster) Capacity() pinset.Capacity {
-	a, view, t := c.state.Authority(), c.reports.View(), c.members.Totals()
+	a := c.state.Authority()
+	view := c.reports.View()
+	t := c.members.Totals()
 	out := pinset.Capacity{Members: len(a.Members()), Lent: t.Lent, Used: c.usedTogether(c.members.IDs())}
 	for _, g := range t.Shared.Groups {
 		out.Shared = append(out.Shared, g.Members)
 	}
-	out.Free, out.Coded = c.free(), view.UsableCoded(allocation.Item{Raid: pinset.UsualRaid})<<20
+	out.Free = c.free()
+	out.Coded = view.UsableCoded(allocation.Item{Raid: pinset.UsualRaid}) << 20
 	for n := 1; n <= min(max(view.Replication().Max, 5), out.Members); n++ {
 		out.Usable = append(out.Usable, pinset.Fit{Replication: n, Bytes: view.Usable(n) << 20})
 	}
@@ -29,12 +32,14 @@ func (c *Cluster) Capacity() pinset.Capacity {
 // its minimum number of copies.
 func (c *Cluster) free() uint64 {
 	offline, _ := c.members.OfflineSince()
-	view, copies := c.reports.View().Without(slices.Collect(maps.Keys(offline))...), c.reports.View().Replication().Min
+	view := c.reports.View().Without(slices.Collect(maps.Keys(offline))...)
+	copies := c.reports.View().Replication().Min
 	online := slices.DeleteFunc(c.members.IDs(), func(id peer.ID) bool { return !view.Has(id) })
 	if copies == pinset.Everywhere {
 		copies = len(online)
 	}
-	total, used := view.Usable(copies)<<20, c.usedTogether(online)/uint64(max(copies, 1))
+	total := view.Usable(copies) << 20
+	used := c.usedTogether(online) / uint64(max(copies, 1))
 	return total - min(total, used)
 }
 

@@ -169,7 +169,8 @@ func (im *carImport) measureRoots(ctx context.Context) (whole, incomplete []pins
 		isMissing := ipld.IsNotFound(err) || pinset.KindOf(err) == pinset.KindNotFound
 		switch {
 		case err == nil:
-			im.roots[i].Size, im.roots[i].Distinct = size.Bytes, size.Bytes
+			im.roots[i].Size = size.Bytes
+			im.roots[i].Distinct = size.Bytes
 			whole = append(whole, im.roots[i])
 		case isMissing:
 			incomplete = append(incomplete, r)

@@ -63,9 +63,11 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out, later := DeletedFiles{Files: []DeletedFile{}}, laterFiles{map[string]bool{}, dagwalk.Contents{}}
+	out := DeletedFiles{Files: []DeletedFile{}}
+	later := laterFiles{map[string]bool{}, dagwalk.Contents{}}
 	newest := versions[len(versions)-1].Pin
-	path, newer := cleanPath(path), newest
+	path = cleanPath(path)
+	newer := newest
 	for i, v := range slices.Backward(versions[:len(versions)-1]) {
 		if !newest.Includes(v.Pin) {
 			continue

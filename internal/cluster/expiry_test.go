@@ -115,7 +115,8 @@ func TestJumpingClockRemovesNoPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), ExpireAt: time.Now().Add(5 * time.Hour)})
-		p, jump := r.Peers[2], 10*time.Hour
+		p := r.Peers[2]
+		jump := 10 * time.Hour
 		var ahead atomic.Int64
 		p.Clock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		hear := func(offset time.Duration) {

@@ -199,7 +199,9 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		p.Place = allocation.PlaceOf(last)
 		p.ExpireAt = last.ExpireAt
 		if !p.Split { // the copies of a split pin are those of its parts
-			p.Replication, p.Tags, p.Include = last.Replication, last.Tags, f.cluster.withoutFormerMembers(last).Include
+			p.Replication = last.Replication
+			p.Tags = last.Tags
+			p.Include = f.cluster.withoutFormerMembers(last).Include
 		}
 		return overOlder(p, old), nil
 	})
@@ -300,9 +302,11 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 
 	var renamed []string
 	for range maxAttempts {
-		step, isLast := edit, true
+		step := edit
+		isLast := true
 		if len(item.Conflicts) > 0 {
-			step, isLast = mergeConflicts, edit == nil
+			step = mergeConflicts
+			isLast = edit == nil
 		} else if edit == nil {
 			return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "the newest version of %q already contains the changes of all others", item.Name)
 		}
@@ -416,7 +420,8 @@ func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.
 // fetchRest copies the blocks of a new version that only the holders of the older ones have.
 func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads, next pinset.Pin, item pinset.Item) error {
 	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.Place)}
-	last, room := item.Newest(), f.cluster.Room(false)
+	last := item.Newest()
+	room := f.cluster.Room(false)
 	published, err := f.cluster.state.Size(ctx, last.CID)
 	if err != nil {
 		return err

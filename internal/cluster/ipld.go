@@ -128,7 +128,8 @@ func followLiterally(ctx context.Context, dag ipld.DAGService, at pinset.Address
 		if err != nil {
 			return cid.Undef, "", err
 		}
-		k, names = link.Cid, rest
+		k = link.Cid
+		names = rest
 	}
 	return k, "", nil
 }

@@ -28,7 +28,8 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := clustertest.New(t, 6)
-			alice, two := r.Peers[0], pinset.Replication{Min: 2, Max: 2}
+			alice := r.Peers[0]
+			two := pinset.Replication{Min: 2, Max: 2}
 			k := memberstest.Value(clustertest.AddFiles(t, alice, clustertest.Dir("a"), home, pinset.Pin{Name: "Photos", Replication: two}))[0].CID
 			first := memberstest.Value(alice.PinOf(t.Context(), k, ""))
 			for range 2 {

@@ -72,7 +72,8 @@ func TestEvictionIsKnownAfterRestart(t *testing.T) {
 
 func TestSetRole(t *testing.T) {
 	r := clustertest.New(t, 3)
-	ctx, bob := context.Background(), r.IDs.ID(1)
+	ctx := context.Background()
+	bob := r.IDs.ID(1)
 	for _, role := range []string{"keeper", "observer", "writer", "admin", "default"} {
 		if err := r.Peers[0].SetRole(ctx, bob, role); err != nil {
 			t.Fatalf("set role %s: %v", role, err)

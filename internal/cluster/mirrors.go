@@ -62,7 +62,8 @@ func (c *Cluster) mirrorSettings() []pinset.Mirror {
 			m := pinset.Mirror{Peer: r.Peer, Name: r.Name, Self: r.Peer == c.self, Of: setting, Idle: membership.WhyMirrorIdle(a, r, setting)}
 			if of, err := peer.Decode(setting); err == nil {
 				rec := membership.Mirrored(a, of)
-				m.Of, m.OfName = rec.Peer.String(), rec.Name
+				m.Of = rec.Peer.String()
+				m.OfName = rec.Name
 			}
 			if s := c.reports.Latest(r.Peer); s != nil {
 				m.LastReport = s.At

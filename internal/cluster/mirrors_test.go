@@ -119,7 +119,11 @@ func TestMirrorsAreCounted(t *testing.T) {
 	p.Says(missing...)
 	q.Says(memberstest.CID(0), memberstest.CID(1))
 	got := slices.DeleteFunc(p.MirrorsNow(t), func(m pinset.Mirror) bool { return m.Of == bob.String() })
-	want.Peer, want.Name, want.Self, want.Of, want.OfName = p.ID(), "peer0", true, alice.String(), "peer1"
+	want.Peer = p.ID()
+	want.Name = "peer0"
+	want.Self = true
+	want.Of = alice.String()
+	want.OfName = "peer1"
 	all := pinset.Mirror{Peer: q.ID(), Name: "peer2", Of: pinset.MirrorAll, Pins: pins, Bytes: 100 * pins, Behind: 2, Missing: 200}
 	times := cmpopts.IgnoreFields(pinset.Mirror{}, "Changed", "LastReport")
 	if diff := cmp.Diff([]pinset.Mirror{want, all}, got, times); diff != "" {
@@ -135,7 +139,9 @@ func TestMirrorsAreCounted(t *testing.T) {
 
 func TestOnlyUsersBecomeAddersOfAPin(t *testing.T) {
 	r := clustertest.New(t, 3)
-	ctx, k, janitor := t.Context(), memberstest.CID(1), r.Peers[2]
+	ctx := t.Context()
+	k := memberstest.CID(1)
+	janitor := r.Peers[2]
 	both := pinset.AddersOf(r.IDs.ID(0), r.IDs.ID(1))
 	expect := func(what string, p pinset.Pin) {
 		t.Helper()

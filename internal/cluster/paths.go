@@ -77,9 +77,11 @@ func (c *Cluster) unpinAliases(ctx context.Context, target pinset.Pin, r pinset.
 		}
 	}
 
-	removed, err := target, pinset.NotFound("%s is not pinned", target.CID)
+	removed := target
+	err = pinset.NotFound("%s is not pinned", target.CID)
 	for _, alias := range aliases {
-		r.CID, r.Owner = alias.CID, alias.Owner
+		r.CID = alias.CID
+		r.Owner = alias.Owner
 		if removed, change, err = c.Unpin(ctx, r); err != nil {
 			break
 		}

@@ -21,7 +21,10 @@ func (c *Cluster) Replication() pinset.Replication { return c.reports.View().Rep
 // Self describes this peer, with its addresses and the state of its IPFS node.
 func (c *Cluster) Self(ctx context.Context) pinset.Peer {
 	p := c.recordedPeer(c.self)
-	p.Self, p.Connected, p.Agrees, p.LastSeen = true, true, true, c.members.Now()
+	p.Self = true
+	p.Connected = true
+	p.Agrees = true
+	p.LastSeen = c.members.Now()
 	p.Digest = fmt.Sprintf("%x", c.state.Summary().Digest)
 	for _, a := range c.network.Addrs() {
 		p.Addresses = append(p.Addresses, a.String())
@@ -49,7 +52,8 @@ func (c *Cluster) recordedPeer(id peer.ID) pinset.Peer {
 		return pinset.Peer{ID: id, State: "joining"}
 	}
 
-	t, held := c.members.Totals(), uint64(0)
+	t := c.members.Totals()
+	held := uint64(0)
 	if s := c.reports.Latest(id); s != nil {
 		held = s.Items
 	}
@@ -84,7 +88,8 @@ type about struct {
 
 // Clean makes the texts safe to print on a terminal.
 func (a *about) Clean() {
-	a.Version, a.Traffic = ask.Clean(a.Version), ask.Clean(a.Traffic)
+	a.Version = ask.Clean(a.Version)
+	a.Traffic = ask.Clean(a.Traffic)
 	a.Node.Clean()
 }
 
@@ -94,7 +99,11 @@ func (c *Cluster) about(ctx context.Context) about {
 }
 
 func addReported(p *pinset.Peer, m about) {
-	p.Version, p.Used, p.Pins, p.Queued, p.Traffic = m.Version, m.Used, m.Pins, m.Queued, m.Traffic
+	p.Version = m.Version
+	p.Used = m.Used
+	p.Pins = m.Pins
+	p.Queued = m.Queued
+	p.Traffic = m.Traffic
 	if m.Node.Peer != "" {
 		p.IPFS = m.Node.ID()
 	}
@@ -110,7 +119,8 @@ const answerWait = 1250 * time.Millisecond
 // it yields what this peer knows.
 func (c *Cluster) Peers(ctx context.Context) iter.Seq2[pinset.Peer, error] {
 	return func(yield func(pinset.Peer, error) bool) {
-		ids, states := c.members.IDs(), c.members.States()
+		ids := c.members.IDs()
+		states := c.members.States()
 		peers := make([]pinset.Peer, len(ids))
 		var all sync.WaitGroup
 		for i, id := range ids {
@@ -145,8 +155,12 @@ func (c *Cluster) knownPeer(ctx context.Context, id peer.ID, s pinset.PeerState)
 		return c.Self(ctx)
 	}
 	p := c.recordedPeer(id)
-	p.Connected, p.LastSeen, p.Error, p.Pins = s.Connected, c.members.LastSeen(id), s.Error, s.Count
-	p.Connection, p.Relay = s.Connection, s.Relay
+	p.Connected = s.Connected
+	p.LastSeen = c.members.LastSeen(id)
+	p.Error = s.Error
+	p.Pins = s.Count
+	p.Connection = s.Connection
+	p.Relay = s.Relay
 	for _, a := range s.Addrs {
 		p.Addresses = append(p.Addresses, a.String())
 	}

@@ -105,7 +105,8 @@ func TestPeersShowsOnlineAndOfflineMembers(t *testing.T) {
 func TestViewsDoNotWaitForAFrozenMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
-		me, k := r.Peers[0], memberstest.CID(1)
+		me := r.Peers[0]
+		k := memberstest.CID(1)
 		me.SetSplitPins(me.Reporter)
 		me.MustPin(pinset.Pin{CID: k})
 		me.Net.Set(1, memberstest.Hang)
@@ -334,7 +335,9 @@ func TestClaimingAnotherIPFSNodeTakesNoShare(t *testing.T) {
 		}
 
 		r.Rewrite(2, func(rec *identity.Record) {
-			rec.IPFSPeer, rec.IPFSProof, rec.Lent = node.ID(), copied, 100*rec.Lent
+			rec.IPFSPeer = node.ID()
+			rec.IPFSProof = copied
+			rec.Lent = 100 * rec.Lent
 		})
 		held := map[peer.ID]int{}
 		for i := range 200 {

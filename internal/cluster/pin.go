@@ -47,7 +47,8 @@ func (c *Cluster) ChangePinWith(ctx context.Context, k cid.Cid, owner string, re
 		if p, err = edit(current.NotReplaced(), exists); err != nil {
 			return op, err
 		}
-		p.CID, p.Owner = k, owner
+		p.CID = k
+		p.Owner = owner
 		if n := p.Replication.Max; n > 0 && len(p.Include) > n {
 			return op, pinset.Invalid("pin %s: it names %d members but asks for at most %d copies", p.CID, len(p.Include), n).
 				WithHint("name fewer members, or ask for more copies")
@@ -74,7 +75,8 @@ func (c *Cluster) ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i
 		_, err := c.changePins(ctx, group, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
 			current, exists := pinBy(existing, group[i].Owner)
 			if p, change := edit(first+i, current, exists); change {
-				p.CID, p.Owner = group[i].CID, group[i].Owner
+				p.CID = group[i].CID
+				p.Owner = group[i].Owner
 				op, _, err = c.pinOp(c.withoutFormerMembers(p), existing)
 			}
 			return op, err
@@ -153,7 +155,8 @@ func (c *Cluster) pinOp(p pinset.Pin, existing []pinset.Pin) (op pinset.Op, stor
 	}
 
 	if p.IsAlias() { // the state has both for the target
-		p.Size, p.Resolution = 0, nil
+		p.Size = 0
+		p.Resolution = nil
 	}
 
 	isNew := p.Created.IsZero() // restored and imported pins keep their time and salt
@@ -218,7 +221,8 @@ func (c *Cluster) changePins(ctx context.Context, pins []pinset.Pin, edit func(i
 
 	written = ops
 	for len(ops) > 0 {
-		n, bytes := 0, 0
+		n := 0
+		bytes := 0
 		for n < min(len(ops), maxOps) && bytes < maxBytes {
 			bytes += len(ops[n].Key) + len(ops[n].Value)
 			n++

@@ -200,7 +200,8 @@ func TestFailedCommitIsReturned(t *testing.T) {
 func TestSaltSpreadsPinsAndIsKept(t *testing.T) {
 	r := clustertest.New(t, 5)
 	ctx := context.Background()
-	count, salted := map[peer.ID]int{}, map[uint8]pinset.Pin{}
+	count := map[peer.ID]int{}
+	salted := map[uint8]pinset.Pin{}
 	for i := range 500 {
 		p, _, err := r.Peers[0].Pin(ctx, pinset.Pin{CID: memberstest.CID(i), Replication: pinset.Replication{Min: 2, Max: 2}})
 		memberstest.Must(t, 0, err)

@@ -99,7 +99,8 @@ func (c *Cluster) UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) e
 		for _, p := range split {
 			c.splitter.Removed(ctx, p)
 		}
-		ops, split = nil, nil
+		ops = nil
+		split = nil
 		return nil
 	}
 
@@ -224,7 +225,8 @@ func (g *removalGuard) allow(now time.Time, pins, planned, percent uint64) error
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if now.Sub(g.began) >= removalPeriod {
-		g.began, g.removed = now, 0
+		g.began = now
+		g.removed = 0
 	}
 	before := pins + g.removed
 	if total := g.removed + max(planned, 1); total > max(removalsAlways, before*percent/100) {
@@ -299,7 +301,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 		}
 
 		pause = expiryInterval
-		now, vector := c.members.CorrectedNow(), c.state.Vector()
+		now := c.members.CorrectedNow()
+		vector := c.state.Vector()
 		if maps.Equal(seen, vector) && (next.IsZero() || now.Before(next)) || !c.mayExpirePins() {
 			continue
 		}

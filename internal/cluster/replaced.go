@@ -60,7 +60,8 @@ type replacement struct {
 // findSuccessors follows a chain of replacements. It has no end if one of its pins was removed, or if
 // they form a circle, as they can after a network partition.
 func (c *Cluster) findSuccessors(ctx context.Context, r *replacement) error {
-	p, seen := r.old, cid.NewSet()
+	p := r.old
+	seen := cid.NewSet()
 	for ; p.ReplacedBy() != ""; r.steps++ {
 		next, invalid := cid.Decode(p.ReplacedBy())
 		if invalid != nil || !seen.Visit(next) {

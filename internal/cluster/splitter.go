@@ -105,7 +105,9 @@ func (a *adder) splitOptions(ctx context.Context, path string) (p pinset.Pin, is
 	item, isVersion := a.itemToContinue(p.Name)
 	last := item.Newest()
 	if p = a.asVersion(p, pinset.Pin{}); last.Split && (p.Raid == 0 || p.Raid == last.Raid) {
-		p.Split, p.Raid, p.Scale = true, last.Raid, last.Scale
+		p.Split = true
+		p.Raid = last.Raid
+		p.Scale = last.Scale
 	}
 	p.Normalise()
 	return p, isVersion, nil
@@ -137,7 +139,9 @@ func (e *peekedEntries) Next() bool {
 func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pinset.Added, error) bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	entries, progress, result := make(chan pinset.Added), make(chan pinset.Handover, 1), make(chan error, 1)
+	entries := make(chan pinset.Added)
+	progress := make(chan pinset.Handover, 1)
+	result := make(chan error, 1)
 	send := func(e pinset.Added) error {
 		select {
 		case entries <- e:

@@ -188,7 +188,8 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	}
 
 	if policy := c.Replication(); usual.value.Or(policy) != policy {
-		out.UsualReplication, out.PolicyReplication = usual.value.String(), policy.String()
+		out.UsualReplication = usual.value.String()
+		out.PolicyReplication = policy.String()
 	}
 
 	err := c.importGroup(ctx, group, o, &out)

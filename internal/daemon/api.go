@@ -45,7 +45,8 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 
 	cfg := httpapi.Config{AllowRemote: d.cfg.API.AllowRemote, Version: d.opts.Version, ClusterID: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log, Listen: []string{d.cfg.API.Listen}, WebListen: []string{d.cfg.Web.Listen}}
 	cfg.Public = d.cfg.PublicURL()
-	cfg.MetricsListen, cfg.PinningListen = d.cfg.Metrics.Listen, d.cfg.Pinning.Listen
+	cfg.MetricsListen = d.cfg.Metrics.Listen
+	cfg.PinningListen = d.cfg.Pinning.Listen
 	cfg.TokenPrefix = identity.TokenPrefix
 	for _, s := range d.cfg.API.Anonymous {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
@@ -55,7 +56,8 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	if d.opts.API == nil {
 		cfg.Socket = d.opts.Dir.Socket()
 	} else {
-		cfg.Local, local = d.opts.API, client.NewWithDialer("http://pinfold", d.opts.API.Dial)
+		cfg.Local = d.opts.API
+		local = client.NewWithDialer("http://pinfold", d.opts.API.Dial)
 	}
 
 	d.web = d.newWeb(local)
@@ -120,14 +122,19 @@ func (a apiDaemon) AdoptPin(ctx context.Context, c cid.Cid) error { return a.d.t
 // with ErrRestart, and the next start opens the new cluster. If this peer's cluster is in
 // use, Join starts a further peer instead.
 func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
-	d, invite, settings := a.d, in.Invite, in.Settings
+	d := a.d
+	invite := in.Invite
+	settings := in.Settings
 	if err := checkAPISettings(settings); err != nil {
 		return api.Joined{}, err
 	}
 
 	o := d.opts
-	o.Flags, o.Ask, o.AskText, o.ClusterName = settings, nil, nil, "" // do not ask questions here, because the user is at another terminal
-	parsed, unreadable := identity.ParseInvite(invite)                // joinAs explains a bad invite
+	o.Flags = settings
+	o.Ask = nil // do not ask questions here, because the user is at another terminal
+	o.AskText = nil
+	o.ClusterName = ""
+	parsed, unreadable := identity.ParseInvite(invite) // joinAs explains a bad invite
 	makesNewMember := unreadable == nil && parsed.Replaces == "" && in.Key == ""
 	if in.Replaces && makesNewMember {
 		return api.Joined{}, pinset.Invalid("this invite is for a new member, and you have given no saved key").

@@ -121,7 +121,8 @@ func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 	if change == nil {
 		return New(ctx, o)
 	}
-	o.Ask, o.AskText = nil, nil // the user is at another terminal
+	o.Ask = nil // the user is at another terminal
+	o.AskText = nil
 	defer o.Dir.LockConfig(ctx)()
 
 	restore, err := o.Dir.BackUpSettings()

@@ -56,7 +56,8 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 		c.Current = datadir.Dir(c.Directory) == a.d.opts.Dir
 		r := a.d.opts.peer(datadir.Dir(c.Directory))
 		if c.Current {
-			r.Daemon, c.FirstStart = a.d, a.d.isFirstStart(ctx)
+			r.Daemon = a.d
+			c.FirstStart = a.d.isFirstStart(ctx)
 		}
 
 		switch d := r.Daemon; {
@@ -65,12 +66,18 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 			if err != nil {
 				return nil, err
 			}
-			c.State, c.Title = o.Verdict.String(), o.Title
-			c.Running, c.Lends = true, d.settings.lent()
-			c.Members, c.Pins, c.Used = len(d.state.Authority().Members()), uint64(d.state.Summary().Count), d.tracker.Stats().Used
+			c.State = o.Verdict.String()
+			c.Title = o.Title
+			c.Running = true
+			c.Lends = d.settings.lent()
+			c.Members = len(d.state.Authority().Members())
+			c.Pins = uint64(d.state.Summary().Count)
+			c.Used = d.tracker.Stats().Used
 			c.Volunteer = d.follower.IsVolunteer()
 		case r.Err != nil:
-			c.State, c.Error, c.Todo = "failed", pinset.Message(r.Err), pinset.TodoOf(r.Err)
+			c.State = "failed"
+			c.Error = pinset.Message(r.Err)
+			c.Todo = pinset.TodoOf(r.Err)
 		case r.Known:
 			c.State = "starting"
 		}

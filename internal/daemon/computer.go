@@ -56,7 +56,8 @@ func (a apiDaemon) PhoneAccess(context.Context) (out api.PhoneAccess, err error)
 // SetPhoneAccess changes web.listen for all clusters of this computer, because the page switches
 // between them. Of peers that do not run, it only closes the port.
 func (a apiDaemon) SetPhoneAccess(ctx context.Context, on bool) error {
-	errs, running := []error{a.d.setPhoneAccess(ctx, on)}, []*Daemon{a.d}
+	errs := []error{a.d.setPhoneAccess(ctx, on)}
+	running := []*Daemon{a.d}
 	for _, c := range a.d.opts.Dir.LocalClusters() {
 		switch r := a.d.opts.peer(c.Dir); {
 		case c.Dir == a.d.opts.Dir:

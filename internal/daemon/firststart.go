@@ -61,8 +61,13 @@ func (o Options) forNewCluster(in api.NewCluster) (Options, error) {
 	if in.Isolated && in.Public || in.Volunteer != "" && (in.Isolated || in.Public) {
 		return o, pinset.Invalid("choose only one of public, isolated and volunteer")
 	}
-	o.Ask, o.AskText, o.Flags = nil, nil, map[string]string{}
-	o.ClusterName, o.Public, o.Isolated, o.Volunteer = in.Name, in.Public, in.Isolated, in.Volunteer
+	o.Ask = nil
+	o.AskText = nil
+	o.Flags = map[string]string{}
+	o.ClusterName = in.Name
+	o.Public = in.Public
+	o.Isolated = in.Isolated
+	o.Volunteer = in.Volunteer
 	maps.Copy(o.Flags, in.Settings)
 	if in.Volunteer != "" {
 		o.Only = in.Only
@@ -71,7 +76,8 @@ func (o Options) forNewCluster(in api.NewCluster) (Options, error) {
 		if err != nil {
 			return o, err
 		}
-		o.ClusterName, o.Flags["ipfs.public"] = cmp.Or(in.Name, source), "true"
+		o.ClusterName = cmp.Or(in.Name, source)
+		o.Flags["ipfs.public"] = "true"
 	}
 	return o, checkAPISettings(in.Settings)
 }
@@ -126,6 +132,7 @@ func PrepareFirstStart(ctx context.Context, o Options) error {
 		return nil
 	}
 
-	o.Ask, o.AskText = nil, nil
+	o.Ask = nil
+	o.AskText = nil
 	return SaveSettings(ctx, o)
 }

@@ -88,7 +88,8 @@ func (o Options) joinAs(ctx context.Context, text string, old []datadir.Cluster,
 	}
 
 	c := datadir.Cluster{Dir: o.Dir, ID: identity.ClusterID(joined.Cluster)}
-	joined.Name, joined.Directory = c.LocalName(), string(o.Dir)
+	joined.Name = c.LocalName()
+	joined.Directory = string(o.Dir)
 	if joined.Known {
 		return joined, nil
 	}

@@ -56,7 +56,8 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 	asked := map[string]string{}
 	maps.Copy(asked, o.Flags)
 	if name := o.askName(cfg); name != cfg.Name {
-		cfg.Name, asked["name"] = name, name
+		cfg.Name = name
+		asked["name"] = name
 	}
 
 	chosen := saved
@@ -65,7 +66,9 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
 			return cfg, err
 		}
-		chosen.IPFS.Node, chosen.IPFS.API, chosen.IPFS.Path = cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Path
+		chosen.IPFS.Node = cfg.IPFS.Node
+		chosen.IPFS.API = cfg.IPFS.API
+		chosen.IPFS.Path = cfg.IPFS.Path
 	}
 	if err := o.Dir.CheckOwnBlocks(cfg); err != nil {
 		return cfg, err
@@ -207,7 +210,10 @@ func (o Options) createCluster(ctx context.Context, name string, cfg config.Conf
 	case o.Public:
 		policy.Public = true
 	case o.Volunteer != "":
-		policy.Public, policy.Min, policy.Max, policy.Trash = true, 1, 1, 0
+		policy.Public = true
+		policy.Min = 1
+		policy.Max = 1
+		policy.Trash = 0
 	}
 
 	key, err := o.loadKey(cfg)

@@ -32,7 +32,9 @@ func (o Options) isolate(configs ...*config.Config) error {
 		o.Logger().Warn("this cluster is isolated, so it uses the embedded IPFS node, and ignores the setting ipfs.node", "ipfs.node", node)
 	}
 	for _, cfg := range configs {
-		cfg.IPFS.Node, cfg.IPFS.API, cfg.IPFS.Auth = "embedded", "", ""
+		cfg.IPFS.Node = "embedded"
+		cfg.IPFS.API = ""
+		cfg.IPFS.Auth = ""
 	}
 	return nil
 }
@@ -45,7 +47,8 @@ func (o Options) createClusterDir(f *identity.Founding, rendezvousKeys *identity
 		return c, err
 	}
 
-	asked, closed := map[string]string{}, map[string]string{}
+	asked := map[string]string{}
+	closed := map[string]string{}
 	for _, key := range []string{"proxy.anonymous", "api.anonymous"} {
 		if value, ok := o.Flags[key]; ok {
 			asked[key] = value // saved again, because the default has just changed

@@ -143,7 +143,10 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	}
 
 	joined.ServesStrangers = cfg.NodeKind().IgnoresPolicy && !f.Founding.Isolated()
-	files["joining"], files["peers"], files[datadir.TicketFile], files["replaces"] = nil, peers, f.Ticket, replaced
+	files["joining"] = nil
+	files["peers"] = peers
+	files[datadir.TicketFile] = f.Ticket
+	files["replaces"] = replaced
 	if o.savedKey != nil {
 		files[datadir.RestoredKeyFile] = o.savedKey
 	}
@@ -244,16 +247,20 @@ func checkEmpty(s *crdtstate.State) error {
 // join. Its very high sequence number makes it replace all earlier ones.
 func newJoinRecord(cfg config.Config, key identity.Key, cluster identity.ClusterID) ([]byte, error) {
 	r := memberRecord(cfg, key, identity.Record{}, "")
-	r.Seq, r.Incarnation = identity.LastIncarnation-1, identity.LastIncarnation-1
+	r.Seq = identity.LastIncarnation - 1
+	r.Incarnation = identity.LastIncarnation - 1
 	return r.Seal(key, cluster)
 }
 
 // memberRecord returns the given record with the settings in the configuration.
 func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipfs peer.ID) identity.Record {
 	r := have
-	r.Peer, r.Name = key.ID(), cfg.Name
-	r.Lent, r.Tags = cfg.Give.Bytes, cfg.Tags
-	r.Region, r.Household = cfg.Region, strings.ToLower(cfg.Household)
+	r.Peer = key.ID()
+	r.Name = cfg.Name
+	r.Lent = cfg.Give.Bytes
+	r.Tags = cfg.Tags
+	r.Region = cfg.Region
+	r.Household = strings.ToLower(cfg.Household)
 	r.Level = identity.OwnLevel
 	r.OpenNode = cfg.NodeKind().IgnoresPolicy
 	limits, _ := cfg.TrafficLimits() // there is no error, because the configuration was validated
@@ -262,7 +269,8 @@ func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipf
 		r.IPFSPeer = ipfs
 	}
 
-	r.Seq, r.State = max(1, r.Seq), cmp.Or(r.State, identity.Active)
+	r.Seq = max(1, r.Seq)
+	r.State = cmp.Or(r.State, identity.Active)
 	return r
 }
 

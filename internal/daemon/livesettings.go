@@ -173,7 +173,8 @@ func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warni
 		warnings = append(warnings, fmt.Sprintf("this computer holds %s, but lends only %s. It deletes the rest %s", pinset.FormatSize(used), pinset.FormatSize(give), when))
 	}
 
-	days, perDay := d.state.Authority().Policy().FillDays, d.settings.trafficLimits().PerDay()
+	days := d.state.Authority().Policy().FillDays
+	perDay := d.settings.trafficLimits().PerDay()
 	if perDay > 0 && perDay < give/days {
 		warnings = append(warnings, fmt.Sprintf("this computer lends %s, but its traffic limit is %s a day. So it gets at most %s of data, which it can fetch in %d days",
 			pinset.FormatSize(give), pinset.FormatSize(perDay), pinset.FormatSize(perDay*days), days))

@@ -87,7 +87,8 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	}
 
 	if at.Members {
-		deps.PeerListener, deps.AuthorisePeer = d.network.ListenProxy(), d.authorisePeer
+		deps.PeerListener = d.network.ListenProxy()
+		deps.AuthorisePeer = d.authorisePeer
 		deps.Quotas = d.linkQuotas
 		deps.FolderBytes = d.paths.FolderBytes
 	}

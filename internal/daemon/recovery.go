@@ -121,12 +121,14 @@ func (d *Daemon) recallSettings(have *identity.Record) error {
 
 // fillSettings copies the settings that the user has not chosen from an earlier record.
 func (d *Daemon) fillSettings(old identity.Record) error {
-	cfg, changes := d.settings.config(), map[string]string{}
+	cfg := d.settings.config()
+	changes := map[string]string{}
 	if cfg.Name == config.Defaults().Name && cfg.Name != old.Name {
 		changes["name"] = old.Name
 	}
 	if cfg.Region == "" && cfg.Household == "" && old.Domains() != nil {
-		changes["region"], changes["household"] = old.Region, old.Household
+		changes["region"] = old.Region
+		changes["household"] = old.Household
 	}
 	if len(cfg.Tags) == 0 && len(old.Tags) > 0 {
 		changes["tags"] = strings.Join(old.Tags, ",")

@@ -62,7 +62,9 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 	}
 	defer waiting.end()
 
-	o.Ask, o.AskText, o.Event = nil, nil, nil // the other hosts would wait for the answers
+	o.Ask = nil // the other hosts would wait for the answers
+	o.AskText = nil
+	o.Event = nil
 	err = o.joinOrFound(ctx, *cfg, waiting)
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", ErrStoppedWaiting, ctx.Err())
@@ -81,7 +83,8 @@ func (o Options) joinOrFound(ctx context.Context, cfg config.Config, waiting *wa
 		return err
 	}
 	network := o.network(cfg, key, o.publicNodes(cfg))
-	network.Secret, network.Hosts = cfg.SharedSecret(), cfg.Hosts()
+	network.Secret = cfg.SharedSecret()
+	network.Hosts = cfg.Hosts()
 
 	for {
 		invite, err := gossip.AwaitInvite(ctx, network, waiting.forHosts)
@@ -141,7 +144,8 @@ func (o Options) beginWaiting() (*waitingPeer, error) {
 		})
 	}
 
-	w.server.Handler, w.server.ReadHeaderTimeout = mux, httpserver.HeaderTimeout
+	w.server.Handler = mux
+	w.server.ReadHeaderTimeout = httpserver.HeaderTimeout
 	w.serving.Go(func() { _ = w.server.Serve(listeners[0].Listener) }) // returns when end is called
 	return w, nil
 }
@@ -177,7 +181,8 @@ func (w *waitingPeer) tell(title string, todo pinset.Todo) {
 		return
 	}
 
-	f.Title, f.Todo = title, todo
+	f.Title = title
+	f.Todo = todo
 	w.finding.Store(&f)
 	w.log.Warn(title, "do", todo.Advice)
 }

@@ -72,7 +72,8 @@ func (o Options) sharedDisk(ctx context.Context, cfg config.Config) (s sharedDis
 			if !sameDisk(own.Free, repo.Free) {
 				continue
 			}
-			counted[node], s.room = true, s.room+repo.Used
+			counted[node] = true
+			s.room = s.room + repo.Used
 		}
 		s.others += cfg.Give.Bytes
 	}
@@ -180,7 +181,8 @@ func (w *diskWatch) measure(ctx context.Context) {
 }
 
 func (w *diskWatch) health() []health.Finding {
-	s, give := w.last.Load(), w.d.settings.lent()
+	s := w.last.Load()
+	give := w.d.settings.lent()
 	if s == nil || s.check(give) == nil {
 		return nil
 	}

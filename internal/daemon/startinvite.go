@@ -21,7 +21,8 @@ func JoinOnce(ctx context.Context, o Options, invite string) error {
 		o.KeepTrying = true
 		return o.joinOnce(ctx, invite)
 	}
-	o.Flags, o.KeepTrying = nil, false // the flags are for the peer in o.Dir, and Up applies them
+	o.Flags = nil // the flags are for the peer in o.Dir, and Up applies them
+	o.KeepTrying = false
 	if err := o.joinOnce(ctx, invite); err != nil && ctx.Err() == nil {
 		o.Logger().Warn("pinfold starts without using the invite in "+InviteEnv, "err", err, "do", pinset.HintOf(err))
 	}

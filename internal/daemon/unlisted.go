@@ -12,7 +12,8 @@ func (d *Daemon) openUnlisted() part {
 		SplitPins: d.status.SplitPins, ChangePins: d.cluster.ChangePins, AsAdder: d.members.AsAdder, GC: d.cluster.GC,
 	}
 	if node, ok := d.node.Node.(*ipfsnode.Node); ok {
-		cfg.Folder, cfg.Dir = node, d.opts.Dir.Blocks(d.cfg)
+		cfg.Folder = node
+		cfg.Dir = d.opts.Dir.Blocks(d.cfg)
 	}
 	finder := unlisted.New(cfg)
 	return part{name: "unlisted", run: finder.Run, routes: unlisted.Routes(finder), health: finder.Health}

@@ -46,7 +46,8 @@ func TestDecide(t *testing.T) {
 		{"changed long ago", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Age: old}, Verdict{Reason: KeptByOthers}},
 		{"changed, and accepted", Facts{Claim: Pinned, Confirmed: true, Holders: 1, Changed: true, Consent: true}, Verdict{Reason: KeptByOthers}},
 	} {
-		tc.facts.Trash, tc.facts.Keep = 3*day, week
+		tc.facts.Trash = 3 * day
+		tc.facts.Keep = week
 		if got := Decide(tc.facts); got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
 		}

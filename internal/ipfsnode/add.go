@@ -109,13 +109,16 @@ func metadataOf(f files.Node) (e pinset.Added) {
 		e.Mode = "0" + strconv.FormatUint(uint64(mode), 8)
 	}
 	if mtime := f.ModTime(); !mtime.IsZero() {
-		e.Mtime, e.MtimeNsecs = mtime.Unix(), mtime.Nanosecond()
+		e.Mtime = mtime.Unix()
+		e.MtimeNsecs = mtime.Nanosecond()
 	}
 	return e
 }
 
 func (a *adder) send(e pinset.Added) error {
-	e.Mode, e.Mtime, e.MtimeNsecs = a.metadata.Mode, a.metadata.Mtime, a.metadata.MtimeNsecs
+	e.Mode = a.metadata.Mode
+	e.Mtime = a.metadata.Mtime
+	e.MtimeNsecs = a.metadata.MtimeNsecs
 	a.stopped = a.stopped || !a.yield(e, nil)
 	if a.stopped {
 		return errStopped

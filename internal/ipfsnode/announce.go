@@ -158,7 +158,8 @@ func (a *announcer) announcePins(ctx context.Context, p *provider.SweepingProvid
 func (a *announcer) announceAll(ctx context.Context, p *provider.SweepingProvider, keys *keystore.ResettableKeystore) error {
 	a.opened = dagwalk.Set{}
 	ctx, cancel := context.WithCancel(ctx)
-	pinned, listed := make(chan cid.Cid), make(chan error, 1)
+	pinned := make(chan cid.Cid)
+	listed := make(chan error, 1)
 	go func() {
 		defer close(pinned)
 		listed <- a.announcePins(ctx, p, a.offeredPins(ctx), func(c cid.Cid) bool {

@@ -14,7 +14,8 @@ import (
 )
 
 func TestCollectsADayAfterAnUnpin(t *testing.T) {
-	n, ctx := testNode(t), t.Context()
+	n := testNode(t)
+	ctx := t.Context()
 	stored := func(seed uint64, pin string) cid.Cid {
 		return add(t, n, file(noise(seed, 1000)), pinset.AddOptions{}, pin)
 	}

@@ -55,7 +55,8 @@ func child(dir string) error {
 	ctx := context.Background()
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		verb, rest, _ := strings.Cut(in.Text(), " ")
-		out, err := "", error(nil)
+		out := ""
+		err := error(nil)
 		switch verb {
 		case "connect":
 			err = n.Connect(ctx, rest)

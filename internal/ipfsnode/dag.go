@@ -103,7 +103,8 @@ func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, comple
 	}
 
 	sizes := map[cid.Cid]uint64{} // of the finished blocks with links, so that a repeated part of the DAG is read only once
-	path, complete := []level{{links: []dagwalk.Ref{{CID: root}}}}, true
+	path := []level{{links: []dagwalk.Ref{{CID: root}}}}
+	complete = true
 	for ctx.Err() == nil {
 		at := &path[len(path)-1]
 		if len(at.links) == 0 {

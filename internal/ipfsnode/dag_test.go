@@ -48,7 +48,8 @@ func (p modelDAG) whole(c cid.Cid) bool {
 
 // The DAGs are random, have many shared blocks, and then a missing one.
 func TestDAGWalksAgainstAModel(t *testing.T) {
-	rnd, n := rand.New(rand.NewPCG(3, 4)), testNode(t)
+	rnd := rand.New(rand.NewPCG(3, 4))
+	n := testNode(t)
 	for round := range 20 {
 		p := modelDAG{map[cid.Cid][]cid.Cid{}, map[cid.Cid]int{}}
 		ss := n.store.NewSession()

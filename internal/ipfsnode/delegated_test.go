@@ -46,7 +46,8 @@ func TestDelegatedRouterFindsProvider(t *testing.T) {
 
 	n := testNode(t, func(c *Config) {
 		c.Nodes = publicnodes.New(peer.AddrInfo{ID: bootstrap.swarm.host.ID(), Addrs: bootstrap.swarm.host.Addrs()})
-		c.Records, c.Delegated = dssync.MutexWrap(ds.NewMapDatastore()), []string{broken.URL, router.URL}
+		c.Records = dssync.MutexWrap(ds.NewMapDatastore())
+		c.Delegated = []string{broken.URL, router.URL}
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

@@ -12,7 +12,8 @@ import (
 // The disk quota is charged with Distinct, so it must be known without reading the files again.
 func TestFolderCountsRepeatedFilesOnce(t *testing.T) {
 	t.Parallel()
-	n, data := testNode(t), noise(7, 300_000)
+	n := testNode(t)
+	data := noise(7, 300_000)
 	for _, opts := range []pinset.AddOptions{{}, {CIDVersion: 1}, {CIDVersion: 1, Wrap: true}} {
 		days := map[string]files.Node{}
 		for i := range 12 {

@@ -92,7 +92,8 @@ func TestBlocksBelowALostBlockOfFoundDataAreFound(t *testing.T) {
 
 func TestBlocksThatWereCopiedInAreFound(t *testing.T) {
 	t.Parallel()
-	dir, other := t.TempDir(), testNode(t)
+	dir := t.TempDir()
+	other := testNode(t)
 	blocks := filepath.Join(dir, "blocks")
 	root := add(t, other, file([]byte("from another disk")), pinset.AddOptions{}, "x")
 	n := nodeOn(t, dir, blocks)
@@ -112,7 +113,8 @@ func TestBlocksThatWereCopiedInAreFound(t *testing.T) {
 
 func TestBackupOfTheDataDirectoryIsStale(t *testing.T) {
 	t.Parallel()
-	dir, blocks := t.TempDir(), filepath.Join(t.TempDir(), "blocks")
+	dir := t.TempDir()
+	blocks := filepath.Join(t.TempDir(), "blocks")
 	n := nodeOn(t, dir, blocks)
 	add(t, n, file([]byte("a")), pinset.AddOptions{}, "a")
 	check(t, n.Close())

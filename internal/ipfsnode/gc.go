@@ -185,7 +185,9 @@ func (n *Node) makeSpace(ctx context.Context) {
 	g := &n.autoGC
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	start, garbage, count := time.Now(), n.garbage.Load(), 0
+	start := time.Now()
+	garbage := n.garbage.Load()
+	count := 0
 	if garbage == g.garbage && n.store.Taken() <= g.used+n.cfg.StorageMax()/100 {
 		return
 	}
@@ -201,7 +203,8 @@ func (n *Node) makeSpace(ctx context.Context) {
 		count++
 	}
 
-	g.garbage, g.used = garbage, n.store.Taken()
+	g.garbage = garbage
+	g.used = n.store.Taken()
 	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }
 

@@ -42,7 +42,8 @@ func TestFetchOverWebSocket(t *testing.T) {
 func TestHTTPSProviders(t *testing.T) {
 	tiertest.Second(t, "waits in real time")
 	t.Parallel()
-	source, member := testNode(t), testNode(t).swarm.host
+	source := testNode(t)
+	member := testNode(t).swarm.host
 	root := add(t, source, file(noise(1, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
 	var requests atomic.Int32
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,7 +66,8 @@ func TestHTTPSProviders(t *testing.T) {
 
 	n := testNode(t, func(c *Config) {
 		c.Nodes = publicnodes.New(peer.AddrInfo{ID: member.ID(), Addrs: member.Addrs()})
-		c.Records, c.Delegated = dssync.MutexWrap(ds.NewMapDatastore()), []string{router.URL}
+		c.Records = dssync.MutexWrap(ds.NewMapDatastore())
+		c.Delegated = []string{router.URL}
 		c.Allowed = func(id peer.ID) bool { return id == member.ID() }
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

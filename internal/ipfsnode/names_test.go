@@ -77,7 +77,8 @@ func TestResolveDNSLink(t *testing.T) {
 }
 
 func TestNodeKeepsTheBestNameRecord(t *testing.T) {
-	n, ctx := testNode(t), t.Context()
+	n := testNode(t)
+	ctx := t.Context()
 	key, _, _ := crypto.GenerateEd25519Key(nil)
 	forger, _, _ := crypto.GenerateEd25519Key(nil)
 	id, _ := peer.IDFromPrivateKey(key)

@@ -77,7 +77,8 @@ func connect(t testing.TB, a, b ipfsclient.Swarm) {
 func noise(seed uint64, n int) []byte {
 	b := make([]byte, n)
 	var key [32]byte
-	key[0], key[1] = byte(seed), byte(seed>>8)
+	key[0] = byte(seed)
+	key[1] = byte(seed >> 8)
 	rand.NewChaCha8(key).Read(b)
 	return b
 }
@@ -205,7 +206,8 @@ func TestPinFetchesFromAnotherNode(t *testing.T) {
 		if p.Blocks != last.Blocks+1 {
 			t.Errorf("progress %+v after %+v", p, last)
 		}
-		last, calls = p, calls+1
+		last = p
+		calls = calls + 1
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -291,7 +293,8 @@ func TestDirectoryIsLocked(t *testing.T) {
 }
 
 func TestNodeRefusesToStartWithoutItsDisk(t *testing.T) {
-	dir, disk := t.TempDir(), filepath.Join(t.TempDir(), "disk")
+	dir := t.TempDir()
+	disk := filepath.Join(t.TempDir(), "disk")
 	if err := os.Mkdir(disk, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -92,7 +92,8 @@ func (n *Node) ownFolder() error {
 		return store.DiskError(n.cfg.Blocks, err)
 	}
 
-	n.folder.start, n.folder.compact = start, last.Compact
+	n.folder.start = start
+	n.folder.compact = last.Compact
 	if err := n.renewList(); err != nil { // a nearly full disk must not keep the node from starting
 		n.cfg.Log.Warn("cannot write the list of pins next to the blocks, will retry", "err", err)
 	}

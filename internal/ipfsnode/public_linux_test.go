@@ -75,8 +75,11 @@ func TestPublicNetwork(t *testing.T) {
 
 	var public atomic.Bool
 	n := testNode(t, func(c *Config) {
-		c.Listen, c.Allowed = []ma.Multiaddr{ma.StringCast("/ip4/11.3.0.1/tcp/4001")}, func(peer.ID) bool { return false }
-		c.Nodes, c.Records, c.Public = publicnodes.New(bootstrap...), dssync.MutexWrap(ds.NewMapDatastore()), public.Load
+		c.Listen = []ma.Multiaddr{ma.StringCast("/ip4/11.3.0.1/tcp/4001")}
+		c.Allowed = func(peer.ID) bool { return false }
+		c.Nodes = publicnodes.New(bootstrap...)
+		c.Records = dssync.MutexWrap(ds.NewMapDatastore())
+		c.Public = public.Load
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan error)

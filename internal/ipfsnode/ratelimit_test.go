@@ -23,7 +23,8 @@ func TestRateLimit(t *testing.T) {
 		{"fast", 1 << 30, 1 << 20, 10 << 10, 9*time.Second + 750*time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l, start := newLimiter(tc.perSecond), time.Now()
+			l := newLimiter(tc.perSecond)
+			start := time.Now()
 			for range tc.times {
 				if err := waitBytes(t.Context(), l, tc.size); err != nil {
 					t.Fatal(err)

@@ -43,7 +43,8 @@ func TestSlowMachineFetchesManySmallBlocks(t *testing.T) {
 
 		for len(slow.lines) > 0 {
 			line, _ := slow.next(t)
-			done, progress = done || strings.HasPrefix(line, "done pin"), time.Now()
+			done = done || strings.HasPrefix(line, "done pin")
+			progress = time.Now()
 		}
 
 		if time.Since(progress) > 30*time.Second {

@@ -41,7 +41,8 @@ func TestNetworkStats(t *testing.T) {
 func TestExchangedBytesOfMembersAndOthers(t *testing.T) {
 	tiertest.Second(t, "waits in real time")
 	t.Parallel()
-	a, b := testNode(t), testNode(t, func(c *Config) { c.Allowed = func(peer.ID) bool { return false } })
+	a := testNode(t)
+	b := testNode(t, func(c *Config) { c.Allowed = func(peer.ID) bool { return false } })
 	connect(t, b, a)
 	root := add(t, a, file(noise(50, 3<<20)), pinset.AddOptions{CIDVersion: 1}, "x")
 	if err := b.Pin(t.Context(), root, pinset.PinOptions{Name: "y"}); err != nil {

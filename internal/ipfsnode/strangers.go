@@ -60,7 +60,8 @@ func (s *strangerServer) start() *server.Server {
 func (s *strangerServer) close() {
 	s.mu.Lock()
 	srv := s.server
-	s.server, s.closed = nil, true
+	s.server = nil
+	s.closed = true
 	s.mu.Unlock()
 	if srv != nil {
 		srv.Close()

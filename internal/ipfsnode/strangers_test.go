@@ -15,7 +15,8 @@ import (
 func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
 	member, stranger := testNode(t), testNode(t)
 	source := testNode(t, func(c *Config) {
-		c.SendRate, c.Public = 64<<10, func() bool { return true }
+		c.SendRate = 64 << 10
+		c.Public = func() bool { return true }
 		c.Allowed = func(id peer.ID) bool { return id == member.swarm.host.ID() }
 	})
 	connect(t, member, source)
@@ -46,7 +47,8 @@ func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
 		}
 	}
 
-	root, began := add(t, source, file(wanted), pinset.AddOptions{}, "wanted"), time.Now()
+	root := add(t, source, file(wanted), pinset.AddOptions{}, "wanted")
+	began := time.Now()
 	if got := read(t, member, "/ipfs/"+root.String()); !bytes.Equal(got, wanted) || time.Since(began) > 5*time.Second {
 		t.Errorf("the member has got %d bytes in %s", len(got), time.Since(began))
 	}

@@ -122,7 +122,9 @@ func (cfg Config) isOffered(st blockstore.Blockstore, c cid.Cid) bool {
 // does not have a block. The default is too short for slow machines.
 func dontHaveTimeout() *client.DontHaveTimeoutConfig {
 	cfg := client.DefaultDontHaveTimeoutConfig()
-	cfg.DontHaveTimeout, cfg.MinTimeout, cfg.MaxTimeout = 30*time.Second, 30*time.Second, 2*time.Minute
+	cfg.DontHaveTimeout = 30 * time.Second
+	cfg.MinTimeout = 30 * time.Second
+	cfg.MaxTimeout = 2 * time.Minute
 	return cfg
 }
 

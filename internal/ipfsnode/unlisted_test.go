@@ -65,7 +65,9 @@ func TestUnknownDataIsNeverGarbage(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			old, blocks, data := t.TempDir(), filepath.Join(t.TempDir(), "blocks"), noise(1, 600_000)
+			old := t.TempDir()
+			blocks := filepath.Join(t.TempDir(), "blocks")
+			data := noise(1, 600_000)
 			check(t, nodeOn(t, old, blocks).Close())
 			dirs := map[string]string{"new": t.TempDir(), "stopped": copyOf(t, old)}
 			n := nodeOn(t, old, blocks)
@@ -103,7 +105,8 @@ func TestFoundDataStaysUntilItIsForgotten(t *testing.T) {
 	t.Parallel()
 	blocks := filepath.Join(t.TempDir(), "blocks")
 	n := nodeOn(t, t.TempDir(), blocks)
-	kept, deleted := add(t, n, file([]byte("a")), pinset.AddOptions{}, "a"), add(t, n, file([]byte("b")), pinset.AddOptions{}, "b")
+	kept := add(t, n, file([]byte("a")), pinset.AddOptions{}, "a")
+	deleted := add(t, n, file([]byte("b")), pinset.AddOptions{}, "b")
 	check(t, n.Close())
 	check(t, nodeOn(t, t.TempDir(), blocks).Close()) // the names also survive a second new computer
 	n = nodeOn(t, t.TempDir(), blocks)
@@ -147,7 +150,8 @@ func TestFoundDataHasItsLatestName(t *testing.T) {
 func TestOwnGarbageIsNotFoundAfterARestart(t *testing.T) {
 	t.Parallel()
 	for _, crash := range []bool{false, true} {
-		dir, blocks := t.TempDir(), filepath.Join(t.TempDir(), "blocks")
+		dir := t.TempDir()
+		blocks := filepath.Join(t.TempDir(), "blocks")
 		n := nodeOn(t, dir, blocks)
 		add(t, n, file([]byte("a")), pinset.AddOptions{}, "a")
 		check(t, n.Unpin(t.Context(), add(t, n, file([]byte("b")), pinset.AddOptions{}, "b"), pinset.Recursive))

@@ -18,7 +18,8 @@ import (
 // badSector makes each read of a block's file fail with an I/O error, until the result is called.
 func badSector(t *testing.T, n *Node, c cid.Cid) (heal func()) {
 	t.Helper()
-	path, saved := blockFile(n, c), t.TempDir()+"/block"
+	path := blockFile(n, c)
+	saved := t.TempDir() + "/block"
 	if err := errors.Join(os.Rename(path, saved), os.Symlink("/proc/self/mem", path)); err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +64,8 @@ func TestUnreadableBlockIsReplaced(t *testing.T) {
 }
 
 func TestErrorThatPassesCostsNoData(t *testing.T) {
-	n, data := testNode(t), noise(52, 1<<20)
+	n := testNode(t)
+	data := noise(52, 1<<20)
 	root := add(t, n, file(data), pinset.AddOptions{CIDVersion: 1}, "x")
 	heal := badSector(t, n, root)
 	wantIncomplete(t, n, root)

@@ -60,7 +60,8 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 }
 
 func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
-	damaged, unreadable := 0, error(nil)
+	damaged := 0
+	unreadable := error(nil)
 	for c, err := range n.store.All(ctx) {
 		if err != nil {
 			return err
@@ -126,7 +127,8 @@ func (n *Node) checkPins(ctx context.Context) error {
 		return err
 	}
 
-	lost, failed := false, false
+	lost := false
+	failed := false
 	defer func() {
 		if lost && n.cfg.Tracker != nil {
 			n.cfg.Tracker.PinsLost()
@@ -141,7 +143,8 @@ func (n *Node) checkPins(ctx context.Context) error {
 				err = n.pins.markIncomplete(r.cid)
 				lost = true
 			default:
-				failed, err = true, ctx.Err()
+				failed = true
+				err = ctx.Err()
 			}
 		}
 		if err != nil {

@@ -201,7 +201,8 @@ func TestDocumentsNameRealTests(t *testing.T) {
 		}
 
 		for _, at := range testName.FindAllSubmatchIndex(text, -1) {
-			name, next := string(text[at[2]:at[3]]), inPackage.FindSubmatch(text[at[3]:])
+			name := string(text[at[2]:at[3]])
+			next := inPackage.FindSubmatch(text[at[3]:])
 			if next == nil {
 				t.Errorf("%s does not say in which package %s is", document, name)
 			} else if dir := string(next[1]); !hasTest(t, dir, name) {

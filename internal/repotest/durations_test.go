@@ -96,7 +96,8 @@ func checkTypes(t *testing.T) (fset *token.FileSet, all []*ast.File, info *types
 		t.Fatal("go list: ", err)
 	}
 
-	fset, info = token.NewFileSet(), &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
+	fset = token.NewFileSet()
+	info = &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
 	compiled := map[string]string{}
 	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(pkg string) (io.ReadCloser, error) { return os.Open(compiled[pkg]) })}
 	for line := range strings.Lines(string(list)) { // each package follows its imports

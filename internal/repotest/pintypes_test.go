@@ -72,7 +72,8 @@ func readTypeMarks(t *testing.T) typeMarks {
 			}
 			for i, value := range spec.Values {
 				if lit, ok := value.(*ast.BasicLit); ok && lit.Kind == token.STRING {
-					marks[spec.Names[i].Name], marks[lit.Value] = true, true
+					marks[spec.Names[i].Name] = true
+					marks[lit.Value] = true
 				}
 			}
 		}

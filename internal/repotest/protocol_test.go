@@ -134,7 +134,8 @@ func TestProtocolDeltaExample(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	rest, head := node.Data(), 0
+	rest := node.Data()
+	head := 0
 	for {
 		num, typ, n := protowire.ConsumeTag(rest[head:])
 		if num == 100 {

@@ -5,7 +5,8 @@ import "slices"
 
 // Nearest returns the word in a list that is most similar to the given word, or "".
 func Nearest(given string, possible []string) string {
-	best, dist := "", 4
+	best := ""
+	dist := 4
 	for _, p := range possible {
 		if d := editDistance(given, p); d < dist && 2*d < len(p) {
 			best, dist = p, d
@@ -16,13 +17,15 @@ func Nearest(given string, possible []string) string {
 
 // editDistance returns the Damerau-Levenshtein distance of two texts, counted in bytes.
 func editDistance(a, b string) int {
-	row, above := make([]int, len(b)+1), make([]int, len(b)+1)
+	row := make([]int, len(b)+1)
+	above := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
 
 	for i := range len(a) {
-		prev, before := row[0], slices.Clone(row)
+		prev := row[0]
+		before := slices.Clone(row)
 		row[0] = i + 1
 		for j := range len(b) {
 			cost := 1

@@ -109,7 +109,8 @@ func TestIdleTimeout(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, end := context.WithCancel(t.Context())
 				defer end()
-				began, got := time.Now(), 0
+				began := time.Now()
+				got := 0
 				for _, err := range WithIdleTimeout(5*time.Second, end, paced(ctx, tc.first, tc.then)) {
 					if err != nil {
 						if tc.want == 3 || pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(err.Error(), "no answer within 5 seconds") {

@@ -132,7 +132,8 @@ func TestQueueListsRunningAndWaitingJobs(t *testing.T) {
 			p := pinAt(testCID(n), "x")
 			p.Size = 100_000_000
 			if n < 4 {
-				p.Owner, p.Priority = "alice", pinset.PriorityBulk
+				p.Owner = "alice"
+				p.Priority = pinset.PriorityBulk
 			}
 			r.sets.pin(p)
 		}

@@ -36,7 +36,8 @@ func holdingRig(t *testing.T, p pinset.Pin) *rig {
 }
 
 func TestLastCopyOutsideAHouseholdWaitsForItsSuccessor(t *testing.T) {
-	c, home := testCID(1), []string{"", "one"}
+	c := testCID(1)
+	home := []string{"", "one"}
 	for name, release := range map[string]func(*rig){
 		"it confirms":  func(r *rig) { r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self }) },
 		"it refuses":   func(r *rig) { r.sets.setRefusals(c, elsewhere) },
@@ -92,7 +93,8 @@ func TestFullMirrorTakesRequiredCopies(t *testing.T) {
 func TestMirrorDoesNotConfirmInPlaceOfAShardsHolder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		shard := pinAt(testCID(1), "x")
-		shard.Raid, shard.Shard = pinset.UsualRaid, 1
+		shard.Raid = pinset.UsualRaid
+		shard.Shard = 1
 		r := holdingRig(t, shard)
 		r.sets.setView(
 			allocation.Member{ID: self, Cap: 1000, State: allocation.Draining},

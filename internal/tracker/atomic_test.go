@@ -28,7 +28,8 @@ func TestConcurrentReportsAreSnapshots(t *testing.T) {
 
 		// The reader wakes in the same instants as the tracker's loops.
 		var reader sync.WaitGroup
-		outages, missingAt := 0, map[uint64]int{}
+		outages := 0
+		missingAt := map[uint64]int{}
 		reader.Go(func() {
 			for range 120 {
 				time.Sleep(5 * time.Second)
@@ -90,7 +91,9 @@ func TestCopyIsNotConfirmedWhileItIsReclaimed(t *testing.T) {
 
 // remnantRig returns a rig that is not running. Of the parent, only the remnant of 100 kB exists.
 func remnantRig(t *testing.T) (r *rig, parent, kept cid.Cid) {
-	r, parent, kept = newRig(t), testCID(1), testCID(2)
+	r = newRig(t)
+	parent = testCID(1)
+	kept = testCID(2)
 	r.node = r.world.Node()
 	r.deps = func(d *Deps) { d.Node = halfDeadNode{r.node, map[cid.Cid]uint64{parent: 2 * mb}} }
 	r.cfg.Remnants = oneRemnant{Wrapper: remnant.Wrapper{Root: kept}, Bytes: 100_000}

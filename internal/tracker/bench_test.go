@@ -58,7 +58,8 @@ func TestMemory(t *testing.T) {
 
 			r.stop()
 			runtime.KeepAlive(r)
-			r.Tracker, r.stop = nil, nil
+			r.Tracker = nil
+			r.stop = nil
 			if used := int(running) - int(heapBytes()); used > tc.most*n+1<<20 {
 				t.Errorf("%d bytes per item, at most %d", used/n, tc.most)
 			} else {

@@ -50,7 +50,8 @@ func TestWrongReportsCostNoCopy(t *testing.T) {
 func TestHoldersCanConfirmOnDifferentDays(t *testing.T) {
 	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
-		c, online := testCID(1), other
+		c := testCID(1)
+		online := other
 		r := surplusRig(t, c, func(_ cid.Cid, id peer.ID) (bool, error) {
 			if id != online {
 				return false, errors.New("not connected")
@@ -120,7 +121,8 @@ func (h readingHolders) Confirm(ctx context.Context, id peer.ID, cids []cid.Cid)
 func TestCopyGoesSoonAfterTheHoldersHaveReadTheirs(t *testing.T) {
 	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
-		c, r := testCID(1), newRig(t, self, other, third)
+		c := testCID(1)
+		r := newRig(t, self, other, third)
 		r.cfg.GracePeriod = func() time.Duration { return 10 * time.Second }
 		until := time.Now().Add(5 * time.Hour)
 		r.deps = func(d *Deps) { d.Holders = readingHolders{d.Holders, until} }
@@ -179,7 +181,8 @@ func TestOnlyCopiesThatStayAreConfirmed(t *testing.T) {
 // It then stays offline, so that its old report still counts.
 func TestConfirmationEndsWhenThisPeerConfirms(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, online := testCID(1), other
+		c := testCID(1)
+		online := other
 		r := surplusRig(t, c, func(_ cid.Cid, id peer.ID) (bool, error) {
 			if id != online {
 				return false, errors.New("not connected")

@@ -14,7 +14,8 @@ import (
 func TestConcurrentChangeDuringWork(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
-		r.cfg.Fetches, r.cfg.ResyncInterval = 1, time.Minute
+		r.cfg.Fetches = 1
+		r.cfg.ResyncInterval = time.Minute
 		r.start()
 		defer r.stop()
 

@@ -155,7 +155,8 @@ func TestMembershipMovesItemsAndBackMovesNothing(t *testing.T) {
 		digest := r.Report().View
 		r.sets.setMembers(self, other)
 		settle(time.Hour)
-		rep, s := r.Report(), r.Stats()
+		rep := r.Report()
+		s := r.Stats()
 		switch {
 		case !rep.Ready:
 			t.Error("after a join: rep.Ready = false, want true")

@@ -54,7 +54,8 @@ func TestHalfDeadFoldersLeaveTheirSpaceToOthers(t *testing.T) {
 			t.Errorf("%d fetches use %d bytes and reserve %d, want 10 with about 10 MB each", s.Fetching, s.Used, s.Reserved)
 		}
 
-		measured, unmeasured := pinAt(testCID(100), "alive"), pinAt(testCID(101), "alive")
+		measured := pinAt(testCID(100), "alive")
+		unmeasured := pinAt(testCID(101), "alive")
 		measured.Size = 9 * gb
 		r.sets.pin(measured)
 		settle(time.Second)
@@ -72,7 +73,8 @@ func TestEndlessDAGGivesItsSpaceBack(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				r := newKuboLikeRig(t)
 				endless, honest := pinAt(testCID(1), "endless"), pinAt(testCID(2), "honest")
-				endless.Size, honest.Size = claimed, 60*mb
+				endless.Size = claimed
+				honest.Size = 60 * mb
 				r.world.SimulatedDAG = func(c cid.Cid) (pinset.Progress, bool) {
 					if c == endless.CID {
 						return sized(1000*gb, nil)(c)

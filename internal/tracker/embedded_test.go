@@ -74,7 +74,8 @@ const embeddedLent = 6 << 20
 
 func newLentNode(t *testing.T) *lentNode {
 	l := &lentNode{rig: newRig(t), t: t, embedded: embeddedNode(t)}
-	l.store, l.cfg.Lent = mapStore(), func() uint64 { return embeddedLent }
+	l.store = mapStore()
+	l.cfg.Lent = func() uint64 { return embeddedLent }
 	l.deps = func(d *Deps) { d.Node = l.embedded }
 	return l
 }
@@ -100,14 +101,16 @@ func (l *lentNode) look(end <-chan struct{}) {
 // A real embedded node never stores more than the disk quota plus
 // what its owner adds. The test checks this continuously, with known and unknown sizes.
 func TestAnEmbeddedNodeNeverHasAByteTooMuch(t *testing.T) {
-	source, l := embeddedNode(t), newLentNode(t)
+	source := embeddedNode(t)
+	l := newLentNode(t)
 	rng := rand.NewChaCha8([32]byte{1})
 	dice := rand.New(rng)
 	sizes := []int{}
 	var cids []cid.Cid
 	for range 160 {
 		size := 1000 + dice.IntN(1<<(10+dice.IntN(11)))
-		sizes, cids = append(sizes, size), append(cids, bringIn(t, source, rng, size, "x"))
+		sizes = append(sizes, size)
+		cids = append(cids, bringIn(t, source, rng, size, "x"))
 	}
 
 	id, err := source.Identity(t.Context())
@@ -154,8 +157,10 @@ func TestRepairOfDamagedPinsStaysWithinQuota(t *testing.T) {
 	tiertest.Second(t, "a long virtual time passes")
 	const size, lent = 10 << 20, 60 << 20
 	dir := t.TempDir()
-	node, r := embeddedNodeIn(t, dir), newRig(t)
-	r.store, r.cfg.Lent = mapStore(), func() uint64 { return lent }
+	node := embeddedNodeIn(t, dir)
+	r := newRig(t)
+	r.store = mapStore()
+	r.cfg.Lent = func() uint64 { return lent }
 	r.deps = func(d *Deps) { d.Node = node }
 	r.start()
 	defer r.stop()

@@ -210,7 +210,8 @@ func failAt(t *testing.T, b *injectedFault) (struck bool) {
 func TestPinThatReturnsDuringALedgerWriteKeepsItsCopy(t *testing.T) {
 	for n := range int64(4) {
 		synctest.Test(t, func(t *testing.T) {
-			r, p := newRig(t, self, other), pinAt(testCID(1), "back", self)
+			r := newRig(t, self, other)
+			p := pinAt(testCID(1), "back", self)
 			r.node = r.world.Node()
 			r.start()
 			defer func() { r.stop() }()

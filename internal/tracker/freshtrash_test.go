@@ -85,7 +85,9 @@ func TestOnlyFreshTrashGivesWay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r, removed, next := tightRig(t, 1), newPin(testCID(1)), sizedPin(2, 1024)
+				r := tightRig(t, 1)
+				removed := newPin(testCID(1))
+				next := sizedPin(2, 1024)
 				tc.before(r, removed)
 				r.sets.unpin(removed.CID, "")
 				settle(10 * time.Minute)
@@ -108,7 +110,9 @@ func rescuedPin(c cid.Cid) pinset.Pin {
 
 func TestRemovedRescueStaysForAnHour(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, removed, next := tightRig(t, 1), rescuedPin(testCID(1)), sizedPin(2, 1024)
+		r := tightRig(t, 1)
+		removed := rescuedPin(testCID(1))
+		next := sizedPin(2, 1024)
 		r.sets.pin(removed)
 		settle(2 * time.Hour)
 		r.sets.pin(next)
@@ -246,7 +250,9 @@ func TestOldestFreshTrashGivesWayFirst(t *testing.T) {
 func TestDeleteFreshTrashLeavesEverythingElse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := tightRig(t, 10)
-		fresh, old, pinned := rescuedPin(testCID(1)), pinAt(testCID(2), "x", self), newPin(testCID(3))
+		fresh := rescuedPin(testCID(1))
+		old := pinAt(testCID(2), "x", self)
+		pinned := newPin(testCID(3))
 		r.sets.pin(fresh, old, pinned)
 		settle(time.Minute)
 		r.sets.unpin(fresh.CID, "")
@@ -280,7 +286,8 @@ func TestFreshTrashGivesWayOnAFullDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := collectingRig(t)
 		r.node = r.world.NodeWith(ipfsclienttest.Config{Disk: gb + 100*mb})
-		r.cfg.Lent, r.cfg.Reserve = func() uint64 { return 120*mb + mb/2 }, gb
+		r.cfg.Lent = func() uint64 { return 120*mb + mb/2 }
+		r.cfg.Reserve = gb
 		r.start().trash(testCID(1))
 
 		r.sets.pin(sizedPin(2, 60*mb))
@@ -357,7 +364,8 @@ func TestUploadFitsOnItsSecondTry(t *testing.T) {
 // Kubo collects no garbage until an add has ended.
 func TestImportDoesNotWaitForAGarbageCollection(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, ended := collectingRig(t), make(chan struct{})
+		r := collectingRig(t)
+		ended := make(chan struct{})
 		r.cfg.CollectGarbage = func(ctx context.Context) error {
 			<-ended
 			return r.collectGarbage(ctx)
@@ -429,7 +437,8 @@ type sharingNode struct{ Node }
 
 func (n sharingNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	stat, err := n.Node.RepoStat(ctx)
-	stat.Used, stat.Exact = min(stat.Used, 70*mb), true
+	stat.Used = min(stat.Used, 70*mb)
+	stat.Exact = true
 	return stat, err
 }
 

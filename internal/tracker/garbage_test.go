@@ -20,7 +20,9 @@ func newKuboLikeRig(t *testing.T) *rig {
 	r := newRig(t)
 	r.world.SimulatedDAG = sized(60*mb, nil)
 	r.node = r.world.Node()
-	r.cfg.Lent, r.cfg.KeepsUnpinned, r.cfg.ResyncInterval = func() uint64 { return 100 * mb }, true, time.Minute
+	r.cfg.Lent = func() uint64 { return 100 * mb }
+	r.cfg.KeepsUnpinned = true
+	r.cfg.ResyncInterval = time.Minute
 	return r
 }
 

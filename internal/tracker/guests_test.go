@@ -47,7 +47,8 @@ func TestCopyStaysWhileOnlyNewcomersAndTheirAdminHaveIt(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				c := testCID(1)
 				r := newRig(t, self, other, third)
-				r.cfg.Keep, r.cfg.GracePeriod = 10*time.Hour, func() time.Duration { return 10 * time.Second }
+				r.cfg.Keep = 10 * time.Hour
+				r.cfg.GracePeriod = func() time.Duration { return 10 * time.Second }
 				r.start()
 				t.Cleanup(func() { r.stop() })
 				r.sets.pin(pinAt(c, "x", self))

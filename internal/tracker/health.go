@@ -81,7 +81,8 @@ func (t *Tracker) Health() (out []health.Finding) {
 
 	var todo pinset.Todo
 	if inodes := t.account.Now().Inodes; inodes.Lack(1) {
-		space, todo = pinset.FormatSize(free)+" are free, but "+inodes.Shortage(), pinset.Advise(inode.Advice)
+		space = pinset.FormatSize(free) + " are free, but " + inodes.Shortage()
+		todo = pinset.Advise(inode.Advice)
 	}
 
 	add(belowReserve && !p.Storage.Present(), kindDiskReserve.Found(nil).Because(space).WithCure(todo))
@@ -90,7 +91,8 @@ func (t *Tracker) Health() (out []health.Finding) {
 	addProblem(t.account.Problems().Ledger, kindLedger.Found(nil))
 	addProblem(t.planner.Problem(), kindPinsetUnreadable.Found(nil))
 	addProblem(p.Check, kindItem.Found(nil))
-	lost, refused := s.Items[pinset.StatusUnexpected], s.Items[pinset.StatusRefused]
+	lost := s.Items[pinset.StatusUnexpected]
+	refused := s.Items[pinset.StatusRefused]
 	add(lost > 0, kindUnexpectedlyUnpinned.Found(health.Args{"number": lost}))
 	unmirrored := t.scheduler.RefusedAsMirror()
 	add(unmirrored > 0, kindMirrorFull.Found(health.Args{"items": english.Plural(unmirrored, "item", "")}).Counting(unmirrored))

@@ -49,7 +49,8 @@ func (h *holeyDAG) Copy(ctx context.Context, _ cid.Cid, _ []peer.ID, opts pinset
 
 func TestFetchThatStandsStillGoesPastHoles(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, c := newRig(t), testCID(1)
+		r := newRig(t)
+		c := testCID(1)
 		r.node = r.world.Node()
 		r.cfg.Lent = func() uint64 { return 100 * mb }
 		dag := &holeyDAG{halfDeadNode: halfDeadNode{r.node, map[cid.Cid]uint64{c: 2 * mb}}}

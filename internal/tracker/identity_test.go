@@ -31,12 +31,15 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 			r.start()
 			defer func() { r.stop() }()
 
-			old, next, removed := pinAt(testCID(1), "x"), pinAt(testCID(2), "x"), pinAt(testCID(3), "x")
+			old := pinAt(testCID(1), "x")
+			next := pinAt(testCID(2), "x")
+			removed := pinAt(testCID(3), "x")
 			r.sets.pin(old, removed)
 			settle(time.Minute)
 			r.wantStatus(old.CID, pinset.StatusPinned)
 			r.stop()
-			right, other := r.node, r.world.Node()
+			right := r.node
+			other := r.world.Node()
 			r.node = other
 			r.start()
 			r.sets.pin(next)

@@ -154,7 +154,8 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 func (s *sets) downloadEmpty() {
 	s.set(func() {
 		clear(s.pins)
-		s.download, s.rescan = s.download+"x", true
+		s.download = s.download + "x"
+		s.rescan = true
 	})
 	wait.Signal(s.wake)
 }
@@ -256,7 +257,8 @@ func TestChangeThatLeavesOneHolderGoesThroughTheTrash(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				r, p := keepRig(t, nil)
 				r.sets.cover(func(_ pinset.Pin, id peer.ID) bool { return id != tc.silent })
-				p.Include, p.Replication = nil, pinset.Replication{Min: 1, Max: tc.holders}
+				p.Include = nil
+				p.Replication = pinset.Replication{Min: 1, Max: tc.holders}
 				for r.sets.View().Holds(self, allocation.ItemOf(p, 0)) || r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders[0] != other {
 					p.Salt++
 				}

@@ -131,7 +131,8 @@ func TestKuboStaysBelowQuota(t *testing.T) {
 	source, home := kubotest.Start(t), kubotest.Start(t)
 	from, at := kuboClient(t, source), kuboClient(t, home)
 	r := newRig(t)
-	r.store, r.cfg.Lent = mapStore(), func() uint64 { return lent }
+	r.store = mapStore()
+	r.cfg.Lent = func() uint64 { return lent }
 	r.deps = func(d *Deps) { d.Node = at }
 	id, err := from.Identity(t.Context())
 	if err == nil {
@@ -217,7 +218,9 @@ func addNoise(t *testing.T, d *kubotest.Daemon, name string, size int) cid.Cid {
 // that no other member holds stay, and the owner's pins are unchanged.
 func TestKuboLeaving(t *testing.T) {
 	k := newKuboRig(t)
-	held, alone, mine := k.add("held by others"), k.add("held here alone"), k.add("mine")
+	held := k.add("held by others")
+	alone := k.add("held here alone")
+	mine := k.add("mine")
 	k.kubo.Run("pin", "add", "--name=mine", mine.String())
 	k.sets.pin(pinAt(held, "ours", self, other), pinAt(alone, "ours", self, other), pinAt(mine, "ours", self, other))
 	for _, c := range []cid.Cid{held, alone, mine} {
@@ -247,7 +250,9 @@ func TestKuboKeepsItsLimitForUnpinnedData(t *testing.T) {
 	const unwritten = 8 << 20 // Kubo receives this much before it writes, and its disk usage grows only then
 	k := newKuboRig(t)
 	k.stop()
-	k.cfg.Lent, k.cfg.KeepsUnpinned, k.cfg.ResyncInterval = func() uint64 { return lent }, true, time.Second
+	k.cfg.Lent = func() uint64 { return lent }
+	k.cfg.KeepsUnpinned = true
+	k.cfg.ResyncInterval = time.Second
 	k.start()
 	k.client.CountUploads(func(ctx context.Context, data io.Reader) ipfsclient.Upload { return k.Upload(ctx, data) })
 	onDisk := func() uint64 {
@@ -325,7 +330,8 @@ func noiseDir(name string, size int) files.Directory {
 func TestTwoDaemonsShareOneKubo(t *testing.T) {
 	a := newKuboRig(t)
 	b := &kuboRig{rig: newRig(t), kubo: a.kubo, client: a.client}
-	b.cfg.PinPrefix, b.cfg.Cluster = "0123456789abcdef", "second"
+	b.cfg.PinPrefix = "0123456789abcdef"
+	b.cfg.Cluster = "second"
 	b.deps = a.deps
 	b.start()
 	defer b.stop()

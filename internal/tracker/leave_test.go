@@ -29,10 +29,14 @@ type leaveTest struct {
 
 func newLeaveHome(t *testing.T) *leaveTest {
 	h := &leaveTest{want: map[cid.Cid]string{}}
-	h.left, h.stays = newRig(t, self, other), newRig(t)
+	h.left = newRig(t, self, other)
+	h.stays = newRig(t)
 	h.left.node = h.left.world.Node()
-	h.stays.node, h.stays.store, h.stays.cfg.Cluster = h.left.node, h.left.store, "stays"
-	r, ours := h.left, "recursive "+ledger.PinPrefix(testMark).PinName("ours")
+	h.stays.node = h.left.node
+	h.stays.store = h.left.store
+	h.stays.cfg.Cluster = "stays"
+	r := h.left
+	ours := "recursive " + ledger.PinPrefix(testMark).PinName("ours")
 	both := func(n uint64) cid.Cid {
 		c := testCID(n)
 		r.sets.pin(pinAt(c, "ours", self, other))
@@ -173,7 +177,8 @@ func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 		h := newLeaveHome(t)
 		h.change(t, func(e *ledger.Entry) { e.Actual, e.Size, e.State = ledger.Nothing, 0, pinset.StatusPinError })
 		lossy := func(d *Deps) { d.Node = lossyNode{d.Node} }
-		h.left.deps, h.stays.deps = lossy, lossy
+		h.left.deps = lossy
+		h.stays.deps = lossy
 		if _, err := h.leave(); err != nil {
 			t.Fatal(err)
 		}
@@ -198,12 +203,15 @@ func TestLeavingKeepsIncompletePinInLedger(t *testing.T) {
 func TestLeavingUnpinsNothingOnAnotherNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newLeaveHome(t)
-		right, wrong := h.left.node, h.left.world.Node()
-		h.left.node, h.stays.node = wrong, wrong
+		right := h.left.node
+		wrong := h.left.world.Node()
+		h.left.node = wrong
+		h.stays.node = wrong
 		if _, err := h.leave(); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("on another node: %v", err)
 		}
-		h.left.node, h.stays.node = right, right
+		h.left.node = right
+		h.stays.node = right
 		if _, err := h.leave(); err != nil {
 			t.Error(err)
 		}
@@ -246,7 +254,8 @@ func TestPreviewLeaveMatchesLeave(t *testing.T) {
 
 		h.left.sets.setMembers(other)
 		done, err := h.leave()
-		done.Examples, done.NodeError = w.Examples, w.NodeError
+		done.Examples = w.Examples
+		done.NodeError = w.NodeError
 		if err != nil {
 			t.Error(err)
 		}

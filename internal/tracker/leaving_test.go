@@ -33,7 +33,9 @@ func TestUnpinQueuedIsNotReportedAsPinned(t *testing.T) {
 				r.wantStatus(c, pinset.StatusPinned)
 				again := pinAt(c, "first", self)
 				again.Mode = mode
-				looked, before, let := false, pinset.StatusPinned, false
+				looked := false
+				before := pinset.StatusPinned
+				let := false
 				r.node.Break(ipfsclienttest.Faults{Before: func(_ context.Context, call ipfsclienttest.Call) error {
 					if call.Op == tc.during && !looked { // the tracker has read the pinset already
 						looked = true

@@ -169,7 +169,8 @@ func (h *quotaTest) event(n uint64) {
 // The node never stores a byte more than the disk quota, whatever the cluster pins. Sizes
 // are known, unknown or too small, and the node's owner adds files too.
 func TestNeverAByteOverWhatIsLent(t *testing.T) {
-	pins, seeds := tiertest.Pick(t, 150, 500), tiertest.Pick[uint64](t, 1, 3)
+	pins := tiertest.Pick(t, 150, 500)
+	seeds := tiertest.Pick[uint64](t, 1, 3)
 	for seed := range tiertest.Seeds(0, seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { playLent(t, seed, pins) })
@@ -202,7 +203,8 @@ func playLent(t *testing.T, seed uint64, pins int) {
 // checkEnd checks that only items that do not fit are refused, and that the usage figures
 // are correct.
 func (h *quotaTest) checkEnd() {
-	used, booked := uint64(0), h.Stats().Used
+	used := uint64(0)
+	booked := h.Stats().Used
 	for p, err := range h.node.Pins(context.Background()) {
 		if err != nil {
 			h.t.Fatal(err)

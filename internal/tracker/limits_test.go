@@ -163,7 +163,8 @@ func TestExtraCopiesAreRefusedFirst(t *testing.T) {
 			p.Size = gb
 			if extra(i) { // this peer is the last holder, and one copy is enough
 				p = pinAt(testCID(i), "x", "aaa", self)
-				p.Size, p.Replication.Min = gb, 1
+				p.Size = gb
+				p.Replication.Min = 1
 			}
 			r.sets.pin(p)
 		}

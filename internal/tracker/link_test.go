@@ -20,7 +20,8 @@ type otherCluster struct {
 }
 
 func (o *otherCluster) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
-	opts.Reserve, opts.Announced = nil, nil
+	opts.Reserve = nil
+	opts.Announced = nil
 	o.incomplete.Store(c, opts.Name)
 	err := o.Fake.Pin(ctx, c, opts)
 	if err == nil {

@@ -68,7 +68,8 @@ func (l *fakeKubo) pin(c, name string) {
 }
 
 func (l *fakeKubo) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	call, q := strings.TrimPrefix(r.URL.Path, "/api/v0/"), r.URL.Query()
+	call := strings.TrimPrefix(r.URL.Path, "/api/v0/")
+	q := r.URL.Query()
 	c := q.Get("arg")
 	l.mu.Lock()
 	l.calls[call]++

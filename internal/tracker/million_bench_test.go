@@ -21,7 +21,8 @@ func peak() (stop func() uint64) {
 		return s[0].Value.Uint64()
 	}
 
-	quit, most := make(chan struct{}), make(chan uint64)
+	quit := make(chan struct{})
+	most := make(chan uint64)
 	go func() {
 		tick := time.NewTicker(5 * time.Millisecond)
 		defer tick.Stop()

@@ -155,7 +155,8 @@ func startCrowd(tb testing.TB, c *crowd) *rig {
 func TestSweepOfManyNamesWhatIsLost(t *testing.T) {
 	c := newCrowd(5000)
 	for i := 0; i < 5000; i += 500 {
-		c.lacks[i], c.lacks[i+3] = true, true // a recursive and a direct pin
+		c.lacks[i] = true // a recursive and a direct pin
+		c.lacks[i+3] = true
 	}
 
 	r := startCrowd(t, c)

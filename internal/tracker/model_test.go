@@ -61,7 +61,8 @@ func (l *life) event() {
 	switch n := l.rng.IntN(100); {
 	case n < 25:
 		p := pinAt(c, []string{"a", "b"}[l.rng.IntN(2)], [][]peer.ID{{self}, {other}, {other, self}, nil}[l.rng.IntN(4)]...)
-		p.Mode, p.Owner = pinset.Mode(l.rng.IntN(2)), []string{"", "bob"}[l.rng.IntN(2)]
+		p.Mode = pinset.Mode(l.rng.IntN(2))
+		p.Owner = []string{"", "bob"}[l.rng.IntN(2)]
 		l.note("pin %s %s %q for %v", c, p.Mode, p.Owner, p.Include)
 		l.sets.pin(p)
 	case n < 40:
@@ -77,7 +78,8 @@ func (l *life) event() {
 		l.sets.setMembers([][]peer.ID{{self}, {self, other}, {other}, {self, other, third}}[l.rng.IntN(4)]...)
 	case n < 74:
 		if l.covered = !l.covered; l.covered && l.noticed {
-			l.since, l.noticed = time.Now(), false
+			l.since = time.Now()
+			l.noticed = false
 		}
 		l.note("covered %v", l.covered)
 		yes := l.covered
@@ -204,7 +206,9 @@ func (l *life) checkTemporaryCopies() {
 	away, long, _ := l.sets.Away()
 	for _, p := range l.sets.all() {
 		it := allocation.ItemOf(p, 0)
-		holders, near, turn := l.sets.View().Allocate(it).Holders, 0, false
+		holders := l.sets.View().Allocate(it).Holders
+		near := 0
+		turn := false
 		for _, id := range l.sets.View().Ranked(it) {
 			has := slices.Contains(holders, id) && l.covered && !long[id] // the holder reported the pin before it went offline
 			if id == self && near < max(1, p.Replication.Min) {
@@ -335,7 +339,8 @@ func TestRandomLives(t *testing.T) {
 func play(t *testing.T, seed int64) {
 	r := newRig(t, self, other)
 	r.node = r.world.NodeWith(ipfsclienttest.Config{})
-	r.cfg.GracePeriod, r.cfg.ResyncInterval = anHour, time.Hour
+	r.cfg.GracePeriod = anHour
+	r.cfg.ResyncInterval = time.Hour
 	l := &life{rig: r, t: t, rng: rand.New(rand.NewPCG(uint64(seed), 0)), owner: map[cid.Cid]pinset.NodePin{}, torn: map[cid.Cid]bool{}, noticed: true}
 	l.start()
 	defer func() { l.stop() }()

@@ -213,18 +213,21 @@ func TestModes(t *testing.T) {
 			p.Mode = pinset.Direct
 			r.sets.pin(p)
 			settle(time.Minute)
-			p.Mode, p.Owner = pinset.Recursive, "second"
+			p.Mode = pinset.Recursive
+			p.Owner = "second"
 			r.sets.pin(p)
 		}, "recursive ours"},
 		{"recursive covers direct", func(r *rig, p pinset.Pin) {
 			r.sets.pin(p)
 			settle(time.Minute)
-			p.Mode, p.Owner = pinset.Direct, "second"
+			p.Mode = pinset.Direct
+			p.Owner = "second"
 			r.sets.pin(p)
 		}, "recursive ours"},
 		{"recursive goes, direct stays", func(r *rig, p pinset.Pin) {
 			second := p
-			second.Mode, second.Owner = pinset.Direct, "second"
+			second.Mode = pinset.Direct
+			second.Owner = "second"
 			r.sets.pin(p, second)
 			settle(time.Minute)
 			r.sets.unpin(p.CID, "")
@@ -377,7 +380,8 @@ func TestOwnersPinDuringOurUnpinStays(t *testing.T) {
 	for when := range int32(3) { // one of them is the write before unpinning
 		t.Run(fmt.Sprint("sync ", when+1), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r, store := newRig(t), &slowStore{Batching: mapStore()}
+				r := newRig(t)
+				store := &slowStore{Batching: mapStore()}
 				r.store = store
 				r.start()
 				defer r.stop()

@@ -122,7 +122,8 @@ func TestFetchesKeepUpWithNewPins(t *testing.T) {
 
 func TestGarbageCollectionDuringABurstFindsTheDataUnpinned(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, c := newRig(t), testCID(1)
+		r := newRig(t)
+		c := testCID(1)
 		defer r.start().stop()
 		r.sets.pin(pinAt(c, "file"))
 		settle(time.Second)

@@ -22,7 +22,8 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	totals := t.account.Totals()
 	r.Items, r.Bytes = totals.Assigned, totals.Bytes
 
-	r.Shared, r.Overhead = t.account.SharedBytes(totals), t.account.Overhead()
+	r.Shared = t.account.SharedBytes(totals)
+	r.Overhead = t.account.Overhead()
 	r.Trash = totals.Trash.Bytes - t.account.FreshRoom(totals.Fresh.Bytes, r.Shared)
 	r.RefusedItems = totals.Items[pinset.StatusRefused]
 	return r
@@ -31,7 +32,8 @@ func (t *Tracker) Report() pinset.HoldingReport {
 // Usage returns a summary of the disk space and traffic that this cluster uses on the IPFS node.
 // As in the status report, the space of fresh trash counts as free. Trash includes it.
 func (t *Tracker) Usage() pinset.Usage {
-	s, totals := t.Stats(), t.account.Totals()
+	s := t.Stats()
+	totals := t.account.Totals()
 	used := s.Used - min(s.Used, t.account.FreshRoom(totals.Fresh.Bytes, t.account.SharedBytes(totals)))
 	return pinset.Usage{Used: used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
 }
@@ -78,8 +80,11 @@ func (t *Tracker) Stats() Stats {
 
 	s.Used, s.Reserved = t.account.Held()
 	s.RequestedCut = totals.Cut
-	s.Trash, s.Requested, s.Unlisted = totals.Trash, totals.Requested, totals.Unlisted
-	s.Assigned, s.Garbage = totals.Assigned, t.account.Garbage()
+	s.Trash = totals.Trash
+	s.Requested = totals.Requested
+	s.Unlisted = totals.Unlisted
+	s.Assigned = totals.Assigned
+	s.Garbage = t.account.Garbage()
 	return s
 }
 
@@ -100,7 +105,8 @@ func (t *Tracker) Local(ctx context.Context, c cid.Cid) (pinset.Local, error) {
 
 	l = pinset.Local{CID: c, Status: pinset.StatusUnpinned}
 	if len(pins) > 0 {
-		l.Status, l.Mode = pinset.StatusRemote, pins[0].Mode
+		l.Status = pinset.StatusRemote
+		l.Mode = pins[0].Mode
 	}
 	return l, nil
 }

@@ -67,7 +67,8 @@ func TestPinnedItemIsNotReportedAsQueuedAgain(t *testing.T) {
 // After a restart, the worker finds the pin on the node and counts its blocks without a fetch.
 func TestPinnedItemHasATimestampWhileItsBlocksAreCounted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, c := newRig(t), testCID(1)
+		r := newRig(t)
+		c := testCID(1)
 		r.world.SimulatedDAG = sized(80*mb, nil)
 		r.start()
 		defer func() { r.stop() }()
@@ -87,7 +88,8 @@ func TestPinnedItemHasATimestampWhileItsBlocksAreCounted(t *testing.T) {
 // The item turns out to exceed the disk quota when its blocks are counted.
 func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, c := newRig(t), testCID(1)
+		r := newRig(t)
+		c := testCID(1)
 		r.world.SimulatedDAG = sized(80*mb, nil)
 		var lent atomic.Uint64
 		lent.Store(100 * mb)
@@ -111,7 +113,8 @@ func TestItemIsNotReportedAsPinnedWhileItIsUnpinnedAgain(t *testing.T) {
 // Each call of a subscriber makes every peer with a waiting client read the status again.
 func TestStatusChangedSkipsPinsThatAreLeftToOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, c := newRig(t, self, other), testCID(1)
+		r := newRig(t, self, other)
+		c := testCID(1)
 		var calls atomic.Int64
 		defer r.start().stop()
 		r.scheduler.Subscribe(func(cid.Cid) { calls.Add(1) })

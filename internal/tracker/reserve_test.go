@@ -13,7 +13,8 @@ import (
 func TestSmallUploadsRespectTheReserve(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
-		r.node, r.cfg.Reserve = r.world.NodeWith(ipfsclienttest.Config{Disk: 1 << 30}), 2<<30
+		r.node = r.world.NodeWith(ipfsclienttest.Config{Disk: 1 << 30})
+		r.cfg.Reserve = 2 << 30
 		defer r.start().stop()
 		u := r.Upload(t.Context(), strings.NewReader("small"))
 		defer u.Done(false)

@@ -165,7 +165,8 @@ func (s *sets) setUnable(unable map[peer.ID]bool) {
 func (s *sets) Away() (away, long map[peer.ID]bool, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	away, long = map[peer.ID]bool{}, map[peer.ID]bool{}
+	away = map[peer.ID]bool{}
+	long = map[peer.ID]bool{}
 	for id, days := range s.away {
 		away[id] = true
 		if days {
@@ -302,7 +303,8 @@ func (s *sets) Next(ctx context.Context) (pinset.Changes, error) {
 		if s.told != s.seq || s.rescan {
 			c := pinset.Changes{CIDs: slices.Collect(maps.Values(s.changed)), Rescan: s.rescan,
 				Vector: pinset.Vector{"author": {Seq: s.seq}}}
-			s.told, s.rescan = s.seq, false
+			s.told = s.seq
+			s.rescan = false
 			clear(s.changed)
 			s.mu.Unlock()
 			return c, nil

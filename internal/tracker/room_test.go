@@ -22,7 +22,8 @@ import (
 func (r *rig) rankedPin(rank, n int) pinset.Pin {
 	for i := uint64(1); ; i++ {
 		p := pinAt(testCID(i), "x")
-		p.Replication, p.Size = pinset.Replication{Min: 1, Max: 2}, 1024
+		p.Replication = pinset.Replication{Min: 1, Max: 2}
+		p.Size = 1024
 		if slices.Index(r.sets.View().Allocate(allocation.ItemOf(p, 0)).Holders, self) == rank {
 			n--
 			if n < 0 {
@@ -38,7 +39,8 @@ func fullRig(t *testing.T) (r *rig, extra, unassigned cid.Cid) {
 	r.cfg.Lent = func() uint64 { return 2500 }
 	r.start()
 	t.Cleanup(func() { r.stop() })
-	p, moved := r.rankedPin(1, 0), testCID(1000)
+	p := r.rankedPin(1, 0)
+	moved := testCID(1000)
 	r.sets.cover(func(_ pinset.Pin, by peer.ID) bool { return by != self })
 	r.sets.pin(p, pinAt(moved, "moved", self))
 	settle(time.Minute)
@@ -240,13 +242,15 @@ type inodesNode struct {
 
 func (n inodesNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	stat, err := n.Node.RepoStat(ctx)
-	stat.Free, stat.Inodes = 3*gb, *n.inodes.Load()
+	stat.Free = 3 * gb
+	stat.Inodes = *n.inodes.Load()
 	return stat, err
 }
 
 func TestLastInodesStayFree(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, c := newRig(t), testCID(1)
+		r := newRig(t)
+		c := testCID(1)
 		r.node = r.world.Node()
 		var inodes atomic.Pointer[inode.Inodes]
 		inodes.Store(&inode.Inodes{Free: 50, Total: 1000})

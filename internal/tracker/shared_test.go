@@ -30,7 +30,8 @@ func TestSharedBlocksCountOnce(t *testing.T) {
 
 func testSharedBlocks(t *testing.T, r *rig, node Node) {
 	const mib = 1 << 20
-	r.cfg.Lent, r.cfg.ResyncInterval = func() uint64 { return 20 * mib }, time.Second
+	r.cfg.Lent = func() uint64 { return 20 * mib }
+	r.cfg.ResyncInterval = time.Second
 	r.deps = func(d *Deps) { d.Node = node }
 	r.start()
 	defer func() { r.stop() }()

@@ -189,7 +189,8 @@ func TestCopyThatWasMissedWaitsForNoFirstSearch(t *testing.T) {
 
 func TestItemWithHolesNeedsNoDownloadSlot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, c := newRig(t), testCID(1)
+		r := newRig(t)
+		c := testCID(1)
 		r.node = r.world.Node()
 		list := &mixedList{Fake: r.node, where: map[cid.Cid]whereabouts{c: partlyThere}}
 		r.deps = func(d *Deps) { d.Node, d.Connector = list, list }

@@ -150,7 +150,8 @@ func TestHealthReportsFullDiskSoonAfterStart(t *testing.T) {
 func TestHealthDoesNotMentionAReserveOfZero(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)
-		r.node, r.cfg.Reserve = r.world.NodeWith(ipfsclienttest.Config{Disk: gb}), 0
+		r.node = r.world.NodeWith(ipfsclienttest.Config{Disk: gb})
+		r.cfg.Reserve = 0
 		defer r.start().stop()
 		settle(time.Minute)
 		r.node.Occupy(gb)
@@ -222,7 +223,8 @@ func TestHealthExplainsWrongAPI(t *testing.T) {
 			}
 
 			r := newRig(t)
-			r.store, r.node = mapStore(), r.world.Node()
+			r.store = mapStore()
+			r.node = r.world.Node()
 			r.deps = func(d *Deps) { d.Node = client }
 			r.start()
 			defer r.stop()

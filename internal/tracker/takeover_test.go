@@ -38,7 +38,8 @@ func TestTakeOverLeavesOtherPinsAlone(t *testing.T) {
 	} {
 		t.Run(tc.reason, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r, c := newRig(t), testCID(1)
+				r := newRig(t)
+				c := testCID(1)
 				r.cfg.Lent = func() uint64 { return tc.lent }
 				defer r.start().stop()
 				r.ownerPins(c, pinset.Recursive, tc.name)
@@ -126,7 +127,9 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 		for crashAt := 1; crashAt <= 10; crashAt++ {
 			t.Run(fmt.Sprintf("held by %s, step %d", string(holder), crashAt), func(t *testing.T) {
 				bubble(t, func(t *testing.T) {
-					r, c, steps := newRig(t, self, other), testCID(1), 0
+					r := newRig(t, self, other)
+					c := testCID(1)
+					steps := 0
 					r.deps = func(d *Deps) {
 						d.Node = renamingNode{d.Node, func() error {
 							if r.pinned(c) == "" && r.pinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID) == "" {

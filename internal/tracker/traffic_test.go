@@ -174,10 +174,14 @@ func TestLargeDownloadsWaitForScheduledHours(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
 		sizes := map[string]uint64{}
-		large, small, extra := pinAt(testCID(1), "large", self), pinAt(testCID(2), "small", self), pinAt(testCID(3), "extra", "aaa", self)
+		large := pinAt(testCID(1), "large", self)
+		small := pinAt(testCID(2), "small", self)
+		extra := pinAt(testCID(3), "extra", "aaa", self)
 		unknown := pinAt(testCID(4), "unknown", self)
 		extra.Replication.Min = 1 // this peer is the second holder, and one copy is enough
-		large.Size, small.Size, extra.Size = 100*gb, quota.SmallFetch, 1000
+		large.Size = 100 * gb
+		small.Size = quota.SmallFetch
+		extra.Size = 1000
 		r.sets.setMembers("aaa", self, other)
 		for _, p := range []pinset.Pin{large, small, extra} {
 			sizes[p.CID.KeyString()] = p.Size

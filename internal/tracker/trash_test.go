@@ -38,7 +38,8 @@ func TestEveryRemovalGoesIntoTheTrash(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r, p := trashRig(t), newPin(testCID(1))
+				r := trashRig(t)
+				p := newPin(testCID(1))
 				change(&p)
 				r.sets.pin(p)
 				settle(time.Minute)
@@ -59,11 +60,13 @@ func TestTrashCountsAsUsedUntilItsTimeIsOver(t *testing.T) {
 	tiertest.Second(t, "a long virtual time passes")
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, self, other)
-		r.cfg.TrashPeriod, r.cfg.Lent = func() time.Duration { return 5 * time.Hour }, func() uint64 { return 1500 }
+		r.cfg.TrashPeriod = func() time.Duration { return 5 * time.Hour }
+		r.cfg.Lent = func() uint64 { return 1500 }
 		r.start()
 		defer func() { r.stop() }()
 
-		old, next := testCID(1), pinAt(testCID(2), "next", self)
+		old := testCID(1)
+		next := pinAt(testCID(2), "next", self)
 		r.sets.pin(pinAt(old, "old", self))
 		settle(time.Minute)
 		r.sets.unpin(old, "")
@@ -94,7 +97,10 @@ func TestTrashCountsAsUsedUntilItsTimeIsOver(t *testing.T) {
 func TestRestoreAndEmptyTrash(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := trashRig(t)
-		restored, chosen, rest, direct := testCID(1), testCID(2), testCID(3), newPin(testCID(4))
+		restored := testCID(1)
+		chosen := testCID(2)
+		rest := testCID(3)
+		direct := newPin(testCID(4))
 		r.sets.pin(newPin(restored), newPin(chosen), newPin(rest), direct)
 		settle(time.Minute)
 		for _, c := range []cid.Cid{restored, chosen, rest} {

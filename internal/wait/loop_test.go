@@ -28,7 +28,8 @@ func TestLoopPausesAndThenWaits(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
-				wake, failures := make(chan struct{}, 1), 0
+				wake := make(chan struct{}, 1)
+				failures := 0
 				c.loop.Wake = wake
 				c.loop.Failed = func(error) { failures++ }
 				var got []time.Duration

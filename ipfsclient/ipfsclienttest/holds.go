@@ -51,7 +51,8 @@ func (f *Fake) Blocks(c cid.Cid) map[string]uint64 {
 // Kept returns the blocks that the node's pins keep, by their multihashes, and the CIDs of these pins.
 // Like Holds, it also works while the node is stopped.
 func (f *Fake) Kept() (data map[string][]byte, pins []cid.Cid) {
-	data, pins = map[string][]byte{}, f.pinnedCIDs()
+	data = map[string][]byte{}
+	pins = f.pinnedCIDs()
 	seen := cid.NewSet()
 	for todo := slices.Clone(pins); len(todo) > 0; todo = todo[1:] {
 		c := todo[0]

@@ -40,7 +40,8 @@ func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 			return err
 		}
 
-		p.name, p.mode = opts.Name, opts.Mode
+		p.name = opts.Name
+		p.mode = opts.Mode
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		delete(f.unpinned, c)

@@ -229,7 +229,8 @@ func suiteFetch(t *testing.T, s suite) {
 
 	unpin(t, s.Node, there, pinset.Recursive)
 
-	leaf, text := pinset.Progress{}, []byte("alone "+t.Name())
+	leaf := pinset.Progress{}
+	text := []byte("alone " + t.Name())
 	there = add(t, s.Other, file("leaf", text)(), pinset.AddOptions{CIDVersion: 1}, "there").CID
 	pin(t, s.Node, there, pinset.PinOptions{Progress: func(p pinset.Progress) { leaf = p }})
 	if want := (pinset.Progress{Blocks: 1, Bytes: uint64(len(text))}); there.Type() != cid.Raw || leaf != want {

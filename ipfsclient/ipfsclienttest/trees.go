@@ -101,7 +101,8 @@ type Variant struct {
 
 // Variants returns the options with which the tests add each of the Trees.
 func Variants() []Variant {
-	yes, no := true, false
+	yes := true
+	no := false
 	return []Variant{
 		{"v0", nil, pinset.AddOptions{}},
 		{"v1", []string{"--cid-version=1"}, pinset.AddOptions{CIDVersion: 1}},

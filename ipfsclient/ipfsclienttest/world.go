@@ -60,7 +60,9 @@ func (w *World) NodeWith(cfg Config) *Fake {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.nodes == nil {
-		w.nodes, w.links, w.changed = map[peer.ID]*Fake{}, map[[2]peer.ID]bool{}, make(chan struct{})
+		w.nodes = map[peer.ID]*Fake{}
+		w.links = map[[2]peer.ID]bool{}
+		w.changed = make(chan struct{})
 	}
 
 	n := len(w.nodes) + 1

@@ -152,7 +152,8 @@ func (d *Daemon) Start() {
 	d.cmd = d.command("daemon")
 	d.cmd.Stdout, d.cmd.Stderr = d.log, d.log
 	killWithParent(d.cmd)
-	started, exited := make(chan error), make(chan struct{})
+	started := make(chan error)
+	exited := make(chan struct{})
 	d.exited = exited
 	cmd := d.cmd
 	go func() {

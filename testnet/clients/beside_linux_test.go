@@ -113,7 +113,8 @@ func ipfsClusterSide(t *testing.T) *side {
 		s.stops = append(s.stops, func() { p.Stop(t) })
 	}
 
-	s.rest, s.pinning = "http://127.0.0.1:"+peers[0].REST, "http://127.0.0.1:"+peers[0].Pinning
+	s.rest = "http://127.0.0.1:" + peers[0].REST
+	s.pinning = "http://127.0.0.1:" + peers[0].Pinning
 	return s
 }
 
@@ -134,7 +135,8 @@ func pinfoldSide(t *testing.T) *side {
 		s.stops = append(s.stops, p.stop)
 	}
 
-	s.rest, s.pinning = peers[0].rest, "http://"+pinning
+	s.rest = peers[0].rest
+	s.pinning = "http://" + pinning
 	if r := s.ask("GET", s.rest, "/tokens"); r.status != http.StatusForbidden {
 		t.Errorf("the password does an admin's work: %d", r.status)
 	}

@@ -37,7 +37,8 @@ func TestIPFSCommandScript(t *testing.T) {
 
 	model, modelWant := runOn(kubotest.StartModel(t))
 	onBothNodes(t, func(t *testing.T, p *restPeer, embedded bool) {
-		reference, want := model, modelWant
+		reference := model
+		want := modelWant
 		if !embedded && os.Getenv(kubotest.BinaryVariable) != "" {
 			reference, want = runOn(kubotest.Start(t))
 		}
@@ -89,7 +90,8 @@ var nodeSpecific = regexp.MustCompile(`\b(12D3|baf|Qm)\w{40,}|/\S+|[0-9.]+( ?[kM
 
 // run runs a line of commands.txt, and returns those results that must not differ.
 func (sh *shell) run(t *testing.T, line string) string {
-	args, prefix := strings.Fields(os.Expand(line, func(name string) string { return sh.variables[name] })), ""
+	args := strings.Fields(os.Expand(line, func(name string) string { return sh.variables[name] }))
+	prefix := ""
 	if strings.HasSuffix(args[0], ":") || strings.HasSuffix(args[0], "=") {
 		prefix, args = args[0], args[1:]
 	}
@@ -98,7 +100,9 @@ func (sh *shell) run(t *testing.T, line string) string {
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, sh.program, append([]string{"--api", sh.api}, args...)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = sh.dir, &stdout, &stderr
+	cmd.Dir = sh.dir
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	cmd.Env = append(os.Environ(), "IPFS_PATH="+filepath.Join(sh.dir, "none"), "IPFS_TELEMETRY=off")
 	err := cmd.Run()
 	if cmd.ProcessState == nil || ctx.Err() != nil {
@@ -112,7 +116,8 @@ func (sh *shell) run(t *testing.T, line string) string {
 	case "shape:":
 		out = strings.Join(slices.Compact(slices.Sorted(strings.Lines(nodeSpecific.ReplaceAllString(out, "_")))), "")
 	case "fails:":
-		out, message = "", ""
+		out = ""
+		message = ""
 	}
 
 	if name, ok := strings.CutSuffix(prefix, "="); ok {

@@ -61,7 +61,9 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 	above.AwaitMembers(t, 1)
 
 	above.change(t, http.MethodPost, "/pins/"+nobodyHas.String())
-	file, block, lost := addUnpinned(t, kubo, 1_000_000), addUnpinned(t, kubo, 1000), addUnpinned(t, kubo, 2000)
+	file := addUnpinned(t, kubo, 1_000_000)
+	block := addUnpinned(t, kubo, 1000)
+	lost := addUnpinned(t, kubo, 2000)
 	above.change(t, http.MethodPost, "/pins/"+file.String())
 	above.change(t, http.MethodPost, "/pins/"+lost.String())
 	above.change(t, http.MethodPost, "/pins/ipfs/"+block.String()+"?mode=direct")

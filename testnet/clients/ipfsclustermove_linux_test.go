@@ -122,7 +122,8 @@ func newMove(t *testing.T) *move {
 	var started []*ipfsclustertest.Peer
 	for i := range 3 {
 		old := newIPFSCluster(t)
-		m.old, m.kubos = append(m.old, old), append(m.kubos, kubotest.Start(t))
+		m.old = append(m.old, old)
+		m.kubos = append(m.kubos, kubotest.Start(t))
 		for _, earlier := range m.kubos[:i] {
 			kubotest.Connect(t, earlier, m.kubos[i])
 		}
@@ -391,7 +392,8 @@ func (m *move) awaitCopies() {
 // checkOnlyNewBlocksFetched checks that no Kubo has fetched a block that it had. The arguments are
 // earlier results of blocks and blocksFetched.
 func (m *move) checkOnlyNewBlocksFetched(had, fetchedBefore [][]string) {
-	blocks, moved := m.blocks(), 0
+	blocks := m.blocks()
+	moved := 0
 	for i, all := range m.blocksFetched() {
 		fetched := all[len(fetchedBefore[i]):]
 		for _, k := range fetched {

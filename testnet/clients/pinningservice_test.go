@@ -213,7 +213,8 @@ func TestOneCIDSeveralTimesOnAnyMember(t *testing.T) {
 	data := p.addRaw(t, "data")
 	invite := p.expect(t, "POST /cluster/invite", "", 200, object{"invite": text})
 	other := startRESTPeer(t, fmt.Sprint(invite["invite"]), "name=p2")
-	a, there := p.account(t, api.PinningToken("twice", 0)), other.account(t, api.PinningToken("twice", 0))
+	a := p.account(t, api.PinningToken("twice", 0))
+	there := other.account(t, api.PinningToken("twice", 0))
 	one, two := a.pin("", data, "one"), a.pin("", data, "two")
 	there.await(two, "pinned")
 	stranger := p.account(t, api.PinningToken("stranger", 0))
@@ -239,7 +240,8 @@ func TestReplaceAndQuota(t *testing.T) {
 	p := startRESTPeer(t, "")
 
 	t.Run("the old data stays until the new is pinned", func(t *testing.T) {
-		a, old := p.account(t, api.PinningToken("replacer", 0)), p.addRaw(t, "old")
+		a := p.account(t, api.PinningToken("replacer", 0))
+		old := p.addRaw(t, "old")
 		first := a.pin("", old, "first")
 		a.await(first, "pinned")
 		third := a.pin(a.pin(first, rawCID("never"), "second"), rawCID("later"), "third")
@@ -258,7 +260,8 @@ func TestReplaceAndQuota(t *testing.T) {
 	})
 
 	t.Run("a pin that was made in another way outlasts a request", func(t *testing.T) {
-		a, data := p.account(t, api.PinningToken("mixed", 0)), p.addRaw(t, "mixed")
+		a := p.account(t, api.PinningToken("mixed", 0))
+		data := p.addRaw(t, "mixed")
 		p.call(t, "POST /pins/"+data+"?owner=mixed&name=plain", "")
 		a.do("DELETE /pins/"+a.pin("", data, "request"), "", 202)
 		left := a.do("GET /pins?"+anyStatus, "", 200)
@@ -270,8 +273,10 @@ func TestReplaceAndQuota(t *testing.T) {
 	})
 
 	t.Run("requests cannot fill the members' disks", func(t *testing.T) {
-		a, data := p.account(t, api.PinningToken("flood", 1000)), p.addRaw(t, "tiny")
-		body, last := fmt.Sprintf(`{"cid":%q,"meta":{"a":%q}}`, data, strings.Repeat("a", 16_000)), ""
+		a := p.account(t, api.PinningToken("flood", 1000))
+		data := p.addRaw(t, "tiny")
+		body := fmt.Sprintf(`{"cid":%q,"meta":{"a":%q}}`, data, strings.Repeat("a", 16_000))
+		last := ""
 		for range 65 { // 1 MiB
 			last = a.do("POST /pins", body, 202).RequestID
 		}
@@ -305,7 +310,9 @@ func TestReplaceAndQuota(t *testing.T) {
 
 	t.Run("quota", func(t *testing.T) {
 		a := p.account(t, api.PinningToken("limited", 1000))
-		x, y, z := strings.Repeat("x", 600), strings.Repeat("y", 600), strings.Repeat("z", 600)
+		x := strings.Repeat("x", 600)
+		y := strings.Repeat("y", 600)
+		z := strings.Repeat("z", 600)
 		first := a.pin("", p.addRaw(t, x), "x")
 		a.await(first, "pinned")
 		a.do("DELETE /pins/"+a.pin("", rawCID(x), "x counts once"), "", 202)
@@ -330,7 +337,8 @@ func TestReplaceAndQuota(t *testing.T) {
 func TestPinFiltersAndErrors(t *testing.T) {
 	t.Parallel()
 	p := startRESTPeer(t, "")
-	a, data := p.account(t, api.PinningToken("lister", 0)), p.addRaw(t, "data")
+	a := p.account(t, api.PinningToken("lister", 0))
+	data := p.addRaw(t, "data")
 	for _, name := range []string{"Ärger", "ärger", "ÄrgerX", "b"} {
 		a.await(a.pin("", data, name), "pinned")
 	}

@@ -133,7 +133,8 @@ func TestTimeoutOption(t *testing.T) {
 // The REST API replaces the whole pin instead.
 func TestPinningAgainChangesOnlyTheName(t *testing.T) {
 	p := startPeer(t, nil)
-	rest, k := client.New(p.dir.Socket(), ""), cid.MustParse(bring(t, p, "pinned again"))
+	rest := client.New(p.dir.Socket(), "")
+	k := cid.MustParse(bring(t, p, "pinned again"))
 	put := func(pin pinset.Pin) {
 		t.Helper()
 		pin.CID = k

@@ -45,7 +45,8 @@ func (t turn) worked() float64 { return t.here + t.kubos }
 
 func compareAdds(b *testing.B, p *peer) {
 	bases := [2]string{urlOf(b, kubotest.Start(b)), p.api}
-	size, seed := benchSize(), uint64(1)
+	size := benchSize()
+	seed := uint64(1)
 	var turns [2][]turn
 	first := 0.0
 	before := resident(b, "VmRSS")
@@ -160,7 +161,8 @@ func processor(b *testing.B) (here, kubos float64) {
 
 		_, rest, _ := strings.Cut(string(raw), ") ") // after the name: state, parent, ...
 		f := strings.Fields(rest)
-		id, self := filepath.Base(filepath.Dir(path)), strconv.Itoa(os.Getpid())
+		id := filepath.Base(filepath.Dir(path))
+		self := strconv.Itoa(os.Getpid())
 		if len(f) < 13 {
 			continue
 		}

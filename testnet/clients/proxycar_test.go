@@ -16,7 +16,8 @@ import (
 
 func TestImportKeepsBlocksThatNoRootReaches(t *testing.T) {
 	t.Parallel()
-	root, other := merkledag.NewRawNode([]byte("root")), merkledag.NewRawNode([]byte("other"))
+	root := merkledag.NewRawNode([]byte("root"))
+	other := merkledag.NewRawNode([]byte("other"))
 	data, _ := io.ReadAll(ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) {
 		_ = yield(root, nil) && yield(other, nil)
 	}))
@@ -37,7 +38,9 @@ func TestImportKeepsBlocksThatNoRootReaches(t *testing.T) {
 
 func TestIncompleteImportIsKeptAndNamesWhatIsMissing(t *testing.T) {
 	t.Parallel()
-	present, missing, root := merkledag.NewRawNode([]byte("present")), merkledag.NewRawNode([]byte("missing")), merkledag.NodeWithData(nil)
+	present := merkledag.NewRawNode([]byte("present"))
+	missing := merkledag.NewRawNode([]byte("missing"))
+	root := merkledag.NodeWithData(nil)
 	_ = root.AddNodeLink("a", missing)
 	_ = root.AddNodeLink("b", present)
 	data, _ := io.ReadAll(ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) {

@@ -64,7 +64,8 @@ func TestIPFSCommandOnNamesAndNetwork(t *testing.T) {
 // sameCommandLine compares the output for a Kubo and for a peer.
 func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 	t.Helper()
-	bin, ref := kubotest.Binary(t), (*kubotest.Daemon)(nil)
+	bin := kubotest.Binary(t)
+	ref := (*kubotest.Daemon)(nil)
 	if behind == nil {
 		ref = kubotest.StartModel(t)
 	} else {
@@ -85,7 +86,8 @@ func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, bin, append([]string{"--api", api}, strings.Fields(in.args)...)...)
-		cmd.Dir, cmd.Stdin = dir, strings.NewReader(in.stdin)
+		cmd.Dir = dir
+		cmd.Stdin = strings.NewReader(in.stdin)
 		cmd.Env = append(os.Environ(), "IPFS_PATH="+filepath.Join(dir, "none"), "IPFS_TELEMETRY=off")
 		var out, errs bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &out, &errs
@@ -101,7 +103,8 @@ func sameCommandLine(t *testing.T, behind *kubotest.Daemon, all []invocation) {
 			code, stdout, stderr := run(ref.API, in)
 			gotCode, gotOut, gotErr := run(at, in)
 			if in.loose {
-				stdout, gotOut = loosened(stdout), loosened(gotOut)
+				stdout = loosened(stdout)
+				gotOut = loosened(gotOut)
 			}
 			if code != gotCode || sorted(stdout) != sorted(gotOut) || (stderr == "") != (gotErr == "") {
 				t.Errorf("Kubo:  %d %q %q\nproxy: %d %q %q", code, cut(stdout), cut(stderr), gotCode, cut(gotOut), cut(gotErr))

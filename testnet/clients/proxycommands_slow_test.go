@@ -44,7 +44,8 @@ func TestGuideListsWhatTheEmbeddedNodeDoesNotOffer(t *testing.T) {
 	within := func(command, group string) bool { return strings.HasPrefix(command+" ", "ipfs "+group+" ") }
 	notInRPC := []string{"commands completion", "config edit", "daemon", "diag datastore", "files chroot", "init", "key export", "key rotate", "repo migrate", "update"}
 	p := startPeer(t, nil)
-	admin, unused := adminHeader(t, p), slices.Clone(listed)
+	admin := adminHeader(t, p)
+	unused := slices.Clone(listed)
 	for _, command := range commands {
 		if slices.ContainsFunc(notInRPC, func(group string) bool { return within(command, group) }) {
 			continue

@@ -44,7 +44,8 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 
 			peers := startClusterWith(t, [][]string{nil, set})
 			good, bad := peers[0], peers[1]
-			blocks, text := string(bad.dir), "a block that gets lost"
+			blocks := string(bad.dir)
+			text := "a block that gets lost"
 			source := filepath.Join(t.TempDir(), "d")
 			if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(source+"/a", []byte(text), 0o644), os.WriteFile(source+"/b", []byte("intact"), 0o644)); err != nil {
 				t.Fatal(err)
@@ -149,7 +150,8 @@ func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 	good, bad := peers[0], peers[1]
 
 	// Kubo refers only to files below the parent of its repository.
-	source, text := filepath.Join(filepath.Dir(kubo.Repo), "d"), "a file that is moved"
+	source := filepath.Join(filepath.Dir(kubo.Repo), "d")
+	text := "a file that is moved"
 	if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(source+"/a", []byte(text), 0o644)); err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +187,8 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 	t.Parallel()
 	kubo := kubotest.Start(t, kubotest.Set("Routing.Type", "dhtclient")) // stores IPNS records
 	peers := startClusterWith(t, [][]string{{"name=holder"}, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
-	source, text := t.TempDir(), "data of another member"
+	source := t.TempDir()
+	text := "data of another member"
 	if err := os.WriteFile(source+"/a", []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +198,8 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 		t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 	}
 
-	root, to := strings.Fields(out)[0], filepath.Join(t.TempDir(), "all")
+	root := strings.Fields(out)[0]
+	to := filepath.Join(t.TempDir(), "all")
 	kubotest.Eventually(t, testTimeout, "get --all saves the item", func() error {
 		out, _ := peers[1].pinfold("get", "--all", "-o", to)
 		if got, _ := os.ReadFile(to + "/d/a"); string(got) != text {

@@ -63,7 +63,8 @@ func carOf(objects ...string) string {
 		}
 
 		b, _ := blocks.NewBlockWithCid(data, k)
-		all, roots = append(all, b), append(roots, k)
+		all = append(all, b)
+		roots = append(roots, k)
 	}
 
 	var out bytes.Buffer
@@ -460,7 +461,9 @@ func blocksAndPaths() []comparison {
 		k, _ := cid.V1Builder{Codec: codec, MhType: multihash.SHA2_256}.Sum([]byte(data))
 		return k.String()
 	}
-	root, loose, direct := sum(cid.DagCBOR, string(data)), sum(cid.Raw, "loose"), sum(cid.Raw, "direct")
+	root := sum(cid.DagCBOR, string(data))
+	loose := sum(cid.Raw, "loose")
+	direct := sum(cid.Raw, "direct")
 	all := []comparison{get("nothing"), get("pin/nothing"), like(head, "version/deps"), with("add", tree()...), with("dag/put", file{"d", doc, false})}
 	for _, command := range []string{"resolve?", "dag/get?", "dag/resolve?", "dag/stat?progress=false&", "dag/export?", "block/stat?", "cat?", "ls?", "refs?"} {
 		for _, path := range []string{"", "/in", "/in/list/0", "/in/list/1", "/in/list/2", "/dir/b", "/dir/b/c.txt", "/nothing"} {
@@ -563,7 +566,8 @@ func mutable() []comparison {
 // conversions are requests that convert CIDs and other texts.
 func conversions() []comparison {
 	const key, v1 = "12D3KooWD574a2DQRaK9qh1xogiMM6EXHZK2uxGQQ7Ntrxz4MqrZ", "bafkreig5aheoyibfuhvt2tutayi2ek7jfqsu5yatmwizataw7qnf4ztrkq"
-	text, encoded := file{"m", "text", false}, file{"m", "bor2gk6du", false}
+	text := file{"m", "text", false}
+	encoded := file{"m", "bor2gk6du", false}
 	return []comparison{
 		get("cid/base32?arg=" + hello), get("cid/base32?arg=" + hello + "&arg=bogus&arg=" + v1), get("cid/base32"), with("cid/base32", file{"stdin", hello + "\n", false}),
 		get("cid/format?arg=" + hello), get("cid/format?arg=" + hello + "&b=base64"), get("cid/format?v=0&arg=" + hello), get("cid/format?v=0&arg=" + v1), get("cid/format?v=1&arg=" + hello), get("cid/format?v=2&arg=" + hello), get("cid/format?v=0&b=base32&arg=" + hello), get("cid/format?v=0&mc=raw&arg=" + hello),

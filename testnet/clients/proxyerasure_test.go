@@ -20,7 +20,8 @@ import (
 // The owner of one member's Kubo has the file. That Kubo then loses its shards.
 func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 	t.Parallel()
-	kubo, file := kubotest.Start(t), filepath.Join(t.TempDir(), "f")
+	kubo := kubotest.Start(t)
+	file := filepath.Join(t.TempDir(), "f")
 	data := make([]byte, 5<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	if err := os.WriteFile(file, data, 0o644); err != nil {
@@ -72,7 +73,9 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 // Only a Kubo outside the cluster has the file, which is larger than what the member lends who pins it.
 func TestCodingAForeignFileKeepsKubosQuota(t *testing.T) {
 	t.Parallel()
-	stranger, kubo, file := kubotest.Start(t), kubotest.Start(t), filepath.Join(t.TempDir(), "f")
+	stranger := kubotest.Start(t)
+	kubo := kubotest.Start(t)
+	file := filepath.Join(t.TempDir(), "f")
 	data := make([]byte, 30<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	if err := os.WriteFile(file, data, 0o644); err != nil {

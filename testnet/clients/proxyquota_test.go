@@ -60,7 +60,8 @@ func TestImportsOfUnlinkedBlocksRespectTheLentSpace(t *testing.T) {
 	t.Parallel()
 	p := startPeer(t, kubotest.Start(t), "give=8MiB", "tracker.reserve=0B")
 	for round := range 8 {
-		root, noise := merkledag.NewRawNode(fmt.Append(nil, round)), newFresh(uint64(round+1))
+		root := merkledag.NewRawNode(fmt.Append(nil, round))
+		noise := newFresh(uint64(round + 1))
 		var car strings.Builder
 		w, err := storage.NewWritable(&car, []cid.Cid{root.Cid()}, carv2.WriteAsCarV1(true))
 		if err != nil {

@@ -138,7 +138,8 @@ func ask(t testing.TB, base string, q request) answer {
 		at = "/api/v0/" + at
 	}
 
-	body, kind := q.body, ""
+	body := q.body
+	kind := ""
 	if q.files != nil {
 		body, kind = form(q.files)
 	}

@@ -19,7 +19,8 @@ import (
 // A folder on one member's Kubo is larger than what any member lends.
 func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	t.Parallel()
-	kubo, source := kubotest.Start(t), t.TempDir()
+	kubo := kubotest.Start(t)
+	source := t.TempDir()
 	data := make([]byte, 12<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	for i := range 4 {
@@ -106,7 +107,8 @@ func writeFolder(t *testing.T, dir string, seed byte, numbers ...int) {
 
 func TestMemberAddsMoreThanItLends(t *testing.T) {
 	t.Parallel()
-	kubo, source := kubotest.Start(t), filepath.Join(t.TempDir(), "films")
+	kubo := kubotest.Start(t)
+	source := filepath.Join(t.TempDir(), "films")
 	writeFolder(t, source, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)
 	peers := startClusterWith(t, [][]string{{"give=5MB"}, {"give=12MB"}, {"give=12MB"}, {"give=12MB", "ipfs.node=kubo", "ipfs.api=" + kubo.API}})
 	a, b := peers[0], peers[3]

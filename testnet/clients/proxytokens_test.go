@@ -20,7 +20,8 @@ import (
 // A token has the same rights in the REST API and in this one, and is revoked in both.
 func TestTokensWorkForBothAPIs(t *testing.T) {
 	p := startPeer(t, nil, "proxy.anonymous=read", "api.listen=127.0.0.1:0")
-	rest, ctx := client.New(p.dir.Socket(), ""), t.Context()
+	rest := client.New(p.dir.Socket(), "")
+	ctx := t.Context()
 	token := func(tok api.Token, secret string) (id, text string) {
 		made, err := rest.AddToken(ctx, tok, secret)
 		if err != nil {
@@ -187,7 +188,8 @@ func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 	}
 
 	const rootOfCar = "bafkreig5aheoyibfuhvt2tutayi2ek7jfqsu5yatmwizataw7qnf4ztrkq"
-	doc, carFile := file{"d", `{"a":1}`, false}, file{"c", car, false}
+	doc := file{"d", `{"a":1}`, false}
+	carFile := file{"c", car, false}
 	for _, there := range []bool{false, true} {
 		for _, tc := range []struct {
 			path string

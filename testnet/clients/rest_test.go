@@ -100,7 +100,8 @@ func differences(path string, v, shape any) (out []string) {
 			out = append(out, differences(path+"[]", element, s[0])...)
 		}
 	case filled:
-		ok, out = len(list) > 0, differences(path, v, listOf(s))
+		ok = len(list) > 0
+		out = differences(path, v, listOf(s))
 	case optional:
 		return differences(path, v, s[0])
 	case parsedBy:

@@ -48,7 +48,8 @@ func tokenOf(image cid.Cid) blocks.Block {
 func TestAnyDataGoesInAndComesOut(t *testing.T) {
 	t.Parallel()
 	api := "127.0.0.1:" + testnettest.FreePort(t)
-	p, dir := testnettest.StartPeerWith(t, map[string]string{"api.listen": api}), t.TempDir()
+	p := testnettest.StartPeerWith(t, map[string]string{"api.listen": api})
+	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	write := func(name string, content []byte) string {
 		if err := os.WriteFile(at(name), content, 0o600); err != nil {
@@ -72,7 +73,8 @@ func TestAnyDataGoesInAndComesOut(t *testing.T) {
 
 	image := merkledag.NewRawNode([]byte("picture"))
 	token := tokenOf(image.Cid())
-	car, root := carOf(token, image), token.Cid().String()
+	car := carOf(token, image)
+	root := token.Cid().String()
 	run(0, "accepted "+root, "pin", "add", "--name", "token", write("in.car", car))
 	run(0, "already pinned", "pin", "add", root)
 	run(0, "accepted "+root, "pin", "add", at("in.car"))

@@ -46,7 +46,8 @@ func TestRESTAddsCARFiles(t *testing.T) {
 		{"damaged", "", 100, false, func(b []byte) []byte { return append(b[:len(b)-1], 1) }, 200, "does not contain all blocks", true},
 		{"no CAR", "", 100, false, func([]byte) []byte { return []byte("hello") }, 400, "read the CAR file", false},
 	} {
-		leaf, root := merkledag.NewRawNode(append([]byte(tc.name), make([]byte, tc.size)...)), merkledag.NodeWithData(nil)
+		leaf := merkledag.NewRawNode(append([]byte(tc.name), make([]byte, tc.size)...))
+		root := merkledag.NodeWithData(nil)
 		if err := root.AddNodeLink("leaf", leaf); err != nil {
 			t.Fatal(err)
 		}

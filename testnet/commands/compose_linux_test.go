@@ -46,7 +46,8 @@ func replaceEachContainer(t *testing.T, read func(*testing.T) []*container) {
 		return
 	}
 
-	all, engine := read(t), newEngine(t)
+	all := read(t)
+	engine := newEngine(t)
 	for _, c := range slices.Backward(all) {
 		engine.start(c)
 	}
@@ -183,7 +184,8 @@ func readManifests(t *testing.T) (all []*container) {
 	check(t, errors.Join(documents.Decode(&secret.value), documents.Decode(&service.value), documents.Decode(&set.value)))
 
 	pod := set.at("spec.template.spec")
-	spec, volume := pod.at("containers").list()[0], pod.at("volumes").list()[0]
+	spec := pod.at("containers").list()[0]
+	volume := pod.at("volumes").list()[0]
 	mount := spec.at("volumeMounts").list()[1]
 	for _, pair := range [][2]node{
 		{set.at("spec.serviceName"), service.at("metadata.name")},

@@ -35,7 +35,8 @@ func (c freshComputer) command(args ...string) *exec.Cmd {
 
 func (c freshComputer) pinfold(args ...string) string {
 	c.t.Helper()
-	cmd, errs := c.command(args...), new(bytes.Buffer)
+	cmd := c.command(args...)
+	errs := new(bytes.Buffer)
 	cmd.Stderr = errs
 	out, err := cmd.Output()
 	if err != nil {
@@ -76,7 +77,8 @@ func TestFirstStartEndsWithTheFirstPin(t *testing.T) {
 func TestFirstStartEndsWithAFollowedFolder(t *testing.T) {
 	t.Parallel()
 
-	c, folder := newFreshComputer(t), t.TempDir()
+	c := newFreshComputer(t)
+	folder := t.TempDir()
 	if err := os.WriteFile(filepath.Join(folder, "letter"), []byte("Dear Bob"), 0o600); err != nil {
 		t.Fatal(err)
 	}

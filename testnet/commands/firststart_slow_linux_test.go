@@ -147,7 +147,9 @@ func TestNewComputerNeedsOnlyThePage(t *testing.T) {
 	t.Parallel()
 
 	b := newBrowser(t)
-	alice, bob, carol := newFreshComputer(t), newFreshComputer(t), newFreshComputer(t)
+	alice := newFreshComputer(t)
+	bob := newFreshComputer(t)
+	carol := newFreshComputer(t)
 	alice.pinfold("init", "--name", "alice", "--cluster", "Family", "--give", "1GB")
 	alice.pinfold("web")
 	for name, c := range map[string]freshComputer{"bob": bob, "carol": carol} {

@@ -49,7 +49,8 @@ func mutate(dice *rand.Rand, root, dataDir string) {
 		return filepath.Join(at, names[dice.IntN(len(names))])
 	}
 
-	at, sameTime := pick(), time.Unix(1e9, 0)
+	at := pick()
+	sameTime := time.Unix(1e9, 0)
 	replace := func(create func() error) {
 		_ = os.RemoveAll(at)
 		_ = create()
@@ -97,7 +98,8 @@ func describe(dir string, stat func(string) (fs.FileInfo, error), named map[stri
 	entries := map[string]string{}
 	var visit func(at string)
 	visit = func(at string) {
-		onDisk, asInJSON := filepath.Join(dir, at), strings.ToValidUTF8(at, "\ufffd")
+		onDisk := filepath.Join(dir, at)
+		asInJSON := strings.ToValidUTF8(at, "\ufffd")
 		if why := named[asInJSON]; why != "" && why != folder.Link {
 			return
 		}
@@ -160,7 +162,8 @@ func TestHostileFolders(t *testing.T) {
 	choices := [][]string{{"--dereference-symlinks"}, {"--hidden", "--ignore", "*.tmp", "--ignore", "b c"}, {"--cid-version", "1", "--chunker", "size-100000"}, nil}
 	for seed := range tiertest.Seeds(0, *seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			dice, dir := rand.New(rand.NewPCG(uint64(seed), 0)), filepath.Join(t.TempDir(), fmt.Sprint("folder", seed))
+			dice := rand.New(rand.NewPCG(uint64(seed), 0))
+			dir := filepath.Join(t.TempDir(), fmt.Sprint("folder", seed))
 			var last map[string]string
 			for range 6 {
 				for range 25 {

@@ -105,7 +105,9 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 	t.Parallel()
 
 	b := newBrowser(t)
-	gateway, api, proxy := "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t)
+	gateway := "127.0.0.1:" + testnettest.FreePort(t)
+	api := "127.0.0.1:" + testnettest.FreePort(t)
+	proxy := "127.0.0.1:" + testnettest.FreePort(t)
 	p := testnettest.StartPeerWith(t, map[string]string{"gateway.listen": gateway, "api.listen": api, "proxy.listen": proxy})
 	add := func(path string) string {
 		code, out, errs := p.Run("add", "-rQ", path)

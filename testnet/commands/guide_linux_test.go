@@ -201,7 +201,9 @@ func (c *computer) run(command string) string {
 
 func (c *computer) shell(command string) *exec.Cmd {
 	cmd := exec.Command("sh", "-ec", command)
-	cmd.Dir, cmd.Env, cmd.Stdin = c.home, c.env, strings.NewReader(c.r.invite)
+	cmd.Dir = c.home
+	cmd.Env = c.env
+	cmd.Stdin = strings.NewReader(c.r.invite)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
 }
@@ -215,7 +217,8 @@ func (c *computer) start(command, ready string) (stop func()) {
 	check(t, err)
 	defer log.Close()
 
-	cmd, ended := c.shell("exec "+command), make(chan struct{})
+	cmd := c.shell("exec " + command)
+	ended := make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
 	check(t, cmd.Start())
 	go func() { _ = cmd.Wait(); close(ended) }()

@@ -220,10 +220,12 @@ func (r *reader) withSecret() []*computer {
 	r.let(",peer2", ",localhost:7002")
 	r.let(",peer3", ",localhost:7003")
 
-	commands, hosts := r.left, make([]*computer, 3)
+	commands := r.left
+	hosts := make([]*computer, 3)
 	for i := 2; i >= 0; i-- {
 		hosts[i] = r.newHost(i)
-		r.at, r.left = hosts[i], commands
+		r.at = hosts[i]
+		r.left = commands
 		r.let("=HOST", fmt.Sprint("=peer", i))
 		r.before("pinfold up")
 		if i > 0 {
@@ -285,7 +287,8 @@ func (r *reader) replaceHosts() {
 	r.find(`closes the shared\s+secret`, r.through("pinfold peers evict"))
 	commands := r.left
 	for _, c := range slices.Backward(hosts[:2]) {
-		r.at, r.left = c, commands
+		r.at = c
+		r.left = commands
 		r.through("pinfold up")
 	}
 	r.find("secret is open", r.through("pinfold cluster secret rotate"))

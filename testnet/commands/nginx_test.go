@@ -30,7 +30,10 @@ func TestNginx(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ name, host, base string }{{"own host", "pins.example.org", ""}, {"path", "example.org", "/pinfold"}} {
 		t.Run(tc.name, func(t *testing.T) {
-			api, proxy, https, plain := testnettest.FreePort(t), testnettest.FreePort(t), testnettest.FreePort(t), testnettest.FreePort(t)
+			api := testnettest.FreePort(t)
+			proxy := testnettest.FreePort(t)
+			https := testnettest.FreePort(t)
+			plain := testnettest.FreePort(t)
 			startNginx(t, strings.NewReplacer("443 ssl", https+" ssl; listen 127.0.0.1:"+plain, "9094", api, "9095", proxy).Replace(recipe(t, tc.host)))
 			public := "https://" + tc.host + ":" + https + tc.base
 			// proxy.anonymous keeps its default, because the header alone must be enough.
@@ -113,7 +116,9 @@ func TestBareNginxIsNotLocal(t *testing.T) {
 // like those of a program on this computer.
 func TestNginxWithoutATraceIsNotLocal(t *testing.T) {
 	t.Parallel()
-	settings, port, server := map[string]string{"api.url": "https://pins.example.org"}, testnettest.FreePort(t), ""
+	settings := map[string]string{"api.url": "https://pins.example.org"}
+	port := testnettest.FreePort(t)
+	server := ""
 	for key, path := range map[string]string{"api.listen": "/", "proxy.listen": "/api/v0/", "gateway.listen": "/ipfs/"} {
 		settings[key] = "127.0.0.1:" + testnettest.FreePort(t)
 		server += "location " + path + " { proxy_pass http://" + settings[key] + "; }"
@@ -161,7 +166,8 @@ func testAPIsBehindNginx(t *testing.T, p testnettest.Peer, https string) {
 			defer resp.Body.Close()
 
 			text, err := io.ReadAll(resp.Body)
-			code, body = resp.StatusCode, string(text)
+			code = resp.StatusCode
+			body = string(text)
 			return err
 		})
 		return code, body

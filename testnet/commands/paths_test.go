@@ -26,7 +26,8 @@ import (
 // shardedFolder returns the blocks of a folder with several levels of shards, the root first. The file
 // N.png contains "picture N", and same.png is another name of 1.png.
 func shardedFolder(t *testing.T) (all []blocks.Block) {
-	ctx, dag := t.Context(), mdtest.Mock()
+	ctx := t.Context()
+	dag := mdtest.Mock()
 	shard := daemontest.Must(hamt.NewShard(dag, 8))
 	shard.SetCidBuilder(merkledag.V1CidPrefix())
 	for i := range 100 {
@@ -76,7 +77,8 @@ func TestAddressesSurviveGarbageCollection(t *testing.T) {
 	run("accepted", "pin", "add", above+"same.png")
 
 	// A CAR file that lacks a block.
-	half, kept := unixfs.EmptyDirNode(), merkledag.NewRawNode([]byte("kept"))
+	half := unixfs.EmptyDirNode()
+	kept := merkledag.NewRawNode([]byte("kept"))
 	daemontest.NoError(t, half.AddNodeLink("kept", kept))
 	daemontest.NoError(t, half.AddNodeLink("lost", merkledag.NewRawNode([]byte("lost"))))
 	run("lacks blocks", "pin", "add", carFile(half, kept))

@@ -205,7 +205,8 @@ func TestKuboAndEmbeddedNodesExchangeData(t *testing.T) {
 	n := testnettest.Start(t, testnet.Options{Peers: 2, Kubos: 1})
 	first, second := n.Peers[0], n.Peers[1]
 	a, b := testnettest.Blob(5, 1_500_000), testnettest.Blob(6, 1_500_000)
-	fromKubo, fromEmbedded := testnettest.Add(t, first, a, 2), testnettest.Add(t, second, b, 2)
+	fromKubo := testnettest.Add(t, first, a, 2)
+	fromEmbedded := testnettest.Add(t, second, b, 2)
 	awaitCopies(t, n, 2)
 	allRead(t, n, fromKubo, a)
 	allRead(t, n, fromEmbedded, b)

@@ -22,7 +22,8 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 	t.Parallel()
 	alice := testnettest.StartPeer(t, "alice", "")
 	alice.Expect(testnettest.Command{Args: "policy set replication=1"})
-	dir, film := filepath.Join(t.TempDir(), "holiday"), strings.Repeat("sand and sea ", 100_000)
+	dir := filepath.Join(t.TempDir(), "holiday")
+	film := strings.Repeat("sand and sea ", 100_000)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,8 @@ import (
 func TestTokenCommands(t *testing.T) {
 	t.Parallel()
 	p := testnettest.StartPeer(t, "p1", "")
-	run, program := p.Run, "pinfold --dir "+p.Dir
+	run := p.Run
+	program := "pinfold --dir " + p.Dir
 	for _, tc := range []struct {
 		args string
 		code int

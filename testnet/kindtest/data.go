@@ -179,7 +179,8 @@ func (d *Data) WrongAddress() string { return d.parent + "/mistyped" }
 
 // folderOf returns the input of an import.
 func folderOf(contents map[string][]byte) files.Directory {
-	entries, below := map[string]files.Node{}, map[string]map[string][]byte{}
+	entries := map[string]files.Node{}
+	below := map[string]map[string][]byte{}
 	for path, data := range contents {
 		first, rest, isDeep := strings.Cut(path, "/")
 		switch {

@@ -203,9 +203,11 @@ func (r *run) cut(duration time.Duration, groups ...string) {
 func (r *run) restart(duration time.Duration, p *testnet.Peer, kill bool) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), duration+2*testTimeout)
 	defer cancel()
-	kind, stop := "restart", func() error { return p.Quit(ctx) }
+	kind := "restart"
+	stop := func() error { return p.Quit(ctx) }
 	if kill {
-		kind, stop = "kill", p.Kill
+		kind = "kill"
+		stop = p.Kill
 	}
 	r.t.Logf("%s: %s %s", r.clock(), kind, p.Name)
 	err := errors.Join(stop(), wait.Sleep(ctx, duration), p.Start(ctx))

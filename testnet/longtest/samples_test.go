@@ -105,7 +105,8 @@ func scrape(ctx context.Context, p *testnet.Peer) (map[string]float64, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("get metrics of %s: %s", p.Name, resp.Status)
 	}
-	values, lines := map[string]float64{}, bufio.NewScanner(resp.Body)
+	values := map[string]float64{}
+	lines := bufio.NewScanner(resp.Body)
 	for lines.Scan() {
 		name, text, _ := strings.Cut(lines.Text(), " ")
 		if value, err := strconv.ParseFloat(text, 64); err == nil {

@@ -100,7 +100,8 @@ func TestAuditOfWholeCluster(t *testing.T) {
 			return err
 		})
 
-		strange, member := datadir.Dir(t.TempDir()), r.Peers[0].Dir
+		strange := datadir.Dir(t.TempDir())
+		member := r.Peers[0].Dir
 		for _, d := range []datadir.Dir{strange, member} {
 			got, err := daemon.VerifyReceipt(t.Context(), d, doc, r.Peers[0].ID(t))
 			switch {

@@ -46,7 +46,8 @@ func BenchmarkPinWait(b *testing.B) {
 
 			const first = 32 // pins before the measurement begins
 			pinWithIPFS(b, r.Peers[0], clients, 0, first)
-			before, cpu := received(), daemontest.CPUTime()
+			before := received()
+			cpu := daemontest.CPUTime()
 			b.ResetTimer()
 			pinWithIPFS(b, r.Peers[0], clients, first, first+b.N)
 			b.StopTimer()
@@ -89,7 +90,8 @@ func pinWithIPFS(b *testing.B, p *daemontest.Peer, clients, from, to int) {
 func benchPin(b *testing.B, peers, connections int) {
 	r := daemontest.New(b, peers, nil)
 	b.ResetTimer()
-	begin, cpu := time.Now(), daemontest.CPUTime()
+	begin := time.Now()
+	cpu := daemontest.CPUTime()
 	pinLight(b, r.Peers[0], connections, 0, b.N)
 	took := time.Since(begin)
 	b.StopTimer()

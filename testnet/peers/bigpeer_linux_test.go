@@ -65,7 +65,8 @@ func BenchmarkMillionPeer(b *testing.B) {
 func benchMillionPeer(b *testing.B, path, store string) {
 	r := million(b, map[string]string{"state.store": store})
 	p := r.Peers[0]
-	begin, cpu := time.Now(), daemontest.CPUTime()
+	begin := time.Now()
+	cpu := daemontest.CPUTime()
 	if err := p.Compact(b.Context()); err != nil {
 		b.Fatal(err)
 	}
@@ -119,7 +120,8 @@ func joinMillion(b *testing.B, path string, at *process) {
 	r := &daemontest.Rig{T: b, Peers: []*daemontest.Peer{{Client: at.Client}}}
 	inv := farInvite(b, r, roundTrip)
 	dir := datadir.Dir(filepath.Join(b.TempDir(), "j"))
-	begin, before := time.Now(), at.spent(b)
+	begin := time.Now()
+	before := at.spent(b)
 	join(b, path, dir, inv)
 	fresh, _ := runWith(b, path, dir, "ipfs.node=kubo", "ipfs.api=http://127.0.0.1:1")
 	kubotest.Eventually(b, time.Hour, "the new peer has all pins", func() error {

@@ -69,7 +69,8 @@ func (a *afterBytes) Write(p []byte) (int, error) {
 
 func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	t.Parallel()
-	data, r := daemontest.Noise(1, 12<<20), &daemontest.Rig{T: t}
+	data := daemontest.Noise(1, 12<<20)
+	r := &daemontest.Rig{T: t}
 	var root string
 	var holders []*kubotest.Daemon
 	for half, listen := range []string{daemontest.AnyPort, ""} {
@@ -145,7 +146,9 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 
 func TestClusterNodeKeepsAPrivateKuboPrivate(t *testing.T) {
 	t.Parallel()
-	r, private, stranger := &daemontest.Rig{T: t}, kubotest.Start(t), kubotest.Start(t)
+	r := &daemontest.Rig{T: t}
+	private := kubotest.Start(t)
+	stranger := kubotest.Start(t)
 	diary := addUnpinned(t, private, []byte("dear diary"))
 	offering := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "1GB", "node.listen": daemontest.AnyPort})
 	r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": private.API, "give": "1GB"})

@@ -157,7 +157,8 @@ func TestAlarmEndsWhenTheDataOfASplitPinTurnsUp(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
-		alice, stranger := r.Join(nil), r.World.Node()
+		alice := r.Join(nil)
+		stranger := r.World.Node()
 		root := collect(t, stranger.Add(t.Context(), daemontest.NamedFiles("film"), pinset.AddOptions{}, "film"))[0].CID
 		stranger.Stop()
 		daemontest.Must(alice.PinWith(t.Context(), root.String(), url.Values{"split": {"true"}}))
@@ -247,7 +248,9 @@ func TestAlarmsEndWhenTheSecretIsOpened(t *testing.T) {
 
 func TestAlarmEndsWhenTheGuestOfAClosedSecretIsConfirmed(t *testing.T) {
 	r, hosts := newHostRig(t)
-	admin, unaware, evicted := hosts[0], hosts[1], hosts[2].ID(t)
+	admin := hosts[0]
+	unaware := hosts[1]
+	evicted := hosts[2].ID(t)
 	r.End(hosts[2])
 	r.End(unaware)
 	daemontest.NoError(t, admin.RemovePeer(t.Context(), evicted))

@@ -203,14 +203,16 @@ func (d damaged) find(t *testing.T, root string) string {
 		return found[0]
 	}
 
-	path, most := "", int64(-1)
+	path := ""
+	most := int64(-1)
 	err = filepath.WalkDir(found[0], func(at string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}
 		info, err := e.Info()
 		if err == nil && info.Size() > most {
-			path, most = at, info.Size()
+			path = at
+			most = info.Size()
 		}
 		return err
 	})

@@ -85,7 +85,8 @@ func (c *coded) keep(members int, first map[string]string, content files.Node, p
 		set := map[string]string{"give": "8MB", "tracker.reserve": "0", "tracker.outage": "1h", "network.heartbeat": "5s"}
 		maps.Copy(set, first)
 		p := c.Prepare(set)
-		p.Node, first = &lyingNode{Fake: p.Node.(*ipfsclienttest.Fake)}, nil
+		p.Node = &lyingNode{Fake: p.Node.(*ipfsclienttest.Fake)}
+		first = nil
 		c.Add(p, "")
 	}
 
@@ -259,7 +260,8 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 			r.Add(p, "")
 		}
 
-		source, root := r.World.Node(), merkledag.NodeWithData(nil)
+		source := r.World.Node()
+		root := merkledag.NodeWithData(nil)
 		dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(daemontest.Noise(1, 2*lent))})
 		for a, err := range source.Add(t.Context(), dir, pinset.AddOptions{}, "source") {
 			if err := errors.Join(err, root.AddRawLink("f", &ipld.Link{Cid: a.CID, Size: 1000})); err != nil {

@@ -115,7 +115,8 @@ func BenchmarkIdle(b *testing.B) {
 		return n
 	}
 
-	sent, cpu := out(), daemontest.CPUTime()
+	sent := out()
+	cpu := daemontest.CPUTime()
 	b.ResetTimer()
 	end := time.NewTimer(time.Duration(b.N) * time.Second)
 	<-end.C

@@ -117,7 +117,8 @@ func TestFixtureDirectoriesCanBeRead(t *testing.T) {
 
 func checkFixturePins(t *testing.T, p *daemontest.Peer) {
 	t.Helper()
-	ctx, got := t.Context(), map[string][]string{}
+	ctx := t.Context()
+	got := map[string][]string{}
 	for pin, err := range p.Pins(ctx) {
 		daemontest.NoError(t, err)
 		if pin.Split != (pin.Name == "archive") || pin.Metadata["from"] != "fixture" {
@@ -191,7 +192,8 @@ func checkFixtureAccess(t *testing.T, p *daemontest.Peer, facts fixtureFacts) {
 func TestFixtureClusterGoesOn(t *testing.T) {
 	t.Parallel()
 	eachFixture(t, func(t *testing.T, fixture string) {
-		facts, r := readJSON[fixtureFacts](t, fixture, "facts.json"), unpack(t, fixture)
+		facts := readJSON[fixtureFacts](t, fixture, "facts.json")
+		r := unpack(t, fixture)
 		for _, p := range r.Peers {
 			p.Version = "99.0.0"
 			r.Run(p)

@@ -172,8 +172,10 @@ func TestRecordFixture(t *testing.T) {
 	fixture := filepath.Join("testdata", "formats", *recordFixture)
 	daemontest.NoError(t, os.Mkdir(fixture, 0o755)) // never replace a fixture
 	r := &daemontest.Rig{T: t, Name: "family", Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
-	alice, bob := r.Prepare(fixtureSettings("alice", "north", "badger")), r.Prepare(fixtureSettings("bob", "south", "pebble"))
-	alice.Version, bob.Version = *recordFixture, *recordFixture
+	alice := r.Prepare(fixtureSettings("alice", "north", "badger"))
+	bob := r.Prepare(fixtureSettings("bob", "south", "pebble"))
+	alice.Version = *recordFixture
+	bob.Version = *recordFixture
 	var seen sync.Map
 	newHost := alice.Host.NewHost
 	alice.Host.NewHost = func(opts ...libp2p.Option) (host.Host, error) {
@@ -210,7 +212,9 @@ func TestRecordFixture(t *testing.T) {
 
 // fillFixture makes nothing that expires.
 func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
-	ctx, alice, bob := t.Context(), r.Peers[0], r.Peers[1]
+	ctx := t.Context()
+	alice := r.Peers[0]
+	bob := r.Peers[1]
 	r.SetPolicy("replication", "2..4")
 	daemontest.Must(client.Get(ctx, alice, members.RotateSecret))
 	awaitSecret(t, alice, bob)
@@ -260,6 +264,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 
 	awaitAgreement(r)
 	lines, _ := alice.ExportState(t)
-	facts.Export, facts.Digest = string(lines), fmt.Sprintf("%x", alice.Daemon.State().Summary().Digest)
+	facts.Export = string(lines)
+	facts.Digest = fmt.Sprintf("%x", alice.Daemon.State().Summary().Digest)
 	return facts
 }

@@ -36,7 +36,8 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "give": "100MB", "tracker.reserve": "0"})
 	kubo := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
 	for i, holder := range []*daemontest.Peer{embedded, kubo} {
-		other, own := []*daemontest.Peer{kubo, embedded}[i], fmt.Sprint("a-file-in-two-blocks.", i)
+		other := []*daemontest.Peer{kubo, embedded}[i]
+		own := fmt.Sprint("a-file-in-two-blocks.", i)
 		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": daemontest.NamedFiles(own, "b.jpg")}), holder)
 		awaitVersions(t, other, first, 1)
 		second := addTo(t, other, first, "d", "c.jpg")
@@ -82,7 +83,8 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 	embedded := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "100MB", "tracker.reserve": "0"})
 	kubo := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubotest.Start(t).API, "give": "100MB", "tracker.reserve": "0"})
 	for i, holder := range []*daemontest.Peer{embedded, kubo} {
-		other, own := []*daemontest.Peer{kubo, embedded}[i], fmt.Sprint("a.", i)
+		other := []*daemontest.Peer{kubo, embedded}[i]
+		own := fmt.Sprint("a.", i)
 		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": daemontest.NamedFiles(own, "b.jpg")}), holder)
 		awaitVersions(t, other, first, 1)
 		move := func(q cluster.MoveQuery) (api.NewVersion, error) {
@@ -179,7 +181,8 @@ func timeThumbnails(b *testing.B, p *daemontest.Peer, root cid.Cid) (page, first
 	}
 
 	login, _ := get(links[0])
-	home, began := login.Request.URL, time.Now()
+	home := login.Request.URL
+	began := time.Now()
 	_, body := get(home.JoinPath("web/items", root.String()).String())
 	page = time.Since(began)
 	sources := regexp.MustCompile(`<img src="([^"]+)"`).FindAllSubmatch(body, 5)

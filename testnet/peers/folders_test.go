@@ -173,11 +173,13 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
-		a, ctx := r.Join(nil), t.Context()
+		a := r.Join(nil)
+		ctx := t.Context()
 		first := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg"), a)
 		change := func(k cid.Cid, expiry time.Time, copies int) {
 			_, _, err := a.Daemon.Cluster().ChangePin(ctx, k, "", func(p pinset.Pin, _ bool) (pinset.Pin, error) {
-				p.ExpireAt, p.Replication.Max = expiry, copies
+				p.ExpireAt = expiry
+				p.Replication.Max = copies
 				return p, nil
 			})
 			daemontest.NoError(t, err)
@@ -211,7 +213,8 @@ func TestRestoredVersionWhoseNumberIsTakenIsInConflict(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
-		a, ctx := r.Join(nil), t.Context()
+		a := r.Join(nil)
+		ctx := t.Context()
 		first := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg"), a)
 		removed := daemontest.Must(a.Unpin(ctx, pinset.Removal{CID: addTo(t, a, first, "", "2.jpg")})).Pin
 		addTo(t, a, addTo(t, a, first, "", "3.jpg"), "", "4.jpg")
@@ -230,8 +233,10 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil
-		a, ctx := r.Join(nil), t.Context()
-		root, twin := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg", "2.jpg"), a), addAlbum(t, "Twin", daemontest.NamedFiles("2.jpg"), a)
+		a := r.Join(nil)
+		ctx := t.Context()
+		root := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg", "2.jpg"), a)
+		twin := addAlbum(t, "Twin", daemontest.NamedFiles("2.jpg"), a)
 		second, err := a.PinWith(ctx, root.String(), url.Values{"name": {"Copy"}, "separate": {"true"}})
 		daemontest.NoError(t, err)
 		expect := func(k cid.Cid, owner, name string, want int) {
@@ -260,7 +265,8 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 		r.World.SimulatedDAG = nil
 		a, small := r.Join(nil), r.Join(map[string]string{"give": "2MB"})
 		large := strings.Repeat("x", 150) + ".jpg" // 3 MB
-		root, twin := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg", "2.jpg", large), a), addAlbum(t, "Twin", daemontest.NamedFiles("2.jpg", large), a)
+		root := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg", "2.jpg", large), a)
+		twin := addAlbum(t, "Twin", daemontest.NamedFiles("2.jpg", large), a)
 		foreign := addAlbum(t, "Foreign", daemontest.NamedFiles("1.jpg"), a)
 		if _, _, err := a.Daemon.Cluster().Pin(t.Context(), pinset.Pin{CID: foreign, Name: "Foreign", Owner: "app", Include: []peer.ID{a.ID(t)}}); err != nil {
 			t.Fatal(err)

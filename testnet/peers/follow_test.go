@@ -64,7 +64,9 @@ func kuboAdd(t *testing.T, k *kubotest.Daemon, text string, flags ...string) str
 // followRig returns two members with a Kubo each.
 func followRig(t *testing.T) (r *daemontest.Rig, a, b *kubotest.Daemon) {
 	dht := kubotest.Set("Routing.Type", "dhtserver")
-	r, a, b = &daemontest.Rig{T: t}, kubotest.Start(t, dht), kubotest.Start(t, dht)
+	r = &daemontest.Rig{T: t}
+	a = kubotest.Start(t, dht)
+	b = kubotest.Start(t, dht)
 	kubotest.Connect(t, a, b)
 	for _, k := range []*kubotest.Daemon{a, b} {
 		r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": k.API, "give": "1GB", "tracker.reserve": "1MB"})
@@ -152,12 +154,14 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 
 func TestFollowFolder(t *testing.T) {
 	t.Parallel()
-	r, kubo := &daemontest.Rig{T: t}, kubotest.Start(t)
+	r := &daemontest.Rig{T: t}
+	kubo := kubotest.Start(t)
 	embedded := map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": "1GB", "tracker.reserve": "1MB"}
 	r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.API, "give": "1GB", "tracker.reserve": "1MB"})
 	r.Join(embedded)
 	for i, p := range r.Peers {
-		name, dir := fmt.Sprint("photos", i), filepath.Join(t.TempDir(), "photos")
+		name := fmt.Sprint("photos", i)
+		dir := filepath.Join(t.TempDir(), "photos")
 		file := func(n int) string { return filepath.Join(dir, fmt.Sprint(n%3), fmt.Sprint(n)) }
 		for n := range *followFiles {
 			writeOldFile(t, file(n), fmt.Sprint(name, " a ", n))

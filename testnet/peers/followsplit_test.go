@@ -28,7 +28,8 @@ func TestFollowedFolderIsLargerThanItsMemberLends(t *testing.T) {
 		return map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": give, "tracker.reserve": "1MB"}
 	}
 	none := &daemontest.Rig{T: t}
-	below, r := none.NewCluster("below", 1, embedded("100MB")), none.NewCluster("above", 0, nil)
+	below := none.NewCluster("below", 1, embedded("100MB"))
+	r := none.NewCluster("above", 0, nil)
 	adder, reader := r.Join(embedded("3MB")), r.Join(embedded("12MB"))
 	linked := r.JoinAbove(below, map[string]string{"give": "12MB"})
 	dir := filepath.Join(t.TempDir(), "films")
@@ -66,7 +67,8 @@ func TestFollowedFolderIsLargerThanItsMemberLends(t *testing.T) {
 
 // splitFolder returns two members, and a folder that the first one follows in parts with one copy each.
 func splitFolder(t *testing.T, options follow.FolderOptions) (r *daemontest.Rig, dir string, root cid.Cid) {
-	r, dir = &daemontest.Rig{T: t}, filepath.Join(t.TempDir(), "films")
+	r = &daemontest.Rig{T: t}
+	dir = filepath.Join(t.TempDir(), "films")
 	for _, give := range []string{"3MB", "20MB"} {
 		r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "give": give, "tracker.reserve": "1MB"})
 	}
@@ -113,7 +115,8 @@ func TestSplitFolderGetsNewPermissionsWithIgnoreCtime(t *testing.T) {
 	tiertest.Second(t, "waits for parts in real time")
 	t.Parallel()
 	r, dir, _ := splitFolder(t, follow.FolderOptions{IgnoreCtime: true})
-	adder, file := r.Peers[0], filepath.Join(dir, "0")
+	adder := r.Peers[0]
+	file := filepath.Join(dir, "0")
 	syncSource(t, adder, "films") // files that were new in the first pass are now in the index
 
 	daemontest.NoError(t, os.Chmod(file, 0o400))

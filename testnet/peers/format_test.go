@@ -40,11 +40,13 @@ func contents(t *testing.T, dir datadir.Dir) map[string]string {
 func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 	for _, which := range []string{"first", "further"} {
 		t.Run(which, func(t *testing.T) {
-			ctx, o := t.Context(), computerOptions(t, "ann")
+			ctx := t.Context()
+			o := computerOptions(t, "ann")
 			errOf := func(_ any, err error) error { return err }
 			daemontest.NoError(t, errOf(daemon.NewCluster(ctx, o, "first")))
 			daemontest.NoError(t, errOf(daemon.NewCluster(ctx, o, "further")))
-			newer, format := daemontest.Must(o.Dir.Select(which)), datadir.LatestFormat()+1
+			newer := daemontest.Must(o.Dir.Select(which))
+			format := datadir.LatestFormat() + 1
 			if got := formatOf(newer); got != fmt.Sprint(format-1) {
 				t.Fatalf("a new directory has the format %q", got)
 			}
@@ -52,7 +54,8 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 			daemontest.NoError(t, os.WriteFile(formatFile(newer), fmt.Appendln(nil, format), 0o600))
 			daemontest.NoError(t, os.WriteFile(newer.Config(), []byte("later_setting = true\n"), 0o600))
 			daemontest.NoError(t, os.Remove(filepath.Join(string(newer), "lock")))
-			before, inNewer := contents(t, o.Dir), o
+			before := contents(t, o.Dir)
+			inNewer := o
 			inNewer.Dir = newer
 			for command, err := range map[string]error{
 				"up":              program.Up(ctx, o, func(daemon.StartInfo) { t.Error("a peer has started") }),
@@ -79,7 +82,8 @@ func TestNewerDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 
 // The founding record in testdata is from before there were stewards.
 func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
-	ctx, o := t.Context(), computerOptions(t, "ann")
+	ctx := t.Context()
+	o := computerOptions(t, "ann")
 	errOf := func(_ any, err error) error { return err }
 	daemontest.NoError(t, errOf(daemon.NewCluster(ctx, o, "first")))
 	founding := filepath.Join(filepath.Dir(daemontest.Must(stateDir(o.Dir))), "founding")
@@ -110,7 +114,8 @@ func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 }
 
 func TestMarkOfTheFormat(t *testing.T) {
-	ctx, o := t.Context(), computerOptions(t, "ann")
+	ctx := t.Context()
+	o := computerOptions(t, "ann")
 	daemontest.Must(daemon.Init(ctx, o, "archive"))
 	daemontest.NoError(t, os.Remove(formatFile(o.Dir)))
 	daemontest.NoError(t, daemon.SaveSettings(ctx, o))

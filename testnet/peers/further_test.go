@@ -14,7 +14,9 @@ import (
 
 // The garbage collection of each node would delete the data of the other cluster.
 func TestClustersCannotShareTheFolderOfTheirBlocks(t *testing.T) {
-	o, disk, alias := computerOptions(t, "alice"), t.TempDir(), filepath.Join(t.TempDir(), "alias")
+	o := computerOptions(t, "alice")
+	disk := t.TempDir()
+	alias := filepath.Join(t.TempDir(), "alias")
 	if err := os.Symlink(disk, alias); err != nil {
 		t.Skip(err)
 	}

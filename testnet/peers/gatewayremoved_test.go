@@ -26,7 +26,8 @@ import (
 // returns the CIDs by name, and that of the folder under "".
 func addFiles(t *testing.T, p *daemontest.Peer, names ...string) map[string]cid.Cid {
 	t.Helper()
-	entries, added := map[string]files.Node{}, map[string]cid.Cid{}
+	entries := map[string]files.Node{}
+	added := map[string]cid.Cid{}
 	for _, name := range names {
 		entries[name] = files.NewBytesFile([]byte(name))
 	}
@@ -42,10 +43,13 @@ func TestStrangersGetNothingFromTheTrash(t *testing.T) {
 	for _, frontEnd := range []string{"embedded node", "cluster's node", "cluster's node on Kubo"} {
 		t.Run(frontEnd, func(t *testing.T) {
 			t.Parallel()
-			r, stranger := &daemontest.Rig{T: t}, kubotest.Start(t)
+			r := &daemontest.Rig{T: t}
+			stranger := kubotest.Start(t)
 			set := map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "1GB", "node.listen": daemontest.AnyPort}
 			if frontEnd == "cluster's node on Kubo" {
-				set["ipfs.node"], set["ipfs.api"], set["node.private_kubo"] = "kubo", kubotest.Start(t).API, "true"
+				set["ipfs.node"] = "kubo"
+				set["ipfs.api"] = kubotest.Start(t).API
+				set["node.private_kubo"] = "true"
 			}
 
 			p := r.Join(set)
@@ -80,7 +84,8 @@ func TestStrangersGetNothingFromTheTrash(t *testing.T) {
 
 func TestOnlyMembersGivePrivateOrigins(t *testing.T) {
 	t.Parallel()
-	p, ctx := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0], t.Context()
+	p := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0]
+	ctx := t.Context()
 	base, _, _ := strings.Cut(daemontest.Must(p.LoginLinks(ctx))[0], "/web/")
 	const id = "/tcp/4001/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"
 	all := []string{"/ip4/8.8.8.8" + id, "/ip4/127.0.0.1" + id, "/ip4/192.168.1.1" + id, "/dns4/example.org" + id} // the fake node dials none

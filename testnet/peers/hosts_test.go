@@ -183,7 +183,8 @@ func (r *hostRig) staysOut(p *daemontest.Peer, reason string) {
 func TestTwinStaysOutWhileTheOtherRuns(t *testing.T) {
 	r, hosts := newHostRig(t)
 	r.set["peers"] = r.addrs[0]
-	twin, id := r.emptyHost(3, "host2"), hosts[2].ID(t)
+	twin := r.emptyHost(3, "host2")
+	id := hosts[2].ID(t)
 	r.staysOut(twin, "has the key of this one")
 
 	r.End(hosts[2])
@@ -300,7 +301,8 @@ func TestHostsWithOneSeedKnowThatTheyCanActAsEachOther(t *testing.T) {
 
 func TestReplacingAHostLeavesTheSecretOpen(t *testing.T) {
 	r, hosts := newHostRigWith(t, map[string]string{"key_seed": ""})
-	steward, old := hosts[0], hosts[2].ID(t)
+	steward := hosts[0]
+	old := hosts[2].ID(t)
 	r.End(hosts[2])
 	next := r.emptyHost(3, "host2")
 	r.Start(next)

@@ -56,7 +56,9 @@ func TestInvitesEnd(t *testing.T) {
 			t.Errorf("a keeper invites: %v", err)
 		}
 
-		short, closed, ofBob := createInvite(t, alice, members.InviteOptions{ExpireIn: time.Second}), createInvite(t, alice, members.InviteOptions{}), createInvite(t, bob, members.InviteOptions{})
+		short := createInvite(t, alice, members.InviteOptions{ExpireIn: time.Second})
+		closed := createInvite(t, alice, members.InviteOptions{})
+		ofBob := createInvite(t, bob, members.InviteOptions{})
 		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
@@ -107,7 +109,8 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		alice, bob := r.Peers[0], r.Peers[1]
 		invite := createInvite(t, alice, members.DefaultInvite())
-		carol, dave := r.Prepare(map[string]string{"name": "carol"}), r.Prepare(map[string]string{"name": "dave"})
+		carol := r.Prepare(map[string]string{"name": "carol"})
+		dave := r.Prepare(map[string]string{"name": "dave"})
 		r.End(bob)
 		_, first := daemon.Join(t.Context(), carol.Options(), invite.Text)
 		r.End(alice)

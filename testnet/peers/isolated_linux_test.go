@@ -66,7 +66,8 @@ func startPublicNodes(t *testing.T) *publicNodes {
 		}
 
 		n.dht = d
-		n.hosts, n.addrs = append(n.hosts, h), append(n.addrs, fmt.Sprintf("/ip4/%s/tcp/4001/p2p/%s", ip, h.ID()))
+		n.hosts = append(n.hosts, h)
+		n.addrs = append(n.addrs, fmt.Sprintf("/ip4/%s/tcp/4001/p2p/%s", ip, h.ID()))
 	}
 	return n
 }
@@ -142,7 +143,8 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 	}
 
 	n := startPublicNodes(t)
-	isolated, public := &daemontest.Rig{T: t}, &daemontest.Rig{T: t}
+	isolated := &daemontest.Rig{T: t}
+	public := &daemontest.Rig{T: t}
 	foundIsolated(isolated, n.settings("embedded"))
 	isolated.Join(n.settings("kubo"))
 	secret, secretWish := n.tempt(t, isolated, 1)
@@ -172,7 +174,9 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 		return
 	}
 
-	n, archive, volunteers := startPublicNodes(t), &daemontest.Rig{T: t}, &daemontest.Rig{T: t}
+	n := startPublicNodes(t)
+	archive := &daemontest.Rig{T: t}
+	volunteers := &daemontest.Rig{T: t}
 	member := archive.Join(n.settings("embedded"))
 	archive.SetPolicy("public", "true")
 	item := addFolder(t, member, daemontest.Noise(1, 600_000))

@@ -46,7 +46,8 @@ func addFolder(t *testing.T, p *daemontest.Peer, data []byte) cid.Cid {
 
 func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
-		ctx, p := t.Context(), foundIsolated(daemontest.New(t, 0, nil), nil)
+		ctx := t.Context()
+		p := foundIsolated(daemontest.New(t, 0, nil), nil)
 		errOf := func(_ any, err error) error { return err }
 		policy := func(key, value string) error {
 			return errOf(client.Call(ctx, p, members.SetPolicy, api.BodyOf(map[string]string{key: value})))

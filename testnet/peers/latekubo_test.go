@@ -32,7 +32,8 @@ var kuboWith80MB = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request)
 // kuboOptions returns the options of a computer with Kubo, whose user does not say how much to lend.
 func kuboOptions(t *testing.T, address string) daemon.Options {
 	o := computerOptions(t, "ann")
-	o.Flags["ipfs.node"], o.Flags["ipfs.api"] = "kubo", address
+	o.Flags["ipfs.node"] = "kubo"
+	o.Flags["ipfs.api"] = address
 	delete(o.Flags, "give")
 	return o
 }

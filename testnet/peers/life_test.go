@@ -333,7 +333,8 @@ func TestPinWithUnknownTagWaitsForMember(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		pin := daemontest.PinNumber(1)
-		pin.Tags, pin.Replication = []string{"tape"}, pinset.Replication{Min: 1, Max: 1}
+		pin.Tags = []string{"tape"}
+		pin.Replication = pinset.Replication{Min: 1, Max: 1}
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pin, ""); err != nil {
 			t.Fatal(err)
 		}

@@ -42,7 +42,9 @@ func TestPinThroughThreeLevels(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
-		base, middle, top := r.NewCluster("base", 2, nil), r.NewCluster("middle", 0, nil), r.NewCluster("top", 0, nil)
+		base := r.NewCluster("base", 2, nil)
+		middle := r.NewCluster("middle", 0, nil)
+		top := r.NewCluster("top", 0, nil)
 		middle.JoinAbove(base, nil)
 		above := top.JoinAbove(middle, nil)
 		p := daemontest.PinNumber(1)
@@ -312,7 +314,9 @@ func TestLoopOfThreeClustersIsRefused(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
-		one, two, three := r.NewCluster("one", 1, nil), r.NewCluster("two", 1, nil), r.NewCluster("three", 1, nil)
+		one := r.NewCluster("one", 1, nil)
+		two := r.NewCluster("two", 1, nil)
+		three := r.NewCluster("three", 1, nil)
 		two.JoinAbove(one, nil)
 		three.JoinAbove(two, nil)
 		p := one.Prepare(nil)
@@ -336,7 +340,8 @@ func TestLinkInviteWorksOnlyForOnePeer(t *testing.T) {
 		base := r.NewCluster("base", 1, nil)
 		invite := base.Link("south", 0)
 		first, second := r.Prepare(nil), r.Prepare(nil)
-		first.Node, second.Node = nil, nil
+		first.Node = nil
+		second.Node = nil
 		for range 2 { // the first peer may repeat the command
 			if _, err := first.UseCluster(invite); err != nil {
 				t.Fatal(err)

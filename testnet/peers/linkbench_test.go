@@ -40,7 +40,8 @@ func BenchmarkPinThroughLevels(b *testing.B) {
 		for _, wait := range []string{"", "pinned"} {
 			b.Run(fmt.Sprintf("levels=%d/wait=%s", n, wait), func(b *testing.B) {
 				top := newLevels(daemontest.NewOverTCP(b, 0, nil), n, nil)
-				i, cpu := 0, daemontest.CPUTime()
+				i := 0
+				cpu := daemontest.CPUTime()
 				for b.Loop() {
 					if _, err := clienttest.Pin(b.Context(), top, daemontest.PinNumber(i), wait); err != nil {
 						b.Fatal(err)
@@ -66,7 +67,8 @@ func BenchmarkAddThroughLevels(b *testing.B) {
 				r.World = nil // use embedded nodes, which write to the disk
 				top := newLevels(r, n, map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0"})
 				b.SetBytes(size)
-				round, cpu := uint64(0), daemontest.CPUTime()
+				round := uint64(0)
+				cpu := daemontest.CPUTime()
 				for b.Loop() {
 					for at := 0; at < size; at += block {
 						round++

@@ -136,7 +136,8 @@ func TestPinsSurviveChurnBelow(t *testing.T) {
 			items = 5000
 		}
 
-		c, began := newChurn(t, items), time.Now()
+		c := newChurn(t, items)
+		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), *churnTime)
 		defer cancel()
 		var pinning sync.WaitGroup

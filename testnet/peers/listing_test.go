@@ -37,7 +37,8 @@ func TestNoListingWaitsForDataWithoutACopy(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := newRig(t, nil)
-		p, gone := r.Prepare(map[string]string{"give": "100MB"}), r.Peers[1]
+		p := r.Prepare(map[string]string{"give": "100MB"})
+		gone := r.Peers[1]
 		p.Node = searchingNode{p.Node}
 		r.Add(p, "")
 

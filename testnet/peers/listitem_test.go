@@ -42,14 +42,18 @@ func addRows(t *testing.T, p *daemontest.Peer, replication string, rows ...lists
 func TestListIsOneItem(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		one, two, dead, huge := daemontest.SimulatedCID(1), daemontest.SimulatedCID(2), daemontest.SimulatedCID(3), daemontest.SimulatedCID(4)
+		one := daemontest.SimulatedCID(1)
+		two := daemontest.SimulatedCID(2)
+		dead := daemontest.SimulatedCID(3)
+		huge := daemontest.SimulatedCID(4)
 		p := newRig(t, map[cid.Cid]uint64{one: 1024, two: 1024, huge: 500 << 20}).Peers[0]
 		items := func(q overview.ItemQuery) overview.ItemPage {
 			return daemontest.Must(client.Call(t.Context(), p, overview.ListItems, q))
 		}
 		expect := func(when string, state pinset.State) {
 			t.Helper()
-			o, page := daemontest.Must(client.Get(t.Context(), p, overview.Get)), items(overview.ItemQuery{Order: overview.ItemsByName, Limit: 10})
+			o := daemontest.Must(client.Get(t.Context(), p, overview.Get))
+			page := items(overview.ItemQuery{Order: overview.ItemsByName, Limit: 10})
 			if o.State != state || o.Items != 2 || !maps.Equal(o.Counts, page.Counts) {
 				t.Fatalf("%s: the overview is %+v, and the items are %v", when, o, page.Counts)
 			}
@@ -89,7 +93,8 @@ func TestListOpensLikeAFolder(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		p := newRig(t, nil).Peers[0]
-		folder, kept := unixfs.EmptyDirNode(), merkledag.NewRawNode([]byte(`{"name": "Dunes"}`))
+		folder := unixfs.EmptyDirNode()
+		kept := merkledag.NewRawNode([]byte(`{"name": "Dunes"}`))
 		daemontest.NoError(t, folder.AddNodeLink("1", merkledag.NewRawNode([]byte("lost"))))
 		daemontest.NoError(t, folder.AddNodeLink("2", kept))
 		car := daemontest.Must(io.ReadAll(ipfsclient.EncodeCAR(folder.Cid(), func(yield func(blocks.Block, error) bool) {
@@ -125,7 +130,8 @@ func TestListOpensLikeAFolder(t *testing.T) {
 			expectFiles(os.DirFS(dir), existing)
 		}
 
-		began, dir := time.Now(), t.TempDir()
+		began := time.Now()
+		dir := t.TempDir()
 		get(dir, 3)
 		addRows(t, p, "", lists.Entry{Address: otherDeadCID, Name: "new"})
 		get(dir, 4)

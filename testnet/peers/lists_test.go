@@ -78,7 +78,10 @@ func newRig(t *testing.T, sizes map[cid.Cid]uint64) *daemontest.Rig {
 func TestListFromAddToRestore(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		one, two, dead, huge := daemontest.SimulatedCID(1), daemontest.SimulatedCID(2), daemontest.SimulatedCID(3), daemontest.SimulatedCID(4)
+		one := daemontest.SimulatedCID(1)
+		two := daemontest.SimulatedCID(2)
+		dead := daemontest.SimulatedCID(3)
+		huge := daemontest.SimulatedCID(4)
 		r := newRig(t, map[cid.Cid]uint64{one: 1024, two: 1024, huge: 500 << 20})
 		a, b := r.Peers[0], r.Peers[1]
 
@@ -160,7 +163,9 @@ func TestPathsAndLinks(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := newRig(t, nil)
-		p, picture, dead := r.Peers[0], ipfsclienttest.CID(1), ipfsclienttest.CID(2)
+		p := r.Peers[0]
+		picture := ipfsclienttest.CID(1)
+		dead := ipfsclienttest.CID(2)
 		folder := files.NewMapDirectory(map[string]files.Node{
 			"1.json": files.NewBytesFile(fmt.Appendf(nil, `{"image": "ipfs://%s/a b.png", "more": ["%s"]}`, picture, deadCID)),
 			"2.txt":  files.NewBytesFile([]byte(otherDeadCID)),

@@ -25,8 +25,10 @@ import (
 func TestWhatExistsOfAFolderIsReadAtOnce(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		p, picture := newRig(t, nil).Peers[0], ipfsclienttest.CID(1)
-		folder, kept := unixfs.EmptyDirNode(), merkledag.NewRawNode(fmt.Appendf(nil, `{"image": "ipfs://%s"}`, picture))
+		p := newRig(t, nil).Peers[0]
+		picture := ipfsclienttest.CID(1)
+		folder := unixfs.EmptyDirNode()
+		kept := merkledag.NewRawNode(fmt.Appendf(nil, `{"image": "ipfs://%s"}`, picture))
 		daemontest.NoError(t, folder.AddNodeLink("1.json", merkledag.NewRawNode([]byte("lost"))))
 		daemontest.NoError(t, folder.AddNodeLink("2.json", kept))
 		car := daemontest.Must(io.ReadAll(ipfsclient.EncodeCAR(folder.Cid(), func(yield func(blocks.Block, error) bool) {

@@ -43,11 +43,13 @@ func million(b *testing.B, set map[string]string) *daemontest.Rig {
 	r := daemontest.New(b, 1, set)
 	r.End(r.Peers[0])
 	r.Peers[0].Node = blocky{Fake: r.Peers[0].Node.(*ipfsclienttest.Fake)}
-	begin, cpu := time.Now(), daemontest.CPUTime()
+	begin := time.Now()
+	cpu := daemontest.CPUTime()
 	fill(b, r.Peers[0].Dir, *millionPins, 500)
 	b.Logf("filled in %s, %s of processor", time.Since(begin).Round(time.Second), (daemontest.CPUTime() - cpu).Round(time.Second))
 	joinAnew(r, r.Peers[0])
-	begin, cpu = time.Now(), daemontest.CPUTime()
+	begin = time.Now()
+	cpu = daemontest.CPUTime()
 	settled(b, r.Peers[0])
 	b.Logf("held after %s, %s of processor", time.Since(begin).Round(time.Second), (daemontest.CPUTime() - cpu).Round(time.Second))
 	return r
@@ -73,7 +75,9 @@ func streamed(b *testing.B, c *http.Client, method, url string) {
 	runtime.GC()
 	var before, during runtime.MemStats
 	runtime.ReadMemStats(&before)
-	begin, cpu, n := time.Now(), daemontest.CPUTime(), 0
+	begin := time.Now()
+	cpu := daemontest.CPUTime()
+	n := 0
 	req, err := http.NewRequestWithContext(b.Context(), method, url, nil)
 	if err != nil {
 		b.Fatal(err)

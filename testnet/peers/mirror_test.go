@@ -54,14 +54,16 @@ func TestMirrorFollowsMember(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "1s"})
-		alice, mirror := r.Peers[0].ID(t), r.Peers[2]
+		alice := r.Peers[0].ID(t)
+		mirror := r.Peers[2]
 		self := mirror.ID(t)
 		if err := client.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
 
 		setMirror(t, r.Peers[0], "the mirrored member sees the mirror", func(m pinset.Mirror) bool { return m.Peer == self && m.OfName == "p1" && !m.Self })
-		hers, pins := 0, 0
+		hers := 0
+		pins := 0
 		for ; pins < 12 || hers == 0 || hers == pins; pins++ { // the allocation depends on the keys, which are random
 			i := pins
 			want := []peer.ID{pinOnce(r, r.Peers[1], i)}
@@ -100,7 +102,8 @@ func TestMirrorGetsAllPartsOfWhatAMemberAddsAgain(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = nil // Alice must read the real manifest
-		ctx, bob := t.Context(), r.Join(nil)
+		ctx := t.Context()
+		bob := r.Join(nil)
 		alice, mirror := r.Join(map[string]string{"give": "0"}), r.Join(nil)
 		daemontest.NoError(t, client.Do(ctx, mirror, members.AddMirror, members.Mirrored{Of: "p2"}))
 

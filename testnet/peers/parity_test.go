@@ -28,7 +28,8 @@ func TestMissingFileCostsItsSpanAndNotItsShard(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		const count, size, step = 200, 4000, 25
-		folder, data := map[string]files.Node{}, daemontest.Noise(1, count*size)
+		folder := map[string]files.Node{}
+		data := daemontest.Noise(1, count*size)
 		for i := range count {
 			folder[fmt.Sprintf("%03d", i)] = files.NewBytesFile(data[i*size:][:size])
 		}

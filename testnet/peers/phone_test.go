@@ -15,7 +15,8 @@ import (
 // Access can be switched off while the peer does not run, and then nobody logs the phones out.
 func TestLostPhoneStaysOutWhenAccessIsSwitchedOnAgain(t *testing.T) {
 	t.Parallel()
-	p, ctx := daemontest.NewOverTCP(t, 1, nil).Peers[0], t.Context()
+	p := daemontest.NewOverTCP(t, 1, nil).Peers[0]
+	ctx := t.Context()
 	phone := daemontest.Must(p.AddToken(ctx, api.Token{Note: "web page in Safari on iPhone over your network", Scopes: []string{"admin"}}, ""))
 	daemontest.NoError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
 	if slices.ContainsFunc(daemontest.Must(p.Tokens(ctx)), func(token api.Token) bool { return token.ID == phone.ID }) {
@@ -25,7 +26,8 @@ func TestLostPhoneStaysOutWhenAccessIsSwitchedOnAgain(t *testing.T) {
 
 func TestLoginLinksEndWithAccessForPhones(t *testing.T) {
 	t.Parallel()
-	p, ctx := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0], t.Context()
+	p := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0]
+	ctx := t.Context()
 	logIn := func(link string) int {
 		resp := daemontest.Must(http.DefaultTransport.RoundTrip(daemontest.Must(http.NewRequestWithContext(ctx, "GET", link, nil))))
 		defer resp.Body.Close()

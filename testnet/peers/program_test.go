@@ -51,7 +51,8 @@ func runComputer(t *testing.T, o daemon.Options, names ...string) map[string]dae
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	started, done := make(chan daemon.StartInfo, 10), make(chan struct{})
+	started := make(chan daemon.StartInfo, 10)
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if err := program.Up(ctx, daemon.Options{Dir: o.Dir}, func(g daemon.StartInfo) { started <- g }); err != nil {
@@ -153,7 +154,8 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	o := computerOptions(t, "ann")
 	most := pinset.FormatSize(daemontest.Must(disk.Free(string(o.Dir))) / 10 * 7)
 	up := runComputer(t, o, "archive", "family")
-	archive, family := client.New(o.Dir.Socket(), ""), client.New(datadir.Dir(up["family"].Directory).Socket(), "")
+	archive := client.New(o.Dir.Socket(), "")
+	family := client.New(datadir.Dir(up["family"].Directory).Socket(), "")
 	daemontest.Must(archive.Set(t.Context(), map[string]string{"give": most}))
 	refused := func(what string, err error) {
 		if err == nil || !strings.Contains(err.Error(), "to other clusters") {
@@ -193,7 +195,8 @@ func TestFurtherPeersGetFreePorts(t *testing.T) {
 	busy := daemontest.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer busy.Close()
 	o := computerOptions(t, "ann")
-	o.Flags["api.listen"], o.Flags["network.listen"] = busy.Addr().String(), "/ip4/127.0.0.1/tcp/9096,/ip6/::1/udp/9096/quic-v1"
+	o.Flags["api.listen"] = busy.Addr().String()
+	o.Flags["network.listen"] = "/ip4/127.0.0.1/tcp/9096,/ip6/::1/udp/9096/quic-v1"
 	seen := map[string]bool{}
 	for _, name := range []string{"one", "two", "three"} {
 		cfg := daemontest.Must(datadir.Dir(daemontest.Must(daemon.NewCluster(t.Context(), o, name)).Directory).LoadConfig(nil))
@@ -215,7 +218,8 @@ func TestFurtherPeersDoNotInheritPublicAddresses(t *testing.T) {
 	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	o := computerOptions(t, "ann")
-	o.Flags["api.url"], o.Flags["gateway.url"] = "https://pins.example.org", "https://files.example.org"
+	o.Flags["api.url"] = "https://pins.example.org"
+	o.Flags["gateway.url"] = "https://files.example.org"
 	daemontest.Must(daemon.NewCluster(t.Context(), o, "one"))
 	o.Flags = nil
 	cfg := daemontest.Must(datadir.Dir(daemontest.Must(daemon.NewCluster(t.Context(), o, "two")).Directory).LoadConfig(nil))

@@ -221,7 +221,8 @@ func lineSays(r *daemontest.Rig, c cid.Cid, refuser, standIn peer.ID) {
 			return err
 		}
 		for _, m := range e.Pins[0].Members {
-			refuses, stands := strings.Contains(m.Rule, pinset.ReasonLentSpace.Words()), strings.Contains(m.Rule, "a temporary copy")
+			refuses := strings.Contains(m.Rule, pinset.ReasonLentSpace.Words())
+			stands := strings.Contains(m.Rule, "a temporary copy")
 			if refuses != (m.Peer == refuser) || stands != (m.Peer == standIn) {
 				return fmt.Errorf("%s: rule = %q; want a refusal: %v, a temporary copy: %v", m.Name, m.Rule, m.Peer == refuser, m.Peer == standIn)
 			}

@@ -236,7 +236,8 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 		daemontest.NoError(t, err)
 		r.Start(out)
 		daemontest.AwaitMembers(t, admin, 3)
-		own, spare := newInvite(t, out, members.InviteOptions{}), r.Prepare(nil)
+		own := newInvite(t, out, members.InviteOptions{})
+		spare := r.Prepare(nil)
 		_, err = daemon.Join(t.Context(), spare.Options(), own) // a second key is admitted, and waits
 		daemontest.NoError(t, err)
 		daemontest.NoError(t, admin.RemovePeer(t.Context(), out.ID(t)))
@@ -277,13 +278,15 @@ func TestRotateSecret(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		admin, writer := r.Peers[0], r.Peers[1]
 		first := awaitSecret(t, r.Peers...)
-		limited, unlimited := newInvite(t, writer, members.DefaultInvite()), newInvite(t, writer, members.InviteOptions{})
+		limited := newInvite(t, writer, members.DefaultInvite())
+		unlimited := newInvite(t, writer, members.InviteOptions{})
 		if _, err := client.Get(t.Context(), writer, members.RotateSecret); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer: %v", err)
 		}
 
 		daemontest.Must(client.Get(t.Context(), admin, members.RotateSecret))
-		rendezvous, newcomer := awaitSecret(t, r.Peers...), r.Prepare(nil)
+		rendezvous := awaitSecret(t, r.Peers...)
+		newcomer := r.Prepare(nil)
 		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
 			t.Errorf("the invite without limits: %v", err)
 		}

@@ -21,7 +21,9 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, map[string]string{"tracker.grace": "10s"})
 		r.SetPolicy("replication", "1")
-		a, b, rule := r.Peers[0], r.Peers[1], rules.ByID{ID: "news"}
+		a := r.Peers[0]
+		b := r.Peers[1]
+		rule := rules.ByID{ID: "news"}
 		must := func(_ any, err error) {
 			t.Helper()
 			if err != nil {

@@ -31,7 +31,8 @@ func TestHoldersShareTheFirstSearchesOfAMemberThatHasGone(t *testing.T) {
 		for i := range dead {
 			fmt.Fprintln(&text, daemontest.SimulatedCID(i))
 		}
-		p, began := r.Peers[0], time.Now()
+		p := r.Peers[0]
+		began := time.Now()
 		add(t, p, "3", text.String())
 
 		for notFound := 0; notFound < dead && time.Since(began) < 15*time.Minute; {

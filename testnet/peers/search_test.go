@@ -32,7 +32,9 @@ func (n *publicNode) LacksNetwork(context.Context, func(peer.ID) bool) bool { re
 func TestOnlyRowsThatNobodyHadWaitForTheNetwork(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		alive, dead, lost := daemontest.SimulatedCID(1), daemontest.SimulatedCID(2), daemontest.SimulatedCID(3)
+		alive := daemontest.SimulatedCID(1)
+		dead := daemontest.SimulatedCID(2)
+		lost := daemontest.SimulatedCID(3)
 		r := daemontest.New(t, 0, nil)
 		p := r.Prepare(nil)
 		node := &publicNode{Node: p.Node}
@@ -70,7 +72,8 @@ func TestOriginsAreDialledBeforeAPathIsResolved(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.Open = false
 		r.World.SimulatedDAG = nil
-		p, origin := r.Join(nil), r.World.Node()
+		p := r.Join(nil)
+		origin := r.World.Node()
 
 		folder := files.NewMapDirectory(map[string]files.Node{"1.png": files.NewBytesFile([]byte("one"))})
 		added := collect(t, origin.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"art": folder}), pinset.AddOptions{}, "art"))

@@ -17,10 +17,12 @@ import (
 // The founder stops after it has founded the cluster, and before it has written anything else.
 func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
 	t.Parallel()
-	r, port := daemontest.NewOverTCP(t, 0, nil), testnettest.FreePort(t)
+	r := daemontest.NewOverTCP(t, 0, nil)
+	port := testnettest.FreePort(t)
 	set := map[string]string{"secret": hex.EncodeToString(testnettest.Random(32)), "peers": "127.0.0.1:" + port}
 	friend := r.Prepare(set)
-	set["name"], set["network.listen"] = "founder", "/ip4/127.0.0.1/tcp/"+port
+	set["name"] = "founder"
+	set["network.listen"] = "/ip4/127.0.0.1/tcp/" + port
 	founder := r.Prepare(set)
 
 	daemontest.NoError(t, daemontest.Must(daemon.New(t.Context(), founder.Options())).Close())

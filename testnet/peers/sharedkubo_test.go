@@ -67,7 +67,8 @@ func (s *sharedKubo) store(it *sharedItem) {
 
 // pin returns when the cluster says that it holds the item.
 func (s *sharedKubo) pin(cluster int, it *sharedItem, upload bool) error {
-	p, ctx := s.clusters[cluster].Peers[0], s.t.Context()
+	p := s.clusters[cluster].Peers[0]
+	ctx := s.t.Context()
 	if upload {
 		for _, err := range p.Add(ctx, it.file(), url.Values{"cid-version": {"1"}, "raw-leaves": {"true"}}) {
 			if err != nil {

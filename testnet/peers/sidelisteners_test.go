@@ -17,8 +17,11 @@ import (
 func TestMetricsAndPinningServiceHaveTheirOwnPorts(t *testing.T) {
 	t.Parallel()
 	o := computerOptions(t, "ann")
-	metrics, pinning := "127.0.0.1:"+testnettest.FreePort(t), "127.0.0.1:"+testnettest.FreePort(t)
-	o.Flags["metrics.listen"], o.Flags["pinning.listen"], o.Flags["api.anonymous"] = metrics, pinning, "read,pin"
+	metrics := "127.0.0.1:" + testnettest.FreePort(t)
+	pinning := "127.0.0.1:" + testnettest.FreePort(t)
+	o.Flags["metrics.listen"] = metrics
+	o.Flags["pinning.listen"] = pinning
+	o.Flags["api.anonymous"] = "read,pin"
 	runComputer(t, o, "archive")
 	moved := daemontest.PinNumber(1)
 	moved.Metadata = map[string]string{"year": "2019"}
@@ -48,7 +51,8 @@ func TestMetricsAndPinningServiceHaveTheirOwnPorts(t *testing.T) {
 		{"GET", byCID, "", nil, 404, ""},
 	} {
 		r := daemontest.Must(http.NewRequest(step.method, "http://"+step.url, strings.NewReader(step.body)))
-		r.Close, r.Host = true, step.header["Host"]
+		r.Close = true
+		r.Host = step.header["Host"]
 		for name, value := range step.header {
 			r.Header.Set(name, value)
 		}

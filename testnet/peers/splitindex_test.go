@@ -20,7 +20,8 @@ func TestEachMemberFindsTheFilesOfItsParts(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		const count, copies = 30, 2
-		folder, contents := map[string]files.Node{}, make([][]byte, count)
+		folder := map[string]files.Node{}
+		contents := make([][]byte, count)
 		for i := range contents {
 			contents[i] = daemontest.Noise(byte(i), 50_000) // one block
 			folder[fmt.Sprint(i)] = files.NewBytesFile(contents[i])

@@ -102,14 +102,16 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 
 		var short pinset.Summary
 		kubotest.Eventually(t, daemontest.Timeout, "three members hold one temporary copy each, and one pin is short", func() error {
-			at, without := map[peer.ID]int{}, 0
+			at := map[peer.ID]int{}
+			without := 0
 			for i := range 4 {
 				s, err := alice.Status(t.Context(), daemontest.SimulatedCID(i), false)
 				if err != nil {
 					return err
 				}
 				if s.Copies == 0 {
-					short, without = s, without+1
+					short = s
+					without = without + 1
 				}
 				for _, h := range s.Holdings {
 					if h.Status == pinset.StatusPinned {

@@ -107,7 +107,8 @@ func (p *process) memory(b *testing.B, line string) float64 {
 // listed returns how long it takes from begin until all pins were listed.
 func (p *process) listed(b *testing.B, pins int) time.Duration {
 	b.Helper()
-	begin, n := time.Now(), 0
+	begin := time.Now()
+	n := 0
 	for _, err := range p.Pins(b.Context()) {
 		if err != nil {
 			b.Fatal(err)

@@ -36,8 +36,12 @@ func TestExportAndImport(t *testing.T) {
 		for i := range pins {
 			p := daemontest.PinNumber(i)
 			if i%7 == 0 {
-				p.Owner, p.Mode, p.Tags, p.Metadata = "zoë", pinset.Direct, []string{"eu"}, map[string]string{"k": "\"v\" <č>"}
-				p.Replication, p.ExpireAt = pinset.Replication{Min: 2, Max: 5}, time.Now().Add(1000*time.Hour)
+				p.Owner = "zoë"
+				p.Mode = pinset.Direct
+				p.Tags = []string{"eu"}
+				p.Metadata = map[string]string{"k": "\"v\" <č>"}
+				p.Replication = pinset.Replication{Min: 2, Max: 5}
+				p.ExpireAt = time.Now().Add(1000 * time.Hour)
 			}
 			group.Go(func() error {
 				_, err := clienttest.Pin(t.Context(), old, p, "")
@@ -84,7 +88,9 @@ func TestExportAndImport(t *testing.T) {
 			t.Error("the rest: Member = true, want false")
 		}
 
-		want.DryRun, want.Added, want.Same = false, 0, pins
+		want.DryRun = false
+		want.Added = 0
+		want.Same = pins
 		if diff := cmp.Diff(want, fresh.ImportState(t, lines, pinset.ImportOptions{})); diff != "" {
 			t.Errorf("again (-want +got)\n%s", diff)
 		}

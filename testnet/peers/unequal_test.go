@@ -155,7 +155,9 @@ func smallFiles(n int) files.Directory {
 // space.
 func checkShares(t *testing.T, when string, r *daemontest.Rig, have map[peer.ID]hashes) {
 	t.Helper()
-	lent, sum, copies := map[peer.ID]uint64{}, uint64(0), 0
+	lent := map[peer.ID]uint64{}
+	sum := uint64(0)
+	copies := 0
 	for m, err := range r.Peers[0].Peers(t.Context()) {
 		if err != nil {
 			t.Fatal(err)

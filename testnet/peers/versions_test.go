@@ -70,10 +70,12 @@ func compactAll(r *daemontest.Rig) {
 func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		ctx, r := t.Context(), daemontest.New(t, 0, nil)
+		ctx := t.Context()
+		r := daemontest.New(t, 0, nil)
 		later, old := joinWithVersion(r, "1.1.0"), joinWithVersion(r, "1.0.0")
 		appoint(t, r, old)
-		pin, kind := daemontest.PinNumber(1), pinset.RecordKind[string]("later")
+		pin := daemontest.PinNumber(1)
+		kind := pinset.RecordKind[string]("later")
 		daemontest.Must(later.Daemon.State().Commit(ctx, daemontest.Must(kind.Set("id", laterValue)),
 			pinset.Op{Key: pin.Key(), Value: withLaterField(daemontest.Must(pin.Encode()))}))
 		daemontest.Must(later.Daemon.State().Commit(ctx, pinset.Op{Key: identity.PolicyKey, Value: withLaterField(daemontest.Must(identity.DefaultPolicy().Encode()))}))
@@ -88,7 +90,8 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 
 		for i, p := range r.Peers {
 			s := p.Daemon.State()
-			got, policy := daemontest.Must(s.Pin(ctx, pin.CID, "")), s.Authority().Policy()
+			got := daemontest.Must(s.Pin(ctx, pin.CID, ""))
+			policy := s.Authority().Policy()
 			if got.Name != "renamed" || policy.Min != 3 {
 				t.Errorf("member %d lacks the changes of the old version: %+v, %+v", i, got, policy)
 			}
@@ -117,7 +120,9 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
-		newest, old, developer := joinWithVersion(r, "1.10.0"), joinWithVersion(r, "1.9.0"), joinWithVersion(r, "2.0.0-dev")
+		newest := joinWithVersion(r, "1.10.0")
+		old := joinWithVersion(r, "1.9.0")
+		developer := joinWithVersion(r, "2.0.0-dev")
 		if f := daemontest.Finding(t, old, "update"); f == nil || f.Title != "p2 should update to pinfold 1.10.0" || !strings.Contains(f.Advice, "this computer") {
 			t.Errorf("health of the old member: %+v", f)
 		}
@@ -147,7 +152,8 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 func TestMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		ctx, r := t.Context(), daemontest.New(t, 0, nil)
+		ctx := t.Context()
+		r := daemontest.New(t, 0, nil)
 		p := joinWithVersion(r, "2.0.0")
 		r.PinAt(p, 0, p.ID(t))
 		r.Holders(0, p.ID(t))
@@ -155,7 +161,8 @@ func TestMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
 		key := daemontest.Must(identity.LoadKey(string(p.Dir) + "/identity.key"))
 		s := daemontest.Must(openState(ctx, p.Dir))
 		record, _ := s.Authority().Member(key.ID())
-		record.Seq, record.Level = record.Seq+1, identity.OwnLevel+1
+		record.Seq = record.Seq + 1
+		record.Level = identity.OwnLevel + 1
 		daemontest.Must(s.Commit(ctx, pinset.Op{Key: identity.MemberKey(key.ID()), Value: daemontest.Must(record.Seal(key, s.Authority().Founding().ID()))}))
 		daemontest.Must(s.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: daemontest.Must(identity.EncodeFormat(record.Level))}))
 		daemontest.NoError(t, s.Close())

@@ -154,7 +154,8 @@ func TestSixVolunteersWithAFifthEachHaveAllOfAnArchive(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 1, "1TB", simulateItems(1000))
 		a.pinItems(0, 1000)
-		name, together := a.publish(), map[cid.Cid]bool{}
+		name := a.publish()
+		together := map[cid.Cid]bool{}
 		for range 6 {
 			v := a.volunteer(name, "2GB")
 			share, held := awaitShare(t, v, 1000)
@@ -221,7 +222,8 @@ func TestVolunteersTakePartsOfSplitPins(t *testing.T) {
 	for _, raid := range []pinset.Raid{0, 2<<8 | 1} {
 		daemontest.Simulated(t, func(t *testing.T) {
 			a := newPublishedArchive(t, 3, "8MB", nil)
-			data, source := daemontest.Noise(1, 3_000_000), a.World.Node()
+			data := daemontest.Noise(1, 3_000_000)
+			source := a.World.Node()
 			var root cid.Cid
 			dir := files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile(data)})
 			for added, err := range source.Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1, Chunker: "size-50000"}, "source") {

@@ -17,7 +17,8 @@ import (
 
 func TestWebDAVTokenOpensWebDAVAndNothingElse(t *testing.T) {
 	t.Parallel()
-	p, ctx := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0], t.Context()
+	p := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0]
+	ctx := t.Context()
 	daemontest.NoError(t, client.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
 	access := dav.AccessOf(daemontest.Must(p.AddToken(ctx, dav.Token("laptop"), "")), daemontest.Must(client.Get(ctx, p, api.GetPhoneAccess)))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}

@@ -101,8 +101,11 @@ func photoFolder(t *testing.T) string {
 
 func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 	t.Parallel()
-	o, ctx, dir := computerOptions(t, "ann"), t.Context(), photoFolder(t)
-	o.Flags["api.anonymous"], o.Flags["web.listen"] = "admin", "127.0.0.1:0"
+	o := computerOptions(t, "ann")
+	ctx := t.Context()
+	dir := photoFolder(t)
+	o.Flags["api.anonymous"] = "admin"
+	o.Flags["web.listen"] = "127.0.0.1:0"
 	up := runComputer(t, o, "archive")["archive"]
 	socket := client.New(o.Dir.Socket(), "")
 	logIn := func(c *client.Client) webLogin { return openLoginLink(t, daemontest.Must(c.LoginLinks(ctx))[0], nil) }
@@ -157,7 +160,9 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 
 func TestRestartChangesNoRightToFolders(t *testing.T) {
 	t.Parallel()
-	r, ctx, dir := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}), t.Context(), photoFolder(t)
+	r := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"})
+	ctx := t.Context()
+	dir := photoFolder(t)
 	p := r.Peers[0]
 	owner := openLoginLink(t, daemontest.Must(p.LoginLinks(ctx))[0], nil)
 	other := openLoginLink(t, daemontest.Must(client.New(owner.origin, owner.token()).LoginLinks(ctx))[0], nil)

@@ -14,13 +14,15 @@ import (
 func TestGroupOutlivesItsMembers(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	group(t, 3, func(w *world) {
-		alive, steward := slices.Clone(w.computers), w.computers[0]
+		alive := slices.Clone(w.computers)
+		steward := w.computers[0]
 		steward.does(policy("absent", "1m"))
 		for step := range 9 {
 			if alive[step%3].add(20_000, 2, 3) == nil {
 				w.t.Fatal("a file was refused")
 			}
-			old, newcomer := alive[0], w.joinWith(steward, members.DefaultInvite(), 50*mb)
+			old := alive[0]
+			newcomer := w.joinWith(steward, members.DefaultInvite(), 50*mb)
 			w.awaitCopies(alive)
 			alive = append(alive[1:], newcomer)
 			switch dies := step%2 == 0; {

@@ -168,7 +168,8 @@ func (p *Peer) Start(ctx context.Context) error {
 		Log: p.cluster.Log.With("peer", p.Number),
 	}
 	if p.Store == "memory" {
-		cfg.Dir, cfg.Disk = "", crdtstatetest.Memory()
+		cfg.Dir = ""
+		cfg.Disk = crdtstatetest.Memory()
 	}
 
 	state, err := crdtstate.Open(ctx, cfg)
@@ -197,7 +198,9 @@ func (p *Peer) Start(ctx context.Context) error {
 	}
 
 	ctx, p.stop = context.WithCancel(ctx)
-	p.State, p.Net, p.done = state, n, make(chan error, 1)
+	p.State = state
+	p.Net = n
+	p.done = make(chan error, 1)
 	go func() { p.done <- n.Run(ctx) }()
 	p.tasks.Go(func() { p.announce(ctx, state, n) })
 	p.tasks.Go(func() { p.joinCluster(ctx, state, first) })
@@ -270,7 +273,8 @@ func (p *Peer) Stop() error {
 	err := <-p.done
 	p.tasks.Wait()
 	err = errors.Join(err, p.State.Close())
-	p.Net, p.State = nil, nil
+	p.Net = nil
+	p.State = nil
 	return err
 }
 

@@ -232,7 +232,8 @@ func (p *simulation) signRemoval(ctx context.Context, o, signer *Peer) (bool, er
 		return false, nil // still joining
 	}
 
-	e, err := identity.Eviction(o.Key.ID(), signer.Key.ID()), error(nil)
+	e := identity.Eviction(o.Key.ID(), signer.Key.ID())
+	err := error(nil)
 	if o == signer {
 		e, err = a.Departure(o.Key.ID())
 	}

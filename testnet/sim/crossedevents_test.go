@@ -259,7 +259,8 @@ func (x *crossing) killAll() {
 // remove removes the data as a user would, at the steward.
 func (x *crossing) remove() {
 	x.guard(nil)
-	ctx, admin := x.t.Context(), x.steward().api
+	ctx := x.t.Context()
+	admin := x.steward().api
 	if x.data.Way.Name == "list" && x.wanted != nil {
 		_, err := client.Call(ctx, admin, lists.Remove, lists.RemoveQuery{ByName: lists.ByName{Name: x.data.Name}, Force: true})
 		x.must(err)
@@ -279,7 +280,8 @@ func (x *crossing) unpin(c *computer, pins []pinset.Pin) {
 
 // removeAll removes all pins, and stops all that would make new ones.
 func (x *crossing) removeAll() {
-	ctx, admin := x.t.Context(), x.steward().api
+	ctx := x.t.Context()
+	admin := x.steward().api
 	sources, err := client.Get(ctx, admin, follow.List)
 	x.must(err)
 	for _, s := range sources {
@@ -417,7 +419,8 @@ func (x *crossing) returnAsMirror() {
 	x.mirror = nil
 	x.awaitRemoval(c)
 	c.start()
-	x.living, x.mirror = append(x.living, c), c
+	x.living = append(x.living, c)
+	x.mirror = c
 	x.await(settleTime, func() string {
 		if mirrors, err := client.Get(x.t.Context(), x.steward().api, cluster.ListMirrors); len(mirrors) != 1 {
 			return fmt.Sprintf("%s has not returned as a mirror: %v", c, err)
@@ -559,7 +562,8 @@ func (x *crossing) passWeeks() {
 // moveToNewCluster imports an export into a cluster of other computers. The old one ends when the new
 // one has all copies.
 func (x *crossing) moveToNewCluster() {
-	export, old := x.export(), x.living
+	export := x.export()
+	old := x.living
 	x.found()
 	x.importPins(export)
 
@@ -608,7 +612,8 @@ func (x *crossing) loseSourceEarly() {
 // fillHoles lets a stranger offer only what was missing, until the members have it.
 func (x *crossing) fillHoles() {
 	x.offer(x.data.Dead)
-	x.wanted, x.lacks = slices.Concat(x.data.Living, x.data.Dead), false
+	x.wanted = slices.Concat(x.data.Living, x.data.Dead)
+	x.lacks = false
 	_, err := x.steward().api.Recover(x.t.Context(), x.data.Root)
 	x.must(err)
 

@@ -218,7 +218,8 @@ func (x *crossing) wrongCounts() (tooHigh, tooLow string) {
 			}
 
 			sawRoot = sawRoot || k == x.data.Root
-			has, lacks := truth.copies(existing), x.lacks && k == x.data.Root
+			has := truth.copies(existing)
+			lacks := x.lacks && k == x.data.Root
 			cannotSearch := x.areFull && said.copiesOfRest >= crossedCopies
 			text := fmt.Sprintf("count: the %s of %s says %+v; what exists has %d copies, and holes: %v", where, c, said, has, lacks)
 			hidesHoles := lacks && (said.copies > 0 || said.safe)
@@ -256,7 +257,8 @@ func (x *crossing) askAbout(c *computer, judge func(where string, k cid.Cid, sai
 		x.must(err)
 		said := answer{copies: s.Copies, safe: s.Short == 0}
 		if r := s.Remnant; r != nil {
-			said.copiesOfRest, said.partial = r.Copies, r.Short == 0
+			said.copiesOfRest = r.Copies
+			said.partial = r.Short == 0
 		}
 		judge("status", dataOf(s.CID.String(), s.Path), said)
 	}

@@ -35,7 +35,8 @@ func (x *crossing) endTrouble() {
 	x.trouble = trouble{}
 	x.isAlarming = true
 	x.expectViews()
-	x.calmSince, x.isAlarming = time.Now().Add(time.Second).Truncate(time.Second), false
+	x.calmSince = time.Now().Add(time.Second).Truncate(time.Second)
+	x.isAlarming = false
 }
 
 // acceptRemovals does what the warning about a mass removal advises. In a cluster this small, most removals raise it.
@@ -75,7 +76,8 @@ func (x *crossing) wakeAll() {
 // vitalHolders returns the fewest members without whom no item of the data is complete. It invites
 // members who lend nothing until two others are left, so that these still hear each other.
 func (x *crossing) vitalHolders() (holders []*computer) {
-	p, samples := placementOn(x.living), x.samples()
+	p := placementOn(x.living)
+	samples := x.samples()
 	breaksAll := func(lost uint) bool {
 		for _, s := range samples {
 			if !slices.ContainsFunc(s.blocks, func(b blocks.Block) bool { return !p.survives(string(b.Cid().Hash()), lost) }) {
@@ -176,7 +178,8 @@ func (x *crossing) passNight() {
 func (x *crossing) fillDisk() {
 	c := x.fullestHolder()
 	c.node.Occupy(x.diskSize)
-	x.cannotSave, x.diskIsFull = c, true
+	x.cannotSave = c
+	x.diskIsFull = true
 	x.expectViews()
 
 	x.pinOnAllMembers()
@@ -229,7 +232,8 @@ func (x *crossing) setDate() {
 
 // dropFromNode follows the author's node, whose owner then removes a fifth of its pins.
 func (x *crossing) dropFromNode() {
-	ctx, node := x.t.Context(), x.author.node
+	ctx := x.t.Context()
+	node := x.author.node
 	var pinned []cid.Cid
 	for _, name := range []string{"the dropped item", "the node's first item", "the node's second item", "the node's third item", "the node's fourth item"} {
 		b := merkledag.NewRawNode([]byte(name))
@@ -248,7 +252,8 @@ func (x *crossing) dropFromNode() {
 	_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
 	x.must(err)
 	dropped := x.further[pinned[0]]
-	dropped.until, dropped.isDropped = time.Now().Add(7*day), true
+	dropped.until = time.Now().Add(7 * day)
+	dropped.isDropped = true
 	x.expectViews()
 
 	x.passWeek()
@@ -274,7 +279,8 @@ func (n watchedNode) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] 
 // withholdSuccessors follows the author's node, whose owner replaces its only pin each week. The new
 // data never arrives. The members must keep the old, and say so.
 func (x *crossing) withholdSuccessors() {
-	ctx, node := x.t.Context(), x.author.node
+	ctx := x.t.Context()
+	node := x.author.node
 	first := merkledag.NewRawNode([]byte("the only dump that arrives"))
 	x.offer([]blocks.Block{first})
 	x.must(node.Pin(ctx, first.Cid(), pinset.PinOptions{Name: "dump"}))
@@ -307,7 +313,8 @@ func (x *crossing) withholdSuccessors() {
 // shrinkNodeSlowly follows the author's node, which then loses a few pins in each hour. Weeks later, the
 // members must still have them all.
 func (x *crossing) shrinkNodeSlowly() {
-	ctx, node := x.t.Context(), x.author.node
+	ctx := x.t.Context()
+	node := x.author.node
 	var all []blocks.Block
 	for i := range 24 {
 		b := merkledag.NewRawNode(fmt.Append(nil, "map ", i))
@@ -391,7 +398,8 @@ func (a *album) sync() {
 func (a *album) noteVersion(s follow.Source, err error) {
 	a.x.must(err)
 	if older := a.x.further[a.newest]; older != nil {
-		older.name, older.isOlder = "the older album", true
+		older.name = "the older album"
+		older.isOlder = true
 	}
 	a.newest = s.Versions[0].CID
 	a.x.further[a.newest] = &sample{name: "the album", blocks: slices.Clone(a.files), minimum: crossedCopies}

@@ -101,8 +101,10 @@ func (x *crossing) truthFor(c *computer) truth {
 		isAlone: len(x.living) == 1, canWork: c != x.cannotSave || !x.diskIsFull,
 	}
 
-	online, all := placementOn(x.living), placementOn(slices.Concat(x.living, x.asleep))
-	states, isDropped := tally{}, false
+	online := placementOn(x.living)
+	all := placementOn(slices.Concat(x.living, x.asleep))
+	states := tally{}
+	isDropped := false
 	for k, s := range x.samples() {
 		state := x.stateOf(s, online, all)
 		t.items[k] = trueItem{s, state}

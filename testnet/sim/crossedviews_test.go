@@ -214,7 +214,8 @@ func (c *computer) page() shownPage {
 	name := sha256.Sum256([]byte(c.dir))
 
 	status, markup := c.get(fmt.Sprintf("/session/%x/", prefix[:16]), &http.Cookie{Name: fmt.Sprintf("pinfold-%x", name[:4]), Value: c.session})
-	body, heading := pageBody.FindSubmatch(markup), pageHeading.FindSubmatch(markup)
+	body := pageBody.FindSubmatch(markup)
+	heading := pageHeading.FindSubmatch(markup)
 	if status != http.StatusOK || body == nil || heading == nil {
 		c.w.t.Fatalf("view: the page of %s answers %d: %s", c, status, markup)
 	}
@@ -345,7 +346,8 @@ func (in *inspection) checkLists() map[string]string {
 
 // checkItems returns the list of items.
 func (in *inspection) checkItems(listStates map[string]string) []shownItem {
-	items, seen := in.c.items(""), cid.NewSet()
+	items := in.c.items("")
+	seen := cid.NewSet()
 	for _, it := range items {
 		if it.List == nil {
 			k := dataOf(it.Pin.CID, it.Path)
@@ -374,7 +376,8 @@ func (in *inspection) checkPins(listed []shownItem) {
 		states[it.Pin.CID] = it.State
 	}
 
-	seen, present := cid.NewSet(), tally{}
+	seen := cid.NewSet()
+	present := tally{}
 	pins := viewLines[shownPin](in.c, "/pins")
 	for _, p := range pins {
 		k := dataOf(p.CID, p.Path)

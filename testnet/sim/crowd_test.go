@@ -148,7 +148,8 @@ func (c *crowd) links() (least int, average float64) {
 				n++
 			}
 		}
-		least, total = min(least, n), total+n
+		least = min(least, n)
+		total = total + n
 	}
 	return least, float64(total) / float64(len(c.nodes))
 }

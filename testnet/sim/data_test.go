@@ -81,7 +81,8 @@ func (s *steps) running() *computer {
 }
 
 func (s *steps) next() {
-	c, n := s.running(), s.rand.IntN(100)
+	c := s.running()
+	n := s.rand.IntN(100)
 	switch {
 	case n < 40 || len(s.added) == 0:
 		s.addSome(c)

@@ -163,7 +163,8 @@ func (c *computer) incomplete(all []pinset.Summary) (bytes uint64) {
 // confirm it: no member is offline for long enough to count by its report. w.mu must be held.
 func (c *computer) checkDeletion(f *file, need int) {
 	c.w.noteMeetings()
-	copies, confirmed := 0, 0
+	copies := 0
+	confirmed := 0
 	for _, m := range c.w.members {
 		since, had := m.had[f.cid]
 		if m == c.member || !had {
@@ -293,7 +294,8 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 	}
 
 	for _, c := range w.computers[:len(w.members)] {
-		needed, spare := c.used()+c.incomplete(all), ""
+		needed := c.used() + c.incomplete(all)
+		spare := ""
 		for _, f := range w.order { // the peer can also count pins from before a restore, and what is left of lost copies
 			isFromBefore := c.unknown[f.cid] && c.node.Holds(f.cid)
 			isStillLost := c.lost[f.cid] && !c.node.Holds(f.cid)
@@ -310,7 +312,8 @@ func (w *world) shortItems(all []pinset.Summary) (short []string) {
 		}
 
 		for _, s := range all {
-			f, n := w.files[s.CID], copies[s.CID]
+			f := w.files[s.CID]
+			n := copies[s.CID]
 			isShort := n > 0 && n < s.Want.Min
 			if isShort && !c.node.Holds(s.CID) && needed+f.size <= c.lent {
 				short = append(short, fmt.Sprintf("%s (%d bytes) has %d of %d copies, but %s needs only %d of its %d bytes; %s", f.name, f.size, n, s.Want.Min, c, needed, c.lent, describe(s)+spare))

@@ -45,7 +45,9 @@ func (c *computer) failDisk() (comeBack func()) {
 // loseDirectory deletes the data directory with the key, but keeps the node and its disk. The
 // computer then joins as a new member, and the first computer removes the old one.
 func (c *computer) loseDirectory() {
-	w, admin, old := c.w, c.w.computers[0], c.id
+	w := c.w
+	admin := c.w.computers[0]
+	old := c.id
 	c.shutDown()
 	dir := datadir.Dir(c.dir)
 	cfg, err := dir.LoadConfig(nil)

@@ -83,7 +83,8 @@ func TestSplittingKeepsWhatExists(t *testing.T) {
 	for how, copies := range map[string]int{split: 2, coded: 1} {
 		t.Run(how, func(t *testing.T) {
 			withHoles(t, 3, 20*mb, func(w *world) {
-				a, h := w.computers[0], w.newHoleyItem(12, 100_000)
+				a := w.computers[0]
+				h := w.newHoleyItem(12, 100_000)
 				living := h.leaves[2:]
 				w.offer(h, living)
 				w.must(a.pin(h.file, ""))
@@ -117,7 +118,9 @@ func TestCutsWithDifferentHolesAreJoined(t *testing.T) {
 	for _, crashes := range []bool{false, true} {
 		t.Run(fmt.Sprint("crash=", crashes), func(t *testing.T) {
 			withHoles(t, 3, 20*mb, func(w *world) {
-				a, b, h := w.computers[0], w.computers[1], w.newHoleyItem(9, 100_000)
+				a := w.computers[0]
+				b := w.computers[1]
+				h := w.newHoleyItem(9, 100_000)
 				w.put(a.node, h, h.leaves[1:5])
 				w.put(b.node, h, h.leaves[5:])
 				w.divide(b)
@@ -141,7 +144,9 @@ func TestCutsWithDifferentHolesAreJoined(t *testing.T) {
 func TestHoleThatFitsNobodyIsCutWhenItTurnsUp(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	withHoles(t, 4, 7*mb, func(w *world) {
-		a, film, h := w.computers[0], w.newHoleyItem(32, mb/4), w.newHoleyItem(4, 10_000)
+		a := w.computers[0]
+		film := w.newHoleyItem(32, mb/4)
+		h := w.newHoleyItem(4, 10_000)
 		dir := h.root.Copy().(*merkledag.ProtoNode)
 		w.must(dir.AddNodeLink("film", film.root))
 		h = &holeyItem{file: &file{cid: dir.Cid(), name: "torn"}, root: dir, leaves: h.leaves, source: h.source}
@@ -180,7 +185,8 @@ func TestImportedPinIsCutFromItsOriginal(t *testing.T) {
 				}
 
 				isDead := func(b blocks.Block) bool { return slices.Equal(b.RawData(), x.data.Files[0].Content) }
-				x.wanted, x.lacks = slices.DeleteFunc(slices.Clone(x.wanted), isDead), true
+				x.wanted = slices.DeleteFunc(slices.Clone(x.wanted), isDead)
+				x.lacks = true
 				x.isLost = true
 				x.offer(x.wanted)
 				x.lent = 4 * mb
@@ -201,7 +207,8 @@ func TestImportedPinIsCutFromItsOriginal(t *testing.T) {
 func TestGapsInDataThatWasWholeAreALoss(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	withHoles(t, 3, 20*mb, func(w *world) {
-		a, h := w.computers[0], w.newHoleyItem(12, 100_000)
+		a := w.computers[0]
+		h := w.newHoleyItem(12, 100_000)
 		w.offer(h, h.leaves[2:])
 		line := fmt.Sprintf(`{"cid":%q,"split":true,"had":true}`, h.cid)
 		_, err := a.api.Import(w.t.Context(), strings.NewReader(line), pinset.ImportOptions{})

@@ -120,7 +120,8 @@ func TestCountsAreTrueWhenNodesFail(t *testing.T) {
 func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 	tiertest.Second(t, "it simulates more than half an hour")
 	simulate(t, 0, []uint64{4 * mb, 4 * mb}, func(w *world) {
-		a, f := w.computers[0], w.newFolder()
+		a := w.computers[0]
+		f := w.newFolder()
 		comeBack := w.computers[1].failNode(nodeStops)
 		ended := make(chan error)
 		go func() {

@@ -40,7 +40,8 @@ type holeyItem struct {
 const holeyCopies = 2
 
 func (w *world) newHoleyItem(files, size int) *holeyItem {
-	dir, data := ft.EmptyDirNode(), rand.NewChaCha8([32]byte{byte(len(w.added)), 2: 1})
+	dir := ft.EmptyDirNode()
+	data := rand.NewChaCha8([32]byte{byte(len(w.added)), 2: 1})
 	w.must(dir.SetCidBuilder(merkledag.V1CidPrefix()))
 	h := &holeyItem{root: dir, source: w.ipfs.Node()}
 	for i := range files {
@@ -75,7 +76,8 @@ func (w *world) withProgress(k cid.Cid, opts pinset.PinOptions) pinset.PinOption
 		return opts
 	}
 
-	reserve, got := opts.Reserve, pinset.Progress{}
+	reserve := opts.Reserve
+	got := pinset.Progress{}
 	opts.Reserve = func(bytes uint64) bool {
 		if !reserve(bytes) {
 			return false
@@ -151,7 +153,8 @@ func (c *computer) keptBlocks() map[string]uint64 {
 // checkRemnants checks that enough other members keep each block of a pinned item that the node has
 // just given up. w.mu must be held.
 func (c *computer) checkRemnants(before map[string]uint64) {
-	after, keepers := c.keptBlocks(), c.w.keepers()
+	after := c.keptBlocks()
+	keepers := c.w.keepers()
 	for _, h := range c.w.holey {
 		for hash := range h.blocks {
 			isGivenUp := before[hash] > 0 && after[hash] == 0
@@ -283,7 +286,8 @@ func (w *world) emptyTrash() {
 func TestRemnantTakesOverTheBytesOfItsItem(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	simulate(t, 0, slices.Repeat([]uint64{30 * mb}, 3), func(w *world) {
-		a, h := w.computers[0], w.newHoleyItem(20, mb)
+		a := w.computers[0]
+		h := w.newHoleyItem(20, mb)
 		living := h.leaves[2:]
 		w.offer(h, living)
 		a.pinHoley(h)
@@ -405,7 +409,8 @@ func TestHoleWithoutRoomRefusesNothing(t *testing.T) {
 func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	simulate(t, 0, []uint64{0}, func(w *world) { // with space, it would stand in for the keeper that is off
-		a, h := w.computers[0], w.newHoleyItem(7, 10_000)
+		a := w.computers[0]
+		h := w.newHoleyItem(7, 10_000)
 		invite := members.DefaultInvite()
 		invite.Role = "keeper"
 		b, c := w.joinWith(a, invite, 50*mb), w.joinWith(a, invite, 50*mb)
@@ -453,7 +458,8 @@ func TestRemnantsAreSafe(t *testing.T) {
 	for seed := range tiertest.Seeds(*dataFrom, seeds(3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, slices.Repeat([]uint64{50 * mb}, 3), func(w *world) {
-				a, h := w.computers[0], w.newHoleyItem(24, 20_000)
+				a := w.computers[0]
+				h := w.newHoleyItem(24, 20_000)
 				w.offer(h, h.leaves[:3])
 				a.pinHoley(h)
 				w.awaitKept(h, 3)

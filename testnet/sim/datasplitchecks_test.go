@@ -26,7 +26,8 @@ func (c *computer) notePart(k cid.Cid) {
 	for _, size := range f.blocks {
 		f.size += size
 	}
-	c.w.files[k], c.w.order = f, append(c.w.order, f)
+	c.w.files[k] = f
+	c.w.order = append(c.w.order, f)
 }
 
 // noteDamage records that a fault has destroyed a copy of a file. w.mu must be held.
@@ -188,10 +189,12 @@ func (c *computer) expectParts() {
 // expectOnly checks that the pinset has only the given files and their parts.
 func (c *computer) expectOnly(want ...*file) {
 	c.w.t.Helper()
-	owners, pins := map[string]bool{}, 0
+	owners := map[string]bool{}
+	pins := 0
 	for p, err := range c.api.Pins(c.w.t.Context()) {
 		c.w.must(err)
-		owners[p.OwnerOfParts()], pins = true, pins+1
+		owners[p.OwnerOfParts()] = true
+		pins = pins + 1
 		if !slices.ContainsFunc(want, func(f *file) bool { return f.cid == p.CID }) {
 			c.w.t.Errorf("%s still has the pin %q", c, p.Name)
 		}

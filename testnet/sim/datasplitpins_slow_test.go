@@ -42,7 +42,8 @@ func TestWholePinIsSplitLater(t *testing.T) {
 
 func splitLater(t *testing.T, how string) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		a, f := w.computers[0], w.newFolder()
+		a := w.computers[0]
+		f := w.newFolder()
 		w.must(a.addFolder(f, ""))
 		time.Sleep(20 * time.Second)
 		w.must(w.computers[1].pin(f, "merge=true&"+how))
@@ -62,7 +63,9 @@ func splitLater(t *testing.T, how string) {
 func TestPartsStayForWholePinThatWins(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		a, d, f := w.computers[0], w.computers[3], w.newFolder()
+		a := w.computers[0]
+		d := w.computers[3]
+		f := w.newFolder()
 		w.must(a.addFolder(f, split))
 		w.divide(d) // the last change is still on its way
 		for i := range 5 {
@@ -106,7 +109,8 @@ func TestAddContinues(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-				a, f := w.computers[0], w.newFolder()
+				a := w.computers[0]
+				f := w.newFolder()
 				before := a.snapshot()
 				a.breakOff(f, split, func() { fault(a, before) })
 				if len(w.allFiles()) < 2 {
@@ -118,7 +122,9 @@ func TestAddContinues(t *testing.T) {
 				w.must(a.addFolder(f, split))
 				w.expectSafe(f)
 				a.expectOnly(f)
-				parts, want, fetches := len(w.allFiles())-1, 0, 0
+				parts := len(w.allFiles()) - 1
+				want := 0
+				fetches := 0
 				for _, part := range w.allFiles()[1:] {
 					if p, err := a.pinOf(w.t.Context(), a.api, part.cid); err == nil && p.IsIndex() {
 						want += len(w.members)
@@ -145,7 +151,8 @@ func TestAddContinues(t *testing.T) {
 func TestSplitPinIsUpdated(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withSplit(t, func(w *world, old *file, a, b *computer) {
-		next, source := w.newFolder(old.splitPin.contents[:10]...), w.ipfs.Node()
+		next := w.newFolder(old.splitPin.contents[:10]...)
+		source := w.ipfs.Node()
 		next.putOn(w, source)
 		w.must(b.pin(next, "unpin=true&pin-update="+old.cid.String()))
 		w.expectSafe(next)

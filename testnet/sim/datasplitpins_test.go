@@ -45,7 +45,8 @@ func (w *world) newFolder(contents ...[]byte) *file {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.files[f.cid], w.order = f, append(w.order, f)
+	w.files[f.cid] = f
+	w.order = append(w.order, f)
 	return f
 }
 
@@ -57,7 +58,9 @@ func (f *file) putOn(w *world, node *ipfsclienttest.Fake) {
 		root = a
 	}
 	if f.blocks == nil {
-		f.cid, f.size, f.blocks = root.CID, root.Size, node.Blocks(root.CID)
+		f.cid = root.CID
+		f.size = root.Size
+		f.blocks = node.Blocks(root.CID)
 	}
 }
 
@@ -111,7 +114,8 @@ func (c *computer) addUntil(ctx context.Context, api *client.Client, f *file, qu
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	f.adding, f.splitPin.acknowledged = false, f.splitPin.acknowledged || refused == nil
+	f.adding = false
+	f.splitPin.acknowledged = f.splitPin.acknowledged || refused == nil
 	w.noteLocked("%s adds %s with %q: %v", c, f.name, query, refused)
 	if refused == nil && query == split && w.copiesOf(f, true) < 2 {
 		w.fail("readable: the add of %s has ended, but a block has %d copies", f.name, w.copiesOf(f, true))
@@ -122,7 +126,8 @@ func (c *computer) addUntil(ctx context.Context, api *client.Client, f *file, qu
 // breakOff begins an add, and calls fault when some parts have arrived. The client then ends.
 func (c *computer) breakOff(f *file, query string, fault func()) {
 	ctx, cancel := context.WithCancel(c.w.t.Context())
-	ended, api := make(chan error), c.api
+	ended := make(chan error)
+	api := c.api
 	go func() { ended <- c.addUntil(ctx, api, f, query, func() { <-ctx.Done() }) }()
 	time.Sleep(10 * time.Second)
 	fault()
@@ -181,7 +186,9 @@ func TestSplitPinsAreSafe(t *testing.T) {
 
 // nextWithSplitPins makes a random step. Errors are allowed, because members are offline or full.
 func (s *steps) nextWithSplitPins() {
-	c, n, how := s.running(), s.rand.IntN(100), pick(s.rand, []string{split, coded})
+	c := s.running()
+	n := s.rand.IntN(100)
+	how := pick(s.rand, []string{split, coded})
 	splitPins := slices.DeleteFunc(slices.Clone(s.added), func(f *file) bool { return f.splitPin == nil })
 	switch {
 	case n < 12 || len(splitPins) == 0:
@@ -201,7 +208,8 @@ func (s *steps) nextWithSplitPins() {
 	case n < 34:
 		_ = c.pin(pick(s.rand, splitPins), "merge=true")
 	case n < 42:
-		f, other := pick(s.rand, splitPins), s.running()
+		f := pick(s.rand, splitPins)
+		other := s.running()
 		s.divide(c)
 		time.Sleep(pick(s.rand, []time.Duration{0, time.Minute}))
 		_ = c.remove(f)
@@ -229,7 +237,8 @@ func withSplit(t *testing.T, scenario func(w *world, f *file, a, b *computer)) {
 // The adder forgets a finished split pin, and adds it again before it meets the others.
 func TestAdderIsRolledBack(t *testing.T) {
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		a, f := w.computers[0], w.newFolder()
+		a := w.computers[0]
+		f := w.newFolder()
 		before := a.snapshot()
 		w.must(a.addFolder(f, split))
 		w.expectSafe(f) // if the pin were only on the disk that goes back, nobody could know it

@@ -52,7 +52,8 @@ type stripe struct {
 }
 
 func (w *world) stripes() []stripe {
-	c, found := w.computers[0], map[string]stripe{}
+	c := w.computers[0]
+	found := map[string]stripe{}
 	for _, f := range w.allFiles() {
 		if !f.part {
 			continue
@@ -161,7 +162,8 @@ func (c *computer) wrongCounts(stripes []stripe) (wrong []string) {
 	all, o := c.claims()
 	truth := c.w.trueCopies(stripes)
 	for _, said := range all {
-		has, needs := truth[pinset.V1(said.pin.CID)], said.pin.Replication.Min
+		has := truth[pinset.V1(said.pin.CID)]
+		needs := said.pin.Replication.Min
 		if said.pin.Raid != 0 {
 			needs = said.pin.Raid.Parity() + 1
 		} else if needs == 0 {
@@ -177,7 +179,8 @@ func (c *computer) wrongCounts(stripes []stripe) (wrong []string) {
 // Three members cannot make four copies, so the final checks see items that are not safe.
 func TestCountsAreTrueWhenCopiesAreMissing(t *testing.T) {
 	simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 3), func(w *world) {
-		a, f := w.computers[0], w.newFolder()
+		a := w.computers[0]
+		f := w.newFolder()
 		a.add(100_000, 4, 4)
 		w.must(a.addFolder(f, split))
 		_, err := a.api.PinWith(w.t.Context(), f.cid.String(), url.Values{"merge": {"true"}, "replication-min": {"4"}, "replication-max": {"4"}})

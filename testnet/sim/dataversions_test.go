@@ -75,7 +75,8 @@ func TestVersionsShareThePinsOfTheirParts(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			withVersion(t, how, func(w *world, first *file, a, b *computer) {
 				time.Sleep(time.Minute)
-				before, second := a.partPins(), w.nextVersion(first)
+				before := a.partPins()
+				second := w.nextVersion(first)
 				w.must(a.addFolder(second, how+asVersion))
 				w.must(a.pin(first, "merge=true&meta-note=old&"+how))
 				w.expectSafe(second)
@@ -102,7 +103,8 @@ func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
 				_, err := client.Call(w.t.Context(), a.api, members.SetPolicy, api.BodyOf(map[string]string{"absent": absent}))
 				w.must(err)
 				time.Sleep(5 * time.Second)
-				c, second := w.computers[2], w.nextVersion(first)
+				c := w.computers[2]
+				second := w.nextVersion(first)
 				w.divide(a, b)
 				w.must(c.remove(first))
 				time.Sleep(11 * time.Minute) // a and b stand in for the others
@@ -135,7 +137,8 @@ func TestVersionsWithOtherOptionsKeepTheirCopies(t *testing.T) {
 			}
 		}
 
-		second, three := w.nextVersion(first), map[string][]string{"merge": {"true"}, "replication-min": {"3"}, "replication-max": {"3"}}
+		second := w.nextVersion(first)
+		three := map[string][]string{"merge": {"true"}, "replication-min": {"3"}, "replication-max": {"3"}}
 		w.must(a.addFolder(second, split+asVersion))
 		time.Sleep(5 * time.Second)
 		_, err := b.api.PinWith(w.t.Context(), first.cid.String(), three)
@@ -226,7 +229,9 @@ func TestBlocksStayWhenTwoMembersCutAtOnce(t *testing.T) {
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {
 		time.Sleep(time.Minute)
 		before := w.holdersOf(first)
-		added, pinned, source := w.scattered(first, 0), w.scattered(first, 1), w.ipfs.Node()
+		added := w.scattered(first, 0)
+		pinned := w.scattered(first, 1)
+		source := w.ipfs.Node()
 		pinned.putOn(w, source)
 
 		a.addWith(added, func() {
@@ -255,7 +260,8 @@ func (c *computer) addWith(f *file, meanwhile func()) {
 func TestVersionIsAddedWhileTheLastIsLost(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts")
 	simulate(t, 0, slices.Repeat([]uint64{2 * mb}, 4), func(w *world) {
-		a, first := w.computers[0], w.newFolder()
+		a := w.computers[0]
+		first := w.newFolder()
 		notOnA := fmt.Sprintf("&user-allocations=%s,%s", w.computers[1].id, w.computers[2].id) // A cannot lose what it holds itself
 		w.must(a.addFolder(first, split+asVersion+notOnA))
 		w.expectSafe(first)

@@ -176,7 +176,9 @@ func (w *world) must(err error) {
 func (w *world) newComputer(m *member) *computer {
 	c := &computer{member: m, w: w, dir: filepath.Join(w.t.TempDir(), "p"), host: w.network.HostConfig(w.hosts)}
 	c.node = w.ipfs.NodeWith(ipfsclienttest.Config{Disk: w.diskSize})
-	c.as, c.fetched, c.unknown = c.node, map[cid.Cid]time.Time{}, map[cid.Cid]bool{}
+	c.as = c.node
+	c.fetched = map[cid.Cid]time.Time{}
+	c.unknown = map[cid.Cid]bool{}
 	w.hosts++
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -262,7 +264,8 @@ func (c *computer) invite(o members.InviteOptions) string {
 
 func (c *computer) options(api *pipeListener) daemon.Options {
 	o := daemon.Options{Dir: datadir.Dir(c.dir), Node: watchedNode{c.node, c}, API: api, Network: func(cfg *gossip.Config) {
-		cfg.Listen, cfg.NewHost = []ma.Multiaddr{c.host.Listen}, c.host.NewHost
+		cfg.Listen = []ma.Multiaddr{c.host.Listen}
+		cfg.NewHost = c.host.NewHost
 	}}
 	if *dataLog {
 		o.Log = slog.New(slog.NewTextHandler(c.w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", c.String())
@@ -290,7 +293,9 @@ func (c *computer) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	c.w.mu.Lock()
-	c.id, c.api, c.stop = id, client.NewWithDialer("http://pinfold", api.Dial), func() error { cancel(); return <-done }
+	c.id = id
+	c.api = client.NewWithDialer("http://pinfold", api.Dial)
+	c.stop = func() error { cancel(); return <-done }
 	c.dial = api.Dial
 	c.w.noteLocked("%s starts", c)
 	c.w.mu.Unlock()
@@ -330,7 +335,8 @@ func (w *world) divide(apart ...*computer) {
 	var hosts []sim.HostConfig
 	var nodes []*ipfsclienttest.Fake
 	for _, c := range apart {
-		hosts, nodes = append(hosts, c.host), append(nodes, c.node)
+		hosts = append(hosts, c.host)
+		nodes = append(nodes, c.node)
 	}
 
 	w.network.Divide(hosts...)
@@ -354,7 +360,8 @@ func (w *world) allFiles() []*file {
 
 // add adds a new file, and returns nil if the peer refuses it.
 func (c *computer) add(size, low, high int, on ...*member) *file {
-	w, data := c.w, make([]byte, size)
+	w := c.w
+	data := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{byte(len(w.added)), byte(len(w.added) >> 8)}).Read(data)
 	f := &file{name: fmt.Sprint("f", len(w.added)), adding: true}
 	dir := func() files.Directory {
@@ -362,12 +369,15 @@ func (c *computer) add(size, low, high int, on ...*member) *file {
 	}
 	for a, err := range c.node.Add(w.t.Context(), dir(), pinset.AddOptions{CIDVersion: 1, OnlyHash: true}, "") {
 		w.must(err)
-		f.cid, f.size = a.CID, a.Size
+		f.cid = a.CID
+		f.size = a.Size
 	}
 
 	f.blocks, w.added = map[string]uint64{string(f.cid.Hash()): f.size}, append(w.added, f) // no other file has one of its blocks
 	w.mu.Lock()
-	w.files[f.cid], w.order, c.had[f.cid] = f, append(w.order, f), time.Now()
+	w.files[f.cid] = f
+	w.order = append(w.order, f)
+	c.had[f.cid] = time.Now()
 	w.mu.Unlock()
 	q := url.Values{"cid-version": {"1"}, "replication-min": {strconv.Itoa(low)}, "replication-max": {strconv.Itoa(high)}}
 	for _, m := range on {
@@ -491,8 +501,11 @@ func (c *computer) lose(f *file) {
 
 // clone starts a second computer from a copy of a running one.
 func (c *computer) clone(unnoticed bool) *computer {
-	s, twin := c.snapshot(), c.w.newComputer(c.member)
-	twin.twin, twin.as, twin.unknown = true, c.node, maps.Clone(c.unknown)
+	s := c.snapshot()
+	twin := c.w.newComputer(c.member)
+	twin.twin = true
+	twin.as = c.node
+	twin.unknown = maps.Clone(c.unknown)
 	twin.restore(s, unnoticed)
 	c.w.divide() // the new node gets its blocks over the network
 	for k, name := range s.pins {

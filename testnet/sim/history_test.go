@@ -171,8 +171,10 @@ func (h history) checkOrder() error {
 			return fmt.Errorf("delta %s: %w", b.cid, err)
 		}
 
-		mine[b.author], last[b.author] = b.seq, b.seq
-		seen[b.cid], tips[b.cid] = mine, true
+		mine[b.author] = b.seq
+		last[b.author] = b.seq
+		seen[b.cid] = mine
+		tips[b.cid] = true
 	}
 
 	for _, head := range h.heads {
@@ -221,7 +223,8 @@ func (h history) checkHeads(a *identity.Authority, writers int) error {
 
 // shuffled returns the deltas in a random order, each after its parents.
 func (h history) shuffled(random *rand.Rand) []block {
-	parents, children := make([]int, len(h.blocks)), make(map[cid.Cid][]int)
+	parents := make([]int, len(h.blocks))
+	children := make(map[cid.Cid][]int)
 	at := make(map[cid.Cid]bool, len(h.blocks))
 	for i, b := range h.blocks {
 		at[b.cid] = true

@@ -38,7 +38,9 @@ func heads(names ...string) (out []cid.Cid) {
 }
 
 func TestCheckOrderFindsErrors(t *testing.T) {
-	a1, a2, b1 := testBlock("a", "ann", 1), testBlock("b", "ann", 2, "a"), testBlock("c", "bob", 1, "a")
+	a1 := testBlock("a", "ann", 1)
+	a2 := testBlock("b", "ann", 2, "a")
+	b1 := testBlock("c", "bob", 1, "a")
 	for _, tc := range []struct {
 		name string
 		h    history

@@ -58,7 +58,8 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 		newcomer := func(number int, invite identity.Key, through *Peer) *Peer {
 			o, err := p.cluster.NewPeer(number, "memory", "")
 			must(err)
-			o.Invite, o.Bootstrap = invite, []peer.AddrInfo{through.AddrInfo()}
+			o.Invite = invite
+			o.Bootstrap = []peer.AddrInfo{through.AddrInfo()}
 			p.peers = append(p.peers, o)
 			must(o.Start(t.Context()))
 			time.Sleep(30 * time.Second)

@@ -149,7 +149,8 @@ func (f *family) saveFolder() {
 func (f *family) interruptPass() {
 	f.t.Log("a restart interrupts a pass")
 	f.divide()
-	name, ended := f.writeFile(), make(chan error)
+	name := f.writeFile()
+	ended := make(chan error)
 	go func() { ended <- f.sync() }()
 	time.Sleep(3 * time.Second)
 

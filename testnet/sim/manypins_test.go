@@ -140,7 +140,8 @@ func (w *world) awaitCounts(live []cid.Cid, least int, want map[pinset.State]int
 			for _, n := range o.Counts {
 				sum += n
 			}
-			safe, most := o.Counts[pinset.StateSafe], w.withTwoCopies(live)
+			safe := o.Counts[pinset.StateSafe]
+			most := w.withTwoCopies(live)
 			if safe < least || safe > most || sum != o.Items {
 				w.t.Fatalf("%s counts %v of %d items, but between %d and %d are safe", c, o.Counts, o.Items, least, most)
 			}

@@ -61,7 +61,8 @@ func (w *MemoryNetwork) Divide(hosts ...HostConfig) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	close(w.healed)
-	w.apart, w.healed = map[string]bool{}, make(chan struct{})
+	w.apart = map[string]bool{}
+	w.healed = make(chan struct{})
 	for _, h := range hosts {
 		w.apart[h.Address.String()] = true
 	}
@@ -71,7 +72,8 @@ func (w *MemoryNetwork) Divide(hosts ...HostConfig) {
 func (w *MemoryNetwork) awaitRoute(a, b string) {
 	for {
 		w.mu.Lock()
-		divided, healed := w.apart[a] != w.apart[b], w.healed
+		divided := w.apart[a] != w.apart[b]
+		healed := w.healed
 		w.mu.Unlock()
 		if !divided {
 			return
@@ -86,7 +88,9 @@ func (w *MemoryNetwork) HostConfig(i int) HostConfig {
 	return HostConfig{Listen: addr, Address: addr, NewHost: func(opts ...libp2p.Option) (host.Host, error) {
 		return libp2p.New(append(opts,
 			func(c *libp2p.Config) error {
-				c.Transports, c.SecurityTransports, c.Insecure = nil, nil, true
+				c.Transports = nil
+				c.SecurityTransports = nil
+				c.Insecure = true
 				return nil
 			},
 			libp2p.Transport(func(u transport.Upgrader) *memoryTransport {
@@ -127,7 +131,8 @@ func (t *memoryTransport) Proxy() bool               { return false }
 
 func (t *memoryTransport) Dial(ctx context.Context, to ma.Multiaddr, p peer.ID) (transport.CapableConn, error) {
 	t.net.mu.Lock()
-	l, latency := t.net.listen[to.String()], max(t.net.latency, t.net.slow[t.addr.String()], t.net.slow[to.String()])
+	l := t.net.listen[to.String()]
+	latency := max(t.net.latency, t.net.slow[t.addr.String()], t.net.slow[to.String()])
 	a, b := t.addr.String(), to.String()
 	divided := t.net.apart[a] != t.net.apart[b]
 	t.net.mu.Unlock()

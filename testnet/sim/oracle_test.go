@@ -76,10 +76,12 @@ func (o *oracle) verdict(key string) verdict {
 			continue
 		}
 
-		surely, perhaps := false, false
+		surely := false
+		perhaps := false
 		for j := range o.writes[key] {
 			s, p := o.writes[key][j].removed(a)
-			surely, perhaps = surely || s, perhaps || p
+			surely = surely || s
+			perhaps = perhaps || p
 		}
 
 		switch {
@@ -126,7 +128,9 @@ func shortID(p peer.ID) string {
 
 // receipt adds the result of the write.
 func (w *write) receipt(r pinset.ChangeID, err error) {
-	w.acked, w.author, w.seq = err == nil, r.Author, r.Seq
+	w.acked = err == nil
+	w.author = r.Author
+	w.seq = r.Seq
 	if err != nil {
 		w.info += ": " + err.Error()
 	}

@@ -34,7 +34,8 @@ type pageContent struct {
 }
 
 func (c *computer) openPage(ctx context.Context) *openPage {
-	p, api := &openPage{c: c}, c.api
+	p := &openPage{c: c}
+	api := c.api
 	go func() {
 		for _, err := range client.Stream(ctx, api, overview.Follow, overview.Query{Follow: true}) {
 			if err != nil {
@@ -93,7 +94,8 @@ func TestOpenPagesAreCurrent(t *testing.T) {
 		want := pageContent{state: pinset.StateSafe, online: 3}
 		for range 4 {
 			f = a.add(1000, 3, 3)
-			want.items, want.newest = want.items+1, f.name
+			want.items = want.items + 1
+			want.newest = f.name
 			expectPages(t, pages, 2100*time.Millisecond, "all members have fetched "+f.name, want)
 		}
 

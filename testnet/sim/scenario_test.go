@@ -195,21 +195,26 @@ func (g generator) step(up []bool, joined, keys int) Step {
 	case n < 48:
 		s.Do = Unpin
 	case n < 58:
-		s.Do, s.Count = Burst, 2+g.IntN(40)
+		s.Do = Burst
+		s.Count = 2 + g.IntN(40)
 	case n < 72:
-		s.Do, s.Links = Cut, g.shape(len(up))
+		s.Do = Cut
+		s.Links = g.shape(len(up))
 	case n < 77:
-		s.Do, s.Faults = AddFaults, g.faults(len(up))
+		s.Do = AddFaults
+		s.Faults = g.faults(len(up))
 	case n < 82:
 		s.Do = Heal
 	case n < 90 && len(running) > 2:
 		s.Do = Crash
 		if g.IntN(2) == 0 {
-			s.Do, s.Count = CrashDuringWrites, 2+g.IntN(10)
+			s.Do = CrashDuringWrites
+			s.Count = 2 + g.IntN(10)
 		}
 		up[s.Peer] = false
 	case n < 98 && len(down) > 0:
-		s.Do, s.Peer = Restart, down[g.IntN(len(down))]
+		s.Do = Restart
+		s.Peer = down[g.IntN(len(down))]
 		up[s.Peer] = true
 	case n < 101 && mayGo:
 		s.Do = []Action{Remove, Leave, RemoveButKeepRunning}[g.IntN(3)]
@@ -219,10 +224,13 @@ func (g generator) step(up []bool, joined, keys int) Step {
 		up[s.Peer] = s.Do == RemoveButKeepRunning
 	case n < 105 && joined < len(up):
 		running = slices.DeleteFunc(running, func(i int) bool { return i == g.out })
-		s.Do, s.Peer, s.Sponsor = Join, joined, running[g.IntN(len(running))]
+		s.Do = Join
+		s.Peer = joined
+		s.Sponsor = running[g.IntN(len(running))]
 		up[joined] = true
 	case n < 108:
-		s.Do, s.ClockSkew = Skew, time.Duration(g.IntN(13)-6)*time.Hour
+		s.Do = Skew
+		s.ClockSkew = time.Duration(g.IntN(13)-6) * time.Hour
 	default:
 		s.Do = Idle
 	}
@@ -266,7 +274,9 @@ func (g generator) shape(hosts int) connectivity {
 		side[i] = g.IntN(sides)
 	}
 
-	lonely, bridge, density := g.IntN(hosts), -1, 0
+	lonely := g.IntN(hosts)
+	bridge := -1
+	density := 0
 	kind := g.IntN(6)
 	if kind == 2 {
 		bridge = g.IntN(hosts)
@@ -320,7 +330,8 @@ func (g generator) faults(hosts int) linkFaults {
 		case 1:
 			x.Delay = time.Duration(g.IntN(4000)) * time.Millisecond
 		default:
-			x.Loss, x.Delay = 1+g.IntN(20), time.Duration(g.IntN(800))*time.Millisecond
+			x.Loss = 1 + g.IntN(20)
+			x.Delay = time.Duration(g.IntN(800)) * time.Millisecond
 		}
 	}
 	return t

@@ -171,7 +171,8 @@ var attacks = []struct {
 		old := s.founder.snapshot()
 		s.founder.does(eviction(s.mallory))
 		twin := s.newComputer(s.founder.member)
-		twin.twin, twin.as = true, s.founder.node
+		twin.twin = true
+		twin.as = s.founder.node
 		twin.restore(old, true)
 		s.turn(s.mallory, twin)
 		twin.start()

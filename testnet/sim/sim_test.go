@@ -77,7 +77,8 @@ var shrinkTries = flag.Int("shrink", 60, "how often to run a failed scenario aga
 
 // writeShrunk writes a shorter version of a failed scenario into testdata.
 func writeShrunk(t *testing.T, s Scenario) {
-	root, n := t.TempDir(), 0
+	root := t.TempDir()
+	n := 0
 	failure := errors.New("the failure did not happen again: it depends on more than the seed")
 	s = Shrink(s, *shrinkTries, func(c Scenario) bool {
 		n++

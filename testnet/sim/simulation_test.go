@@ -35,7 +35,8 @@ func newSimulation(s Scenario, network *Network, log *slog.Logger) (*simulation,
 	if err != nil {
 		return nil, err
 	}
-	p.cluster, cluster.onAnnounce = cluster, p.announced.add
+	p.cluster = cluster
+	cluster.onAnnounce = p.announced.add
 	return p, nil
 }
 

@@ -46,7 +46,9 @@ func TestOnlyTheStewardSignsReports(t *testing.T) {
 			}
 			t.Parallel()
 			group(t, size, func(w *world) {
-				founder, steward, honest := w.computers[0], w.computers[1], w.computers[1:size:size]
+				founder := w.computers[0]
+				steward := w.computers[1]
+				honest := w.computers[1:size:size]
 				earlier := steward.auditReport(founder)
 
 				w.divide(founder)

@@ -169,7 +169,8 @@ func (g *snapshotGroup) voided() {
 // The sleeper must not refuse the honest snapshot because that lacks the former steward's charter.
 func (g *snapshotGroup) planted() {
 	g.steward.does(policy("absent", "1m"))
-	old, heir := g.steward.snapshot(), g.join(50*mb)
+	old := g.steward.snapshot()
+	heir := g.join(50 * mb)
 	g.steward.does(handover(heir))
 	heir.does(role(g.steward, "observer"))
 	g.awaitRole(g.running(), g.steward, "observer")
@@ -177,7 +178,8 @@ func (g *snapshotGroup) planted() {
 	g.compactTwice(heir)
 
 	twin := g.newComputer(g.steward.member)
-	twin.twin, twin.as = true, g.steward.node
+	twin.twin = true
+	twin.as = g.steward.node
 	twin.restore(old, true)
 	g.divide(twin, g.m)
 	twin.start()
@@ -217,7 +219,8 @@ func (g *snapshotGroup) seldom() {
 // One invite is used after a compaction, and another one after a handover and a second compaction.
 func (g *snapshotGroup) lateNewcomers() {
 	g.compact(g.running())
-	early, late := g.m.invite(members.DefaultInvite()), g.m.invite(members.DefaultInvite())
+	early := g.m.invite(members.DefaultInvite())
+	late := g.m.invite(members.DefaultInvite())
 	g.joinBy(early, false, 50*mb)
 	g.awaitMembers(g.running())
 	g.steward.does(handover(g.m))
@@ -392,7 +395,9 @@ func (c *computer) clusterDir() datadir.Cluster {
 // forge restarts the peer with a false snapshot for the next epoch, which it acknowledges and
 // offers to the others. The snapshot lacks the keys with the given prefixes.
 func (c *computer) forge(omit ...string) {
-	w, ctx, dir := c.w, c.w.t.Context(), c.clusterDir()
+	w := c.w
+	ctx := c.w.t.Context()
+	dir := c.clusterDir()
 	c.shutDown()
 	founding, _, err := dir.Load()
 	w.must(err)

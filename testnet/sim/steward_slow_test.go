@@ -21,10 +21,14 @@ func TestGroupRecoversFromATheft(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	group(t, 4, func(w *world) {
-		thief, b, c, d := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
+		thief := w.computers[0]
+		b := w.computers[1]
+		c := w.computers[2]
+		d := w.computers[3]
 		b.mustAdd()
 		time.Sleep(3 * time.Minute)
-		want, stolen := b.rights(), time.Now()
+		want := b.rights()
+		stolen := time.Now()
 
 		puppet := w.join(mb)
 		thief.does(role(puppet, "admin"))

@@ -65,7 +65,10 @@ func TestAllPeersFollowAHandover(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	t.Parallel()
 	group(t, 4, func(w *world) {
-		a, b, c, sleeper := w.computers[0], w.computers[1], w.computers[2], w.computers[3]
+		a := w.computers[0]
+		b := w.computers[1]
+		c := w.computers[2]
+		sleeper := w.computers[3]
 		sleeper.shutDown()
 		b.refuses(handover(c), pinset.KindForbidden)
 		a.does(handover(b))

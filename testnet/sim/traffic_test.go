@@ -46,9 +46,11 @@ func (p *simulation) end(t *testing.T) {
 // The limit for an idle peer is 2 KiB/s. The transport needs some of that for itself.
 func TestIdlePeersSendLittle(t *testing.T) {
 	t.Parallel()
-	peers, span := 10, 15*time.Minute
+	peers := 10
+	span := 15 * time.Minute
 	if !tiertest.All(t) {
-		peers, span = 4, 5*time.Minute
+		peers = 4
+		span = 5 * time.Minute
 	}
 
 	synctest.Test(t, func(t *testing.T) {

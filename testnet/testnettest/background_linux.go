@@ -21,7 +21,8 @@ func RunInBackground(t testing.TB, cmd *exec.Cmd, logFile string) {
 
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started, over := make(chan error), make(chan struct{})
+	started := make(chan error)
+	over := make(chan struct{})
 	go func() {
 		runtime.LockOSThread()         // the kernel kills the child when this thread ends
 		defer runtime.UnlockOSThread() // otherwise it would end, and with it the children that it has started for others

@@ -76,7 +76,8 @@ func StartPeerIn(t testing.TB, dir, invite string, more map[string]string) Peer 
 	}
 	if opts.Flags["api.listen"]+opts.Flags["proxy.listen"] != "" {
 		info := d.StartInfo(t.Context())
-		p.REST, p.Proxy = firstURL(info.API), firstURL(info.Proxy)
+		p.REST = firstURL(info.API)
+		p.Proxy = firstURL(info.Proxy)
 	}
 
 	ctx, stop := context.WithCancel(context.Background())

@@ -66,7 +66,9 @@ func Start(t testing.TB, opts testnet.Options) *testnet.Network {
 		t.Fatal(err)
 	}
 
-	opts.Dir, opts.Exe, opts.Give = dir, Exe, cmp.Or(opts.Give, "10GB")
+	opts.Dir = dir
+	opts.Exe = Exe
+	opts.Give = cmp.Or(opts.Give, "10GB")
 	n, err := testnet.Start(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)

@@ -83,7 +83,9 @@ func decodeMeta(pos uint64, b []byte) (Meta, error) {
 	}
 	m := Meta{CID: compaction.BlockCID(b[:32]), Set: SetID(b[32:])}
 	r := fields{b: b[48:]}
-	m.Height, m.Author, m.Seq = r.uvarint(), uint32(r.uvarint()), r.uvarint()
+	m.Height = r.uvarint()
+	m.Author = uint32(r.uvarint())
+	m.Seq = r.uvarint()
 	n := r.uvarint()
 	if r.bad || n > uint64(len(r.b)) {
 		return m, errDamaged
@@ -109,7 +111,8 @@ type fields struct {
 
 func (f *fields) take(n int) []byte {
 	if n < 0 || n > len(f.b) {
-		f.bad, n = true, 0
+		f.bad = true
+		n = 0
 	}
 	out := f.b[:n]
 	f.b = f.b[n:]

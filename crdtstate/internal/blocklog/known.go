@@ -77,7 +77,9 @@ func (l *Log) count(n uint32, b *Block, pos uint64) Author {
 		l.moments.setLate(*a)
 	}
 
-	a.Seq, a.Sum, a.End = max(a.Seq, b.Seq), a.Sum+Checksum(b.CID), pos+1
+	a.Seq = max(a.Seq, b.Seq)
+	a.Sum = a.Sum + Checksum(b.CID)
+	a.End = pos + 1
 	return *a
 }
 
@@ -88,7 +90,8 @@ func (l *Log) KnownUpTo(author peer.ID, p pinset.DeltaSet) (uint64, error) {
 	if p.Seq == 0 {
 		return 0, nil
 	}
-	ms, key := &l.moments, authorSum{author, p.Sum}
+	ms := &l.moments
+	key := authorSum{author, p.Sum}
 	ms.mu.RLock()
 	m, found := ms.asked[key]
 	late := ms.late[author]

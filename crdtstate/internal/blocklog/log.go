@@ -103,7 +103,9 @@ func (l *Log) number(id peer.ID) uint32 {
 // not set the fields CID, Author and Seq of the Meta.
 func (l *Log) Append(b *Block, m Meta) {
 	n := l.number(b.Author)
-	m.CID, m.Author, m.Seq = b.CID, n, b.Seq
+	m.CID = b.CID
+	m.Author = n
+	m.Seq = b.Seq
 	author := l.count(n, b, l.Len())
 	l.touched[n] = struct{}{}
 	l.index[b.CID] = l.Len()
@@ -173,5 +175,6 @@ func (l *Log) MarkCommitted() {
 	clear(l.index)
 	clear(l.touched)
 	l.uncommitted = l.uncommitted[:0]
-	l.bytes, l.changes = 0, 0
+	l.bytes = 0
+	l.changes = 0
 }

@@ -90,7 +90,8 @@ func TestMissing(t *testing.T) {
 			return out
 		}
 
-		want, have := pick(1+rng.Intn(4)), append(pick(rng.Intn(4)), CIDOf([]byte("unknown")))
+		want := pick(1 + rng.Intn(4))
+		have := append(pick(rng.Intn(4)), CIDOf([]byte("unknown")))
 		m, err := l.Missing(want, have)
 		if err != nil {
 			t.Fatal(err)

@@ -102,7 +102,8 @@ func (r *Reader) Tombstone(c cid.Cid) (height uint64, control []uint64, found bo
 	if err == nil {
 		err = compaction.FindTombstones(b, h[2:], func(t compaction.Tombstone) bool {
 			if found = int(t.Set) < len(s.ControlSets()); found {
-				height, control = uint64(t.Height), s.ControlSets()[t.Set]
+				height = uint64(t.Height)
+				control = s.ControlSets()[t.Set]
 			}
 			return false
 		})
@@ -281,7 +282,8 @@ func decodeRow(b []byte, index uint64) (Meta, error) {
 		}
 		if i == index {
 			m.Set = SetID(sets[set*uint64(len(SetID{})):])
-			m.CID, m.Parents = compaction.BlockCID(hash), []uint64{}
+			m.CID = compaction.BlockCID(hash)
+			m.Parents = []uint64{}
 			return m, nil
 		}
 	}

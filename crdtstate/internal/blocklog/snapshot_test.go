@@ -22,12 +22,16 @@ func testBlock(n int) compaction.KeptBlock {
 // returns the Metas of these blocks.
 func withSnapshot(t *testing.T, n int) (store.DB, []Meta) {
 	t.Helper()
-	db, f, root := storetest.NewMemory(), KeptIndexWriter{}, compaction.Root{Epoch: 1, Heads: []uint64{0}, Sets: compaction.PackSets([][]uint64{{0}})}
+	db := storetest.NewMemory()
+	f := KeptIndexWriter{}
+	root := compaction.Root{Epoch: 1, Heads: []uint64{0}, Sets: compaction.PackSets([][]uint64{{0}})}
 	root.Authors = []compaction.Author{{Peer: []byte(identitytest.Key(t, 0).ID()), Seq: 1000}}
-	chunker, want := compaction.Chunker{Emit: func([]byte) error { return nil }}, []Meta{}
+	chunker := compaction.Chunker{Emit: func([]byte) error { return nil }}
+	want := []Meta{}
 	var b store.Batch
 	for i := range n {
-		res, set := testBlock(i), SetID{byte(i / 40)}
+		res := testBlock(i)
+		set := SetID{byte(i / 40)}
 		f.Add(&b, res, set)
 		if err := chunker.Add(res); err != nil {
 			t.Fatal(err)

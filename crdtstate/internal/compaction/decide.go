@@ -91,7 +91,8 @@ func Decide(v View) Decision {
 			d.Waiting = append(d.Waiting, id)
 			continue
 		}
-		d.Proposed, d.Frontier = append(d.Proposed, id), append(d.Frontier, p)
+		d.Proposed = append(d.Proposed, id)
+		d.Frontier = append(d.Frontier, p)
 		start = true // another member has started a compaction, so take part in it
 	}
 
@@ -102,7 +103,8 @@ func Decide(v View) Decision {
 	own := v.Records.Proposal(v.Self, v.Epoch+1)
 	switch {
 	case v.Frontier != nil || own != nil && own.Members != d.Members || own == nil && start:
-		d.Step, d.Seq = Propose, v.nextSeq()
+		d.Step = Propose
+		d.Seq = v.nextSeq()
 	case own != nil && len(d.Waiting) == 0:
 		d.Step = Build
 	}
@@ -199,7 +201,8 @@ func (r *Records) AddProposal(p *Proposal) (changed bool) {
 // same epoch. It reports whether anything changed.
 func (r *Records) AddAck(a *Ack) (changed bool) {
 	if r.acks == nil {
-		r.acks, r.earlier = map[peer.ID]*Ack{}, map[peer.ID]*Ack{}
+		r.acks = map[peer.ID]*Ack{}
+		r.earlier = map[peer.ID]*Ack{}
 	}
 	newest := r.acks[a.Author]
 	switch {
@@ -207,7 +210,8 @@ func (r *Records) AddAck(a *Ack) (changed bool) {
 		r.acks[a.Author] = a
 		return true
 	case a.Epoch > newest.Epoch:
-		r.acks[a.Author], r.earlier[a.Author] = a, newest
+		r.acks[a.Author] = a
+		r.earlier[a.Author] = newest
 		return true
 	case a.Epoch == newest.Epoch:
 		return r.replaceAck(r.acks, a)

@@ -120,7 +120,8 @@ func Open(c identity.ClusterID, raw []byte) (*Proposal, *Ack, error) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s has sent an invalid result of a compaction: %w", author, err)
 		}
-		a.Author, a.Raw = author, raw
+		a.Author = author
+		a.Raw = raw
 		return nil, a, nil
 	}
 	if author, payload, err = identity.Unseal(proposalKind, c, raw); err != nil {
@@ -132,7 +133,8 @@ func Open(c identity.ClusterID, raw []byte) (*Proposal, *Ack, error) {
 		return nil, nil, fmt.Errorf("%s has sent an invalid proposal to compact the history: %w", author, err)
 	}
 
-	p.Author, p.Raw = author, raw
+	p.Author = author
+	p.Raw = raw
 	return p, nil, nil
 }
 

@@ -208,9 +208,11 @@ func (s *Snapshot) AuthorSeqs() map[peer.ID]uint64 {
 
 // CheckPiece returns an error unless the data is the n-th piece of the snapshot.
 func (s *Snapshot) CheckPiece(n int, raw []byte) error {
-	hashes, i := s.Chunks, n
+	hashes := s.Chunks
+	i := n
 	if n >= len(s.Counts) {
-		hashes, i = s.Tombstones, n-len(s.Counts)
+		hashes = s.Tombstones
+		i = n - len(s.Counts)
 	}
 	if i < 0 || (i+1)*sha256.Size > len(hashes) {
 		return fmt.Errorf("%w: it has no piece %d, only %d pieces", ErrSnapshot, n, s.Pieces())
@@ -262,7 +264,8 @@ func (c *Chunker) Add(r KeptBlock) error {
 		}
 	}
 	c.pending = append(c.pending, r)
-	c.bytes, c.entries = c.bytes+size, c.entries+len(r.Entries)
+	c.bytes = c.bytes + size
+	c.entries = c.entries + len(r.Entries)
 	return nil
 }
 
@@ -275,8 +278,11 @@ func (c *Chunker) flush() error {
 		return fmt.Errorf("encode chunk: it has %d bytes, at most %d are allowed", len(raw), MaxPiece)
 	}
 	h := sha256.Sum256(raw)
-	c.chunks, c.counts = append(c.chunks, h[:]...), append(c.counts, uint64(len(c.pending)))
-	c.pending, c.bytes, c.entries = c.pending[:0], 0, 0
+	c.chunks = append(c.chunks, h[:]...)
+	c.counts = append(c.counts, uint64(len(c.pending)))
+	c.pending = c.pending[:0]
+	c.bytes = 0
+	c.entries = 0
 	return c.Emit(raw)
 }
 
@@ -287,7 +293,8 @@ func (c *Chunker) End(r *Root) error {
 			return err
 		}
 	}
-	r.Chunks, r.Counts = c.chunks, c.counts
+	r.Chunks = c.chunks
+	r.Counts = c.counts
 	return nil
 }
 

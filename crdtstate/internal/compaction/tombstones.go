@@ -97,7 +97,8 @@ func FindTombstones(bucket, hash []byte, f func(Tombstone) bool) error {
 	if len(bucket)%tombstoneSize != 0 {
 		return errBucket
 	}
-	want, n := ShortHash(hash), len(bucket)/tombstoneSize
+	want := ShortHash(hash)
+	n := len(bucket) / tombstoneSize
 	first := sort.Search(n, func(i int) bool { return tombstoneAt(bucket, i).Hash >= want })
 	for i := first; i < n; i++ {
 		if t := tombstoneAt(bucket, i); t.Hash != want || !f(t) {

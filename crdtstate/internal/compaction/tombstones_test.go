@@ -45,7 +45,8 @@ func TestTombstonesAreFound(t *testing.T) {
 
 		for i := range 2 * max(n, 100) {
 			h := sum(uint64(i))
-			found, got := false, Tombstone{}
+			found := false
+			got := Tombstone{}
 			err := FindTombstones(buckets[Bucket(h, g.Bits)], h, func(t Tombstone) bool { got, found = t, true; return false })
 			s, there := want[ShortHash(h)]
 			switch {

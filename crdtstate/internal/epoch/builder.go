@@ -267,7 +267,8 @@ func (b *builder) readContent(r keptBlock) (entries []compaction.Entry, raw []by
 	if err := b.ctx.Err(); err != nil {
 		return nil, nil, err
 	}
-	entries, raw = []compaction.Entry{}, []byte{}
+	entries = []compaction.Entry{}
+	raw = []byte{}
 	err = b.from(func(e *Epoch) error {
 		block, err := e.reader.Block(r.pos)
 		switch {

@@ -46,7 +46,8 @@ func (b bench) sign(d *pb.Delta) blocklog.Checked {
 	var parents []cid.Cid
 	d.Priority = 1
 	for _, h := range b.old.Heads() {
-		parents, d.Priority = append(parents, h.CID), max(d.Priority, h.Height+1)
+		parents = append(parents, h.CID)
+		d.Priority = max(d.Priority, h.Height+1)
 	}
 	blk, err := blocklog.Sign(string(b.Founding.ID()), b.Keys[0].Private(), blocklog.Envelope{Author: b.Keys[0].ID(), Seq: b.old.Seq(b.Keys[0].ID()) + 1}, d, parents)
 	if err != nil {
@@ -209,7 +210,8 @@ func TestSnapshotMustProveItsControlEntries(t *testing.T) {
 		{"signed by its author", signed(0), func(*compaction.KeptBlock, *compaction.Root) {}, true},
 		{"signed by another key", signed(1), func(*compaction.KeptBlock, *compaction.Root) {}, false},
 		{"without the block", signed(0), func(k *compaction.KeptBlock, _ *compaction.Root) {
-			k.Raw, k.Entries = []byte{}, []compaction.Entry{{Key: identity.PolicyKey, Value: policy}}
+			k.Raw = []byte{}
+			k.Entries = []compaction.Entry{{Key: identity.PolicyKey, Value: policy}}
 		}, false},
 		{"at another height", signed(0), func(k *compaction.KeptBlock, _ *compaction.Root) { k.Height = 99 }, false},
 		{"under another author", signed(0), func(_ *compaction.KeptBlock, r *compaction.Root) { r.Authors[0].Peer = []byte(c.ID(1)) }, false},

@@ -75,7 +75,9 @@ func decodeCheckpoint(b []byte) (c checkpoint, err error) {
 	}
 
 	c.Uncounted = next() == 1
-	c.Blocks, c.Commit, c.Pins = next(), next(), next()
+	c.Blocks = next()
+	c.Commit = next()
+	c.Pins = next()
 	for n := next(); n > 0 && err == nil; n-- {
 		c.Heads = append(c.Heads, Head{Pos: next(), Height: next()})
 	}

@@ -109,7 +109,8 @@ func readSet(db store.DB, id blocklog.SetID) ([]uint64, error) {
 			return nil, fmt.Errorf("read the list %x of changes to members, roles and the policy: %w", id, errDamaged)
 		}
 		last += v
-		s, b = append(s, last), b[n:]
+		s = append(s, last)
+		b = b[n:]
 	}
 	return s, nil
 }
@@ -133,10 +134,12 @@ func (c *controls) authority(id blocklog.SetID) (*identity.Authority, error) {
 		return nil, err
 	}
 
-	a, rest := c.founding, s
+	a := c.founding
+	rest := s
 	if len(s) > 1 { // begin with the members and permissions before the last control block, because they are usually cached
 		if before, ok := c.authorities[setID(s[:len(s)-1])]; ok {
-			a, rest = before, s[len(s)-1:]
+			a = before
+			rest = s[len(s)-1:]
 		}
 	}
 

@@ -128,7 +128,8 @@ func (d Dir) Open(n uint64) (store.DB, error) {
 		return nil, fmt.Errorf("make state directory: %w", err)
 	}
 
-	path, want := filepath.Join(dir, "FORMAT"), formatPrefix+d.Store+"\n"
+	path := filepath.Join(dir, "FORMAT")
+	want := formatPrefix + d.Store + "\n"
 	have, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && len(have) == 0: // a crash can leave an empty file, so write it again

@@ -174,7 +174,8 @@ func (e *Epoch) replay() error {
 // recount computes the hash of the state and the number of pins after a crash.
 func (e *Epoch) recount() error {
 	e.hash = SetHash{}
-	e.checkpoint.Pins, e.checkpoint.Uncounted = 0, true
+	e.checkpoint.Pins = 0
+	e.checkpoint.Uncounted = true
 	from, to := merge.AllKeys()
 	err := e.db.Scan(from, to, func(k, v []byte) error {
 		c, err := merge.DecodeKeyState(v)
@@ -384,7 +385,8 @@ func (e *Epoch) Commit(durable bool) (Result, error) {
 	e.controls.markCommitted()
 	e.merger.MarkCommitted()
 	hashing.Wait()
-	e.checkpoint, e.hash = next, hash
+	e.checkpoint = next
+	e.hash = hash
 	return r, nil
 }
 

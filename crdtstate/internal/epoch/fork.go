@@ -26,7 +26,8 @@ func (e *Epoch) Forked(old *Epoch, self peer.ID, skipped bool) (out []blocklog.C
 		return nil, err
 	}
 
-	first, authors := old.reader.KeptBlocks(), old.log.AllAuthors()
+	first := old.reader.KeptBlocks()
+	authors := old.log.AllAuthors()
 	included := make([]bool, old.Blocks())
 	for pos := old.Blocks(); pos > first; {
 		pos--

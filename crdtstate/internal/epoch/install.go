@@ -74,7 +74,8 @@ func (i *Installer) Install(ctx context.Context, s *compaction.Snapshot) error {
 
 func (i *Installer) installKeptBlocks(ctx context.Context, s *compaction.Snapshot, sets []blocklog.SetID) (checkpoint, error) {
 	c := checkpoint{Blocks: s.Len(), Commit: 1, Uncounted: true}
-	keys, index := merge.NewBuilder(i.db), blocklog.KeptIndexWriter{}
+	keys := merge.NewBuilder(i.db)
+	index := blocklog.KeptIndexWriter{}
 	var control []uint64
 	heights := map[uint64]uint64{} // maps the position of each head to its height
 	for _, h := range s.Heads {
@@ -199,7 +200,8 @@ func (e *Epoch) CopyTail(ctx context.Context, from Source, pos uint64, rejected 
 				if err != nil {
 					return err
 				}
-				batch, revoked = append(batch, b), append(revoked, m.Revoked)
+				batch = append(batch, b)
+				revoked = append(revoked, m.Revoked)
 			}
 			return nil
 		})

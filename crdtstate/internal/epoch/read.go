@@ -96,7 +96,8 @@ func (e *Epoch) Origin(key string, c merge.KeyState) (origin peer.ID, seq uint64
 		}
 
 		if origin == "" || cmp.Or(cmp.Compare(m.Author, origin), cmp.Compare(m.Seq, seq)) < 0 {
-			origin, seq = m.Author, m.Seq
+			origin = m.Author
+			seq = m.Seq
 		}
 	}
 

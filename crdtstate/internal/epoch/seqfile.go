@@ -80,7 +80,8 @@ func (f *SeqFile) Set(seq uint64) error {
 		if err != nil {
 			return errors.Join(err, file.Close())
 		}
-		f.file, f.inode = file, inode
+		f.file = file
+		f.inode = inode
 	}
 
 	_, err := f.file.WriteAt(fmt.Appendf(nil, seqFileFormat, f.inode, f.dirInode, seq), 0)

@@ -149,7 +149,12 @@ func (e *Epoch) addUnsigned(deltas []*pb.Delta) error {
 // roles or the policy stay separate, because later changes may depend on them.
 func joinDeltas(deltas []*pb.Delta) []*pb.Delta {
 	var out []*pb.Delta
-	keys, size, control := map[string]bool{}, 0, false // keys and size of the last delta in the result, and whether it has control changes
+
+	// These describe the last delta in the result.
+	keys := map[string]bool{}
+	size := 0
+	control := false // whether it has control changes
+
 	for _, d := range deltas {
 		changes := slices.Concat(d.Elements, d.Tombstones)
 		if len(changes) == 0 {
@@ -160,12 +165,14 @@ func joinDeltas(deltas []*pb.Delta) []*pb.Delta {
 		wasControl := control
 		control = slices.ContainsFunc(changes, func(c *pb.Element) bool { return identity.IsControl(c.Key) })
 		if len(out) == 0 || control || wasControl || len(keys)+len(changes) > maxJoined || size > maxJoinedBytes || slices.ContainsFunc(changes, func(c *pb.Element) bool { return keys[c.Key] }) {
-			out, size = append(out, &pb.Delta{}), proto.Size(d)
+			out = append(out, &pb.Delta{})
+			size = proto.Size(d)
 			clear(keys)
 		}
 
 		last := out[len(out)-1]
-		last.Elements, last.Tombstones = append(last.Elements, d.Elements...), append(last.Tombstones, d.Tombstones...)
+		last.Elements = append(last.Elements, d.Elements...)
+		last.Tombstones = append(last.Tombstones, d.Tombstones...)
 		for _, c := range changes {
 			keys[c.Key] = true
 		}
@@ -221,7 +228,8 @@ func (e *Epoch) isLive(key string, block cid.Cid) (bool, error) {
 // identifies the delta for RemoveUnsigned.
 func (e *Epoch) NextUnsigned() (d *pb.Delta, number uint64, err error) {
 	err = e.db.Scan([]byte{unsignedKey}, []byte{unsignedKey + 1}, func(k, v []byte) error {
-		d, number = &pb.Delta{}, binary.BigEndian.Uint64(k[1:])
+		d = &pb.Delta{}
+		number = binary.BigEndian.Uint64(k[1:])
 		if err := proto.Unmarshal(v, d); err != nil {
 			return err
 		}

@@ -100,7 +100,8 @@ func (m *Merger) parseBlock(id string) (cid.Cid, error) {
 	if err != nil || len(c.Hash()) != 34 {
 		return cid.Undef, fmt.Errorf("%w: block %s", errKey, id)
 	}
-	m.lastID, m.lastBlock = id, c
+	m.lastID = id
+	m.lastBlock = c
 	return c, nil
 }
 
@@ -195,7 +196,8 @@ func (d datastore) Put(_ context.Context, key ds.Key, value []byte) error {
 	case tombstoneKey:
 		err = d.m.removeElement(k.state, k.block)
 	case valueKey:
-		k.state.Value, k.state.dirty = value, true
+		k.state.Value = value
+		k.state.dirty = true
 	case priorityKey:
 		k.state.Priority, err = uvarint(value)
 		k.state.Priority-- // go-ds-crdt stores the priority plus one
@@ -224,7 +226,8 @@ func (d datastore) Delete(_ context.Context, key ds.Key) error {
 	case headKey:
 		delete(d.m.heads, k.block)
 	case valueKey:
-		k.state.Value, k.state.dirty = nil, true
+		k.state.Value = nil
+		k.state.dirty = true
 	case priorityKey: // nothing to do, because Priority is not used without a value
 	default:
 		return d.m.fail(fmt.Errorf("%w: delete %s", errKey, key))

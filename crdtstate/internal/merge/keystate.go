@@ -110,7 +110,8 @@ func (c *KeyState) Choose(key string, value []byte, height uint64) {
 			return
 		}
 	}
-	c.Value, c.Priority = bytes.Clone(value), height
+	c.Value = bytes.Clone(value)
+	c.Priority = height
 }
 
 // comparePins compares two values of a pin's key, and returns a positive number if a wins. A

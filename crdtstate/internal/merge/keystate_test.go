@@ -31,9 +31,11 @@ func TestBuilderContinuesKeyStates(t *testing.T) {
 
 	for i := range 500 {
 		c, err := ReadKeyState(db, fmt.Sprintf("/c/%d", i))
-		live, value := []uint64{0}, "value 1"
+		live := []uint64{0}
+		value := "value 1"
 		if i%3 == 0 {
-			live, value = []uint64{0, 1, 2}, "value 2" // if the blocks have the same height, the greatest value wins
+			live = []uint64{0, 1, 2}
+			value = "value 2" // if the blocks have the same height, the greatest value wins
 		}
 		if err != nil || !slices.Equal(c.Live, live) || string(c.Value) != value {
 			t.Fatalf("key %d: %q live at %v, %v; want %q at %v", i, c.Value, c.Live, err, value, live)

@@ -218,7 +218,8 @@ func (w wholeBlocks) GetMany(_ context.Context, cs []cid.Cid) <-chan *ipld.NodeO
 }
 
 func library(t *testing.T, store ds.Datastore, l *list) (*crdt.Datastore, *broadcaster) {
-	m, f := &Merger{log: l}, newBroadcaster()
+	m := &Merger{log: l}
+	f := newBroadcaster()
 	lib, err := newLibrary(store, wholeBlocks{dagService{m}, l}, f, errorLog{logging.Logger("crdt"), m})
 	if err != nil {
 		t.Fatal(err)
@@ -241,7 +242,9 @@ func all(t *testing.T, store ds.Datastore) []query.Entry {
 func checkLayout(t *testing.T, store ds.Datastore) {
 	id := `/CIQ[A-Z2-7]{52}`
 	known := regexp.MustCompile(`^/c(/crdt_version|/h` + id + `|/b` + id + `|/s/[st]/[pm]/[-/a-z0-9]+` + id + `|/s/k/[pm]/[-/a-z0-9]+/[vp])$`)
-	values, elements, removed := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	values := map[string]bool{}
+	elements := map[string]bool{}
+	removed := map[string]bool{}
 	for _, e := range all(t, store) {
 		if !known.MatchString(e.Key) {
 			t.Fatalf("the library writes %s", e.Key)

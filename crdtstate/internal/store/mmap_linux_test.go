@@ -13,7 +13,8 @@ import (
 
 func TestBadgerRefusesAPoolWithoutMmap(t *testing.T) {
 	tiertest.Root(t, "to mount a pool")
-	mergerfs, pool := tiertest.Program(t, "mergerfs"), t.TempDir()
+	mergerfs := tiertest.Program(t, "mergerfs")
+	pool := t.TempDir()
 	if err := exec.Command(mergerfs, "-o", "cache.files=off,minfreespace=1M", t.TempDir(), pool).Run(); err != nil {
 		t.Skip("cannot mount a pool:", err)
 	}

@@ -61,7 +61,8 @@ func TestPackedMessagesAreSmallAndComplete(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	small, large := [][]byte{[]byte("a delta")}, slices.Repeat([][]byte{cidFor("a")}, 100)
+	small := [][]byte{[]byte("a delta")}
+	large := slices.Repeat([][]byte{cidFor("a")}, 100)
 	for name, tc := range map[string]struct {
 		m    *Message
 		most int // size in bytes

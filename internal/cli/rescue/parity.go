@@ -32,7 +32,8 @@ type stripeID struct{ stripe, raid string }
 func stripeOf(s *parts.Shard) stripeID { return stripeID{s.Stripe, s.Raid.String()} }
 
 func (s *stripes) init() {
-	s.shards, s.inShard = map[stripeID][]*parts.Shard{}, map[string][]position{}
+	s.shards = map[stripeID][]*parts.Shard{}
+	s.inShard = map[string][]position{}
 	s.recent, _ = lru.New[cid.Cid, []byte](keptBlocks) // fails only for a size below 1
 }
 

@@ -197,7 +197,8 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 func TestPathGivesOnlyTheFilesThatExist(t *testing.T) {
 	dir := t.TempDir()
 	store := func(nd ipld.Node) { put(t, dir, nd.Cid(), nd.RawData()) }
-	kept, folder := merkledag.NewRawNode([]byte("kept")), ft.EmptyDirNode()
+	kept := merkledag.NewRawNode([]byte("kept"))
+	folder := ft.EmptyDirNode()
 	check(t, folder.AddNodeLink("kept", kept))
 	check(t, folder.AddNodeLink("lost", merkledag.NewRawNode([]byte("lost"))))
 	store(kept)

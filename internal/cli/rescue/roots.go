@@ -36,7 +36,8 @@ type block struct {
 // Scan reads all blocks once, to find the roots and the parity. It passes the size of each block
 // to progress, one call at a time.
 func (d *Disks) Scan(ctx context.Context, progress func(bytes int)) error {
-	d.graph.blocks, d.graph.linked = map[string]*block{}, map[string]bool{}
+	d.graph.blocks = map[string]*block{}
+	d.graph.linked = map[string]bool{}
 	d.stripes.init()
 	var reads errgroup.Group
 	reads.SetLimit(parallelReads)
@@ -87,7 +88,8 @@ func (d *Disks) scanBlock(hash multihash.Multihash, data []byte, b *block, progr
 	_, isPart := blockdir.WrapperLinks(data)
 	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
 	for _, l := range links {
-		b.links, b.size = append(b.links, string(l.Cid.Hash())), b.size+l.Size
+		b.links = append(b.links, string(l.Cid.Hash()))
+		b.size = b.size + l.Size
 	}
 
 	shard, err := parts.DecodeShard(data)
@@ -139,7 +141,8 @@ func (d *Disks) Items() (items []pinset.Pin) {
 		isRoot[b] = true
 	}
 
-	reached, have := map[string]bool{}, map[string]bool{}
+	reached := map[string]bool{}
+	have := map[string]bool{}
 	for _, p := range listed {
 		hash := string(p.CID.Hash())
 		if b := d.graph.blocks[hash]; b != nil && b.isPart {
@@ -174,7 +177,8 @@ func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 			name, isPinfolds := pinset.NameInCluster(l.Name)
 			delete(pins, l.CID)
 			if isPinfolds && l.Mode == pinset.Recursive {
-				pins[l.CID], formerNames[string(l.CID.Hash())] = pinset.Pin{CID: l.CID, Name: name}, name
+				pins[l.CID] = pinset.Pin{CID: l.CID, Name: name}
+				formerNames[string(l.CID.Hash())] = name
 			}
 		})
 		byCID := func(a, b pinset.Pin) int { return pinset.CompareCIDs(a.CID, b.CID) }

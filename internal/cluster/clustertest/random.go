@@ -25,7 +25,8 @@ type RandomEvents struct {
 
 // Next causes one event, and returns its name.
 func (e *RandomEvents) Next() string {
-	r, rnd := e.Rig, e.Rand
+	r := e.Rig
+	rnd := e.Rand
 	me, member := r.Peers[0], r.Peers[rnd.Intn(len(r.Peers))]
 	if len(e.written) == 0 || rnd.Intn(4) == 0 {
 		e.write(e.newPins()...)
@@ -79,7 +80,8 @@ func (e *RandomEvents) Next() string {
 	member.Holds(append(e.some(), refused...)...)
 	report := &member.Tracker.Holding
 	report.Refused = refused
-	report.Temporary, report.RefusedTemporary = e.some(), e.some()
+	report.Temporary = e.some()
+	report.RefusedTemporary = e.some()
 	switch rnd.Intn(8) {
 	case 0:
 		report.Vector = nil
@@ -91,13 +93,15 @@ func (e *RandomEvents) Next() string {
 }
 
 func (e *RandomEvents) newPins() []pinset.Pin {
-	n, want := e.Rand.Intn(8), 1+e.Rand.Intn(3)
+	n := e.Rand.Intn(8)
+	want := 1 + e.Rand.Intn(3)
 	p := pinset.Pin{CID: memberstest.CID(n), Replication: pinset.Replication{Min: want, Max: want}}
 	switch e.Rand.Intn(7) {
 	case 0:
 		p.Owner = pinset.ListOwner + "art"
 	case 1:
-		p.Item, p.Number = 1, uint64(n)
+		p.Item = 1
+		p.Number = uint64(n)
 	case 2:
 		return []pinset.Pin{p, p.Remnant(memberstest.CID(100+n), 500, 1, pinset.Kept{Have: 1, Total: 2})}[e.Rand.Intn(2):]
 	case 3:
@@ -109,7 +113,8 @@ func (e *RandomEvents) newPins() []pinset.Pin {
 }
 
 func (e *RandomEvents) newAlias(n int) []pinset.Pin {
-	root, target := cid.NewCidV1(cid.DagProtobuf, memberstest.CID(200).Hash()), memberstest.CID(201+n)
+	root := cid.NewCidV1(cid.DagProtobuf, memberstest.CID(200).Hash())
+	target := memberstest.CID(201 + n)
 	address := fmt.Sprint(root, "/", n)
 	alias := pinset.Pin{CID: pinset.AliasCID(address), Address: address}
 	if e.Rand.Intn(3) == 0 {
@@ -133,7 +138,8 @@ func (e *RandomEvents) newVersion(n int) []pinset.Pin {
 		listed = append(listed, parts.Listing{CID: memberstest.CID(400 + i), Size: 1000, Place: pinset.Place(i + 1), Unread: i == 5})
 	}
 	if n%2 == 0 {
-		parent.PartSet, parent.Item = "code", 3
+		parent.PartSet = "code"
+		parent.Item = 3
 		parent.Raid = 2<<8 | 1
 		listed = nil
 		for i := n / 4 * 3; i < n/4*3+6; i++ {

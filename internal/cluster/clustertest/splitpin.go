@@ -15,16 +15,21 @@ import (
 func (r *Rig) PinSplit(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
 	parent.Split = true
 	if !parent.IsPlaceholder() {
-		parent.Parts, parent.Manifest, parent.Size = uint32(n), memberstest.CID(999).String(), uint64(n)*1000
+		parent.Parts = uint32(n)
+		parent.Manifest = memberstest.CID(999).String()
+		parent.Size = uint64(n) * 1000
 	}
 
-	ops, cids := []pinset.Op{memberstest.PinOpOf(parent)}, []cid.Cid{}
+	ops := []pinset.Op{memberstest.PinOpOf(parent)}
+	cids := []cid.Cid{}
 	for i := range n {
 		l := parts.Listing{CID: memberstest.CID(1000 + i), Size: 1000, Place: pinset.Place(i + 1)}
 		if shards := parent.Raid.Shards(); shards > 0 {
-			l.Shard, l.Place = uint8(i%shards+1), pinset.Place(i/shards+1)
+			l.Shard = uint8(i%shards + 1)
+			l.Place = pinset.Place(i/shards + 1)
 		}
-		ops, cids = append(ops, memberstest.PinOpOf(l.Pin(parent))), append(cids, l.CID)
+		ops = append(ops, memberstest.PinOpOf(l.Pin(parent)))
+		cids = append(cids, l.CID)
 	}
 
 	memberstest.Value(r.Shared.Write(r.IDs.ID(0), ops...))
@@ -48,7 +53,8 @@ func (p *Peer) NewVersion(parent pinset.Pin, listed []parts.Listing) (version, m
 	last := all[len(all)-1]
 
 	parent.Split = true
-	parent.Parts, parent.Manifest = uint32(len(all)), last.CID.String()
+	parent.Parts = uint32(len(all))
+	parent.Manifest = last.CID.String()
 	return parent, last.Pin(parent)
 }
 

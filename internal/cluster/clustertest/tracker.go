@@ -106,7 +106,8 @@ func (f *Tracker) Protect(_ context.Context, dag pinset.ImportedDAG) (settled fu
 		return nil, f.Fail
 	}
 
-	f.Protected, f.Charged = append(f.Protected, dag.CID), dag.Size
+	f.Protected = append(f.Protected, dag.CID)
+	f.Charged = dag.Size
 	*f.order = append(*f.order, "protect")
 	return func() {
 		f.Mu.Lock()

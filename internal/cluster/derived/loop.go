@@ -175,7 +175,8 @@ func (l *Loop) Apply(ctx context.Context, parents Parents) (err error) {
 		if err != nil {
 			return err
 		}
-		set, remove = append(set, s...), append(remove, r...)
+		set = append(set, s...)
+		remove = append(remove, r...)
 		read++
 
 		// A batch also ends after many parents without changes, so that its decisions stay fresh.
@@ -183,7 +184,8 @@ func (l *Loop) Apply(ctx context.Context, parents Parents) (err error) {
 			if err := l.Commit(ctx, set, remove); err != nil {
 				return err
 			}
-			set, remove = nil, nil
+			set = nil
+			remove = nil
 			read = 0
 		}
 	}
@@ -272,6 +274,7 @@ func (b *backlog) take() pinset.Changes {
 			c.Sized = append(c.Sized, k)
 		}
 	}
-	b.flags, b.cids = pinset.Changes{}, nil
+	b.flags = pinset.Changes{}
+	b.cids = nil
 	return c
 }

@@ -64,7 +64,8 @@ func (k *knownNodes) learn(id peer.ID, node pinset.NodeID, now time.Time) {
 		if n.Peer != node.Peer || !slices.Equal(n.Addresses, node.Addresses) {
 			n.connected = time.Time{}
 		}
-		n.NodeID, n.asked = node, now
+		n.NodeID = node
+		n.asked = now
 	})
 }
 
@@ -127,7 +128,8 @@ func (ft *Fetcher) connectOnce(ctx context.Context, k cid.Cid, holders []peer.ID
 }
 
 func (ft *Fetcher) connectMember(ctx context.Context, id peer.ID) {
-	n, now := ft.nodes.get(id), ft.members.Now()
+	n := ft.nodes.get(id)
+	now := ft.members.Now()
 	if now.Sub(n.connected) < reconnectInterval || now.Sub(n.tried) < retryInterval {
 		return
 	}

@@ -26,7 +26,8 @@ func TestConnectHoldersRemembersAddresses(t *testing.T) {
 		ids := []peer.ID{r.IDs.ID(0), r.IDs.ID(1), r.IDs.ID(2)}
 		connect := func(wantAsked, wantConnects int, when string) {
 			t.Helper()
-			asked, connects := p.Net.Asked, p.Node.Calls(ipfsclienttest.OpConnect)
+			asked := p.Net.Asked
+			connects := p.Node.Calls(ipfsclienttest.OpConnect)
 			p.ConnectOnce(t.Context(), memberstest.CID(1), ids)
 			if a, c := p.Net.Asked-asked, p.Node.Calls(ipfsclienttest.OpConnect)-connects; a != wantAsked || c != wantConnects {
 				t.Errorf("%s: %d asked, %d connected, want %d, %d", when, a, c, wantAsked, wantConnects)

@@ -57,8 +57,10 @@ func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.
 }
 
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
-	ft, root := c.ft, c.root
-	c.sources, c.changed.L = newSources(from), &c.mu
+	ft := c.ft
+	root := c.root
+	c.sources = newSources(from)
+	c.changed.L = &c.mu
 	c.lastRoom = make(chan struct{}, 1)
 	c.importer = make(chan *importer, 1)
 	c.importer <- nil
@@ -245,7 +247,8 @@ func (c *copier) countStored(ctx context.Context, size uint64) error {
 
 // store hands a block that a member has sent to the IPFS node.
 func (c *copier) store(ctx context.Context, l dagwalk.Ref, data []byte) error {
-	k, size := l.CID, uint64(len(data))
+	k := l.CID
+	size := uint64(len(data))
 	links, err := dagwalk.Links(k, data)
 	if err != nil {
 		return err

@@ -37,6 +37,8 @@ func (ft *Fetcher) ConnectOnce(ctx context.Context, k cid.Cid, holders []peer.ID
 func (ft *Fetcher) ConnectedAt(id peer.ID) time.Time { return ft.nodes.get(id).connected }
 
 func (ft *Fetcher) LimitRates(send, receive uint64) {
-	ft.blocks.send, ft.blocks.receive = newLimiter(send), newLimiter(receive)
-	ft.blocks.strangers.send, ft.blocks.strangers.receive = newLimiter(send/2), newLimiter(receive/2)
+	ft.blocks.send = newLimiter(send)
+	ft.blocks.receive = newLimiter(receive)
+	ft.blocks.strangers.send = newLimiter(send / 2)
+	ft.blocks.strangers.receive = newLimiter(receive / 2)
 }

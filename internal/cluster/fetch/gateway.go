@@ -138,7 +138,8 @@ func (c *copier) orFromGateway(ctx context.Context, from []peer.ID) error {
 
 // again returns a copier that walks the same DAG once more, and continues the counts of c.
 func (c *copier) again() *copier {
-	opts, done := c.opts, pinset.Progress{}
+	opts := c.opts
+	done := pinset.Progress{}
 	if opts.OnlyNew { // otherwise the walk counts the stored blocks again
 		done = c.meter.Done()
 	}

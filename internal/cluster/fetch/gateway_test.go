@@ -169,7 +169,8 @@ func TestCopyFromHostileGateways(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p, g := newRig(t, 1).Peers[0], newFakeGateway()
+				p := newRig(t, 1).Peers[0]
+				g := newFakeGateway()
 				g.change = c.change
 				p.UseTransport(g)
 				p.WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
@@ -200,7 +201,8 @@ func TestCopyFromHostileGateways(t *testing.T) {
 
 func TestOneHolderAsksTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, g := newRig(t, 3), newFakeGateway()
+		r := newRig(t, 3)
+		g := newFakeGateway()
 		g.change = func(_ *fakeGateway, _ *http.Request, honest []byte) (int, func(io.Writer)) {
 			time.Sleep(2 * time.Second)
 			return sends(honest)
@@ -229,7 +231,8 @@ func TestOneHolderAsksTheGateway(t *testing.T) {
 }
 
 func TestGatewayIsAskedForOneBlockUnderItsLinkedCID(t *testing.T) {
-	p, g := newRig(t, 1).Peers[0], newFakeGateway()
+	p := newRig(t, 1).Peers[0]
+	g := newFakeGateway()
 	raw := cid.NewCidV1(cid.Raw, g.root().Hash()) // the gateway does not know this one
 	p.UseTransport(g)
 	p.WritePin(pinset.Pin{CID: raw, Gateway: gatewayURL})
@@ -244,7 +247,8 @@ func TestGatewayIsAskedForOneBlockUnderItsLinkedCID(t *testing.T) {
 }
 
 func TestGatewayStaysWithinTheQuota(t *testing.T) {
-	p, g := newRig(t, 1).Peers[0], newFakeGateway()
+	p := newRig(t, 1).Peers[0]
+	g := newFakeGateway()
 	p.UseTransport(g)
 	p.WritePin(pinset.Pin{CID: g.root(), Gateway: gatewayURL})
 
@@ -261,7 +265,8 @@ func TestGatewayStaysWithinTheQuota(t *testing.T) {
 // The tracker ends a copy that is not active.
 func TestWaitForOtherRequestsIsNoFaultOfTheGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, g := newRig(t, 1).Peers[0], newFakeGateway()
+		p := newRig(t, 1).Peers[0]
+		g := newFakeGateway()
 		g.change = func(_ *fakeGateway, r *http.Request, honest []byte) (int, func(io.Writer)) {
 			_ = wait.Sleep(r.Context(), 2500*time.Millisecond) // the client may hang up
 			return sends(honest)
@@ -387,7 +392,8 @@ func TestGatewayThatMustSearchForTheRootSendsTheRestAtOnce(t *testing.T) {
 func TestDataThatTurnsUpWaitsForNoGateway(t *testing.T) {
 	for _, finder := range []string{"the node", "a member"} {
 		synctest.Test(t, func(t *testing.T) {
-			r, c := newRig(t, 2), newCollection(t)
+			r := newRig(t, 2)
+			c := newCollection(t)
 			p, other := r.Peers[0], r.Peers[1]
 			p.UseTransport(&fakeGateway{blocks: []ipld.Node{c.root}, change: func(_ *fakeGateway, r *http.Request, _ []byte) (int, func(io.Writer)) {
 				<-r.Context().Done()
@@ -414,7 +420,8 @@ func TestDataThatTurnsUpWaitsForNoGateway(t *testing.T) {
 
 func TestGatewayBlockNeedsAGateway(t *testing.T) {
 	g := newFakeGateway()
-	p, leaf := g.serve(t), g.blocks[1]
+	p := g.serve(t)
+	leaf := g.blocks[1]
 	if data, err := p.GatewayBlock(t.Context(), pinset.Pin{CID: g.root()}, leaf.Cid(), false); !bytes.Equal(data, leaf.RawData()) {
 		t.Errorf("with the gateway of another pin of the CID: %v", err)
 	}

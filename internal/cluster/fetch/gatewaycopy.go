@@ -161,7 +161,8 @@ func (g *gatewayCopy) awaitHole(ctx context.Context, k cid.Cid) ([]byte, error) 
 func (g *gatewayCopy) standBy(ctx context.Context, k cid.Cid) {
 	for pause := time.Second; wait.Sleep(ctx, pause) == nil; pause = memberPause {
 		g.mu.Lock()
-		isIdle, cause := g.maySearch(), g.cause
+		isIdle := g.maySearch()
+		cause := g.cause
 		g.mu.Unlock()
 		if !isIdle {
 			continue

@@ -60,9 +60,11 @@ func (c *copier) passOn(s *source, lacking []dagwalk.Ref, failed bool) (holes []
 		}
 
 		for _, l := range lacking {
-			next, asked := s.next, c.lackedBy[l.CID]+1
+			next := s.next
+			asked := c.lackedBy[l.CID] + 1
 			for next.failed {
-				next, asked = next.next, asked+1
+				next = next.next
+				asked = asked + 1
 			}
 			if asked < len(c.sources) {
 				c.lackedBy[l.CID] = asked

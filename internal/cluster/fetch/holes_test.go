@@ -63,7 +63,8 @@ func (c collection) countOn(t *testing.T, p *member) (leaves int) {
 
 func TestCopyGetsWhatAnyMemberHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c := newRig(t, 4), newCollection(t)
+		r := newRig(t, 4)
+		c := newCollection(t)
 		var from []peer.ID
 		for third := range 3 {
 			c.give(t, r.Peers[third+1], func(i int) bool { return i%3 == third && i >= 2 })
@@ -87,7 +88,8 @@ func TestCopyGetsWhatAnyMemberHas(t *testing.T) {
 
 func TestNodeFetchesPastHoles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c := newRig(t, 2), newCollection(t)
+		r := newRig(t, 2)
+		c := newCollection(t)
 		to, from := r.Peers[0], r.Peers[1]
 		c.give(t, from, func(i int) bool { return i%3 != 0 })
 		id := memberstest.Value(from.Node.Identity(t.Context()))

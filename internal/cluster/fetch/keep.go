@@ -28,7 +28,8 @@ type keptDAG struct {
 // KeepCopies protects all blocks that Copy finds or stores of a DAG from the embedded node's garbage
 // collection, until the caller calls end.
 func (ft *Fetcher) KeepCopies(root cid.Cid) (end func()) {
-	k, root := &ft.kept, pinset.V1(root)
+	k := &ft.kept
+	root = pinset.V1(root)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 

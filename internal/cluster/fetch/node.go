@@ -35,7 +35,9 @@ func (n *NodeInfo) Clean() {
 	for _, a := range n.Addrs[:min(len(n.Addrs), maxAddrs)] {
 		addrs = append(addrs, ask.Clean(a))
 	}
-	n.Addrs, n.Agent, n.Error = addrs, ask.Clean(n.Agent), ask.Clean(n.Error)
+	n.Addrs = addrs
+	n.Agent = ask.Clean(n.Agent)
+	n.Error = ask.Clean(n.Error)
 }
 
 // ID returns the identity of the IPFS node, without the error.

@@ -213,7 +213,8 @@ func (ft *Fetcher) spanSource(ctx context.Context, w wanted, shard otherShard) p
 
 // spanFromHolder gets a span from the member that has the shard. Nothing checks the bytes.
 func (ft *Fetcher) spanFromHolder(ctx context.Context, w wanted, shard *knownShard, s span) ([]byte, error) {
-	b, w := ft.blocks, wanted{shard.pin.CID, w.kind, s}
+	b := ft.blocks
+	w = wanted{shard.pin.CID, w.kind, s}
 	if sender, _ := shard.sender.Load().(peer.ID); sender == "" || sender == ft.self {
 		if data, err := b.own(ctx, w); err == nil {
 			return data, nil

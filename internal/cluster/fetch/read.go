@@ -46,7 +46,8 @@ func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
 // An error of fetched fails the read. fetched can be nil.
 func (ft *Fetcher) CountingReader(ctx context.Context, root cid.Cid, fetched func(bytes int) error) ipld.DAGService {
 	r := ft.newReading(ctx, root)
-	r.onFetch, r.searches = fetched, true
+	r.onFetch = fetched
+	r.searches = true
 	return unixfs.NewReader(parallelReads, r.block)
 }
 
@@ -170,7 +171,8 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	results, missed := make(chan fetched, 2), make(chan struct{})
+	results := make(chan fetched, 2)
+	missed := make(chan struct{})
 	running.Go(func() { r.askMembers(ctx, k, sync.OnceFunc(func() { close(missed) }), results) })
 	slow := time.NewTimer(slowSource)
 	defer slow.Stop()
@@ -185,7 +187,8 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 			if r.pinned && !r.linked && !r.searches && (r.isSkipped() || r.ft.wasSearchedInVain(ctx, r.root)) {
 				return nil, r.ft.errMissing(k) // further searches are the job of package tracker
 			}
-			unanswered, giveUp = nil, r.timeout(k)
+			unanswered = nil
+			giveUp = r.timeout(k)
 			askNode()
 		case <-slow.C:
 			if !r.pinned || r.linked { // a member that hangs must not block data that may not need it

@@ -49,7 +49,8 @@ func (ft *Fetcher) repair(ctx context.Context, pin pinset.Pin, c *copier) error 
 
 // storeRebuilt copies a shard again, with the rebuilt blocks and without the lost ones.
 func (c *copier) storeRebuilt(ctx context.Context, rebuilt map[cid.Cid][]byte, lost []parts.Block) (err error) {
-	opts, done := c.opts, c.meter.Done()
+	opts := c.opts
+	done := c.meter.Done()
 	if !opts.OnlyNew {
 		done = pinset.Progress{} // the blocks on the node are counted again
 	}

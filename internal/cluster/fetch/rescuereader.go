@@ -67,14 +67,16 @@ func (r *rescueReading) findOutside(ctx context.Context, k cid.Cid, patient bool
 	if r.hasHoles.Load() { // a Bitswap session drops a peer that lacks several blocks in a row
 		network = r.ft.node.Reader(ctx)
 	}
-	fromNode, fromGateway := make(chan fetched, 1), make(chan fetched, 1)
+	fromNode := make(chan fetched, 1)
+	fromGateway := make(chan fetched, 1)
 	asking.Go(func() { fromNode <- r.askNode(ctx, network, k) })
 	asking.Go(func() {
 		data, err := r.ft.GatewayBlock(ctx, r.pin, k, patient)
 		fromGateway <- fetched{data, err}
 	})
 
-	began, awaitsGateway := time.Now(), true
+	began := time.Now()
+	awaitsGateway := true
 	for {
 		silence := min(time.Since(began), time.Since(time.Unix(0, r.lastBlock.Load())))
 		left := silenceFor(patient, awaitsGateway) - silence

@@ -47,6 +47,7 @@ func (b *oneBlock) Wants(k cid.Cid) bool {
 }
 
 func (b *oneBlock) Take(_ cid.Cid, data []byte) error {
-	b.data, b.arrived = data, true
+	b.data = data
+	b.arrived = true
 	return nil
 }

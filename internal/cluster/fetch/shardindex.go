@@ -68,7 +68,8 @@ func (ft *Fetcher) findBlock(ctx context.Context, w wanted, in scope, skip map[*
 		return at, false
 	}
 
-	isStranger, began := w.kind == publicBlockRequest, time.Now()
+	isStranger := w.kind == publicBlockRequest
+	began := time.Now()
 	if isFound() || isStranger && began.Before(s.nextSearch) {
 		return at, found
 	}
@@ -119,7 +120,8 @@ func (ft *Fetcher) index(ctx context.Context, shard *knownShard) {
 		return
 	}
 
-	blocks, offset := make([]indexedBlock, len(described.Entries)), uint32(0)
+	blocks := make([]indexedBlock, len(described.Entries))
+	offset := uint32(0)
 	for i, e := range described.Entries {
 		blocks[i] = indexedBlock{parts.Fingerprint(e.CID), span{offset, uint32(e.Size)}}
 		offset += uint32(e.Size)

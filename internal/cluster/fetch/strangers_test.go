@@ -26,7 +26,8 @@ func TestStrangersLeaveTheMembersHalfOfTheUploadLimit(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r, random := newRig(t, 2), rand.NewChaCha8([32]byte{})
+			r := newRig(t, 2)
+			random := rand.NewChaCha8([32]byte{})
 			holder, other := r.Peers[1], r.Peers[0]
 			holder.LimitRates(perSecond, 0)
 			add := func(size int) cid.Cid {

@@ -68,7 +68,9 @@ func (s *stripes) dropUnused() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.used) > shardsTime {
-		s.known, s.byPlace, s.indexed = nil, nil, nil
+		s.known = nil
+		s.byPlace = nil
+		s.indexed = nil
 	}
 }
 
@@ -134,7 +136,8 @@ func (ft *Fetcher) knownShard(ctx context.Context, k cid.Cid) *knownShard {
 	defer s.mu.Unlock()
 	s.used = time.Now()
 	if s.known == nil {
-		s.known, s.byPlace = map[cid.Cid]*knownShard{}, map[pinset.Place][]*knownShard{}
+		s.known = map[cid.Cid]*knownShard{}
+		s.byPlace = map[pinset.Place][]*knownShard{}
 	}
 	if s.known[k] == nil {
 		if p, ok := ft.shardPin(ctx, k); ok {

@@ -185,7 +185,8 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 
 func TestPolicyRoundTrip(t *testing.T) {
 	r := memberstest.New(t, 2)
-	ctx, c := context.Background(), r.Peers[0]
+	ctx := context.Background()
+	c := r.Peers[0]
 	before, err := c.Policy(ctx)
 	if err != nil {
 		t.Fatal(err)

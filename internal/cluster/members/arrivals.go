@@ -61,7 +61,9 @@ func (ar *arrivals) note(ctx context.Context, a *identity.Authority, now time.Ti
 		return nil
 	}
 
-	at, rec, when := maps.Clone(ar.at), arrivalsRecord{First: ar.first}, now.UnixMilli()
+	at := maps.Clone(ar.at)
+	rec := arrivalsRecord{First: ar.first}
+	when := now.UnixMilli()
 	if rec.First == 0 {
 		rec.First, when = when, 0
 	}
@@ -78,7 +80,9 @@ func (ar *arrivals) note(ctx context.Context, a *identity.Authority, now time.Ti
 		}
 	}
 
-	ar.noted, ar.first, ar.at = a, rec.First, at
+	ar.noted = a
+	ar.first = rec.First
+	ar.at = at
 	return nil
 }
 

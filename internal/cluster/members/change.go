@@ -263,7 +263,8 @@ func checkAnswers(c Change, out Outcome) error {
 }
 
 func (p *plan) evict(ms *Members, c Change) error {
-	a, id := p.now, c.Member
+	a := p.now
+	id := c.Member
 	if a.IsMember(id) && !(a.IsMember(ms.self) && a.IsAdmin(ms.self)) {
 		votes, voters, _ := a.AbsenceVotes(id, ms.self)
 		return ms.leadToClaim(pinset.Errorf(pinset.KindForbidden, "this computer is not an admin and cannot evict members").
@@ -294,7 +295,8 @@ func (p *plan) checkTarget(ms *Members, c Change) error {
 // takeRights adds an eviction or a role below admin. An admin also needs a new charter, and so
 // does a former one whose kept changes are undone.
 func (p *plan) takeRights(ms *Members, c Change, stays identity.Role, e identity.Element) error {
-	a, id := p.now, c.Member
+	a := p.now
+	id := c.Member
 	p.elems = append(p.elems, e)
 	if !a.IsAdmin(id) && (c.Since == 0 || a.Steward() != ms.self) {
 		return nil

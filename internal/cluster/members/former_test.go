@@ -19,7 +19,8 @@ func TestFormerMembersCanBeEvicted(t *testing.T) {
 		r.Attest(72*time.Hour, 0, 1, 2, 3)
 		memberstest.Must(t, 0, r.Peers[3].Leave(t.Context()))
 		for _, i := range []int{3, 4} {
-			id, rendezvous := r.IDs.ID(i), string(r.Shared.Current.RendezvousHash())
+			id := r.IDs.ID(i)
+			rendezvous := string(r.Shared.Current.RendezvousHash())
 			if a := r.Shared.Current; a.IsMember(id) || !a.IsAdmitted(id, time.Now()) {
 				t.Fatalf("peer %d is not a former member", i)
 			}

@@ -17,7 +17,8 @@ func (ms *Members) MayReplace(successor pinset.Summary) bool {
 }
 
 func (ms *Members) restsOnGuestsBut(trusted peer.ID, s pinset.Summary) bool {
-	a, guests := ms.state.Authority(), 0
+	a := ms.state.Authority()
+	guests := 0
 	for _, h := range s.Holdings {
 		hasData := h.Status == pinset.StatusPinned || s.Split != nil && h.Progress.Bytes > 0
 		if hasData && h.Peer != trusted && !a.IsConfirmed(h.Peer) {

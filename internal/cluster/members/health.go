@@ -28,11 +28,13 @@ func (ms *Members) Present(findings []health.Finding) []health.Finding {
 	a := ms.state.Authority()
 	for i := range findings {
 		f := &findings[i]
-		f.Title, f.Detail = pinset.Plain(f.Title), pinset.Plain(f.Detail)
+		f.Title = pinset.Plain(f.Title)
+		f.Detail = pinset.Plain(f.Detail)
 		for _, m := range a.Members() {
 			if id := m.Peer.String(); strings.Contains(f.Title+f.Detail+f.Subject, id) {
 				names := strings.NewReplacer(id, membership.Ref(a, m.Peer))
-				f.Title, f.Detail = names.Replace(f.Title), names.Replace(f.Detail)
+				f.Title = names.Replace(f.Title)
+				f.Detail = names.Replace(f.Detail)
 				f.Subject = names.Replace(f.Subject)
 			}
 		}
@@ -127,7 +129,8 @@ func (ms *Members) ranOnThisComputer(ids []peer.ID) bool {
 
 // silenceFinding describes a peer that hears no member, and gets no answer from the Internet.
 func silenceFinding(n pinset.Connectivity, missesMembers bool, since time.Time) health.Finding {
-	kind, milder := kindNoPublicNetwork, kindOnlyNoPublicNetwork
+	kind := kindNoPublicNetwork
+	milder := kindOnlyNoPublicNetwork
 	if n.NoRoute {
 		kind, milder = kindNoInternet, kindOnlyNoInternet
 	}

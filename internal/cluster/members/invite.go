@@ -80,7 +80,10 @@ func (ms *Members) inviteAs(ctx context.Context, key identity.Key, replaces peer
 		return pinset.Invite{}, err
 	}
 
-	out.ID, out.Role, out.Uses, out.Expires = identity.InviteID(key.ID()), roleGiven(ms.state.Authority(), terms), terms.Uses, terms.Expire
+	out.ID = identity.InviteID(key.ID())
+	out.Role = roleGiven(ms.state.Authority(), terms)
+	out.Uses = terms.Uses
+	out.Expires = terms.Expire
 	out.OnlyHere = !waitForWriter || !ms.waitForWriter(ctx, change.Head)
 	return out, nil
 }
@@ -233,7 +236,8 @@ func silenceAdvice(n pinset.Connectivity) pinset.Todo {
 // they are good.
 func NetworkAdvice(n pinset.Connectivity) pinset.Todo {
 	var notDirect []string
-	connected, others := false, len(n.Members) > 1
+	connected := false
+	others := len(n.Members) > 1
 	for _, p := range n.Members {
 		connected = connected || p.Connection != pinset.NotConnected
 		others = others || p.State == "joining" // there are others, although a joining peer does not know them yet

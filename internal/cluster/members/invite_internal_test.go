@@ -11,7 +11,10 @@ import (
 )
 
 func TestInviteHasEachKindOfAddress(t *testing.T) {
-	home6, public, public2, loopback := "/ip6/fd00::1/tcp/9096", "/ip4/8.8.8.8/tcp/9096", "/dns4/home.example.org/tcp/9096", "/ip4/127.0.0.1/tcp/9096"
+	home6 := "/ip6/fd00::1/tcp/9096"
+	public := "/ip4/8.8.8.8/tcp/9096"
+	public2 := "/dns4/home.example.org/tcp/9096"
+	loopback := "/ip4/127.0.0.1/tcp/9096"
 	relay6 := strings.Replace(relay, "/ip4/1.2.3.4", "/ip6/2a00::1", 1)
 	for name, tc := range map[string]struct{ addrs, want []string }{
 		"takes turns":               {[]string{loopback, home, home6, public, public2, relay}, []string{public, relay, home, public2}},
@@ -31,7 +34,10 @@ func TestInviteHasEachKindOfAddress(t *testing.T) {
 }
 
 func TestNetworkAdvice(t *testing.T) {
-	me, direct, relayed, offline := pinset.Peer{Self: true}, pinset.Peer{Connection: pinset.ConnectionDirect}, pinset.Peer{Name: "bob", Connection: pinset.ConnectionRelayed}, pinset.Peer{}
+	me := pinset.Peer{Self: true}
+	direct := pinset.Peer{Connection: pinset.ConnectionDirect}
+	relayed := pinset.Peer{Name: "bob", Connection: pinset.ConnectionRelayed}
+	offline := pinset.Peer{}
 	for _, tc := range []struct {
 		name    string
 		network pinset.Connectivity

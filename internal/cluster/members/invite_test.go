@@ -30,7 +30,8 @@ func TestInviteSaysFromWhereFriendsCanJoin(t *testing.T) {
 		{"no public node", pinset.Connectivity{PublicNetwork: true}, members.HomeAddr, "no node of the public IPFS network answers"},
 		{"no public node, but an open port", pinset.Connectivity{PublicNetwork: true, Reachable: true}, members.HomeAddr, ""},
 	} {
-		r.Peers[0].Net.Connection, r.Peers[0].Net.OwnAddrs = tc.state, members.ParseAddrs(tc.addr)
+		r.Peers[0].Net.Connection = tc.state
+		r.Peers[0].Net.OwnAddrs = members.ParseAddrs(tc.addr)
 		got, err := r.Peers[0].Invite(t.Context(), members.DefaultInvite())
 		if err != nil || (got.LocalOnly == "") != (tc.want == "") || !strings.Contains(got.LocalOnly, tc.want) {
 			t.Errorf("%s: LocalOnly = %q, %v; want %q", tc.name, got.LocalOnly, err, tc.want)

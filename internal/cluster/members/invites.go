@@ -63,7 +63,8 @@ func (ms *Members) waitForWriter(ctx context.Context, delta cid.Cid) bool {
 	defer cancel()
 	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: 500 * time.Millisecond}
 	for {
-		a, own := ms.state.Authority(), ms.state.Summary().Heads
+		a := ms.state.Authority()
+		own := ms.state.Summary().Heads
 		var writers []peer.ID
 		for _, s := range ms.network.Peers() {
 			if !s.Connected || !a.MayAdmit(s.ID) {
@@ -120,7 +121,8 @@ var inviteStates = map[error]string{nil: "open", identity.ErrInviteUsedUp: "used
 
 // Invites returns all invites, including those that have ended.
 func (ms *Members) Invites(context.Context) (InviteList, error) {
-	a, out := ms.state.Authority(), InviteList{Invites: []ListedInvite{}, Roles: []string{}}
+	a := ms.state.Authority()
+	out := InviteList{Invites: []ListedInvite{}, Roles: []string{}}
 	member := a.IsMember(ms.self) && !ms.IsEvicted()
 	for _, s := range a.Invites() {
 		i := ListedInvite{

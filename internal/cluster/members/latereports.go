@@ -27,14 +27,17 @@ type awaitedReport struct {
 // LateReports returns the members that are not known to be offline, and whose status report is not
 // current. Each has the time of the first call that has found this, so call it regularly.
 func (ms *Members) LateReports() map[peer.ID]time.Time {
-	now, vector, awake := ms.Now(), ms.state.Vector(), ms.AwakeSince()
+	now := ms.Now()
+	vector := ms.state.Vector()
+	awake := ms.AwakeSince()
 	unheard := ms.Offline()
 	offline, isolated := ms.OfflineSince()
 
 	w := &ms.awaited
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	next, late := map[peer.ID]awaitedReport{}, map[peer.ID]time.Time{}
+	next := map[peer.ID]awaitedReport{}
+	late := map[peer.ID]time.Time{}
 	for _, m := range ms.state.Authority().Members() {
 		id := m.Peer
 		if slices.Contains(unheard, id) {
@@ -51,7 +54,8 @@ func (ms *Members) LateReports() map[peer.ID]time.Time {
 		if !wasLate || r.since.Before(awake) || ms.hasReported(id, r.vector) {
 			r = awaitedReport{vector, now}
 		}
-		next[id], late[id] = r, r.since
+		next[id] = r
+		late[id] = r.since
 	}
 
 	w.members = next

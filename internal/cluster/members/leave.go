@@ -52,7 +52,8 @@ func (ms *Members) waitSynced(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
-		digest, connected := ms.state.Summary().Digest, false
+		digest := ms.state.Summary().Digest
+		connected := false
 		for _, s := range ms.network.Peers() {
 			if s.Connected && s.Digest == digest {
 				return

@@ -46,7 +46,8 @@ func TestLeave(t *testing.T) {
 		r.Shared.Fail = nil
 		leave("others hear it", r.Peers[2], 0, 100*time.Millisecond)
 		leave("again", r.Peers[2], 0, 0)
-		r.Peers[1].Net.Said[0], r.Peers[1].Net.Said[2] = pinset.PeerState{Connected: true, Digest: [32]byte{1}}, pinset.PeerState{}
+		r.Peers[1].Net.Said[0] = pinset.PeerState{Connected: true, Digest: [32]byte{1}}
+		r.Peers[1].Net.Said[2] = pinset.PeerState{}
 		leave("nobody hears it", r.Peers[1], 10*time.Second, 10*time.Second)
 		if err := r.Peers[0].Leave(t.Context()); pinset.KindOf(err) != pinset.KindConflict || isLeft(r.Peers[0]) || pinset.HintOf(err) == "" {
 			t.Errorf("the last member: %v", err)

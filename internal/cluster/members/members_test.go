@@ -19,13 +19,15 @@ import (
 // A record with an unknown field, a lower number or a bad signature does not move items.
 func TestRenamingMemberKeepsView(t *testing.T) {
 	r := memberstest.New(t, 3)
-	view, m := r.Peers[0].View(), 2
+	view := r.Peers[0].View()
+	m := 2
 	rec := r.IDs.Record(m)
 	_, payload, err := identity.Unseal("member", r.IDs.Founding.ID(), r.IDs.Seal(m, rec))
 	memberstest.Must(t, 0, err)
 	var all map[string]any
 	memberstest.Must(t, 0, cbor.Unmarshal(payload, &all))
-	all["zone"], all["seq"] = "attic", rec.Seq+1
+	all["zone"] = "attic"
+	all["seq"] = rec.Seq + 1
 	payload, err = cbor.Marshal(all)
 	memberstest.Must(t, 0, err)
 	newer := memberstest.Value(identity.Seal(r.IDs.Keys[m], "member", r.IDs.Founding.ID(), payload))
@@ -122,7 +124,8 @@ func TestViewFollowsTheMembership(t *testing.T) {
 	} {
 		r := memberstest.New(t, 3)
 		p := r.Peers[0]
-		before, changed := p.View(), p.Changed()
+		before := p.View()
+		changed := p.Changed()
 		tc.change(r)
 		if other := p.View() != before; other != tc.other {
 			t.Errorf("%s: another view: %v", tc.name, other)

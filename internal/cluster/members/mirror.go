@@ -13,7 +13,8 @@ import (
 // AddMirror makes this peer also hold what another member holds or has added. It takes a name or a peer
 // id. With pinset.MirrorAll, it holds the whole pinset.
 func (ms *Members) AddMirror(ctx context.Context, of string) error {
-	a, setting := ms.state.Authority(), of
+	a := ms.state.Authority()
+	setting := of
 	if of != pinset.MirrorAll {
 		m, err := membership.Find(a, of)
 		if err != nil {

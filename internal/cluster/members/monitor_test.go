@@ -76,7 +76,8 @@ func TestPolicyCanForbidEvictions(t *testing.T) {
 func TestLongOutageIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := memberstest.New(t, 4)
-		p, gone := r.Peers[0], r.IDs.ID(3)
+		p := r.Peers[0]
+		gone := r.IDs.ID(3)
 		view := p.View()
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)

@@ -39,7 +39,8 @@ func (ms *Members) unmetNamesakes() []namesakes {
 // doubts returns the members that are in doubt. Only a connection counts as a sign of life here,
 // because the last heartbeats of a dead member can still be on their way.
 func (ms *Members) doubts() map[peer.ID]bool {
-	doubted, unmet := map[peer.ID]bool{}, ms.unmetNamesakes()
+	doubted := map[peer.ID]bool{}
+	unmet := ms.unmetNamesakes()
 	if len(unmet) == 0 {
 		return doubted
 	}

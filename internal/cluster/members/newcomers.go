@@ -62,13 +62,15 @@ func (c *newcomers) vouch(ctx context.Context, ids []peer.ID) error {
 		return err
 	}
 
-	c.vouched, c.of = vouched, nil
+	c.vouched = vouched
+	c.of = nil
 	return nil
 }
 
 // ListNewcomers returns the members that have been newcomers for less than Config.Keep, sorted by name.
 func (ms *Members) ListNewcomers(context.Context) ([]NewMember, error) {
-	a, out := ms.state.Authority(), []NewMember{}
+	a := ms.state.Authority()
+	out := []NewMember{}
 	for _, n := range ms.Newcomers() {
 		if a.IsMember(n.ID) && ms.Now().Sub(n.At) < ms.cfg.Keep {
 			out = append(out, NewMember{ID: n.ID, Name: n.Name, ConfirmedBy: lastName(a, n.By), Since: n.At})
@@ -100,14 +102,16 @@ func (ms *Members) Vouch(ctx context.Context, ids []peer.ID) error {
 // those who came with a shared secret, because nobody has chosen them. It leaves out those for
 // whom the user has vouched, and those who could act as this peer anyway. The caller must not change the slice.
 func (ms *Members) Newcomers() []pinset.Newcomer {
-	a, c := ms.state.Authority(), ms.newcomers
+	a := ms.state.Authority()
+	c := ms.newcomers
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.of == a {
 		return c.list
 	}
 
-	first, ownChoice := map[peer.ID]pinset.Newcomer{}, map[peer.ID]bool{a.Founding().Founder(): true, ms.self: true}
+	first := map[peer.ID]pinset.Newcomer{}
+	ownChoice := map[peer.ID]bool{a.Founding().Founder(): true, ms.self: true}
 	for _, id := range c.vouched {
 		ownChoice[id] = true
 	}
@@ -121,7 +125,8 @@ func (ms *Members) Newcomers() []pinset.Newcomer {
 		}
 	}
 
-	c.of, c.list = a, nil
+	c.of = a
+	c.list = nil
 	for id, n := range first {
 		if !ownChoice[id] && !n.At.IsZero() && !ms.SharesSeed(id) {
 			c.list = append(c.list, n)

@@ -103,7 +103,9 @@ func (ms *Members) isOnline(s pinset.PeerState, anyConnected bool) bool {
 // Count returns which members are online and have the same pinset. It is faster than
 // Agreement, and leaves out the groups.
 func (ms *Members) Count() pinset.Agreement {
-	sum, states, members := ms.state.Summary(), ms.States(), ms.state.Authority().Members()
+	sum := ms.state.Summary()
+	states := ms.States()
+	members := ms.state.Authority().Members()
 	connected := slices.ContainsFunc(members, func(m identity.Record) bool { return states[m.Peer].Connected })
 	out := pinset.Agreement{Count: sum.Count, Digest: hex.EncodeToString(sum.Digest[:]), Members: len(members)}
 	for _, m := range members {
@@ -129,7 +131,8 @@ func (ms *Members) Offline() []peer.ID { return ms.Count().Offline }
 // Agreement groups the members by their pinset. This peer's group comes first, and
 // offline members come last.
 func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
-	out, states := ms.Count(), ms.States()
+	out := ms.Count()
+	states := ms.States()
 	for _, s := range states { // look at all peers, because a peer that is joining does not have the list of members yet
 		if s.Sync != nil {
 			out.Sync = s.Sync.String()
@@ -222,7 +225,8 @@ func (ms *Members) unreported(id peer.ID, changes pinset.Vector) (n uint64) {
 func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool) {
 	a := ms.Count()
 	if len(a.Offline) > 0 && ms.Starting() {
-		awake, doubted := ms.AwakeSince(), ms.Doubted()
+		awake := ms.AwakeSince()
+		doubted := ms.Doubted()
 		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !doubted[id] && !ms.LastSeen(id).After(awake) })
 	}
 	if len(a.Offline) == 0 {

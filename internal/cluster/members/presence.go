@@ -128,7 +128,8 @@ func (m *memberPresence) noteSilence(now, awake time.Time, limit time.Duration) 
 // noteStewards records the line in a member's latest message, if there is one.
 func (m *memberPresence) noteStewards(now time.Time, s pinset.PeerState, own identity.Line) {
 	if s.Stewards != nil {
-		m.stewards, m.signed = s.Stewards, s.StewardsSigned
+		m.stewards = s.Stewards
+		m.signed = s.StewardsSigned
 	}
 	if m.stewards == nil || slices.Equal(m.stewards, own) {
 		m.otherLine = time.Time{}
@@ -174,7 +175,8 @@ func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration,
 		return nil, fmt.Errorf("read offline times: %w", err)
 	}
 
-	p.away, p.uncounted = map[peer.ID]bool{}, map[peer.ID]bool{}
+	p.away = map[peer.ID]bool{}
+	p.uncounted = map[peer.ID]bool{}
 	for _, r := range rec.Entries {
 		m := memberPresence{offline: time.Duration(min(r.Seconds, 1<<32)) * time.Second, stewards: r.Stewards, signed: r.Signed}
 		if r.LastSeen > 0 {
@@ -185,7 +187,8 @@ func openPresence(ctx context.Context, store ds.Datastore, outage time.Duration,
 		}
 		if r.IsSilent {
 			m.isSilent = true
-			p.away[r.Peer], p.uncounted[r.Peer] = true, true
+			p.away[r.Peer] = true
+			p.uncounted[r.Peer] = true
 		}
 		p.members[r.Peer] = m
 	}
@@ -235,12 +238,16 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 		passed = 0 // if all other members seem to be offline, probably only this peer is offline
 	}
 
-	members, away, absent := map[peer.ID]memberPresence{}, maps.Clone(doubted), map[peer.ID]bool{}
-	asleep, unable := map[peer.ID]time.Time{}, map[peer.ID]bool{}
+	members := map[peer.ID]memberPresence{}
+	away := maps.Clone(doubted)
+	absent := map[peer.ID]bool{}
+	asleep := map[peer.ID]time.Time{}
+	unable := map[peer.ID]bool{}
 	uncounted := maps.Clone(doubted)
 	save := now.Sub(p.saved) >= savePresence
 	for id, s := range states {
-		m, isOffline := p.members[id], slices.Contains(a.Offline, id) || !authority.IsMember(id)
+		m := p.members[id]
+		isOffline := slices.Contains(a.Offline, id) || !authority.IsMember(id)
 		if s.LastSeen.After(m.lastSeen) {
 			m.lastSeen = s.LastSeen
 		}
@@ -264,7 +271,8 @@ func (p *presence) update(ctx context.Context, now time.Time, passed time.Durati
 			continue
 		}
 		if m.isSilent {
-			away[id], uncounted[id] = true, true
+			away[id] = true
+			uncounted[id] = true
 		}
 		if m.disagrees(now, p.outage) { // the member does not hear of new pins
 			away[id] = true
@@ -380,7 +388,8 @@ func (p *presence) updateRefusals(now time.Time, version uint64, scanTime time.D
 	if version == p.notifiedVersion {
 		p.settled = now
 	} else if now.Sub(p.settled) >= max(p.outage/10, 30*scanTime) {
-		p.notifiedVersion, p.settled = version, now
+		p.notifiedVersion = version
+		p.settled = now
 		p.notify()
 	}
 }
@@ -453,7 +462,9 @@ const scanTimePerPin = 10 * time.Microsecond
 // Monitor is one round of Run. passed is the time for which this peer has run since the last
 // round.
 func (ms *Members) Monitor(ctx context.Context, passed time.Duration) error {
-	a, all, states := ms.state.Authority(), ms.States(), map[peer.ID]pinset.PeerState{}
+	a := ms.state.Authority()
+	all := ms.States()
+	states := map[peer.ID]pinset.PeerState{}
 	for _, m := range slices.Concat(a.Members(), a.FormerMembers()) {
 		if m.Peer != ms.self {
 			states[m.Peer] = all[m.Peer]

@@ -29,7 +29,8 @@ func TestRefusalsAreAnnouncedRarely(t *testing.T) {
 		{"changes of a small pinset", 100 * time.Millisecond, time.Second, 60},
 		{"changes of a large pinset", 10 * time.Second, time.Second, 12},
 	} {
-		start, announced := time.Unix(1e9, 0), 0
+		start := time.Unix(1e9, 0)
+		announced := 0
 		p := &presence{outage: 10 * time.Minute, settled: start, members: map[peer.ID]memberPresence{}, changed: make(chan struct{})}
 		for at := time.Duration(0); at < time.Hour; at += time.Second {
 			changed := p.changed

@@ -13,7 +13,8 @@ import (
 func TestOfflineTimesSurviveRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := memberstest.New(t, 4)
-		p, gone := r.Peers[0], r.IDs.ID(3)
+		p := r.Peers[0]
+		gone := r.IDs.ID(3)
 		r.Split(3)
 		step := func(passed time.Duration) {
 			t.Helper()

@@ -46,13 +46,16 @@ func (ms *Members) Scaled(interval time.Duration) time.Duration {
 //
 // A member that does not answer a ping counts as disconnected until it sends anything.
 func (ms *Members) Probe(ctx context.Context) {
-	p, now, interval := &ms.probes, ms.Now(), ms.Scaled(pingInterval)
+	p := &ms.probes
+	now := ms.Now()
+	interval := ms.Scaled(pingInterval)
 	states := ms.network.Peers()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	var gone []peer.ID
-	current, settled := map[peer.ID]*probe{}, map[peer.ID]pinset.PeerState{}
+	current := map[peer.ID]*probe{}
+	settled := map[peer.ID]pinset.PeerState{}
 	for _, s := range states {
 		m := p.members[s.ID]
 		if m == nil {
@@ -64,21 +67,24 @@ func (ms *Members) Probe(ctx context.Context) {
 		case s.Connected:
 			m.disconnected, settled[s.ID] = time.Time{}, p.apply(s)
 			if !m.running && now.Sub(m.sent).Abs() >= interval {
-				m.running, m.sent = true, now
+				m.running = true
+				m.sent = now
 				limit := max(RequestTimeout, 2*m.roundTrip) // a slow connection is not a lost one
 				ms.tasks.Detach(ctx, TaskTimeout, func(ctx context.Context) { ms.ping(ctx, s.ID, m, limit) })
 			}
 		case m.disconnected.IsZero():
 			m.disconnected = now
 		case now.Sub(m.disconnected) >= reconnectTime:
-			gone, settled[s.ID] = append(gone, s.ID), s
+			gone = append(gone, s.ID)
+			settled[s.ID] = s
 		}
 	}
 
 	p.members = current
 	ms.presence.noteConnections(now, settled)
 	if len(gone) > 0 && now.Sub(p.redialed).Abs() >= redialInterval {
-		p.redialed, p.turn = now, p.turn+1
+		p.redialed = now
+		p.turn = p.turn + 1
 		ms.network.Refresh(gone[p.turn%len(gone)])
 	}
 }
@@ -86,7 +92,9 @@ func (ms *Members) Probe(ctx context.Context) {
 // ping marks a member as silent if it does not answer within the limit. It then continues to
 // wait for the answer.
 func (ms *Members) ping(ctx context.Context, id peer.ID, m *probe, limit time.Duration) {
-	p, sent, ended := &ms.probes, time.Now(), false
+	p := &ms.probes
+	sent := time.Now()
+	ended := false
 	late := time.AfterFunc(limit, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -99,7 +107,8 @@ func (ms *Members) ping(ctx context.Context, id peer.ID, m *probe, limit time.Du
 	roundTrip, err := ms.network.Ping(ctx, id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ended, m.running = true, false
+	ended = true
+	m.running = false
 	if err == nil {
 		m.roundTrip = roundTrip
 		if _, wasSilent := p.silent[id]; wasSilent {
@@ -114,7 +123,9 @@ func (p *probes) apply(s pinset.PeerState) pinset.PeerState {
 	if since, ok := p.silent[s.ID]; ok && s.LastSeen.After(since) {
 		delete(p.silent, s.ID)
 	} else if ok {
-		s.Connected, s.Connection, s.Relay = false, "", ""
+		s.Connected = false
+		s.Connection = ""
+		s.Relay = ""
 	}
 	return s
 }

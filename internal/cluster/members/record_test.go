@@ -29,12 +29,19 @@ func TestMemberReturnsWithItsLastRecord(t *testing.T) {
 		other := identitytest.Key(t, 99).ID()
 		r := memberstest.NewWith(t, 5, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
 			if i == 4 {
-				rec.InPerDay, rec.Region, rec.Household, rec.Tags = 1, "eu", "home", []string{"ssd"}
-				rec.Mirrors, rec.State, rec.Replaces = []string{"*"}, identity.Draining, other
-				rec.OpenNode, rec.Version = true, "1.0.0"
+				rec.InPerDay = 1
+				rec.Region = "eu"
+				rec.Household = "home"
+				rec.Tags = []string{"ssd"}
+				rec.Mirrors = []string{"*"}
+				rec.State = identity.Draining
+				rec.Replaces = other
+				rec.OpenNode = true
+				rec.Version = "1.0.0"
 			}
 		})
-		id, p := r.IDs.ID(4), r.Peers[4]
+		id := r.IDs.ID(4)
+		p := r.Peers[4]
 		before, _ := r.Shared.Current.Member(id)
 
 		r.Attest(0, 0)

@@ -98,7 +98,8 @@ func (r *Return) confirmed(a *identity.Authority) []peer.ID {
 // isMajority reports whether more than half of the others in a group were heard, or there are none.
 // One of the group is taken to be this peer, which may not reach its own address.
 func isMajority(heard map[peer.ID]bool, group []peer.ID) bool {
-	have, others := 0, len(group)-1
+	have := 0
+	others := len(group) - 1
 	for _, id := range group {
 		if heard[id] {
 			have++

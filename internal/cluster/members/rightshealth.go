@@ -63,7 +63,9 @@ func unconfirmedFinding(s Steward, c Claim) health.Finding {
 // checkBehind reports online members that have not accepted this peer's steward. The steward also
 // sees the offline ones that will not follow by themselves.
 func (ms *Members) checkBehind() []health.Finding {
-	a, offline, lines := ms.state.Authority(), ms.Offline(), ms.linesOf()
+	a := ms.state.Authority()
+	offline := ms.Offline()
+	lines := ms.linesOf()
 	behind := map[peer.ID]bool{}
 	for id, line := range lines {
 		isBehind := len(line) < len(a.Line()) && a.Line().BeginsWith(line)
@@ -95,7 +97,8 @@ func (ms *Members) checkBehind() []health.Finding {
 
 // checkRefusals reports the members that refuse this peer, although they could not evict it.
 func (ms *Members) checkRefusals() (out []health.Finding) {
-	a, refusals := ms.state.Authority(), ms.network.Refusals()
+	a := ms.state.Authority()
+	refusals := ms.network.Refusals()
 	if len(refusals) == 0 || ms.IsEvicted() || !a.HasPlace(ms.self) {
 		return nil
 	}
@@ -135,7 +138,8 @@ const (
 
 // checkVoid reports recent changes of former admins that do not count.
 func (ms *Members) checkVoid() (out []health.Finding) {
-	a, commands := ms.state.Authority(), map[peer.ID][]pinset.Action{}
+	a := ms.state.Authority()
+	commands := map[peer.ID][]pinset.Action{}
 	hasNew := map[peer.ID]bool{}
 	for _, v := range a.Void() {
 		if ms.arrivals.isSince(v.ID, ms.Now().Add(-voidTime)) {

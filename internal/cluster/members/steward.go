@@ -136,10 +136,12 @@ func (ms *Members) isSigned(line identity.Line) bool {
 	}
 
 	for id, s := range ms.States() {
-		theirs, signed := s.Stewards, s.StewardsSigned
+		theirs := s.Stewards
+		signed := s.StewardsSigned
 		if theirs == nil {
 			last := ms.presence.of(id)
-			theirs, signed = last.stewards, last.signed
+			theirs = last.stewards
+			signed = last.signed
 		}
 		if signed && slices.Equal(theirs, line) {
 			return true
@@ -188,7 +190,8 @@ func (ms *Members) yetToAccept(a *identity.Authority) (ids []peer.ID) {
 		return nil
 	}
 
-	before, lines := a.Line()[:term], ms.linesOf()
+	before := a.Line()[:term]
+	lines := ms.linesOf()
 	for _, m := range a.Members() {
 		if m.Peer != ms.self && before.BeginsWith(lines[m.Peer]) {
 			ids = append(ids, m.Peer)
@@ -223,7 +226,8 @@ func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 	if !a.IsMember(id) {
 		return true
 	}
-	limit, awake := cmp.Or(a.Policy().Absent, identity.DefaultPolicy().Absent), ms.AwakeSince()
+	limit := cmp.Or(a.Policy().Absent, identity.DefaultPolicy().Absent)
+	awake := ms.AwakeSince()
 	hasLooked := ms.Now().Sub(awake) >= min(limit, ms.cfg.Outage)
 	isSilent := hasLooked && ms.Now().Sub(cmp.Or(ms.LastSeen(id), awake)) >= limit
 	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)
@@ -336,7 +340,8 @@ func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
 // catchUp fetches the changes of the connected members, and reports whether it has them all.
 // Those of a member with another steward cannot be had.
 func (ms *Members) catchUp(ctx context.Context) bool {
-	asked, own := time.Now(), ms.state.Stewards()
+	asked := time.Now()
+	own := ms.state.Stewards()
 	for id := range ms.Connected() {
 		ms.network.Refresh(id)
 	}
@@ -372,7 +377,8 @@ func (p *plan) claim(ms *Members, roleName string) error {
 			p.elems = append(p.elems, identity.Confirmation(id, identity.RoleWriter))
 		}
 		if roleName == "" {
-			p.elems, p.newKey = append(p.elems, identity.Eviction(id, ms.self)), true
+			p.elems = append(p.elems, identity.Eviction(id, ms.self))
+			p.newKey = true
 		} else {
 			p.elems = append(p.elems, identity.RoleChange(id, identity.RoleWriter))
 		}
@@ -390,7 +396,8 @@ func (p *plan) claim(ms *Members, roleName string) error {
 		return err
 	}
 	e, err := p.base.NewCharter(line, admins, "")
-	p.elems, p.promoted = append(p.elems, e), ms.self
+	p.elems = append(p.elems, e)
+	p.promoted = ms.self
 	return charterError(err)
 }
 

@@ -42,7 +42,8 @@ func UpdateTo(m identity.Record, newest string) string {
 }
 
 func (ms *Members) checkVersions() (out []health.Finding) {
-	a, newest := ms.state.Authority(), ms.Totals().NewestVersion
+	a := ms.state.Authority()
+	newest := ms.Totals().NewestVersion
 	var old, tooOld []peer.ID
 	for _, m := range a.Members() {
 		switch {

@@ -40,7 +40,8 @@ func TestMemberBelowTheFeatureLevelIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := memberstest.NewWith(t, 3, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
 			if i == 2 {
-				rec.Level, rec.State = 1, identity.Draining
+				rec.Level = 1
+				rec.State = identity.Draining
 			}
 		})
 

@@ -31,7 +31,9 @@ func AllocationInput(a *identity.Authority) ([]allocation.Member, allocation.Pol
 		}
 		_, m.SharesNode = shared.CountedAs[r.Peer]
 		if m.SharesNode || a.Role(r.Peer) == identity.RoleObserver {
-			m.Cap, m.Mirror, m.Mirrors = 0, false, nil
+			m.Cap = 0
+			m.Mirror = false
+			m.Mirrors = nil
 		}
 		out = append(out, m)
 	}
@@ -93,7 +95,8 @@ func (v *Views) View() *allocation.View {
 		v.earlier = v.earlier[max(0, len(v.earlier)-maxEarlierViews):]
 	}
 
-	v.current, v.policy = next, policy
+	v.current = next
+	v.policy = policy
 	close(v.changed)
 	v.changed = make(chan struct{})
 	return next

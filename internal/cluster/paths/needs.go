@@ -36,7 +36,8 @@ func (n *needs) add(alias pinset.Pin, at pinset.Address, r pinset.Resolution) {
 		if linked == pinset.V1(at.Root) {
 			linked = at.Root // a service may know only the user's spelling
 		}
-		folder.CID, folder.Linked = pinset.BlockCID(linked), linked.String()
+		folder.CID = pinset.BlockCID(linked)
+		folder.Linked = linked.String()
 		n.put(folder)
 	}
 
@@ -44,11 +45,14 @@ func (n *needs) add(alias pinset.Pin, at pinset.Address, r pinset.Resolution) {
 		return
 	}
 	target := shared
-	target.CID, target.Owner = r.TargetCID(), pinset.OwnerOfTargets(alias.Owner)
+	target.CID = r.TargetCID()
+	target.Owner = pinset.OwnerOfTargets(alias.Owner)
 	target.Name, target.Address = alias.Name, alias.Address
 	target.Mode = alias.Mode
-	target.Replication, target.Include = alias.Replication, alias.Include
-	target.Split, target.Raid = alias.Split, alias.Raid
+	target.Replication = alias.Replication
+	target.Include = alias.Include
+	target.Split = alias.Split
+	target.Raid = alias.Raid
 	n.put(target)
 }
 
@@ -111,7 +115,8 @@ func union[T cmp.Ordered](a, b []T, limit int) []T {
 
 // inPlaceOf returns a needed pin with all that an existing one must keep, such as its manifest.
 func inPlaceOf(needed, current pinset.Pin) pinset.Pin {
-	needed.CID, needed.Linked = current.CID, cmp.Or(current.Linked, needed.Linked)
+	needed.CID = current.CID
+	needed.Linked = cmp.Or(current.Linked, needed.Linked)
 	needed.Created = current.Created
 	needed.Size = current.Size
 	needed.Mode = min(needed.Mode, current.Mode)

@@ -214,7 +214,8 @@ func (pl *plan) asNew(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
 		return p, err
 	}
 	if len(others) > 0 { // the same members hold all pins of a CID
-		p.Salt, p.Place = others[0].Salt, others[0].Place
+		p.Salt = others[0].Salt
+		p.Place = others[0].Place
 	}
 
 	if p.Type().Purpose == pinset.PurposeFolder {
@@ -236,7 +237,8 @@ func (pl *plan) endSearches(ctx context.Context) {
 
 func (ct *Controller) commit(ctx context.Context, ops []pinset.Op) error {
 	for len(ops) > 0 {
-		n, size := 0, 0
+		n := 0
+		size := 0
 		for n < min(len(ops), maxOps) && size < maxBytes {
 			size += len(ops[n].Key) + len(ops[n].Value)
 			n++

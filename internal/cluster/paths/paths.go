@@ -168,7 +168,8 @@ func (ct *Controller) note(ctx context.Context, changes pinset.Changes) (written
 		case changes.Rescan, changes.Authority, slices.ContainsFunc(changes.CIDs, isWatched):
 			ct.schedule(name)
 		case slices.ContainsFunc(changes.Sized, isWatched): // a report with the copy will follow
-			f.changed, f.lookAt = time.Now(), time.Now()
+			f.changed = time.Now()
+			f.lookAt = time.Now()
 		}
 	}
 	return written, nil

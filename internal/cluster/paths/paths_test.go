@@ -133,7 +133,8 @@ func TestSharedTargetSatisfiesAllAliases(t *testing.T) {
 	few, many := r.alias("1.png"), r.alias("same.png")
 	few.Replication = pinset.Replication{Min: 1, Max: 1}
 	many.Replication = pinset.Replication{Min: 4, Max: 4}
-	many.Mode, many.ExpireAt = pinset.Direct, time.Now().Add(time.Hour)
+	many.Mode = pinset.Direct
+	many.ExpireAt = time.Now().Add(time.Hour)
 	r.peer.MustPin(few)
 	r.peer.MustPin(many)
 	if p := r.expect(one.Cid()); p.Replication != many.Replication || p.Mode != pinset.Recursive || !p.ExpireAt.IsZero() {
@@ -197,7 +198,9 @@ func TestRestoredAliasGetsItsManifestWithoutItsFolder(t *testing.T) {
 	r := newRig(t)
 	alias := r.peer.MustPin(r.alias("1.png"))
 	target := r.expect(one.Cid())
-	target.Split, target.Manifest, target.Parts = true, two.Cid().String(), 3
+	target.Split = true
+	target.Manifest = two.Cid().String()
+	target.Parts = 3
 	value, err := target.Encode()
 	r.commit(pinset.Op{Key: target.Key(), Value: value}, err)
 

@@ -95,7 +95,8 @@ func (r *resolver) resolve(ctx context.Context, at pinset.Address) pinset.Resolu
 		text := pinset.Message(err)
 		found.Wrong = strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 	default:
-		found.Target, found.Reading = target.String(), uint8(reading)
+		found.Target = target.String()
+		found.Reading = uint8(reading)
 	}
 	return found
 }

@@ -102,7 +102,8 @@ func (ct *Controller) sendOffer(ctx context.Context, o offer) error {
 // answerOffer pins a member's remnant. It first checks that the remnant links only to blocks of
 // the item, because the member could otherwise pin anything. It also corrects the size and the count.
 func (ct *Controller) answerOffer(ctx context.Context, from peer.ID, o offer) (ask.None, error) {
-	o.Item, o.CID = pinset.V1(o.Item), pinset.V1(o.CID)
+	o.Item = pinset.V1(o.Item)
+	o.CID = pinset.V1(o.CID)
 	if err := ct.members.CheckWriter(); err != nil {
 		return ask.None{}, err
 	}
@@ -121,6 +122,7 @@ func (ct *Controller) answerOffer(ctx context.Context, from peer.ID, o offer) (a
 	if err != nil {
 		return ask.None{}, err
 	}
-	o.Size, o.Kept = checked.Bytes, checked.Kept
+	o.Size = checked.Bytes
+	o.Kept = checked.Kept
 	return ask.None{}, ct.pin(ctx, o)
 }

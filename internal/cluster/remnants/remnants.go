@@ -258,7 +258,8 @@ func (ct *Controller) readAll(ctx context.Context, changed map[cid.Cid]bool) err
 
 // index notes the pin of a remnant, and reports whether it is new.
 func (ct *Controller) index(p pinset.Pin) bool {
-	parent, c := p.ParentCID(), child{pinset.V1(p.CID), p.Owner}
+	parent := p.ParentCID()
+	c := child{pinset.V1(p.CID), p.Owner}
 	if !parent.Defined() || slices.Contains(ct.children[parent], c) {
 		return false
 	}
@@ -277,7 +278,8 @@ func (ct *Controller) watch(item cid.Cid) *watch {
 		w = &watch{apart: map[[2]cid.Cid]bool{}}
 		ct.watched[item] = w
 	}
-	w.due, w.pause = time.Time{}, 0
+	w.due = time.Time{}
+	w.pause = 0
 	return w
 }
 
@@ -287,7 +289,8 @@ func (ct *Controller) childrenOf(ctx context.Context, item cid.Cid) (pins []pins
 	for _, c := range ct.children[item] {
 		p, err := ct.cfg.State.Pin(ctx, c.cid, c.owner)
 		if err == nil {
-			pins, left = append(pins, p), append(left, c)
+			pins = append(pins, p)
+			left = append(left, c)
 		} else if pinset.KindOf(err) != pinset.KindNotFound {
 			return nil, err
 		}

@@ -36,9 +36,12 @@ func follow(pins, children []pinset.Pin) (changed, orphans []pinset.Pin) {
 			continue
 		}
 
-		c.Place, c.Replication = place, p.Replication
-		c.Tags, c.Include = p.Tags, p.Include
-		c.Name, c.Priority = p.Name, p.Priority
+		c.Place = place
+		c.Replication = p.Replication
+		c.Tags = p.Tags
+		c.Include = p.Include
+		c.Name = p.Name
+		c.Priority = p.Priority
 		changed = append(changed, c.AddedBy(p.By))
 	}
 	return changed, orphans
@@ -139,7 +142,8 @@ func (ct *Controller) settle(ctx context.Context, item cid.Cid, w *watch) error 
 		delete(ct.watched, item)
 		return nil
 	case ct.isReplaced(ctx, f):
-		w.joined, w.own = nil, offer{}
+		w.joined = nil
+		w.own = offer{}
 		return ct.loop.Commit(ctx, nil, f.pins)
 	}
 
@@ -252,7 +256,9 @@ func (ct *Controller) findContained(ctx context.Context, f family, w *watch) (co
 // shouldCompare reports whether this peer compares a remnant with others. That can read all its
 // blocks, so it is left to the writers who hold it, if any is online.
 func (ct *Controller) shouldCompare(s pinset.Summary) bool {
-	a, connected, isLeftToOthers := ct.members.Authority(), ct.members.Connected(), false
+	a := ct.members.Authority()
+	connected := ct.members.Connected()
+	isLeftToOthers := false
 	for _, h := range s.Holdings {
 		if h.Status != pinset.StatusPinned || !a.CanWrite(h.Peer) {
 			continue

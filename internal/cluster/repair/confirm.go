@@ -27,7 +27,8 @@ func (n *Node) Readable(ctx context.Context, copies []pinset.Local) []pinset.Loc
 	if n.cfg.Remote {
 		return copies
 	}
-	out, deadline := slices.Clone(copies), time.Now().Add(answerTime)
+	out := slices.Clone(copies)
+	deadline := time.Now().Add(answerTime)
 	var g errgroup.Group
 	g.SetLimit(parallel)
 	for i, l := range copies {

@@ -59,7 +59,9 @@ func (n *Node) Condition(ctx context.Context, root cid.Cid) (c Condition, err er
 		return c, ctx.Err()
 	}
 
-	c.Held, c.Mode, c.Since = true, l.Mode, l.Since
+	c.Held = true
+	c.Mode = l.Mode
+	c.Since = l.Since
 	if read := n.lastReading(ctx, root, l.Mode).At; !read.After(time.Now()) { // a date in the future comes from a wrong clock
 		c.LastRead = read
 	}

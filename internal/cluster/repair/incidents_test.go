@@ -11,7 +11,9 @@ import (
 
 func TestConditionOutlastsRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ctx, began := newRig(t), t.Context(), time.Now()
+		r := newRig(t)
+		ctx := t.Context()
+		began := time.Now()
 		verify := func() {
 			for range r.open().Verify(ctx) {
 			}

@@ -87,7 +87,8 @@ func (r *versionsRig) addVersion() {
 		case e.Path == "d":
 			r.more = append(r.more, e.CID)
 		case e.Path != "d/own":
-			r.node.reads[e.CID], r.shared = 0, e.CID
+			r.node.reads[e.CID] = 0
+			r.shared = e.CID
 		}
 	}
 }
@@ -182,7 +183,8 @@ func TestLossCountsForAllCopiesThatShareTheBlock(t *testing.T) {
 func TestMonthlyCheckReadsTheBlocksOutsideTheCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newVersionsRig(t, 1)
-		trashed, others := r.more[0], slices.Collect(maps.Keys(r.node.reads))
+		trashed := r.more[0]
+		others := slices.Collect(maps.Keys(r.node.reads))
 		r.more = nil
 		r.change = func(cfg *repair.Config) {
 			cfg.Node = r.node
@@ -249,7 +251,8 @@ func TestStartSamples64Copies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newVersionsRig(t, 1)
 		copies := slices.Collect(maps.Keys(r.node.reads))
-		r.root, r.more = copies[0], copies[1:]
+		r.root = copies[0]
+		r.more = copies[1:]
 		r.wantReads("after the start", r.runFor(30*time.Minute), 64)
 	})
 }

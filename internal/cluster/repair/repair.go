@@ -354,7 +354,8 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 			opts.Received(received)
 		}
 
-		done.Blocks, done.Bytes = done.Blocks+1, done.Bytes+uint64(len(data))
+		done.Blocks = done.Blocks + 1
+		done.Bytes = done.Bytes + uint64(len(data))
 		if opts.Progress != nil {
 			opts.Progress(done)
 		}
@@ -390,7 +391,8 @@ func (n *Node) dropDamaged(ctx context.Context, root, k cid.Cid) error {
 	}
 
 	n.mu.Lock()
-	d, running := n.dropping, n.dropping != nil
+	d := n.dropping
+	running := n.dropping != nil
 	if !running {
 		d = &drop{done: make(chan struct{})}
 		n.dropping = d

@@ -189,7 +189,9 @@ func TestDamagedCopyIsNoBase(t *testing.T) {
 	r := newRig(t)
 	node := &baseNoter{Node: r.fake}
 	r.change = func(cfg *repair.Config) { cfg.Node = node }
-	n, next, base := r.open(), pinset.PlaceholderCID("next"), pinset.Base{CID: r.root}
+	n := r.open()
+	next := pinset.PlaceholderCID("next")
+	base := pinset.Base{CID: r.root}
 	wantBase := func(want cid.Cid) {
 		t.Helper()
 		if err := n.Pin(t.Context(), next, pinset.PinOptions{Base: base}); err != nil || node.base != want {

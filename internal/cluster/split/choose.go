@@ -43,7 +43,9 @@ func TooLarge(view *allocation.View, p pinset.Pin, size uint64) bool {
 
 // wholeItem returns the Item that a pin would have if it were small.
 func wholeItem(p pinset.Pin) allocation.Item {
-	p.Size, p.Split, p.Raid = 0, false, 0
+	p.Size = 0
+	p.Split = false
+	p.Raid = 0
 	return allocation.ItemOf(p, 0)
 }
 
@@ -51,12 +53,14 @@ func wholeItem(p pinset.Pin) allocation.Item {
 // pin of the given size, even if they held nothing else.
 func CheckRoom(view *allocation.View, p pinset.Pin, size uint64) error {
 	copies := max(1, view.Allocate(wholeItem(p)).Required)
-	usable, how := view.Usable(copies)<<20, "with "+pinset.Replication{Min: copies, Max: copies}.String()+" copies"
+	usable := view.Usable(copies) << 20
+	how := "with " + pinset.Replication{Min: copies, Max: copies}.String() + " copies"
 	if p.Raid != 0 {
 		if err := view.CheckCode(allocation.ItemOf(p, 0)); err != nil {
 			return err
 		}
-		usable, how = view.UsableCoded(allocation.ItemOf(p, 0))<<20, "as "+p.Raid.String()
+		usable = view.UsableCoded(allocation.ItemOf(p, 0)) << 20
+		how = "as " + p.Raid.String()
 	}
 	if size <= usable {
 		return nil
@@ -114,14 +118,16 @@ func (s *Splitter) followState(ctx context.Context) error {
 			wait.Signal(s.wake)
 		}
 
-		latest, began := s.members.Reports().RefusalVersion(), time.Now()
+		latest := s.members.Reports().RefusalVersion()
+		began := time.Now()
 		all = all || changes.Rescan || changes.Authority || latest != refusals || latest > 0 && time.Since(scanned) > maxSearchPause
 		refusals = latest
 		if s.members.CheckWriter() != nil {
 			continue
 		}
 		if all {
-			err, scanned = s.searchAll(ctx), began
+			err = s.searchAll(ctx)
+			scanned = began
 		} else {
 			err = s.search(ctx, append(changes.CIDs, changes.Sized...))
 		}

@@ -21,7 +21,8 @@ import (
 )
 
 func TestFilesAtRisk(t *testing.T) {
-	ctx, dag := t.Context(), mdtest.Mock()
+	ctx := t.Context()
+	dag := mdtest.Mock()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -50,11 +51,14 @@ func TestFilesAtRisk(t *testing.T) {
 	must(root.AddNodeLink("dir", folder))
 	must(dag.Add(ctx, root))
 
-	a, blocks := &pinset.SplitStatus{}, map[string][]byte{}
+	a := &pinset.SplitStatus{}
+	blocks := map[string][]byte{}
 	addPart := func(c pinset.PartCopies, entry cid.Cid) {
 		nd := merkledag.NodeWithData([]byte("pinfold/part/1"))
 		must(nd.AddRawLink("", &ipld.Link{Cid: entry}))
-		c.CID, c.Want, blocks[string(nd.Cid().Hash())] = nd.Cid(), 2, nd.RawData()
+		c.CID = nd.Cid()
+		c.Want = 2
+		blocks[string(nd.Cid().Hash())] = nd.RawData()
 		a.Each = append(a.Each, c)
 	}
 

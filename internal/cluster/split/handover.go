@@ -30,9 +30,13 @@ type Handed struct {
 
 // Into returns a split pin with the fields that describe the handed parts.
 func (h Handed) Into(p, unfinished pinset.Pin) pinset.Pin {
-	p.Split, p.Raid, p.Scale, p.Size = true, unfinished.Raid, unfinished.Scale, h.Bytes
+	p.Split = true
+	p.Raid = unfinished.Raid
+	p.Scale = unfinished.Scale
+	p.Size = h.Bytes
 	p.PartSet = unfinished.PartSet
-	p.Parts, p.Manifest = uint32(len(h.Listed)), h.Listed[len(h.Listed)-1].CID.String()
+	p.Parts = uint32(len(h.Listed))
+	p.Manifest = h.Listed[len(h.Listed)-1].CID.String()
 	return p
 }
 
@@ -268,7 +272,8 @@ func (h *handover) currentParent(ctx context.Context) (pinset.Pin, error) {
 	if err := h.extend(ctx, parent); err != nil {
 		return parent, err
 	}
-	parent.Manifest, parent.Raid = "", h.parent.Raid
+	parent.Manifest = ""
+	parent.Raid = h.parent.Raid
 	return parent, nil
 }
 
@@ -397,7 +402,8 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 
 		// After each refusal, the next member needs its own time.
 		if n := len(h.members.Reports().Declined(k)); n > refusals {
-			refusals, fullSince = n, time.Now()
+			refusals = n
+			fullSince = time.Now()
 		}
 		isFetching := func(m pinset.Holding) bool { return m.Status == pinset.StatusPinning }
 		isWilling := func(m pinset.Holding) bool { return m.Status != pinset.StatusRefused }

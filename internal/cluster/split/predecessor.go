@@ -135,7 +135,8 @@ func (b *partBlocks) renew(set string) (earlier, next *sync.Map) {
 		b.bySet = map[string]*sync.Map{}
 	}
 
-	earlier, next = b.bySet[set], new(sync.Map)
+	earlier = b.bySet[set]
+	next = new(sync.Map)
 	b.bySet[set] = next
 	return cmp.Or(earlier, next), next
 }

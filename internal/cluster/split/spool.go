@@ -114,7 +114,8 @@ func (s *Spool) claim(ctx context.Context, size uint64) error {
 	for {
 		free, err := disk.Free(s.dir)
 		s.mu.Lock()
-		used, freed := s.bytes, s.freed
+		used := s.bytes
+		freed := s.freed
 		fits := (used == 0 || used+size <= maxSpool) && (err != nil || free >= s.reserve+size) // some systems do not tell the free space
 		if fits {
 			s.bytes += size
@@ -151,9 +152,11 @@ func (s *Spool) write(f *os.File, entries []parts.Entry) (hashes []string, err e
 
 	offset := int64(0)
 	for _, e := range entries {
-		hash, size := string(e.CID.Hash()), int64(len(e.Data))
+		hash := string(e.CID.Hash())
+		size := int64(len(e.Data))
 		s.blocks[hash] = append(s.blocks[hash], extent{f, offset, size, e.Load})
-		hashes, offset = append(hashes, hash), offset+size
+		hashes = append(hashes, hash)
+		offset = offset + size
 	}
 	return hashes, nil
 }

@@ -70,7 +70,8 @@ func (a Answers) withAnswer(ctx context.Context, s pinset.Summary, c judge.Circu
 	}
 
 	s.State = judge.Proven(answer.State, !c.CutOff)
-	s.Until, s.Omitted = answer.Until, answer.Omitted
+	s.Until = answer.Until
+	s.Omitted = answer.Omitted
 	s.StandIns = a.standIns(s, c)
 	return s, nil
 }

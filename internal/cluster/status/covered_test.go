@@ -113,7 +113,8 @@ func TestSaidAcceptsEarlierMembership(t *testing.T) {
 	var later, kept int
 	check := func(when string) {
 		t.Helper()
-		later, kept = 0, 0
+		later = 0
+		kept = 0
 		for n, then := range before {
 			pin := memberstest.Value(p.PinOf(t.Context(), memberstest.CID(n), ""))
 			for _, id := range p.Allocate(pin) {
@@ -148,7 +149,8 @@ func TestSaidAcceptsEarlierMembership(t *testing.T) {
 // before the removal, and still are.
 func TestHeldAfterThisPeerWasRemoved(t *testing.T) {
 	r := clustertest.New(t, 6)
-	out, gone := r.Peers[5], r.IDs.ID(5)
+	out := r.Peers[5]
+	gone := r.IDs.ID(5)
 	before := map[int][]peer.ID{}
 	for n := range 40 {
 		p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(n), Replication: pinset.Replication{Min: 2, Max: 2}})

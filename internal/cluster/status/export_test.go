@@ -32,7 +32,8 @@ func (rp *Reporter) CountAllParts(ctx context.Context, parent pinset.Pin) (*pins
 	a := rp.countKept(parent, kept, offline)
 	if kept.parts < int(parent.Parts) {
 		a.Complete = false
-		a.Copies, a.Online = 0, 0
+		a.Copies = 0
+		a.Online = 0
 		a.Short = max(a.Short, 1)
 	}
 	rp.describeMembers(a.Members)

@@ -168,7 +168,8 @@ func (rp *Reporter) withSearches(s pinset.Summary) []pinset.Holding {
 	holdings := slices.Clone(s.Holdings)
 	for i, h := range holdings {
 		if judge.SearchesAgain(pinset.StatusWaiting, h.Local) && h.Status != pinset.StatusRefused && rp.reports.HasNotFound(s.CID, h.Peer) {
-			holdings[i].Status, holdings[i].Reason = pinset.StatusWaiting, rp.reports.Why(s.CID, h.Peer)
+			holdings[i].Status = pinset.StatusWaiting
+			holdings[i].Reason = rp.reports.Why(s.CID, h.Peer)
 			holdings[i].NoNetwork = rp.reports.LackedNetwork(s.CID, h.Peer)
 		}
 	}

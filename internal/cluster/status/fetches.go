@@ -33,7 +33,8 @@ func (rp *Reporter) Fetches(ctx context.Context, maxAge time.Duration) judge.Fet
 	maxAge = max(maxAge, maxAge/40*time.Duration(len(rp.members.IDs()))) // with many members, ask them less often what they are fetching
 	if now := rp.members.Now(); now.Sub(f.asked) >= maxAge {
 		done := make(chan struct{})
-		f.asked, f.done = now, done
+		f.asked = now
+		f.done = done
 		rp.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
 			defer close(done)
 			latest := rp.askFetches(ctx)

@@ -53,7 +53,9 @@ func (rp *Reporter) FetchReports(ctx context.Context) {
 		if f.vector != nil && !maps.Equal(vector, f.vector) {
 			f.changed = time.Now()
 		}
-		f.asked, f.done, f.vector = time.Now(), done, vector
+		f.asked = time.Now()
+		f.done = done
+		f.vector = vector
 		// A member that steps in for a full one lacks nothing according to its report.
 		everyone := time.Since(f.changed) < settleTime
 		rp.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
@@ -62,7 +64,8 @@ func (rp *Reporter) FetchReports(ctx context.Context) {
 		})
 	}
 
-	done, left := f.done, freshWait-time.Since(f.asked)
+	done := f.done
+	left := freshWait - time.Since(f.asked)
 	f.mu.Unlock()
 	select {
 	case <-done:
@@ -128,7 +131,8 @@ func (rp *Reporter) publishOnRequest(ctx context.Context) error {
 	rp.onRequest.Lock()
 	defer rp.onRequest.Unlock()
 	rp.mu.Lock()
-	began, next := time.Now(), rp.nextOnRequest
+	began := time.Now()
+	next := rp.nextOnRequest
 	rp.mu.Unlock()
 	if began.Before(next) { // another request has just published a report
 		return nil

@@ -177,7 +177,8 @@ func (rp *Reporter) Replaces(ctx context.Context, item cid.Cid, old []cid.Cid) b
 	switch {
 	case s.Remnant == nil:
 	case s.Remnant.CID == "":
-		gaps, s = s.Split.Lacking, s.Existing()
+		gaps = s.Split.Lacking
+		s = s.Existing()
 	default:
 		kept, _ := cid.Decode(s.Remnant.CID) // RemnantsOf has written it
 		gaps = []pinset.PartGap{{CID: item, Remnant: kept}}

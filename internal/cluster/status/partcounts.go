@@ -98,7 +98,8 @@ func (rp *Reporter) bestSplit(ctx context.Context, pins []pinset.Pin, withEach b
 }
 
 func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach bool) (*pinset.SplitStatus, error) {
-	listed, declared := rp.manifests.get(ctx, parent), rp.manifests.unreadOf(ctx, parent)
+	listed := rp.manifests.get(ctx, parent)
+	declared := rp.manifests.unreadOf(ctx, parent)
 	rp.counts.mu.Lock()
 	defer rp.counts.mu.Unlock()
 
@@ -150,7 +151,8 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 	seemsSafe := a.Short == 0 && a.Unreachable == 0
 	a.Complete = a.Complete && hasAll && (exact || !seemsSafe)
 	if !a.Complete {
-		a.Copies, a.Online = 0, 0
+		a.Copies = 0
+		a.Online = 0
 		a.Short = max(a.Short, 1)
 	}
 	return a, nil
@@ -291,7 +293,8 @@ func (u *unitCount) addTo(a *pinset.SplitStatus, members []peer.ID) {
 		return
 	}
 
-	a.Copies, a.Online = min(a.Copies, u.copies), min(a.Online, u.online)
+	a.Copies = min(a.Copies, u.copies)
+	a.Online = min(a.Online, u.online)
 	a.Short = max(a.Short, u.short)
 	a.Shortage = max(a.Shortage, u.shortage)
 	a.Unreachable += u.unreachable

@@ -200,7 +200,9 @@ func (rp *Reporter) updateSets(ctx context.Context, x *partSets) error {
 	if x.parents == nil || changes.Rescan || isSmall {
 		x.changes++
 		x.removed = 0
-		x.parents, x.sets, x.owners = map[cid.Cid][]pinset.Pin{}, map[string]*partSet{}, map[cid.Cid][]string{}
+		x.parents = map[cid.Cid][]pinset.Pin{}
+		x.sets = map[string]*partSet{}
+		x.owners = map[cid.Cid][]string{}
 		for p, err := range rp.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.SplitPins, Sized: true}) {
 			if err != nil {
 				return err
@@ -383,7 +385,8 @@ func (s *partSet) needs(manifests map[string]partList, unwritten map[cid.Cid]boo
 	n := needs{byOwner: map[string]bitSet{}, open: map[string]bool{}}
 	for _, v := range s.versions {
 		owner := v.pin.OwnerOfParts()
-		wanted, listed := n.byOwner[owner], manifests[v.pin.Manifest]
+		wanted := n.byOwner[owner]
+		listed := manifests[v.pin.Manifest]
 		switch _, isShared := pinset.SetOfOwner(owner); {
 		case !isShared:
 			wanted.addAll(s.owned[owner].pinned)

@@ -89,7 +89,9 @@ func (rp *Reporter) asAlias(ctx context.Context, alias pinset.Summary, r pinset.
 		s = pinset.Summary{Want: alias.Want, Short: 1, Reason: s.Reason}
 	}
 	s.Short = max(s.Short, alias.Want.Min-s.Copies) // the target may not have the alias's options yet
-	s.CID, s.Pins, s.Path = alias.CID, slices.Clone(alias.Pins), path
+	s.CID = alias.CID
+	s.Pins = slices.Clone(alias.Pins)
+	s.Path = path
 	for i := range s.Pins {
 		s.Pins[i].Size = path.Size
 	}
@@ -102,11 +104,13 @@ func (rp *Reporter) asAlias(ctx context.Context, alias pinset.Summary, r pinset.
 func lowerTo(s, folder pinset.Summary) pinset.Summary {
 	isPinned := len(folder.Pins) > 0
 	if !isPinned {
-		folder.Copies, folder.Short = 0, max(1, s.Want.Min)
+		folder.Copies = 0
+		folder.Short = max(1, s.Want.Min)
 	}
 	if r := s.Remnant; r != nil && folder.Short > r.Short {
 		s.Remnant = new(*r)
-		s.Remnant.Copies, s.Remnant.Short = min(r.Copies, folder.Copies), folder.Short
+		s.Remnant.Copies = min(r.Copies, folder.Copies)
+		s.Remnant.Short = folder.Short
 		s.Remnant.Online = min(r.Online, folder.Copies)
 	}
 	if s.Copies == 0 {
@@ -119,7 +123,8 @@ func lowerTo(s, folder pinset.Summary) pinset.Summary {
 		return s
 	}
 
-	s.Short, s.Reason = folder.Short, folder.Reason
+	s.Short = folder.Short
+	s.Reason = folder.Reason
 	s.Holdings = slices.Clone(s.Holdings)
 	for i := range s.Holdings {
 		h := &s.Holdings[i]
@@ -127,7 +132,8 @@ func lowerTo(s, folder pinset.Summary) pinset.Summary {
 		switch {
 		case h.Status != pinset.StatusPinned:
 		case j >= 0:
-			h.Status, h.Error = folder.Holdings[j].Status, folder.Holdings[j].Error
+			h.Status = folder.Holdings[j].Status
+			h.Error = folder.Holdings[j].Error
 			h.Reason = folder.Holdings[j].Reason
 		case folder.Copies == 0:
 			h.Status = pinset.StatusQueued

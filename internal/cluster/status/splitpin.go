@@ -94,7 +94,9 @@ func (rp *Reporter) withOwnParts(ctx context.Context, s pinset.Summary) (pinset.
 
 func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.Holding {
 	h := pinset.Holding{Peer: m.Peer, Name: m.Name, Assigned: true, Required: true, Offline: m.Offline}
-	h.CID, h.Size, h.Progress.Bytes = s.CID, m.Held+m.Missing+m.Refused, m.Held
+	h.CID = s.CID
+	h.Size = m.Held + m.Missing + m.Refused
+	h.Progress.Bytes = m.Held
 	h.Reason = m.Reason
 	if m.Offline {
 		h.Age = max(rp.members.Now().Sub(rp.members.LastSeen(m.Peer)), time.Second)
@@ -102,33 +104,42 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.H
 
 	switch {
 	case m.Missing > 0 && m.Offline:
-		h.Status, h.Since, h.Error = pinset.StatusClusterError, rp.members.LastSeen(m.Peer), "this member has not reported all their parts"
+		h.Status = pinset.StatusClusterError
+		h.Since = rp.members.LastSeen(m.Peer)
+		h.Error = "this member has not reported all their parts"
 		h.Reason = pinset.ReasonOffline
 	case m.Missing > 0 && m.DiskAway:
-		h.Status, h.Error = pinset.StatusPinError, cannotServe
+		h.Status = pinset.StatusPinError
+		h.Error = cannotServe
 	case m.Missing > 0 || !s.Split.Complete:
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Split.Short > 0:
-		h.Status, h.Error = pinset.StatusRefused, "this member refuses "+pinset.FormatSize(m.Refused)+" of their parts"
+		h.Status = pinset.StatusRefused
+		h.Error = "this member refuses " + pinset.FormatSize(m.Refused) + " of their parts"
 	case slices.Contains(s.Split.RefusersOfGaps(), m.Peer):
-		h.Status, h.Error = pinset.StatusRefused, "this member does not search for the rest"
+		h.Status = pinset.StatusRefused
+		h.Error = "this member does not search for the rest"
 		h.Reason = s.Split.WhyRefusesGap(m.Peer)
 	case s.Split.Gaps > 0:
-		h.Status, h.Error = pinset.StatusWaiting, "this member keeps their share of what exists"
+		h.Status = pinset.StatusWaiting
+		h.Error = "this member keeps their share of what exists"
 	default:
-		h.Status, h.Reason = pinset.StatusPinned, pinset.NoReason
+		h.Status = pinset.StatusPinned
+		h.Reason = pinset.NoReason
 	}
 	return h
 }
 
 // countKept counts the copies of some parts, as if the split pin had no others.
 func (rp *Reporter) countKept(parent pinset.Pin, kept keptParts, offline map[peer.ID]time.Time) *pinset.SplitStatus {
-	view, shares := rp.reports.View(), map[peer.ID]pinset.SplitShare{}
+	view := rp.reports.View()
+	shares := map[peer.ID]pinset.SplitShare{}
 	var all []copies.Part
 	for _, p := range kept.pieces {
 		c := copies.NewPart(view, p.pin, p.Holdings, offline)
 		if p.declared > 0 {
-			c.Pin.Size, c.NeverHad = p.declared, !p.had
+			c.Pin.Size = p.declared
+			c.NeverHad = !p.had
 		}
 		for _, h := range p.Holdings {
 			if h.Assigned || h.Status == pinset.StatusPinned {
@@ -146,7 +157,8 @@ func (rp *Reporter) countKept(parent pinset.Pin, kept keptParts, offline map[pee
 	for _, p := range kept.pieces {
 		a.Shortage = max(a.Shortage, p.Shortage)
 	}
-	a.Gaps, a.Lacking = len(kept.gaps), kept.gaps
+	a.Gaps = len(kept.gaps)
+	a.Lacking = kept.gaps
 	a.OneHousehold = copies.RestsOnOneHousehold(view, all, parent.Raid)
 	for id := range copies.SoleHolders(all, parent.Raid) {
 		m := shares[id]

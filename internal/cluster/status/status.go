@@ -115,7 +115,8 @@ func (rp *Reporter) markDisputed(k cid.Cid, holdings []pinset.Holding) {
 	hash := copies.ItemHash(k)
 	for i := range holdings {
 		if h := &holdings[i]; h.Status == pinset.StatusPinned && rp.reports.Disputed(h.Peer, hash) {
-			h.Status, h.Error = pinset.StatusPinError, failedChallenge
+			h.Status = pinset.StatusPinError
+			h.Error = failedChallenge
 			h.Reason = pinset.ReasonDisputed
 		}
 	}
@@ -144,7 +145,8 @@ func markOffline(holdings []pinset.Holding, offline []peer.ID) {
 func (rp *Reporter) newHolding(a copies.Assignment, id peer.ID) pinset.Holding {
 	h := pinset.Holding{Peer: id, Assigned: a.Includes(id), Required: slices.Contains(a.Required, id)}
 	if m, ok := rp.state.Authority().Member(id); ok {
-		h.Name, h.IPFS = m.Name, m.IPFSPeer
+		h.Name = m.Name
+		h.IPFS = m.IPFSPeer
 	}
 	if n := rp.nodes.KnownNode(id); n.Peer != "" {
 		h.IPFS = n.Peer
@@ -159,7 +161,8 @@ func (rp *Reporter) NodeOf(id peer.ID) peer.ID { return rp.newHolding(copies.Ass
 // is the result of CoversAll.
 func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy bool) pinset.Holding {
 	h := rp.newHolding(a, id)
-	h.CID, h.Mode = k, a.Mode
+	h.CID = k
+	h.Mode = a.Mode
 	_, uncounted, _ := rp.members.Away()
 	if !uncounted[id] && hasCopy {
 		h.Status = pinset.StatusPinned
@@ -169,10 +172,12 @@ func (rp *Reporter) reported(k cid.Cid, a copies.Assignment, id peer.ID, hasCopy
 	h.Reason = rp.reports.Why(k, id)
 	switch {
 	case slices.Contains(rp.reports.Declined(k), id):
-		h.Status, h.Error = pinset.StatusRefused, copies.ErrorOf(h.Reason)
+		h.Status = pinset.StatusRefused
+		h.Error = copies.ErrorOf(h.Reason)
 	case !uncounted[id] && rp.reports.HasNotFound(k, id):
 		h.NoNetwork = rp.reports.LackedNetwork(k, id)
-		h.Status, h.Error = pinset.StatusWaiting, copies.ErrorOf(h.Reason)
+		h.Status = pinset.StatusWaiting
+		h.Error = copies.ErrorOf(h.Reason)
 	}
 	return h
 }
@@ -212,7 +217,8 @@ func (rp *Reporter) explain(h *pinset.Holding, a copies.Assignment, offline bool
 	}
 
 	if offline {
-		h.Status, h.Since = pinset.StatusClusterError, rp.members.LastSeen(h.Peer)
+		h.Status = pinset.StatusClusterError
+		h.Since = rp.members.LastSeen(h.Peer)
 		h.Reason = pinset.ReasonOffline
 	}
 }
@@ -235,7 +241,8 @@ func (rp *Reporter) lastReported(ctx context.Context, k cid.Cid, a copies.Assign
 	rp.explain(&h, a, failure == nil)
 	h.Silent, h.Late = failure == nil, failure != nil
 	if failure != nil && h.Status != pinset.StatusPinned {
-		h.Status, h.Error = pinset.StatusClusterError, "no answer: "+pinset.Message(failure)
+		h.Status = pinset.StatusClusterError
+		h.Error = "no answer: " + pinset.Message(failure)
 	}
 	return h
 }
@@ -276,7 +283,9 @@ func (rp *Reporter) reportedCopies(ctx context.Context, k cid.Cid) (pinset.Summa
 		outdated := s == nil || slices.ContainsFunc(a.Pins, func(p pinset.Pin) bool { return !rp.reports.Knows(ctx, s, p.Key()) })
 		if !outdated && !a.Includes(id) && !away[id] {
 			h := rp.reported(k, a, id, false)
-			h.Status, h.Temporary, h.Error = pinset.StatusPinned, true, ""
+			h.Status = pinset.StatusPinned
+			h.Temporary = true
+			h.Error = ""
 			h.Reason = pinset.NoReason
 			holdings = append(holdings, h)
 		}
@@ -316,9 +325,12 @@ func (rp *Reporter) RecoverAll(ctx context.Context) error {
 
 // Seen returns how many members are known to have received a change, including this peer.
 func (rp *Reporter) Seen(_ context.Context, r pinset.ChangeID) (int, error) {
-	n, states, digest := 0, rp.members.States(), rp.state.Summary().Digest
+	n := 0
+	states := rp.members.States()
+	digest := rp.state.Summary().Digest
 	for _, m := range rp.state.Authority().Members() {
-		p, s := states[m.Peer], rp.reports.Latest(m.Peer)
+		p := states[m.Peer]
+		s := rp.reports.Latest(m.Peer)
 		agrees := !p.LastSeen.IsZero() && p.Digest == digest
 		if m.Peer == rp.self || agrees || slices.Contains(p.Heads, r.Head) || s != nil && rp.reports.KnownUpTo(s, r.Author) >= r.Seq {
 			n++

@@ -332,7 +332,8 @@ func compareSummaries(t *testing.T, r *clustertest.Rig, where string, want, got 
 		for i := range list {
 			list[i].Age = list[i].Age.Round(time.Minute)
 			if list[i].Status == pinset.StatusQueued || list[i].Status == pinset.StatusRemote {
-				list[i].Status, list[i].Mode = pinset.StatusQueued, 0
+				list[i].Status = pinset.StatusQueued
+				list[i].Mode = 0
 			}
 			list[i].CID = pinset.V1(list[i].CID)
 		}
@@ -363,7 +364,9 @@ func TestStatusAllSurvivesBadAnswers(t *testing.T) {
 		}
 
 		r.Peers[0].Net.Set(1, tc.fault)
-		n, full, broken := 0, 0, 0
+		n := 0
+		full := 0
+		broken := 0
 		for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
 			memberstest.Must(t, 0, err)
 			n++
@@ -456,7 +459,8 @@ func TestStatusAllSkipsStalledMember(t *testing.T) {
 		h := r.HolderOf(p, 0)
 		r.Peers[h].Says()
 		r.Peers[0].Net.Set(h, memberstest.Hang)
-		began, seen := time.Now(), 0
+		began := time.Now()
+		seen := 0
 		for s, err := range r.Peers[0].StatusAll(t.Context(), false) {
 			memberstest.Must(t, s, err)
 			if got := clustertest.HoldingOf(s, r, h); got.Status != pinset.StatusPinned || got.Age == 0 {

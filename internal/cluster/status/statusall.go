@@ -22,7 +22,8 @@ import (
 func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
 		ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
-		pins, lists := stream.Start(rp.state.SizedPins(ctx, "")), rp.memberLists(ctx, local)
+		pins := stream.Start(rp.state.SizedPins(ctx, ""))
+		lists := rp.memberLists(ctx, local)
 		defer func() {
 			cancel()
 			pins.Stop()
@@ -31,7 +32,8 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			}
 		}()
 
-		view, offline := rp.reports.View(), rp.members.Offline()
+		view := rp.reports.View()
+		offline := rp.members.Offline()
 		withParts := rp.withParts
 		if local {
 			withParts = rp.withOwnParts
@@ -154,7 +156,10 @@ func (rp *Reporter) appendHoldings(ctx context.Context, out []pinset.Holding, k 
 
 		l := lists[i]
 		h := l.empty
-		h.CID, h.Mode, h.Assigned, h.Required = k, a.Mode, a.Includes(id), slices.Contains(a.Required, id)
+		h.CID = k
+		h.Mode = a.Mode
+		h.Assigned = a.Includes(id)
+		h.Required = slices.Contains(a.Required, id)
 		switch item := l.Peek(); {
 		case item != nil && stream.SameCID(item.CID, k):
 			h.Local = *item

@@ -78,7 +78,9 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 	s.Except = exceptionsOf(r)
 	if rp.repairs != nil {
 		if count, latest, at := rp.repairs(); count > 0 {
-			s.Repairs, s.Repaired, s.RepairedAt = count, latest.Bytes(), at.Unix()
+			s.Repairs = count
+			s.Repaired = latest.Bytes()
+			s.RepairedAt = at.Unix()
 		}
 	}
 	if s.Missing == 0 {
@@ -92,7 +94,8 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 	// pinset has changed since, leave the digest out.
 	sum := rp.state.Summary()
 	if maps.Equal(r.Vector, rp.state.Vector()) && sum.Digest == rp.state.Summary().Digest {
-		s.Digest, s.Count = sum.Digest[:], sum.Count
+		s.Digest = sum.Digest[:]
+		s.Count = sum.Count
 	}
 	return s
 }

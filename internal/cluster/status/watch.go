@@ -87,7 +87,8 @@ func (w *watches) wake(k cid.Cid) {
 // sendChanges tells another member when the status of a CID changes on this peer. It
 // first sends an empty frame to confirm the request.
 func (rp *Reporter) sendChanges(ctx context.Context, _ peer.ID, _ ask.None, reply ask.Reply[ask.Statuses]) error {
-	w, l := &rp.watches, &listener{changed: map[cid.Cid]struct{}{}, wake: make(chan struct{}, 1)}
+	w := &rp.watches
+	l := &listener{changed: map[cid.Cid]struct{}{}, wake: make(chan struct{}, 1)}
 	tooMany := false
 	w.locked(func() {
 		if tooMany = len(w.listeners) >= maxListeners; !tooMany {

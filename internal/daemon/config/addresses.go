@@ -162,14 +162,16 @@ func ParseRelays(texts []string) (relays []peer.AddrInfo, secrets map[peer.ID]st
 	for _, text := range texts {
 		secret, addr, ok := strings.Cut(text, "@")
 		if !ok {
-			secret, addr = "", text
+			secret = ""
+			addr = text
 		}
 		one, err := ParsePeers("network.relays", []string{addr})
 		if err != nil { // the error would quote the text, which can contain a secret
 			return nil, nil, pinset.Invalid("network.relays: entry %d: want SECRET@ADDRESS or ADDRESS, with commas between the entries", len(addrs)+1).
 				WithHint("an address must end in /p2p/ and a peer ID")
 		}
-		secrets[one[0].ID], addrs = secret, append(addrs, addr)
+		secrets[one[0].ID] = secret
+		addrs = append(addrs, addr)
 	}
 
 	relays, err = ParsePeers("network.relays", addrs)

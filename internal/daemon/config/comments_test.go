@@ -43,7 +43,10 @@ listen = [ # my ports
 			t.Fatal(err)
 		}
 
-		cfg.Give, cfg.Tracker.Concurrency, cfg.IPFS.Listen, cfg.IPFS.Public = SizeOf(5e9), 8, []string{"/ip4/0.0.0.0/tcp/2"}, false
+		cfg.Give = SizeOf(5e9)
+		cfg.Tracker.Concurrency = 8
+		cfg.IPFS.Listen = []string{"/ip4/0.0.0.0/tcp/2"}
+		cfg.IPFS.Public = false
 		if err := Save(path, Defaults(), cfg, api.ConfigChange{}); err != nil {
 			t.Fatal(err)
 		}

@@ -164,7 +164,8 @@ func Defaults() Config {
 		c.Name = "pinfold"
 	}
 
-	c.IPFS.Node, c.IPFS.Public = "auto", true
+	c.IPFS.Node = "auto"
+	c.IPFS.Public = true
 	c.IPFS.Listen = []string{"/ip4/0.0.0.0/tcp/4011", "/ip4/0.0.0.0/udp/4011/quic-v1"}
 	c.Network.Listen = []string{"/ip4/0.0.0.0/tcp/9096", "/ip4/0.0.0.0/udp/9096/quic-v1", "/ip6/::/tcp/9096", "/ip6/::/udp/9096/quic-v1"}
 	for _, a := range dht.DefaultBootstrapPeers {
@@ -172,19 +173,24 @@ func Defaults() Config {
 	}
 
 	c.Network.Delegated = []string{"https://cid.contact"} // Kubo has the same default
-	c.Network.MDNS, c.Network.PortMap, c.Network.Relay = true, true, true
+	c.Network.MDNS = true
+	c.Network.PortMap = true
+	c.Network.Relay = true
 	c.Network.RelayForOthers = true
 	c.Network.Heartbeat = 30 * time.Second
 	c.API.Listen = "127.0.0.1:9094"
 	c.Gateway.Listen = "127.0.0.1:8081"
-	c.Proxy.Listen, c.Proxy.Members = "127.0.0.1:9095", true
+	c.Proxy.Listen = "127.0.0.1:9095"
+	c.Proxy.Members = true
 	for _, s := range []pinset.Scope{pinset.ScopeAdd, pinset.ScopeFiles, pinset.ScopeGC, pinset.ScopePin, pinset.ScopeRead} {
 		c.Proxy.Anonymous = append(c.Proxy.Anonymous, string(s))
 	}
 
-	c.State.Store, c.State.Compact = "badger", true
+	c.State.Store = "badger"
+	c.State.Compact = true
 	c.Notify.Severity = string(health.Warning)
-	c.Tracker.Reserve, c.Tracker.Outage = 1<<30, 10*time.Minute
+	c.Tracker.Reserve = 1 << 30
+	c.Tracker.Outage = 10 * time.Minute
 	c.Tracker.Keep = 7 * 24 * time.Hour
 	return c
 }

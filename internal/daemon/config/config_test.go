@@ -36,9 +36,13 @@ func TestConfigPrecedence(t *testing.T) {
 	}
 
 	want := Defaults()
-	want.Name, want.Give, want.Tags = "attic", SizeOf(1e12), []string{"eu", "ssd"}
-	want.Network.MDNS, want.Network.Heartbeat = false, 5*time.Second
-	want.Tracker.Concurrency, want.IPFS.Auth = 5, "bearer:secret"
+	want.Name = "attic"
+	want.Give = SizeOf(1e12)
+	want.Tags = []string{"eu", "ssd"}
+	want.Network.MDNS = false
+	want.Network.Heartbeat = 5 * time.Second
+	want.Tracker.Concurrency = 5
+	want.IPFS.Auth = "bearer:secret"
 	if diff := cmp.Diff(want, cfg); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)
 	}
@@ -122,9 +126,15 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 func TestSaveAndLoadConfig(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.toml")
 	cfg := Defaults()
-	cfg.Name, cfg.Give, cfg.Tags, cfg.Household = `the "attic" \ \u`, SizeOf(123456789), []string{"a\x1b\a\v\x7f\u00ad", "ssd"}, "home-3é"
-	cfg.IPFS.Node, cfg.IPFS.Auth, cfg.Network.Listen = "embedded", "basic:u:p", []string{"/ip4/127.0.0.1/tcp/0"}
-	cfg.Tracker.Grace, cfg.API.Listen = time.Minute, ""
+	cfg.Name = `the "attic" \ \u`
+	cfg.Give = SizeOf(123456789)
+	cfg.Tags = []string{"a\x1b\a\v\x7f\u00ad", "ssd"}
+	cfg.Household = "home-3é"
+	cfg.IPFS.Node = "embedded"
+	cfg.IPFS.Auth = "basic:u:p"
+	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
+	cfg.Tracker.Grace = time.Minute
+	cfg.API.Listen = ""
 	if err := Save(path, Defaults(), cfg, api.ConfigChange{}); err != nil {
 		t.Fatal(err)
 	}

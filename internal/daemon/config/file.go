@@ -150,7 +150,8 @@ func Edit(path string, defaults, cfg Config, asked api.ConfigChange) ([]byte, er
 
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		raw, err = []byte("# pinfold's configuration. `pinfold config show` prints every key."), nil
+		raw = []byte("# pinfold's configuration. `pinfold config show` prints every key.")
+		err = nil
 	}
 	if err != nil {
 		return nil, err
@@ -248,19 +249,23 @@ var tomlLine = regexp.MustCompile(`^((?:[^#"']|"(?:[^"\\]|\\.)*"|'[^']*')*)(#.*)
 
 // replace changes the setting in a file, or adds it at the end of its section.
 func (s Setting) replace(lines []string, value string) []string {
-	section, name := "", s.Key
+	section := ""
+	name := s.Key
 	if before, after, ok := strings.Cut(s.Key, "."); ok {
-		section, name = before+".", after
+		section = before + "."
+		name = after
 	}
 
-	current, last := "", -1 // the section that the loop has reached, and the line after which a new setting is added
+	current := "" // the section that the loop has reached
+	last := -1    // the line after which a new setting is added
 	for i, line := range lines {
 		code := strings.TrimSpace(tomlLine.FindStringSubmatch(line)[1])
 		key, _, _ := strings.Cut(code, "=")
 		if strings.HasPrefix(code, "[") {
 			current = strings.Trim(code, "[] ") + "."
 		} else if current+strings.TrimSpace(key) == s.Key {
-			text, end := strings.TrimSpace(key)+" = "+value, i
+			text := strings.TrimSpace(key) + " = " + value
+			end := i
 			for valid := false; !valid; end++ { // a list can have several lines
 				text += strings.TrimSuffix(" "+tomlLine.FindStringSubmatch(lines[end])[2], " ")
 				_, err := toml.Decode(strings.Join(lines[i:end+1], "\n"), &map[string]any{})

@@ -120,7 +120,8 @@ func (c *Config) ReservePorts() (release func()) {
 }
 
 func listen(addr string) (io.Closer, error) {
-	network, at := "tcp", addr
+	network := "tcp"
+	at := addr
 	if a, err := ma.NewMultiaddr(addr); err == nil {
 		network, at, _ = manet.DialArgs(a)
 	}

@@ -15,7 +15,8 @@ func TestKeySeedIsASecondSecret(t *testing.T) {
 		strings.ToUpper(secret): "the same as secret",
 	} {
 		cfg := Defaults()
-		cfg.Secret, cfg.KeySeed = secret, seed
+		cfg.Secret = secret
+		cfg.KeySeed = seed
 		err := cfg.Validate()
 		if (err == nil) != (want == "") {
 			t.Errorf("%q: %v, want %q", seed, err, want)

@@ -119,7 +119,8 @@ func (r *Rig) HeldBy(c cid.Cid, want ...peer.ID) {
 // PinnedAt returns the i-th pin with one copy, at this member.
 func PinnedAt(i int, holder peer.ID) pinset.Pin {
 	p := PinNumber(i)
-	p.Replication, p.Include = pinset.Replication{Min: 1, Max: 1}, []peer.ID{holder}
+	p.Replication = pinset.Replication{Min: 1, Max: 1}
+	p.Include = []peer.ID{holder}
 	return p
 }
 

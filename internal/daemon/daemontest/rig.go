@@ -238,7 +238,8 @@ func (p *Peer) Options() daemon.Options {
 	if p.Host != nil {
 		o.API = p.api.listen()
 		o.Network = func(c *gossip.Config) {
-			c.Listen, c.NewHost = []ma.Multiaddr{p.Host.Listen}, p.Host.NewHost
+			c.Listen = []ma.Multiaddr{p.Host.Listen}
+			c.NewHost = p.Host.NewHost
 		}
 	}
 	return o
@@ -248,7 +249,8 @@ func (p *Peer) Options() daemon.Options {
 func (p *Peer) Runs(d *daemon.Daemon) {
 	var ctx context.Context
 	ctx, p.Cancel = context.WithCancel(context.Background())
-	p.Daemon, p.Done = d, make(chan error, 1)
+	p.Daemon = d
+	p.Done = make(chan error, 1)
 	go func() { p.Done <- d.Run(ctx) }()
 }
 

@@ -81,7 +81,8 @@ func TestReadOnlyFileRefusesChangesButNotOptions(t *testing.T) {
 
 func TestLinkedFileStaysALink(t *testing.T) {
 	disktest.NeedSymlinks(t)
-	dir, target := Dir(t.TempDir()), filepath.Join(t.TempDir(), "mine.toml")
+	dir := Dir(t.TempDir())
+	target := filepath.Join(t.TempDir(), "mine.toml")
 	noError(t, os.WriteFile(target, nil, 0o600))
 	noError(t, os.Symlink(target, dir.Config()))
 
@@ -92,7 +93,8 @@ func TestLinkedFileStaysALink(t *testing.T) {
 }
 
 func TestServiceGetsOnlyThePathOfASecret(t *testing.T) {
-	dir, path := Dir(t.TempDir()), filepath.Join(t.TempDir(), "auth")
+	dir := Dir(t.TempDir())
+	path := filepath.Join(t.TempDir(), "auth")
 	noError(t, os.WriteFile(path, []byte("bearer:hunter2"), 0o600))
 	noError(t, dir.SaveOptions(setting("ipfs.auth", "bearer:old")))
 	t.Setenv("PINFOLD_IPFS_AUTH_FILE", path)

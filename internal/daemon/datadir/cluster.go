@@ -68,7 +68,8 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 		if id, err := identity.ParseClusterID(e.Name()); err == nil && e.IsDir() { // a NAS adds folders of its own
 			c := Cluster{d, id}
 			ids, _ := os.ReadFile(c.Path("replaces")) // written by `pinfold join`: IDs of the clusters that this peer left for the new one
-			all, replaced = append(all, c), replaced+string(ids)
+			all = append(all, c)
+			replaced = replaced + string(ids)
 		}
 	}
 

@@ -50,7 +50,8 @@ var notInherited = []string{"api.anonymous", "api.url", "gateway.url", "give", "
 // Inherit returns the configuration of the further peer in d: that of the first peer, with
 // ports and a place for blocks of its own. The flags are those that the caller will apply.
 func (d Dir) Inherit(first config.Config, flags map[string]string) (config.Config, error) {
-	cfg, defaults := first, config.Defaults()
+	cfg := first
+	defaults := config.Defaults()
 	for _, s := range config.Settings() {
 		if slices.Contains(notInherited, s.Key) {
 			s.Copy(&cfg, &defaults)
@@ -62,7 +63,9 @@ func (d Dir) Inherit(first config.Config, flags map[string]string) (config.Confi
 		node = "embedded"
 	}
 	if _, otherAPI := flags["ipfs.api"]; node != first.IPFS.Node || otherAPI {
-		cfg.IPFS.API, cfg.IPFS.Auth, cfg.IPFS.ID = "", "", ""
+		cfg.IPFS.API = ""
+		cfg.IPFS.Auth = ""
+		cfg.IPFS.ID = ""
 	}
 
 	cfg.IPFS.Node = node

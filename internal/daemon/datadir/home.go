@@ -237,11 +237,13 @@ func (d Dir) VacantFor(id identity.ClusterID) Dir {
 		}
 
 		madeFor, _ := os.ReadFile(dir.Path(FurtherFile))
-		known, evicted := string(madeFor) == string(id), false
+		known := string(madeFor) == string(id)
+		evicted := false
 		entries, _ := os.ReadDir(dir.Path("clusters"))
 		for _, e := range entries {
 			if strings.HasPrefix(e.Name(), string(id)) {
-				known, evicted = true, evicted || disk.Exists(dir.Path("clusters", e.Name(), EvictedFile))
+				known = true
+				evicted = evicted || disk.Exists(dir.Path("clusters", e.Name(), EvictedFile))
 			}
 		}
 

@@ -75,7 +75,10 @@ func (c Cluster) BeginAgain(f *identity.Founding, key identity.Key) error {
 		return err
 	}
 
-	files["joining"], files[TicketFile], files["peers"], files["addresses"] = nil, ticket, peers, peers
+	files["joining"] = nil
+	files[TicketFile] = ticket
+	files["peers"] = peers
+	files["addresses"] = peers
 	for name, content := range files {
 		if err := disk.WriteFile(c.Path(name), content); err != nil {
 			return err

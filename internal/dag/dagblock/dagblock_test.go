@@ -157,7 +157,8 @@ func TestOddBlocksTakeLittleMemory(t *testing.T) {
 		"empty maps in JSON":    {cid.DagJSON, "[" + strings.Repeat("{},", n) + "0]", 20},
 		"deep nesting, in JSON": {cid.DagJSON, strings.Repeat("[", n), 5},
 	} {
-		k, data := cidOf(row.codec), []byte(row.data)
+		k := cidOf(row.codec)
+		data := []byte(row.data)
 		got := allocated(func() {
 			_, _ = dagblock.Links(k, data)
 			_, _ = dagblock.Decode(k, data)

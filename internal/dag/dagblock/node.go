@@ -97,7 +97,8 @@ func (o Opaque) Links() (links []*ipld.Link) {
 func (o Opaque) ResolveLink(path []string) (link *ipld.Link, rest []string, err error) {
 	err = eachLink(o.Cid(), o.RawData(), func(to cid.Cid, l rawLink) bool {
 		if beginsWith(path, l.path) {
-			link, rest = &ipld.Link{Cid: to}, path[len(l.path):]
+			link = &ipld.Link{Cid: to}
+			rest = path[len(l.path):]
 		}
 		return link == nil
 	})

@@ -238,7 +238,8 @@ type item struct {
 func nextItem(data []byte) (it item, rest []byte, err error) {
 	it.major, it.count, data, err = nextHead(data)
 	if err == nil && it.major == cborTag {
-		it.hasTag, it.tag = true, it.count
+		it.hasTag = true
+		it.tag = it.count
 		it.major, it.count, data, err = nextHead(data)
 	}
 

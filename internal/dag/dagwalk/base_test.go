@@ -30,7 +30,8 @@ func newGraph() *graph { return &graph{blocks: map[cid.Cid]block{}} }
 
 // put adds a block, and returns a link to it with the true size.
 func (g *graph) put(content string, size uint64, links ...pinset.Link) pinset.Link {
-	text, total := []byte(content), size
+	text := []byte(content)
+	total := size
 	for _, l := range links {
 		text = append(text, l.CID.Bytes()...)
 		total += l.Size
@@ -87,13 +88,15 @@ func TestAddedIsNeverTooLow(t *testing.T) {
 	} {
 		for i := range tiertest.Pick(t, 1000, 10_000) {
 			g, root, base := randomPair(r, declare)
-			all, old := g.below(root, map[cid.Cid]bool{}), g.below(base, map[cid.Cid]bool{})
+			all := g.below(root, map[cid.Cid]bool{})
+			old := g.below(base, map[cid.Cid]bool{})
 			var least, most uint64
 			var newBlock cid.Cid
 			for k := range maps.Keys(all) {
 				most += g.blocks[k].size
 				if !old[k] {
-					least, newBlock = least+g.blocks[k].size, k
+					least = least + g.blocks[k].size
+					newBlock = k
 				}
 			}
 
@@ -131,7 +134,9 @@ func TestAddedReadsLittleOfALargeBase(t *testing.T) {
 		return named(g.put("", 5000, photos...))
 	}
 
-	a, b, c := album("a", photo("1", 1000)), album("b", photo("2", 1000)), album("c", photo("3", 1000))
+	a := album("a", photo("1", 1000))
+	b := album("b", photo("2", 1000))
+	c := album("c", photo("3", 1000))
 	base := g.put("", 200, a, b, c)
 	for _, tc := range []struct {
 		name string

@@ -44,7 +44,8 @@ func Diff(ctx context.Context, before, after Tree) (pinset.FileChanges, error) {
 		return pinset.FileChanges{}, err
 	}
 
-	added, changed := Contents{}, Contents{}
+	added := Contents{}
+	changed := Contents{}
 	added.Add(d.Added)
 	changed.Add(d.Changed)
 	c := pinset.FileChanges{Added: uint64(len(d.Added)), Changed: uint64(len(d.Changed))}

@@ -112,7 +112,9 @@ func (d *Losses) compare(ctx context.Context, old, next link, at level) (*change
 	d.changes[pair] = c
 	if before.entries == nil || after.entries == nil {
 		if before.content != after.content { // otherwise only the date or the mode has changed
-			c.gone, c.replaced, d.added = []link{old}, next.size, append(d.added, next)
+			c.gone = []link{old}
+			c.replaced = next.size
+			d.added = append(d.added, next)
 		}
 		return c, nil
 	}
@@ -169,7 +171,8 @@ func (d *Losses) notePresent(ctx context.Context, k cid.Cid, at level) error {
 
 // Total adds up what the old tree has lost.
 func (d *Losses) Total(ctx context.Context) (Loss, error) {
-	d.lost, d.missing = map[*change]Loss{}, map[cid.Cid]Loss{}
+	d.lost = map[*change]Loss{}
+	d.missing = map[cid.Cid]Loss{}
 	if d.top == nil {
 		return Loss{}, nil
 	}

@@ -31,7 +31,8 @@ func TestWalksRefuseEndlessLinks(t *testing.T) {
 			if visits > row.most {
 				return nil, pinset.NotFound("the walk goes on")
 			}
-			links, digest := make([]pinset.Link, row.width), make([]byte, row.length)
+			links := make([]pinset.Link, row.width)
+			digest := make([]byte, row.length)
 			for i := range links {
 				made++
 				binary.BigEndian.PutUint64(digest, made)

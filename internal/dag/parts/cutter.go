@@ -186,7 +186,8 @@ func (c *Cutter) pass(made []Part) error {
 
 // list adds a part to the manifest, and its own block to the index.
 func (c *Cutter) list(l Listing, block Entry) error {
-	c.listed, c.emitted[l.CID] = append(c.listed, l), true
+	c.listed = append(c.listed, l)
+	c.emitted[l.CID] = true
 	if l.Index {
 		return nil
 	}

@@ -20,11 +20,13 @@ import (
 
 // cutTree imports 40 folders of 50 files, of which some are edited, and cuts them as `add` does.
 func cutTree(t testing.TB, parent pinset.Pin, layout pinset.Layout, edited func(n int) bool) (root cid.Cid, made []Part, blocks map[string][]byte) {
-	folders, blocks := map[string]files.Node{}, map[string][]byte{}
+	folders := map[string]files.Node{}
+	blocks = map[string][]byte{}
 	for d := range 40 {
 		folder := map[string]files.Node{}
 		for n := 50 * d; n < 50*(d+1); n++ {
-			data, seed := make([]byte, 8<<10), [32]byte{byte(n), byte(n >> 8)}
+			data := make([]byte, 8<<10)
+			seed := [32]byte{byte(n), byte(n >> 8)}
 			if edited(n) {
 				seed[2] = 1
 			}
@@ -97,14 +99,16 @@ func fetchedPercent(t testing.TB, raid pinset.Raid, layout pinset.Layout) float6
 		members = append(members, allocation.Member{ID: peer.ID(fmt.Sprint(i)), Cap: 1000})
 	}
 
-	view, held := allocation.NewView(members, allocation.Policy{}), map[string]bool{}
+	view := allocation.NewView(members, allocation.Policy{})
+	held := map[string]bool{}
 	fetch := func(made []Part) (bytes uint64) {
 		for _, p := range made {
 			placed := view.Allocate(allocation.ItemOf(p.Pin(parent), 0))
 			for _, id := range placed.Holders[:placed.Required] { // without the extra copies of the index
 				for _, e := range p.Entries {
 					if key := string(id) + e.CID.KeyString(); !held[key] {
-						held[key], bytes = true, bytes+e.Size
+						held[key] = true
+						bytes = bytes + e.Size
 					}
 				}
 			}
@@ -132,7 +136,9 @@ func BenchmarkNewVersion(b *testing.B) {
 
 func TestOnlyBlocksThatWereReadGetRawCIDs(t *testing.T) {
 	for _, raid := range []pinset.Raid{0, 2<<8 | 1} {
-		leaf, liar, root := merkledag.NodeWithData([]byte("leaf")), new(merkledag.ProtoNode), new(merkledag.ProtoNode)
+		leaf := merkledag.NodeWithData([]byte("leaf"))
+		liar := new(merkledag.ProtoNode)
+		root := new(merkledag.ProtoNode)
 		_ = liar.AddNodeLink("", leaf)
 		_ = root.AddRawLink("a", &ipld.Link{Cid: leaf.Cid()})
 		_ = root.AddRawLink("b", &ipld.Link{Cid: liar.Cid(), Size: uint64(len(liar.RawData()))})

@@ -50,7 +50,8 @@ func withoutSome(r *rand.Rand, blocks map[string][]byte, root cid.Cid) map[strin
 
 func TestManifestCoversADAGWithHoles(t *testing.T) {
 	for seed := range uint64(100) {
-		r, all := rand.New(rand.NewPCG(seed, 0)), map[string][]byte{}
+		r := rand.New(rand.NewPCG(seed, 0))
+		all := map[string][]byte{}
 		root := randomDAG(r, 5, all)
 		living := withoutSome(r, all, root)
 		quick := withoutSome(r, living, root)
@@ -73,7 +74,8 @@ func TestManifestCoversADAGWithHoles(t *testing.T) {
 		// The parts keep what a whole pin would keep: now, and when the holes turn up.
 		for _, existing := range []map[string][]byte{living, all} {
 			maps.Copy(existing, made)
-			whole, inParts := map[string]bool{}, map[string]bool{}
+			whole := map[string]bool{}
+			inParts := map[string]bool{}
 			reach(t, existing, root, whole)
 			for _, l := range listed {
 				reach(t, existing, l.CID, inParts)

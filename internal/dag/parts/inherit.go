@@ -269,7 +269,8 @@ func (c *Cutter) succeed(old *oldPart) error {
 	for i, l := range links {
 		if old.stays[i] {
 			e := old.held[i]
-			e.CID, e.Size = l.Cid, l.Size
+			e.CID = l.Cid
+			e.Size = l.Size
 			entries = append(entries, e)
 		}
 	}

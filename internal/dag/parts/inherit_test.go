@@ -178,7 +178,8 @@ func TestNoVersionLosesABlock(t *testing.T) {
 			versions := [][]Listing{nil}
 			for range 15 {
 				last := versions[max(0, len(versions)-1-a.r.IntN(3))]
-				a.lost, a.unreadable = map[cid.Cid]bool{}, map[cid.Cid]bool{}
+				a.lost = map[cid.Cid]bool{}
+				a.unreadable = map[cid.Cid]bool{}
 				a.heldLimit = 20_000 * a.r.IntN(2)
 				for _, l := range last {
 					a.lost[l.CID] = a.r.IntN(4) == 0

@@ -60,7 +60,8 @@ func Loaded(entries []Entry) ([]Entry, error) {
 		}
 		g.Go(func() error {
 			data, err := e.Load()
-			entries[i].Data, entries[i].Load = data, nil
+			entries[i].Data = data
+			entries[i].Load = nil
 			return err
 		})
 	}
@@ -166,7 +167,9 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 
 	p.Replication, p.Include = parent.PlainCopies()
 	if l.Shard > 0 {
-		p.Raid, p.Replication, p.Include = parent.Raid, pinset.Replication{Min: 1, Max: 1}, nil
+		p.Raid = parent.Raid
+		p.Replication = pinset.Replication{Min: 1, Max: 1}
+		p.Include = nil
 	}
 	return p
 }

@@ -119,7 +119,8 @@ func (p *Prior) hasLeaf(l *ipld.Link) bool {
 
 // lazyLeaf returns the entry for a link for which hasLeaf is true.
 func lazyLeaf(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) Entry {
-	k, size := l.Cid, l.Size
+	k := l.Cid
+	size := l.Size
 	return Entry{CID: k, Size: size, Load: func() ([]byte, error) {
 		nd, err := dag.Get(ctx, k)
 		if err != nil {

@@ -192,7 +192,8 @@ func TestRebuildReadsOnlyWhatItNeeds(t *testing.T) {
 	d.lose(0)
 	d.lose(1)
 	sources := d.sources()
-	sources[0].Unlikely, sources[1].Unlikely = true, true
+	sources[0].Unlikely = true
+	sources[1].Unlikely = true
 	_, err := Rebuild(pinset.UsualRaid, 5, parity, sources)
 	if pinset.KindOf(err) != pinset.KindNotFound || d.loaded.Load() > 0 {
 		t.Errorf("a lost stripe has cost %d bytes: %v", d.loaded.Load(), err)

@@ -62,7 +62,8 @@ func encodeStripe(p Part, raid pinset.Raid) ([]Part, error) {
 // outlineStripe is like encodeStripe, but needs no data. The data shards are the same. The parity
 // shards link to wrong CIDs, so only their sizes are right.
 func outlineStripe(p Part, raid pinset.Raid) ([]Part, error) {
-	runs, standIn := divide(p.Entries, raid), rawEntry(nil).CID
+	runs := divide(p.Entries, raid)
+	standIn := rawEntry(nil).CID
 	length := shardLength(runs)
 	for i := raid.Data(); i < raid.Shards(); i++ {
 		for offset := uint64(0); offset < length; offset += parityBlock {
@@ -84,7 +85,8 @@ func newShards(p Part, raid pinset.Raid, runs [][]Entry) (shards []Part, err err
 	shards = make([]Part, len(runs))
 	for i := 0; i < len(runs) && err == nil; i++ {
 		shards[i], err = newPart(runs[i], fmt.Sprintf(shardLabel, i+1, raid, p.CID))
-		shards[i].Place, shards[i].Shard = p.Place, uint8(i+1)
+		shards[i].Place = p.Place
+		shards[i].Shard = uint8(i + 1)
 	}
 	return shards, err
 }
@@ -92,10 +94,13 @@ func newShards(p Part, raid pinset.Raid, runs [][]Entry) (shards []Part, err err
 // divide returns the entries of each shard. Those of the data shards have nearly the same total
 // size, and the others are empty.
 func divide(entries []Entry, raid pinset.Raid) [][]Entry {
-	runs, total, offset := make([][]Entry, raid.Shards()), sizeOf(entries), uint64(0)
+	runs := make([][]Entry, raid.Shards())
+	total := sizeOf(entries)
+	offset := uint64(0)
 	for _, e := range entries {
 		i := (offset + e.Size/2) * uint64(raid.Data()) / (total + 1)
-		runs[i], offset = append(runs[i], e), offset+e.Size
+		runs[i] = append(runs[i], e)
+		offset = offset + e.Size
 	}
 	return runs
 }

@@ -230,7 +230,9 @@ func (o *outline) walk(ctx context.Context, remnant, root cid.Cid) error {
 	if err != nil {
 		return err
 	}
-	o.kept, o.reached, o.queued = dagwalk.Set{}, dagwalk.Set{}, dagwalk.Set{}
+	o.kept = dagwalk.Set{}
+	o.reached = dagwalk.Set{}
+	o.queued = dagwalk.Set{}
 	o.kinds = map[cid.Cid]kind{}
 	for _, k := range links {
 		o.kept.Visit(k)
@@ -285,7 +287,8 @@ func (o *outline) open(ctx context.Context, e entry) error {
 	if err != nil {
 		return err
 	}
-	kind, prefix := file, 0
+	kind := file
+	prefix := 0
 	if o.onGap != nil {
 		kind, prefix = kindOf(e.cid, data)
 		o.kinds[e.cid] = kind
@@ -299,7 +302,8 @@ func (o *outline) open(ctx context.Context, e entry) error {
 	for _, l := range links {
 		below := entry{cid: pinset.V1(l.CID), name: e.name, isInside: true, isListed: e.isListed || kind == file}
 		if !below.isListed && len(l.Name) > prefix {
-			below.name, below.isInside = &name{e.name, l.Name[prefix:]}, false
+			below.name = &name{e.name, l.Name[prefix:]}
+			below.isInside = false
 		}
 		if err := o.reach(below); err != nil {
 			return err

@@ -119,7 +119,8 @@ func TestRemnantCountsAndNamesWhatIsMissing(t *testing.T) {
 
 func TestSameBlocksGiveTheSameRemnant(t *testing.T) {
 	a := newArchive(t)
-	first, second := a.without(a.root.Cid(), a.small[0]), a.without(pinset.V1(a.root.Cid()), a.small[0])
+	first := a.without(a.root.Cid(), a.small[0])
+	second := a.without(pinset.V1(a.root.Cid()), a.small[0])
 	if first.Root != second.Root || len(first.Blocks) != 3 {
 		t.Errorf("got %s with %d blocks, and %s", first.Root, len(first.Blocks), second.Root)
 	}

@@ -82,7 +82,8 @@ func nameItems(dir *targetDir, source Source, pins iter.Seq2[pinset.Pin, error])
 		}
 	}
 
-	taken, listed := map[string]bool{RecordName: true}, map[string]bool{}
+	taken := map[string]bool{RecordName: true}
+	listed := map[string]bool{}
 	for _, name := range names {
 		taken[strings.ToLower(name)] = true
 	}
@@ -96,7 +97,8 @@ func nameItems(dir *targetDir, source Source, pins iter.Seq2[pinset.Pin, error])
 		from := p.CID.String()
 		if groups, ok := source.(groupingSource); ok {
 			if folder, name, isInside := groups.FolderOf(p); isInside {
-				from, p.Name = folder, name
+				from = folder
+				p.Name = name
 			}
 		}
 
@@ -108,12 +110,14 @@ func nameItems(dir *targetDir, source Source, pins iter.Seq2[pinset.Pin, error])
 		for n := 0; names[id] == ""; n++ {
 			name := itemName(p.Name, from, n)
 			if _, err := dir.Lstat(name); err != nil && !taken[strings.ToLower(name)] {
-				names[id], taken[strings.ToLower(name)] = name, true
+				names[id] = name
+				taken[strings.ToLower(name)] = true
 			}
 		}
 
 		if !listed[id] {
-			listed[id], entries = true, append(entries, entry{from: from, dir: dir, name: names[id], mask: maskFor(p.Rescued)})
+			listed[id] = true
+			entries = append(entries, entry{from: from, dir: dir, name: names[id], mask: maskFor(p.Rescued)})
 		}
 	}
 
@@ -132,7 +136,8 @@ func itemName(name, id string, attempt int) string {
 	if attempt == 0 {
 		return name
 	}
-	extension, tag := path.Ext(name), portable(id[max(len(id)-8, 0):])
+	extension := path.Ext(name)
+	tag := portable(id[max(len(id)-8, 0):])
 	if attempt > 1 {
 		tag += fmt.Sprint(" ", attempt)
 	}

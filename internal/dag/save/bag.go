@@ -52,9 +52,11 @@ func Bag(ctx context.Context, from, to string, o Options, fill Func) (Result, er
 	if err != nil {
 		return Result{}, err
 	}
-	o.bag, o.IntoExisting = b, true
+	o.bag = b
+	o.IntoExisting = true
 	result, err := fill(filepath.Join(b.dir, "data"), o)
-	result.Path, result.Links = to, len(b.links)
+	result.Path = to
+	result.Links = len(b.links)
 	if err != nil || len(result.Problems) > 0 {
 		return result, err
 	}
@@ -120,14 +122,17 @@ func (b *bag) finish(ctx context.Context) error {
 		return err
 	}
 
-	tags["manifest-sha256.txt"], tags["manifest-sha512.txt"] = payload.sha256, payload.sha512
-	tags["bag-info.txt"], tags["bagit.txt"] = b.info(payload), []byte(bagDeclaration)
+	tags["manifest-sha256.txt"] = payload.sha256
+	tags["manifest-sha512.txt"] = payload.sha512
+	tags["bag-info.txt"] = b.info(payload)
+	tags["bagit.txt"] = []byte(bagDeclaration)
 	var ofTags manifests
 	for _, name := range slices.Sorted(maps.Keys(tags)) {
 		_ = ofTags.add(name, bytes.NewReader(tags[name])) // cannot fail for data in memory
 	}
 
-	tags["tagmanifest-sha256.txt"], tags["tagmanifest-sha512.txt"] = ofTags.sha256, ofTags.sha512
+	tags["tagmanifest-sha256.txt"] = ofTags.sha256
+	tags["tagmanifest-sha512.txt"] = ofTags.sha512
 	tags[b.record()] = tags["bagit.txt"]
 	delete(tags, "bagit.txt")
 	for name, text := range tags {
@@ -184,7 +189,8 @@ func (b *bag) readPayload(ctx context.Context) (m manifests, err error) {
 // checkNoOthers finds files that somebody else has put into the payload, and those of an item that
 // was removed between two runs. It compares numbers first, because some disks change the spelling of names.
 func (b *bag) checkNoOthers() error {
-	found, other := 0, ""
+	found := 0
+	other := ""
 	err := filepath.WalkDir(b.path("data"), func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err

@@ -30,7 +30,8 @@ func bagOf(t *testing.T, source tree, to string) (Result, error) {
 }
 
 func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
-	source, to := oddTree(t), filepath.Join(t.TempDir(), "bag")
+	source := oddTree(t)
+	to := filepath.Join(t.TempDir(), "bag")
 	isBag := func() bool { return exists(to+"/bagit.txt") || exists(to+"/manifest-sha256.txt") }
 	source[2].lost = 3
 	if r, err := bagOf(t, source, to); err != nil || len(r.Problems) != 1 || isBag() {
@@ -71,7 +72,8 @@ func TestBagIsWrittenOnlyWhenComplete(t *testing.T) {
 }
 
 func TestSha256sumAcceptsTheList(t *testing.T) {
-	source, to := oddTree(t), filepath.Join(t.TempDir(), "copy")
+	source := oddTree(t)
+	to := filepath.Join(t.TempDir(), "copy")
 	if _, err := One(t.Context(), source, "top", to, Options{}); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +96,8 @@ func TestSha256sumAcceptsTheList(t *testing.T) {
 	}
 
 	check := exec.Command("sha256sum", "--check", "--strict")
-	check.Dir, check.Stdin = to, strings.NewReader(list)
+	check.Dir = to
+	check.Stdin = strings.NewReader(list)
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("sha256sum --check: %v\n%s", err, out)
 	}

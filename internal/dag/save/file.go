@@ -261,7 +261,8 @@ func (w *sparseWriter) nextRun(p []byte) (n int, isZero bool) {
 		if n > 0 && hasOnlyZeros != isZero {
 			break
 		}
-		n, isZero = n+length, hasOnlyZeros
+		n = n + length
+		isZero = hasOnlyZeros
 	}
 	return n, isZero
 }

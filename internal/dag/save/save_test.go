@@ -107,7 +107,8 @@ func TestGetSavesWhatExistsAndContinues(t *testing.T) {
 	disktest.NeedSymlinks(t)
 	to := filepath.Join(t.TempDir(), "saved")
 	data := tree{dir("x", 0), file("x/cut", 0o444), file("x/gone", 0), file("x/whole", 0), symlink("x/l", "whole")}
-	data[1].lost, data[2].Missing = 3, true
+	data[1].lost = 3
+	data[2].Missing = true
 	r, err := One(t.Context(), data, "x", to, Options{})
 	problems := r.Problems
 	switch {
@@ -128,7 +129,10 @@ func TestGetSavesWhatExistsAndContinues(t *testing.T) {
 		t.Errorf("other data into the same directory: %v", err)
 	}
 
-	data[1].lost, data[1].from, data[2].Missing, data[3].from = 0, 3, false, 100
+	data[1].lost = 0
+	data[1].from = 3
+	data[2].Missing = false
+	data[3].from = 100
 	if err := unpack(t, to, data...); err != nil || namesIn(to) != "cut,gone,l,whole" {
 		t.Fatalf("saved %s, error %v", namesIn(to), err)
 	}
@@ -150,7 +154,8 @@ func TestGetAllGivesEachItemItsOwnName(t *testing.T) {
 	var pins []pinset.Pin
 	for i, name := range []string{"a.txt", "A.txt", "../up", "mine", "lost"} {
 		k, _ := cid.Prefix{Version: 1, Codec: cid.Raw, MhType: 0x12, MhLength: -1}.Sum([]byte{byte(i)})
-		data, pins = append(data, file(k.String(), 0)), append(pins, pinset.Pin{CID: k, Name: name}, pinset.Pin{CID: k, Owner: "alice"})
+		data = append(data, file(k.String(), 0))
+		pins = append(pins, pinset.Pin{CID: k, Name: name}, pinset.Pin{CID: k, Owner: "alice"})
 	}
 
 	all := func(yield func(pinset.Pin, error) bool) {
@@ -269,7 +274,8 @@ func (c carData) CAR(context.Context, string) (io.ReadCloser, error) {
 }
 
 func TestIncompleteCARIsKeptUnderAnotherName(t *testing.T) {
-	to, lost := t.TempDir(), pinset.NotFound("lost")
+	to := t.TempDir()
+	lost := pinset.NotFound("lost")
 	incomplete := "x.incomplete-" + pathTag("x") + ".car"
 	for _, run := range []struct {
 		data          carData

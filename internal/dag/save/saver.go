@@ -373,7 +373,8 @@ func (s *saver) openDir(e *entry) (*targetDir, error) {
 	case !st.IsDir():
 		err = errOtherKind
 	case e.only != nil: // the directory stays as it is
-		e.Mode, e.ModTime = 0, time.Time{}
+		e.Mode = 0
+		e.ModTime = time.Time{}
 	case e.Mode != 0 && st.Mode()&0o700 != 0o700:
 		_ = e.dir.Chmod(name, st.Mode()|0o700) // if this fails, the directory may still have all files
 	}
@@ -441,7 +442,9 @@ func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
 		if err = listErr; err != nil {
 			break
 		}
-		child.dir, child.repeats, child.mask = dir, e.repeats, e.mask
+		child.dir = dir
+		child.repeats = e.repeats
+		child.mask = e.mask
 		switch {
 		case !isFileName(child.name):
 			s.fail(child, errors.New("this is not a valid file name"))

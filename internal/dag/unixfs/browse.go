@@ -82,10 +82,12 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 		s := search{browser: b, dag: dag, words: words}
 		s.folder(searching, "", links, 0, 0)
 		cancel()
-		links, p.Incomplete = s.found, p.Incomplete || s.incomplete
+		links = s.found
+		p.Incomplete = p.Incomplete || s.incomplete
 	}
 
-	p.Offset, p.Total = min(q.Offset, len(links)), len(links)
+	p.Offset = min(q.Offset, len(links))
+	p.Total = len(links)
 	if i := slices.IndexFunc(links, func(l *ipld.Link) bool { return l.Name == q.At }); i >= 0 && q.At != "" {
 		p.Offset = i - i%q.Limit
 	}
@@ -142,7 +144,8 @@ var (
 // sortKey ignores case, and puts 9 before 10. Only an entry's own block says whether it is a
 // folder, so names without an extension come first instead.
 func sortKey(name string) string {
-	name, group := fold(name[:min(len(name), maxSortedName)]), "0"
+	name = fold(name[:min(len(name), maxSortedName)])
+	group := "0"
 	if anyExtension.MatchString(gopath.Ext(name)) {
 		group = "1"
 	}

@@ -52,7 +52,8 @@ func (m *blockMap) add(paths ...string) cid.Cid {
 }
 
 func folderOf(paths []string) files.Node {
-	entries, below := map[string]files.Node{}, map[string][]string{}
+	entries := map[string]files.Node{}
+	below := map[string][]string{}
 	for _, p := range paths {
 		if dir, rest, ok := strings.Cut(p, "/"); ok {
 			below[dir] = append(below[dir], rest)
@@ -90,7 +91,9 @@ func photos(n int) (names []string) {
 }
 
 func TestPageOfTenThousandPhotosReadsOnlyItsOwnFiles(t *testing.T) {
-	m, b, all := newBlockMap(t), unixfs.NewBrowser(), photos(10_000)
+	m := newBlockMap(t)
+	b := unixfs.NewBrowser()
+	all := photos(10_000)
 	root := m.add(all...)
 	if p, names := m.page(b, root, unixfs.PageQuery{Limit: 60}); p.Total != 10_000 || !slices.Equal(names, all[:60]) || m.fileReads.Load() != 60 {
 		t.Errorf("%q of %d, after reading %d files", names, p.Total, m.fileReads.Load())
@@ -131,7 +134,8 @@ func TestOrderAndSearch(t *testing.T) {
 
 // Each result repeats the names of all folders above it, and a member can make these very long.
 func TestSearchLeavesOutEndlessPaths(t *testing.T) {
-	m, folder := newBlockMap(t), strings.Repeat("x", 100_000)+"/"
+	m := newBlockMap(t)
+	folder := strings.Repeat("x", 100_000) + "/"
 	root := m.add(strings.Repeat(folder, 3)+"a.jpg", "b/a.jpg")
 	if p, names := m.page(unixfs.NewBrowser(), root, unixfs.PageQuery{Limit: 10, Search: "a.jpg"}); !p.Incomplete || !slices.Equal(names, []string{"b/a.jpg"}) {
 		t.Errorf("%.20q, incomplete: %v", names, p.Incomplete)
@@ -162,7 +166,9 @@ func TestEditor(t *testing.T) {
 			return m.add(more...)
 		}
 
-		e, root, base := unixfs.NewEditor(m.dag()), folder(row.before, row.more...), cid.Undef
+		e := unixfs.NewEditor(m.dag())
+		root := folder(row.before, row.more...)
+		base := cid.Undef
 		if row.base != "" {
 			base = folder(row.base)
 		}

@@ -160,7 +160,8 @@ func (e *Editor) mergeEntry(ctx context.Context, dir uio.Directory, path string,
 		return err
 	}
 
-	name, extension := l.Name, gopath.Ext(l.Name)
+	name := l.Name
+	extension := gopath.Ext(l.Name)
 	for n := 2; ; n++ {
 		existing, err := find(ctx, dir, name)
 		switch {

@@ -158,7 +158,9 @@ func (f *File) Seek(offset int64, whence int) (int64, error) {
 	if uint64(offset) != f.offset {
 		f.offset = uint64(offset)
 		f.sought = true
-		f.data, f.path, f.err = nil, nil, nil
+		f.data = nil
+		f.path = nil
+		f.err = nil
 	}
 	return offset, nil
 }
@@ -241,7 +243,8 @@ func (f *File) step() error {
 	next := b.children[0]
 	if f.skip >= next.size {
 		f.skip -= next.size
-		b.children, b.fetches = b.children[1:], b.fetches[min(1, len(b.fetches)):]
+		b.children = b.children[1:]
+		b.fetches = b.fetches[min(1, len(b.fetches)):]
 		return nil
 	}
 
@@ -250,7 +253,8 @@ func (f *File) step() error {
 	}
 	f.fetchAhead(b)
 	got := <-b.fetches[0]
-	b.children, b.fetches = b.children[1:], b.fetches[1:]
+	b.children = b.children[1:]
+	b.fetches = b.fetches[1:]
 	if got.err != nil {
 		return fmt.Errorf("read at byte %d: %w", f.offset, got.err)
 	}

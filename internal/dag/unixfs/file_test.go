@@ -64,7 +64,8 @@ func (b *farBlocks) raw(data string) piece {
 }
 
 func (b *farBlocks) file(pieces ...piece) piece {
-	fsn, nd := boxofs.NewFSNode(boxofs.TFile), new(merkledag.ProtoNode)
+	fsn := boxofs.NewFSNode(boxofs.TFile)
+	nd := new(merkledag.ProtoNode)
 	for _, p := range pieces {
 		fsn.AddBlockSize(p.size)
 		b.check(nd.AddNodeLink("", p.Node))

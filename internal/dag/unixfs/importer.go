@@ -47,7 +47,8 @@ func NewImporter(opts pinset.AddOptions, report func(pinset.Added) error) (*Impo
 		return nil, pinset.Invalid("CID version %d: use 0 or 1", opts.CIDVersion)
 	}
 	if hash := opts.Layout.Hash; hash != 0 {
-		prefix.MhType, prefix.MhLength = hash, -1
+		prefix.MhType = hash
+		prefix.MhLength = -1
 	}
 
 	im := &Importer{opts: opts, report: report, builder: prefix, rawLeaves: opts.CIDVersion > 0}
@@ -69,7 +70,8 @@ func (im *Importer) EachRoot(dir files.Directory, add func(name string, f files.
 	if im.opts.Wrap {
 		return add("", dir)
 	}
-	entries, empty := dir.Entries(), true
+	entries := dir.Entries()
+	empty := true
 	for entries.Next() {
 		empty = false
 		if err := add(entries.Name(), entries.Node()); err != nil {
@@ -143,7 +145,8 @@ func (im *Importer) addDir(ctx context.Context, path string, f files.Directory) 
 	dir.SetHAMTShardingSize(l.ShardAbove)
 	im.depth++
 	defer func() { im.depth-- }()
-	entries, names := f.Entries(), map[string]bool{}
+	entries := f.Entries()
+	names := map[string]bool{}
 	for entries.Next() {
 		if name := entries.Name(); name != "" && names[name] {
 			return nil, pinset.Invalid("two files have the name %q", gopath.Join(path, name))
@@ -204,7 +207,8 @@ func (im *Importer) addEntry(ctx context.Context, dir uio.Directory, path string
 // stat returns the file mode and modification time to store. Zero values are not stored.
 func (im *Importer) stat(f files.Node) (os.FileMode, time.Time) {
 	l := im.opts.Layout
-	mode, mtime := l.Mode, l.Mtime
+	mode := l.Mode
+	mtime := l.Mtime
 	if mode == 0 && l.KeepMode {
 		mode = f.Mode()
 	}

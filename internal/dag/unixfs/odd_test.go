@@ -35,13 +35,15 @@ func TestEndlessFoldersAreRefused(t *testing.T) {
 			return nd.EncodeProtobuf(false)
 		})
 	}
-	root, long := ft.EmptyDirNode().Cid(), strings.Repeat("n", 1<<20)
+	root := ft.EmptyDirNode().Cid()
+	long := strings.Repeat("n", 1<<20)
 
 	entry, err := unixfs.Open(t.Context(), endless(ft.FolderPBData(), long), root.String())
 	for depth := 0; err == nil && depth < 200; depth++ {
 		entries := entry.(files.Directory).Entries()
 		entries.Next()
-		entry, err = entries.Node(), entries.Err()
+		entry = entries.Node()
+		err = entries.Err()
 	}
 	if !errors.Is(err, dagblock.ErrTooLarge) {
 		t.Errorf("folders inside each other: %v", err)

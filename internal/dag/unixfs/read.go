@@ -129,13 +129,15 @@ type shards struct {
 
 // read adds some blocks. It reads them at the same time.
 func (s *shards) read(ctx context.Context, dag ipld.NodeGetter, ks []cid.Cid) error {
-	nodes, errs := make([]ipld.Node, len(ks)), make([]error, len(ks))
+	nodes := make([]ipld.Node, len(ks))
+	errs := make([]error, len(ks))
 	var reads sync.WaitGroup
 	for i, k := range ks {
 		reads.Go(func() {
 			nodes[i], errs[i] = dag.Get(ctx, k)
 			if errs[i] == nil && len(nodes[i].Links()) > maxShardLinks {
-				nodes[i], errs[i] = nil, errNoShard(k)
+				nodes[i] = nil
+				errs[i] = errNoShard(k)
 			}
 		})
 	}
@@ -182,7 +184,8 @@ func ForEachEntry(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node, f fun
 
 func forEachEntry(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node, depth int, f func(*ipld.Link) error) error {
 	fsn, err := unixfs.ExtractFSNode(nd)
-	links, isShard := nd.Links(), err == nil && fsn.Type() == unixfs.THAMTShard
+	links := nd.Links()
+	isShard := err == nil && fsn.Type() == unixfs.THAMTShard
 	if depth > 0 && (!isShard || len(links) > maxShardLinks) || depth > maxShardDepth {
 		return errNoShard(nd.Cid())
 	}
@@ -248,7 +251,8 @@ func Describe(l *pinset.Link, nd ipld.Node) bool {
 	if fsn.Type() == unixfs.TSymlink {
 		l.Target = string(fsn.Data())
 	}
-	l.Mode, l.ModTime = fsn.Mode().Perm(), fsn.ModTime()
+	l.Mode = fsn.Mode().Perm()
+	l.ModTime = fsn.ModTime()
 	return true
 }
 
@@ -291,7 +295,8 @@ func readEntryWithContent(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link
 		return out, err
 	}
 	if data, isWhole := wholeFile(nd); isWhole && len(data) <= maxListedContent {
-		out.Content, out.Size = append([]byte{}, data...), uint64(len(data))
+		out.Content = append([]byte{}, data...)
+		out.Size = uint64(len(data))
 	}
 	return out, nil
 }

@@ -123,7 +123,8 @@ func (r *replay) add(ctx context.Context, k cid.Cid, offset uint64) error {
 
 	for i, l := range links {
 		child := l.Cid
-		at, length := offset, file.BlockSize(i)
+		at := offset
+		length := file.BlockSize(i)
 		if r.inner[child] != nil {
 			err = r.add(ctx, child, at)
 		} else {

@@ -38,7 +38,8 @@ func checkReplay(t *testing.T, opts pinset.AddOptions, size int) {
 		}
 	}
 
-	path, data := filepath.Join(t.TempDir(), "file"), make([]byte, size)
+	path := filepath.Join(t.TempDir(), "file")
+	data := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	must(os.WriteFile(path, data, 0o600))
 	info, err := os.Stat(path)
@@ -62,7 +63,9 @@ func checkReplay(t *testing.T, opts pinset.AddOptions, size int) {
 	first, err := im.Import(t.Context(), sink, "file", Recorded(files.NewReaderStatFile(bytes.NewReader(data), info), func(inner [][]byte) { r.Inner = inner }))
 	must(err)
 	want := blocks
-	r.Root, r.Size, blocks = first.CID, first.Size, nil
+	r.Root = first.CID
+	r.Size = first.Size
+	blocks = nil
 	second, err := im.Import(t.Context(), sink, "file", Replayed(r))
 	must(err)
 	if second.CID != first.CID || second.Size != first.Size || !slices.EqualFunc(blocks, want, bytes.Equal) {

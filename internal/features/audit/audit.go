@@ -29,19 +29,22 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 	now := au.members.Now()
 	out := Audit{From: now.Add(-maxAge).UTC(), At: now.UTC()}
 	offline := au.members.Count().Offline
-	statusReports, rows := map[peer.ID][]*copies.StatusReport{}, map[peer.ID]int{}
+	statusReports := map[peer.ID][]*copies.StatusReport{}
+	rows := map[peer.ID]int{}
 	for _, m := range au.state.Authority().Members() {
 		row, current, err := au.auditStatusReports(ctx, m)
 		if err != nil {
 			return out, err
 		}
 		row.Online = !slices.Contains(offline, m.Peer)
-		statusReports[m.Peer], rows[m.Peer] = current, len(out.Members)
+		statusReports[m.Peer] = current
+		rows[m.Peer] = len(out.Members)
 		out.Members = append(out.Members, row)
 	}
 
 	view := au.reports.View()
-	sample, splitPins := sample{size: challenges}, splitLosses{}
+	sample := sample{size: challenges}
+	splitPins := splitLosses{}
 	for p, err := range au.state.Pins(ctx, "") {
 		if err != nil {
 			return out, err
@@ -112,7 +115,8 @@ func (au *Auditor) auditStatusReports(ctx context.Context, m identity.Record) (A
 		return row, nil, nil
 	}
 
-	row.LastReport, row.Refused = last.At, last.Refused
+	row.LastReport = last.At
+	row.Refused = last.Refused
 	var current []*copies.StatusReport
 	var incompleteSince time.Time
 	view := au.reports.View().Digest()
@@ -185,7 +189,8 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	t := Challenge{CID: p.pin.CID.String(), Peer: p.member, Name: name, PartOf: p.partOf}
 	var last cid.Cid
 	for k := p.pin.CID; k.Defined() && t.Error == ""; {
-		t.Blocks, last = t.Blocks+1, k
+		t.Blocks = t.Blocks + 1
+		last = k
 		block, err := au.cfg.Blocks.From(ctx, p.member, p.pin.CID, k)
 		if err != nil {
 			t.Error = pinset.Message(err)
@@ -207,7 +212,8 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	case au.reports.Covered(ctx, p.pin, p.member) || au.reports.Disputed(p.member, copies.ItemHash(p.pin.CID)):
 		au.openDispute(dispute{p.member, p.pin.CID, last})
 	default:
-		t.Inconclusive, t.Error = true, "since the request, this member has reported that it does not hold the item"
+		t.Inconclusive = true
+		t.Error = "since the request, this member has reported that it does not hold the item"
 	}
 	return t
 }

@@ -196,7 +196,8 @@ func TestChallengeFindsMissingBlocks(t *testing.T) {
 				t.Fatalf("challenges = %+v, want one", a.Tests)
 			}
 
-			got, m := a.Tests[0], accountOf(t, a, r.IDs.ID(1))
+			got := a.Tests[0]
+			m := accountOf(t, a, r.IDs.ID(1))
 			switch {
 			case got.Met != tc.met:
 				t.Errorf("Met = %v, want %v", got.Met, tc.met)
@@ -235,7 +236,8 @@ func TestChallengeAcceptsChangedStatusReport(t *testing.T) {
 func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
-		p, me := r.AddFile(0, 1), r.Peers[0]
+		p := r.AddFile(0, 1)
+		me := r.Peers[0]
 		r.Peers[1].Says()
 		want := func(when string, copies, findings int) {
 			t.Helper()

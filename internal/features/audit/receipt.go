@@ -144,7 +144,8 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 		return SignedReceipt{}, err
 	}
 
-	r.At, r.CID = now.Unix(), k
+	r.At = now.Unix()
+	r.CID = k
 	view := allocation.NewView(membership.AllocationInput(a))
 	if err := i.addPins(ctx, &r); err != nil {
 		return SignedReceipt{}, err
@@ -177,7 +178,8 @@ func (i Issuer) Issue(ctx context.Context, k cid.Cid, now time.Time, offline []p
 
 // begin returns a receipt with only the proof of who the members are.
 func (i Issuer) begin(a *identity.Authority, offline []peer.ID) (Receipt, error) {
-	steward, view := a.Steward(), allocation.NewView(membership.AllocationInput(a))
+	steward := a.Steward()
+	view := allocation.NewView(membership.AllocationInput(a))
 	r := Receipt{Version: receiptVersion, Founding: i.Founding.Marshal(), View: view.Digest(), Evidence: a.Evidence()}
 	if s := i.Store.Latest(steward); s != nil && s.View == r.View {
 		r.Steward = i.Store.LatestRaw(steward)

@@ -234,7 +234,8 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 			{"a pin made later", func(x *audit.Receipt) { x.Pins[0].By.Seq += 1000 }, "before the item"},
 			{"a policy made later", func(x *audit.Receipt) { x.PolicyBy = audit.Change{Author: r.IDs.ID(0), Seq: 1000} }, "before the policy"},
 			{"a size found later", func(x *audit.Receipt) {
-				x.Size, x.SizeBy = 1<<31, audit.Change{Author: r.IDs.ID(0), Seq: 1000}
+				x.Size = 1 << 31
+				x.SizeBy = audit.Change{Author: r.IDs.ID(0), Seq: 1000}
 			}, "before the item"},
 			{"another membership", func(x *audit.Receipt) { x.View[3] ^= 1 }, "do not match their checksum"},
 			{"a record left out", func(x *audit.Receipt) { x.Evidence = x.Evidence[1:] }, "do not match their checksum"},

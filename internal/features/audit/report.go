@@ -273,7 +273,9 @@ func (au *Auditor) askAll(ctx context.Context, a *identity.Authority, entries []
 	}
 
 	slices.Sort(ids)
-	answers, lists, offline := make([]answer, len(ids)), listsOf(entries), au.members.Offline()
+	answers := make([]answer, len(ids))
+	lists := listsOf(entries)
+	offline := au.members.Offline()
 	var g errgroup.Group
 	g.SetLimit(members.RequestLimit)
 	for i, id := range ids {
@@ -343,7 +345,8 @@ func (au *Auditor) addOwnKnowledge(ctx context.Context, a *answer, entries []ent
 		}
 	}
 
-	a.Failed, a.Reported = inPieces(failed), inPieces(reported)
+	a.Failed = inPieces(failed)
+	a.Reported = inPieces(reported)
 	if useLatest {
 		a.ReportedAt = toUnix(latest.At)
 	}

@@ -156,7 +156,8 @@ func TestChangedReportFailsItsCheck(t *testing.T) {
 		hold(r.Peers[1], repair.Condition{}, memberstest.CID(1))
 		r.Peers[0].Says()
 		doc := memberstest.Value(r.auditors[0].Report(t.Context(), memberstest.CID(1)))
-		text, page := string(memberstest.Value(json.Marshal(doc))), string(memberstest.Value(audit.Page(doc)))
+		text := string(memberstest.Value(json.Marshal(doc)))
+		page := string(memberstest.Value(audit.Page(doc)))
 		doc.Claims.Report.MayLose = 1
 		for _, tc := range []struct {
 			name, file string

@@ -31,7 +31,8 @@ func newReportSample(t *testing.T) *reportSample {
 	}
 
 	s.sign(1, r.Holders[1].Holder, func(inv *inventory) {
-		inv.Held[0].Read, inv.Damage = s.At-3600, []damagedCopy{{Found: s.At - 9000, Repaired: s.At - 7200}}
+		inv.Held[0].Read = s.At - 3600
+		inv.Damage = []damagedCopy{{Found: s.At - 9000, Repaired: s.At - 7200}}
 	})
 	return s
 }

@@ -40,7 +40,9 @@ func (splitLosses) add(list []LostPromise, p pinset.Pin, l LostPromise) []LostPr
 func (a splitLosses) name(lost []LostPromise, challenged []reportedPin) {
 	for i, l := range lost {
 		if p, ok := a[l.Owner]; ok {
-			lost[i].CID, lost[i].Pin, lost[i].Owner = p.CID.String(), p.Title(), p.Owner
+			lost[i].CID = p.CID.String()
+			lost[i].Pin = p.Title()
+			lost[i].Owner = p.Owner
 		}
 	}
 	for i, c := range challenged {

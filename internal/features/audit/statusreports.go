@@ -62,7 +62,8 @@ func JudgePin(statusReports []*copies.StatusReport, hash uint64, knewPin func(*c
 			v.Standing = Held
 		case v.Standing == Lost:
 		case !v.Promised.IsZero() && s.Except.IsKnown():
-			v.Standing, v.Lost = Lost, s.At
+			v.Standing = Lost
+			v.Lost = s.At
 		default:
 			v.Standing = Missing
 		}

@@ -59,7 +59,8 @@ func Verify(doc SignedReceipt, own *identity.Authority, steward peer.ID) (Receip
 	}
 
 	if len(out.Faults) == 0 {
-		out.Valid, out.ValidIfSteward = v.unconfirmed == nil, v.unconfirmed
+		out.Valid = v.unconfirmed == nil
+		out.ValidIfSteward = v.unconfirmed
 	}
 	return out, nil
 }
@@ -103,7 +104,8 @@ func verify(c identity.ClusterID, signed []byte, known trust) (*verification, er
 	if err != nil {
 		return v, err
 	}
-	v.Receipt, v.founding = r, f
+	v.Receipt = r
+	v.founding = f
 	v.checkIssuer(issuer, known)
 	v.checkPins()
 	v.checkHolders()

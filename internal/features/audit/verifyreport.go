@@ -115,7 +115,8 @@ func (t *tally) readAnswers(answers []answer) error {
 			return fmt.Errorf("%s is not a member, or the members are not sorted", a.Member)
 		}
 		w := &witness{node: m.IPFSPeer}
-		w.Peer, w.Name = m.Peer, m.Name
+		w.Peer = m.Peer
+		w.Name = m.Name
 		if err := t.readAnswer(w, a, lists); err != nil {
 			return fmt.Errorf("the inventory of %s: %w", m.Name, err)
 		}
@@ -132,7 +133,8 @@ func (t *tally) readAnswer(w *witness, a answer, lists [][]cid.Cid) error {
 		return errors.New("a position is invalid")
 	}
 	if len(a.Inventories) == 0 {
-		w.Standing, w.Signed = Silent, fromUnix(a.ReportedAt)
+		w.Standing = Silent
+		w.Signed = fromUnix(a.ReportedAt)
 		for _, i := range reported {
 			t.addHolding(w, heldCopy{Index: i})
 		}
@@ -159,7 +161,8 @@ func (t *tally) readAnswer(w *witness, a answer, lists [][]cid.Cid) error {
 
 // readInventory adds an inventory whose list begins at the given position.
 func (t *tally) readInventory(w *witness, inv inventory, offset uint32, failed []uint32) {
-	w.node, w.Signed = cmp.Or(inv.Node, w.node), fromUnix(inv.At)
+	w.node = cmp.Or(inv.Node, w.node)
+	w.Signed = fromUnix(inv.At)
 	if w.Signed.Sub(t.claims.At).Abs() > maxInventoryAge {
 		w.Standing = Stale
 	}

@@ -86,7 +86,8 @@ func TestEventsOfCluster(t *testing.T) {
 		stop()
 		var safe, lost []int // in each hour, and now
 		for _, s := range samples {
-			safe, lost = append(safe, s.Safe), append(lost, s.Lost)
+			safe = append(safe, s.Safe)
+			lost = append(lost, s.Lost)
 		}
 
 		if len(samples) != 27 || !slices.Equal(slices.Compact(safe), []int{1, 0, 1}) || !slices.Equal(slices.Compact(lost), []int{0, 1, 0}) {

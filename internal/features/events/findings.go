@@ -33,7 +33,8 @@ func (ev *Log) problemEvents(ctx context.Context) []health.Event {
 		}
 	}
 	if !slices.Equal(urgent, w.urgent) {
-		w.urgent, w.changed = urgent, now
+		w.urgent = urgent
+		w.changed = now
 	}
 
 	isRecent := func(at time.Time) bool { return now.Sub(at).Abs() < findingsInterval } // the clock can be set back
@@ -43,7 +44,8 @@ func (ev *Log) problemEvents(ctx context.Context) []health.Event {
 	w.looked = now
 
 	if notify := ev.cfg.Notify(); notify != w.notify {
-		w.notify, w.notifying = notify, now
+		w.notify = notify
+		w.notifying = now
 	}
 	return ev.cfg.Problems.News(ctx, func(severity health.Severity, made time.Time) bool {
 		return w.notify.wants(severity) && (made.Before(w.notifying) || now.Sub(made) > notifyFor)

@@ -38,7 +38,8 @@ func (ev *Log) eventState(ctx context.Context) State {
 
 	isDeaf := isolated || ev.members.Starting() // this peer then does not know who is offline
 	if a := ev.members.Authority(); a.IsMember(ev.self) {
-		s.Members, s.IsFounder = []Member{}, a.Founding().Founder() == ev.self
+		s.Members = []Member{}
+		s.IsFounder = a.Founding().Founder() == ev.self
 		s.NameOf = ev.members.NameOf
 		for _, m := range a.Members() {
 			if m.Peer != ev.self {
@@ -80,7 +81,8 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 		items[p.ItemKey()] = true
 	}
 
-	removed, expired := Change{Code: health.EventRemoved, By: e.Author}, Change{Code: health.EventExpired}
+	removed := Change{Code: health.EventRemoved, By: e.Author}
+	expired := Change{Code: health.EventExpired}
 	oldVersions := Change{Code: health.EventExpired, Followed: true}
 	for _, r := range e.Removed {
 		p, err := pinset.Check(r.Key, r.Value)

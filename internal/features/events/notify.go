@@ -87,7 +87,8 @@ func (n *notifier) setFailure(cfg Notify, err error) {
 	if n.failure == nil {
 		n.since = time.Now()
 	}
-	n.failure, n.failed = err, cfg
+	n.failure = err
+	n.failed = cfg
 }
 
 func (n *notifier) Health(cfg Notify) []health.Finding {
@@ -204,7 +205,8 @@ func eventEnv(e health.Event) (env []string) {
 func (ev *Log) watchMembers(ctx context.Context) error {
 	var before map[peer.ID]bool // whether each member was online; nil until this peer is a member
 	for wait.Sleep(ctx, 2*time.Second) == nil {
-		authority, offline := ev.members.Authority(), ev.members.Offline()
+		authority := ev.members.Authority()
+		offline := ev.members.Offline()
 		if !authority.IsMember(ev.members.ID()) {
 			continue
 		}

@@ -102,13 +102,15 @@ func TestFailedNotificationsAreRepeated(t *testing.T) {
 		}
 		healthtest.Raised(t, "notifications", whileFailing).Ended(n.Health(n.failed))
 
-		tries, answer = nil, http.ErrHandlerTimeout
+		tries = nil
+		answer = http.ErrHandlerTimeout
 		n.notify(t.Context(), config, event)
 		if took := time.Since(start); took < notifyFor || took > notifyFor+time.Hour || len(tries) > 200 {
 			t.Errorf("it gives up after %s and %d attempts", took, len(tries))
 		}
 
-		tries, answer = nil, errRejected
+		tries = nil
+		answer = errRejected
 		n.notify(t.Context(), config, health.Event{Time: time.Now(), Severity: health.Error})
 		n.notify(t.Context(), config, health.Event{Time: time.Now(), Severity: health.Info})
 		if len(tries) != 1 {

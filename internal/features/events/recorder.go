@@ -151,7 +151,8 @@ func (r *Recorder) Changed(now time.Time, c Change) {
 		return isSameKind && o.By == c.By && o.Files == nil
 	})
 	if i < 0 {
-		i, c.began = len(r.changes), now
+		i = len(r.changes)
+		c.began = now
 		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, Followed: c.Followed, began: now, seen: map[pinset.ItemKey]bool{}})
 	}
 
@@ -196,7 +197,9 @@ func (c Change) event(author string) health.Event {
 		e.Text = repairText(author, c)
 		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", shell.Text(">"), "report.html"))
 	default:
-		e.Text, e.Peer, e.Name = expiredText(list, c), "", ""
+		e.Text = expiredText(list, c)
+		e.Peer = ""
+		e.Name = ""
 	}
 	return e
 }
@@ -240,7 +243,8 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 }
 
 func (r *Recorder) add(ctx context.Context, now time.Time, e health.Event) error {
-	e.ID, e.Time = r.Latest().ID+1, now.UTC().Truncate(time.Second)
+	e.ID = r.Latest().ID + 1
+	e.Time = now.UTC().Truncate(time.Second)
 	for _, text := range []*string{&e.Text, &e.Detail, &e.Name} { // replace control characters, because names of members and pins can contain them
 		*text = strings.Join(strings.FieldsFunc(*text, unicode.IsControl), " ")
 	}

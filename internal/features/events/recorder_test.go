@@ -112,7 +112,8 @@ func TestFounderHearsOfTheFirstJoin(t *testing.T) {
 
 func TestChangesOfPinsAreCombined(t *testing.T) {
 	h := newHistory(t)
-	one, began := []health.EventItem{{CID: "a", Name: "photos"}}, h.now
+	one := []health.EventItem{{CID: "a", Name: "photos"}}
+	began := h.now
 	h.Changed(h.now, Change{Code: health.EventAdded, By: ann, Count: 1, Items: one})
 	h.Changed(h.now, Change{Code: health.EventRemoved, By: ann, Count: 1, Items: []health.EventItem{{CID: "bafy"}}})
 	h.Changed(h.now, Change{Code: health.EventExpired, Count: 1, Items: one})
@@ -219,7 +220,8 @@ func TestVersionsAreNamedOnce(t *testing.T) {
 	h.Changed(h.now, Change{Code: health.EventRemoved, By: ann, Count: 3, Items: []health.EventItem{{Name: "Summer"}, {Name: "Summer"}, {Name: "Summer"}}})
 	h.want("an item was removed", h.after(time.Minute), "ann removed 3 versions of “Summer”")
 
-	summer, winter := pinset.ItemKey{ID: 1}, pinset.ItemKey{ID: 2}
+	summer := pinset.ItemKey{ID: 1}
+	winter := pinset.ItemKey{ID: 2}
 	restore := func(name string, item pinset.ItemKey, versions int) {
 		for range versions {
 			h.Changed(h.now, Change{Code: health.EventRestored, By: ann, Count: 1, Items: []health.EventItem{{Name: name}}, Of: []pinset.ItemKey{item}})

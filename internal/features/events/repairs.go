@@ -60,7 +60,8 @@ func (l *lastState) updateRepairs(all []Repairs, started time.Time) (found []Cha
 		changed = changed || !known || r.Count != before
 		l.Repairs[id] = r.Count
 		if !known && r.Count > 0 && !r.At.Before(started.Truncate(time.Second)) {
-			before, known = r.Count-1, true
+			before = r.Count - 1
+			known = true
 		}
 		if known && r.Count > before {
 			count := int(min(r.Count-before, math.MaxInt32))

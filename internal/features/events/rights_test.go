@@ -9,7 +9,8 @@ import (
 
 func TestChangesOfRightsAreWarnings(t *testing.T) {
 	h := newHistory(t)
-	onlyAnn, both := map[string]string{ann.String(): "ann"}, map[string]string{ann.String(): "ann", bob.String(): "bob"}
+	onlyAnn := map[string]string{ann.String(): "ann"}
+	both := map[string]string{ann.String(): "ann", bob.String(): "bob"}
 	week := 7 * 24 * time.Hour
 	for _, step := range []struct {
 		name   string

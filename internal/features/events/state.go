@@ -37,14 +37,17 @@ func (l *lastState) updateMembers(members []Member, nameOf func(peer.ID) string)
 		case l.Members == nil:
 			continue
 		case !known:
-			e.Code, e.Text = health.EventJoined, m.Name+" joined the cluster"
+			e.Code = health.EventJoined
+			e.Text = m.Name + " joined the cluster"
 		case m.Away && !was.Away:
-			e.Code, e.Text = health.EventOffline, m.Name+" is offline"
+			e.Code = health.EventOffline
+			e.Text = m.Name + " is offline"
 			if !m.Doubted { // otherwise a health check says what to do
 				e.Todo = pinset.Advise("no action is needed if they will be back. If their computer has died: %s", pinset.DoInviteReplace.With(m.Name))
 			}
 		case was.Away && !m.Away:
-			e.Code, e.Text = health.EventOnline, m.Name+" is online again"
+			e.Code = health.EventOnline
+			e.Text = m.Name + " is online again"
 		default:
 			continue
 		}

@@ -31,7 +31,9 @@ func TestFolderOfAComputerThatIsOffForTwoWeeksAlarmsAllOthers(t *testing.T) {
 			r := clustertest.New(t, 3)
 			r.GiveRole(1, identity.RoleWriter)
 			r.GiveRole(2, identity.RoleWriter)
-			admin, writer, owner := newMember(t, r.Peers[0]), newMember(t, r.Peers[1]), newMember(t, r.Peers[2])
+			admin := newMember(t, r.Peers[0])
+			writer := newMember(t, r.Peers[1])
+			owner := newMember(t, r.Peers[2])
 			owner.add(newFolder(t, "photo"))
 			record, _ := r.Shared.Current.Member(r.IDs.ID(2))
 
@@ -69,7 +71,8 @@ func TestFolderOfAComputerThatIsOffForTwoWeeksAlarmsAllOthers(t *testing.T) {
 }
 
 func TestAlarmEndsWhenANewComputerAddsTheFolderAgain(t *testing.T) {
-	p, dir := clustertest.New(t, 1).Peers[0], newFolder(t, "photo")
+	p := clustertest.New(t, 1).Peers[0]
+	dir := newFolder(t, "photo")
 	newMember(t, p).add(dir)
 	m := newMember(t, p)
 	alarm := healthtest.Raised(t, "source-inactive", m.judged())
@@ -79,7 +82,8 @@ func TestAlarmEndsWhenANewComputerAddsTheFolderAgain(t *testing.T) {
 }
 
 func TestAlarmEndsWhenTheFolderIsBack(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "photo")
 	m.add(dir)
 	memberstest.Must(t, 0, os.Rename(dir, dir+".away"))
 	_, _ = m.SyncSource(m.ctx, SyncQuery{Name: "Photos"})
@@ -91,7 +95,8 @@ func TestAlarmEndsWhenTheFolderIsBack(t *testing.T) {
 }
 
 func TestAlarmEndsWhenAllEntriesCanBeRead(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "photo")
 	unreadable := filepath.Join(dir, "d", folder.IgnoreFile)
 	memberstest.Must(t, 0, os.MkdirAll(unreadable, 0o700))
 	m.add(dir)
@@ -103,7 +108,8 @@ func TestAlarmEndsWhenAllEntriesCanBeRead(t *testing.T) {
 }
 
 func TestAlarmEndsWhenOldVersionsHaveSpace(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, strings.Repeat("a", 5000))
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, strings.Repeat("a", 5000))
 	m.add(dir)
 	m.cfg.Pins = fullDisks{m.peer.Cluster}
 	memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("b"), 0o600))

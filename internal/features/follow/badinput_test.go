@@ -60,7 +60,8 @@ func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source
 }
 
 func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
-	dag, online := mdtest.Mock(), false
+	dag := mdtest.Mock()
+	online := false
 	good, bad := tree(t, dag, "photo", 1), tree(t, dag, "encrypted", 1)
 	s, p := sourceOn(t, dag, func(k cid.Cid) bool { return k != good || online })
 	pass := func(root cid.Cid) {

@@ -24,7 +24,8 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	old, err := f.findEarlier(ctx, r)
 	switch {
 	case old != nil:
-		s.name, s.watcher = old.name, old.watcher
+		s.name = old.name
+		s.watcher = old.watcher
 	case err == nil && r.Name == "" && s.def.Peer != "" && s.def.hasVersions():
 		s, err = s.withFreeName(ctx)
 	}
@@ -140,8 +141,12 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 	}
 
 	def.Format = r.Folder.format()
-	at.FolderOptions, at.Auth = r.Folder, r.Auth
-	at.Keep, at.Hold, at.Every, at.Options = def.Keep, def.Hold, def.Every, def.Options
+	at.FolderOptions = r.Folder
+	at.Auth = r.Auth
+	at.Keep = def.Keep
+	at.Hold = def.Hold
+	at.Every = def.Every
+	at.Options = def.Options
 	at.Schedule = def.Schedule
 	at.Renews = def.Renews
 	return source{f, f.watcherOf(name), name, def, at}, nil

@@ -283,7 +283,9 @@ func TestOnlyVersionSetsTheMark(t *testing.T) {
 
 func TestSlowEditsBesideAnOldVersionRaiseNoAlarm(t *testing.T) {
 	f := newFollowed(t, KindFolder, 20)
-	f.s.def.Keep, f.s.def.Hold, f.s.def.Schedule = 1, 3600, Schedule{Monthly: 12}
+	f.s.def.Keep = 1
+	f.s.def.Hold = 3600
+	f.s.def.Schedule = Schedule{Monthly: 12}
 	for n := range 12 {
 		f.live(span(n, n+20), 2)
 		f.expectSays("after one edit in two days", "")
@@ -291,7 +293,8 @@ func TestSlowEditsBesideAnOldVersionRaiseNoAlarm(t *testing.T) {
 }
 
 func TestAddingAgainKeepsRenews(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "dump")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "dump")
 	name := m.add(dir).Name
 	memberstest.Value(m.SyncSource(m.ctx, SyncQuery{Name: name, Force: true, Renews: 10}))
 	if got := m.add(dir).Renews; got != 10 {
@@ -335,7 +338,8 @@ func TestEmptyFolderKeepsItsLastVersion(t *testing.T) {
 		"half of the files return":  {map[string]string{"a": "photo"}, true},
 		"only a new file turns up":  {map[string]string{"c": "list"}, true},
 	} {
-		m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+		m := newMember(t, clustertest.New(t, 1).Peers[0])
+		dir := newFolder(t, "photo")
 		write := func(file, text string) {
 			memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))
 		}

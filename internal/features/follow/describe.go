@@ -60,7 +60,8 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		if !s.def.hasVersions() {
 			last = slices.MaxFunc(pins, func(a, b pinset.Pin) int { return a.Created.Compare(b.Created) })
 		}
-		d.Changed, d.RecordEnds = last.Created, recordEnd(last)
+		d.Changed = last.Created
+		d.RecordEnds = recordEnd(last)
 	}
 	if len(pins) > 0 && d.Peer != "" && s.def.hasVersions() {
 		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])
@@ -76,7 +77,8 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	d.OnRequest = s.def.Every == Never
 	d.ReadsAll = s.observed().readsAll
 	if s.def.hasVersions() {
-		d.Keep, d.Keeps = s.def.retention().last, s.def.retention().String()
+		d.Keep = s.def.retention().last
+		d.Keeps = s.def.retention().String()
 		good := slices.IndexFunc(pins, isLastGood)
 		for i, v := range slices.Backward(pins) {
 			measured, err := s.cfg.State.Size(ctx, v.CID) // the version of a name is pinned before its size is known
@@ -90,7 +92,9 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		return Source{}, err
 	}
 	if problems := s.problems(ctx); len(problems) > 0 {
-		d.State, d.Detail, d.Todo = StateOf(problems[0]), problems[0].Detail, problems[0].Todo
+		d.State = StateOf(problems[0])
+		d.Detail = problems[0].Detail
+		d.Todo = problems[0].Todo
 		return d, nil
 	}
 

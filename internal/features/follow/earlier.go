@@ -136,7 +136,8 @@ func (f *Follower) findEarlier(ctx context.Context, r SourceRequest) (*source, e
 func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Earlier {
 	e := &Earlier{Folder: s.folderName()}
 	if _, waits := s.isEarlier(); waits != nil {
-		e.Waits, e.Todo = pinset.Message(waits), pinset.TodoOf(waits)
+		e.Waits = pinset.Message(waits)
+		e.Todo = pinset.TodoOf(waits)
 	}
 
 	def, isKnown := s.oldOptions(ctx)
@@ -217,7 +218,8 @@ func (s source) oldOptions(ctx context.Context) (def Definition, isKnown bool) {
 // orOptionsOf fills in the options that a request does not give.
 func (r SourceRequest) orOptionsOf(d Definition) SourceRequest {
 	if r.Keep == 0 && r.Schedule == (Schedule{}) {
-		r.Keep, r.Schedule = d.Keep, d.Schedule
+		r.Keep = d.Keep
+		r.Schedule = d.Schedule
 	}
 	if len(r.Options) == 0 {
 		r.Options = d.Options

@@ -114,7 +114,8 @@ func TestSuccessorGoesOnOnlyAfterTheYes(t *testing.T) {
 func TestBringingBackChangesNothingThatExists(t *testing.T) {
 	d := newDeadLaptop(t)
 	d.write(d.path, "a", "edited")
-	outside, link := t.TempDir(), filepath.Join(d.path, "sub")
+	outside := t.TempDir()
+	link := filepath.Join(d.path, "sub")
 	if os.Symlink(outside, link) == nil { // Windows may forbid it
 		d.expectRefusal("another kind of file")
 		memberstest.Must(t, 0, os.Remove(link))

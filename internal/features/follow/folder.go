@@ -45,10 +45,12 @@ type FolderOptions struct {
 func (o FolderOptions) addOptions() (pinset.AddOptions, error) {
 	opts := pinset.AddOptions{Chunker: o.Chunker, RawLeaves: o.RawLeaves, NodeDefaults: true}
 	if o.CIDVersion != nil {
-		opts.CIDVersion, opts.Given.CIDVersion = *o.CIDVersion, true
+		opts.CIDVersion = *o.CIDVersion
+		opts.Given.CIDVersion = true
 	}
 
-	opts.Layout.KeepMtime, opts.Layout.KeepMode = !o.NoMtime, !o.NoMode
+	opts.Layout.KeepMtime = !o.NoMtime
+	opts.Layout.KeepMode = !o.NoMode
 	if o.NoMtime && o.NoMode {
 		return opts, nil
 	}
@@ -201,7 +203,8 @@ func (p *folderPass) storeWithRetries(ctx context.Context) (index, error) {
 		switch {
 		case err == nil:
 			p.checkIndexHasHelped()
-			next.Listing, next.Unreadable = p.tree.Listing(), p.tree.Unreadable()
+			next.Listing = p.tree.Listing()
+			next.Unreadable = p.tree.Unreadable()
 			return next, nil
 		case p.tree.Retry(), p.stale.count() > stale:
 		case pinset.KindOf(err) == pinset.KindNotFound && p.last.Root.Defined():
@@ -237,7 +240,9 @@ func (p *folderPass) planSplit() (pinset.Pin, error) {
 		return template, err
 	}
 	if newest := p.newest(); newest.Split && cmp.Or(template.Raid, newest.Raid) == newest.Raid {
-		template.Split, template.Raid, template.Scale = true, newest.Raid, newest.Scale
+		template.Split = true
+		template.Raid = newest.Raid
+		template.Scale = newest.Scale
 	}
 	if split, err := strconv.ParseBool(p.def.Options["split"]); err == nil && !split && template.Raid == 0 {
 		template.Split = false
@@ -297,8 +302,10 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 		return index{}, err
 	}
 
-	next, opts := p.newIndexer(), p.opts
-	next.Split, opts.RenameExisting = true, true
+	next := p.newIndexer()
+	opts := p.opts
+	next.Split = true
+	opts.RenameExisting = true
 	next.Recorded = opts.Layout.Inline == 0
 	version, _ := p.lastVersion(ctx)
 	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next)})
@@ -457,10 +464,12 @@ func importInto(ctx context.Context, node ipfsclient.Adder, importer *unixfs.Imp
 	var root pinset.Added
 	done := make(chan error, 1)
 	car := ipfsclient.EncodeCAR(cid.NewCidV1(cid.Raw, []byte{0, 0}), func(yield func(blocks.Block, error) bool) { // the root is not known yet
-		closed, previous := false, cid.Undef
+		closed := false
+		previous := cid.Undef
 		sink := unixfs.NewSink(func(n ipld.Node) error {
 			if !closed && !unixfs.IsImported(n) && n.Cid() != previous { // a run of zeros has one block
-				closed, previous = !yield(n, nil), n.Cid()
+				closed = !yield(n, nil)
+				previous = n.Cid()
 			}
 			if closed {
 				return io.ErrClosedPipe

@@ -38,7 +38,8 @@ func (m member) fileIn(s Source, name string) cid.Cid {
 }
 
 func TestRenamedFilesWithTheSameSizeAndTime(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "")
 	at := func(name string) string { return filepath.Join(dir, name) }
 	write := func(name, text string) {
 		memberstest.Must(t, 0, os.WriteFile(at(name), []byte(text), 0o600))
@@ -59,12 +60,14 @@ func TestRenamedFilesWithTheSameSizeAndTime(t *testing.T) {
 
 func TestChangeWithoutATraceIsFound(t *testing.T) {
 	for _, how := range []string{"--reread", "a month later", "other options"} {
-		m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "right")
+		m := newMember(t, clustertest.New(t, 1).Peers[0])
+		dir := newFolder(t, "right")
 		memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "b"), []byte("stale"), 0o600))
 		right := m.fileIn(m.add(dir), "a")
 		s, x := m.settledIndex(2)
 		a := x.Files["a"]
-		a.CID, x.Listing = x.Files["b"].CID, nil
+		a.CID = x.Files["b"].CID
+		x.Listing = nil
 		x.Files["a"] = a
 		s.saveIndex(x)
 		if m.fileIn(m.sync("Photos"), "a") == right {
@@ -89,7 +92,8 @@ func TestChangeWithoutATraceIsFound(t *testing.T) {
 }
 
 func TestEachPassRereadsASmallPart(t *testing.T) {
-	now, x := time.Unix(2e9, 0), index{Files: map[string]*indexedFile{}}
+	now := time.Unix(2e9, 0)
+	x := index{Files: map[string]*indexedFile{}}
 	for i := range 2400 {
 		x.Files[fmt.Sprint(i)] = &indexedFile{Stamp: folder.Stamp{Size: 1 << 30}, ReadAt: now.Unix() - int64(i)}
 	}
@@ -102,7 +106,8 @@ func TestEachPassRereadsASmallPart(t *testing.T) {
 }
 
 func TestFirstPassKeepsUnreadableContentOfAnAddedVersion(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "photo")
 	added := files.NewMapDirectory(map[string]files.Node{"Photos": clustertest.Nested()})
 	memberstest.Value(clustertest.AddFiles(t, m.peer, added, pinset.AddOptions{From: cluster.NameAt("Photos", dir).From}, pinset.Pin{}))
 	memberstest.Must(t, 0, os.MkdirAll(filepath.Join(dir, "d", folder.IgnoreFile), 0o700)) // even root cannot read d now
@@ -114,7 +119,8 @@ func TestFirstPassKeepsUnreadableContentOfAnAddedVersion(t *testing.T) {
 
 // Nothing runs in the background here.
 func TestHealthKnowsASourceAsSoonAsTheCommandReturns(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "photo")
 	memberstest.Must(t, 0, os.MkdirAll(filepath.Join(dir, "d", folder.IgnoreFile), 0o700))
 	s := m.add(dir)
 	if found := m.Health(); len(found) != 1 || found[0].Code != "source-incomplete" {
@@ -129,7 +135,8 @@ func TestHealthKnowsASourceAsSoonAsTheCommandReturns(t *testing.T) {
 
 // A source that is looked at only on request has no pass after a start.
 func TestSourceStaysIncompleteAfterARestart(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "photo")
 	restart := func() { m.Follower = memberstest.Value(New(m.members, m.cfg)) }
 	obstacle := filepath.Join(dir, "d", folder.IgnoreFile)
 	memberstest.Must(t, 0, os.MkdirAll(obstacle, 0o700))
@@ -173,7 +180,8 @@ func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
 		{"edit, ignoring the inode", FolderOptions{IgnoreInode: true}, edit, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, strings.Repeat("abc", size/3))
+			m := newMember(t, clustertest.New(t, 1).Peers[0])
+			dir := newFolder(t, strings.Repeat("abc", size/3))
 			first := m.add(dir)
 			m.settledIndex(1)
 			memberstest.Must(t, 0, c.change(filepath.Join(dir, "a")))

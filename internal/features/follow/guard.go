@@ -140,7 +140,8 @@ func markDamaged(versions []pinset.Pin) {
 // newest first. They were in use within a week, and after the last loss that was reported. Their
 // distances double, so that they are few.
 func baselines(versions []pinset.Pin, last int, hold time.Duration) (older []int) {
-	since, first := versions[last+1].Created.Add(-week), last
+	since := versions[last+1].Created.Add(-week)
+	first := last
 	for first > 0 && !versions[first].Noted().Loss && versions[first].Created.After(since) {
 		// If the versions between two have expired, the older one may have been replaced long ago.
 		before := versions[first-1]
@@ -171,7 +172,8 @@ func (st *settlement) holdBeforeLoss(ctx context.Context, older []int, later int
 			return fmt.Errorf("compare version %s with a later one: %w", versions[i].CID, err)
 		}
 		if l.text != "" && l.Files > withTenth(most.Files) {
-			most, large[i] = l, l
+			most = l
+			large[i] = l
 		}
 	}
 	if len(large) == 0 {

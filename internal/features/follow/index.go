@@ -80,7 +80,8 @@ func (p *folderPass) setMode(f *indexedFile, mode fs.FileMode, oldRoot func() (i
 	if n := len(f.inner); n > 0 {
 		f.inner = append(slices.Clone(f.inner[:n-1]), disk.InMemory(root.RawData()))
 	}
-	f.CID, f.Stamp.Mode = root.Cid(), mode
+	f.CID = root.Cid()
+	f.Stamp.Mode = mode
 	f.DAGSize, err = root.Size()
 	return root, err
 }

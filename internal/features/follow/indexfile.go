@@ -108,7 +108,8 @@ func (x index) encode(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	values := gob.NewEncoder(out)
 	head := x
-	head.Files, head.Records = nil, len(x.Files)
+	head.Files = nil
+	head.Records = len(x.Files)
 	if err := values.Encode(head); err != nil {
 		return err
 	}

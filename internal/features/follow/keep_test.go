@@ -119,7 +119,8 @@ func TestSlowClockOfAnotherMemberOnlyDelaysTheEnd(t *testing.T) {
 		t.Fatalf("the hold ends at %s", end)
 	}
 
-	rules.Now, rules.Corrected = now.Add(2*time.Hour), now
+	rules.Now = now.Add(2 * time.Hour)
+	rules.Corrected = now
 	if versions, _ = planExpiry(versions, rules); !versions[0].ExpireAt.IsZero() {
 		t.Error("the version expires before the slower clock has reached its end")
 	}
@@ -165,7 +166,8 @@ func somePhotos(n int) photos {
 
 // store adds the files with the given time of modification.
 func (p photos) store(t *testing.T, dag ipld.DAGService, modified int64) ipld.Node {
-	dir, below := merkledag.NodeWithData(unixfs.FolderPBDataWithStat(0o700, time.Unix(modified, 0))), map[string]photos{}
+	dir := merkledag.NodeWithData(unixfs.FolderPBDataWithStat(0o700, time.Unix(modified, 0)))
+	below := map[string]photos{}
 	for name, text := range p {
 		if first, rest, isBelow := strings.Cut(name, "/"); isBelow {
 			if below[first] == nil {
@@ -221,7 +223,8 @@ func TestGuard(t *testing.T) {
 		{"ransomware in a small folder", 15, 1, encrypt(15), "15 of 16 files"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dag, p := mdtest.Mock(), somePhotos(c.files)
+			dag := mdtest.Mock()
+			p := somePhotos(c.files)
 			s, peer := sourceOn(t, dag, func(cid.Cid) bool { return true })
 			p["usb/film"] = film("a")
 			for pass := range c.passes + 1 {
@@ -240,7 +243,8 @@ func TestGuard(t *testing.T) {
 }
 
 func TestGuardSeesLargeFilesThatAreOverwritten(t *testing.T) {
-	dag, p := mdtest.Mock(), somePhotos(100)
+	dag := mdtest.Mock()
+	p := somePhotos(100)
 	s, _ := sourceOn(t, dag, func(cid.Cid) bool { return true })
 	for _, text := range []string{"film", "junk"} {
 		for i := range 6 {
@@ -328,7 +332,9 @@ func TestWhoCanStopAFolder(t *testing.T) {
 	r := clustertest.New(t, 3)
 	r.GiveRole(1, identity.RoleWriter)
 	r.GiveRole(2, identity.RoleWriter)
-	admin, owner, writer := newMember(t, r.Peers[0]), newMember(t, r.Peers[1]), newMember(t, r.Peers[2])
+	admin := newMember(t, r.Peers[0])
+	owner := newMember(t, r.Peers[1])
+	writer := newMember(t, r.Peers[2])
 	dir := newFolder(t, "photo")
 	owner.add(dir)
 	expect := func(what, want string) {
@@ -379,7 +385,9 @@ func TestWhoCanStopAFolder(t *testing.T) {
 
 func TestTwoMembersHavePhotos(t *testing.T) {
 	r := clustertest.New(t, 2)
-	alice, bob, his := newMember(t, r.Peers[0]), newMember(t, r.Peers[1]), newFolder(t, "his")
+	alice := newMember(t, r.Peers[0])
+	bob := newMember(t, r.Peers[1])
+	his := newFolder(t, "his")
 	alice.add(newFolder(t, "hers"))
 	name := bob.add(his).Name
 	if name == "Photos" || bob.add(his).Name != name || bob.sync("Photos").Name != name {
@@ -404,7 +412,8 @@ func TestTwoMembersHavePhotos(t *testing.T) {
 
 func TestAddAndFollowMakeOneItem(t *testing.T) {
 	for _, order := range []string{"add follow add", "follow add"} {
-		m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+		m := newMember(t, clustertest.New(t, 1).Peers[0])
+		dir := newFolder(t, "photo")
 		now := time.Now()
 		m.peer.Clock = func() time.Time { return now }
 		var newest cid.Cid
@@ -438,7 +447,8 @@ func (f fullDisks) Disks() []pinset.Peer {
 }
 
 func TestShortSpaceRemovesNoVersion(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, strings.Repeat("a", 5000))
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, strings.Repeat("a", 5000))
 	m.add(dir)
 	m.cfg.Pins = fullDisks{m.peer.Cluster}
 	memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("b"), 0o600))
@@ -463,7 +473,8 @@ func TestPersonAcceptsALowerSequenceNumber(t *testing.T) {
 		return memberstest.Value(ipns.MarshalRecord(memberstest.Value(ipns.NewRecord(key, path.FromCid(memberstest.CID(seq)), uint64(seq), time.Now().Add(life), 0))))
 	}
 	s, p := sourceOn(t, nil, func(cid.Cid) bool { return false })
-	s.def.Source, s.cfg.Node = "/ipns/"+name.String(), publisher{p.Node, sign(0, time.Hour)}
+	s.def.Source = "/ipns/" + name.String()
+	s.cfg.Node = publisher{p.Node, sign(0, time.Hour)}
 	ended := content{root: memberstest.CID(9), record: &ipfsclient.NameRecord{Name: name, Seq: 9, Data: sign(9, -time.Hour)}}
 	memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return ended, nil }))
 	if err := s.pass(t.Context(), false); !strings.Contains(pinset.HintOf(err), "ipfs name publish --sequence 10") {
@@ -479,7 +490,8 @@ func TestPersonAcceptsALowerSequenceNumber(t *testing.T) {
 }
 
 func TestRenamedItemKeepsOneHistory(t *testing.T) {
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "photo")
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "photo")
 	first := m.add(dir).Versions[0].CID
 	p := memberstest.Value(m.cfg.State.Pin(t.Context(), first, pinset.FollowOwner+"Photos"))
 	p.Name = "Pictures"

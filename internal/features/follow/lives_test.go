@@ -65,7 +65,8 @@ func generateLife(seed uint64, looks int) (life []moment) {
 	}
 
 	add(5 + dice.IntN(15))
-	habit, delay := habits[0], 0
+	habit := habits[0]
+	delay := 0
 	for range looks {
 		m := moment{pause: []time.Duration{time.Hour, day, day, day, 2 * day, 10 * day}[dice.IntN(6)]}
 		if dice.IntN(10) == 0 {
@@ -77,7 +78,8 @@ func generateLife(seed uint64, looks int) (life []moment) {
 			events[dice.IntN(len(events))]()
 		}
 
-		m.has, m.delay = maps.Clone(has), delay
+		m.has = maps.Clone(has)
+		m.delay = delay
 		m.restarts = dice.IntN(10) == 0
 		m.losesMark = dice.IntN(40) == 0
 		life = append(life, m)

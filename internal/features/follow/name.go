@@ -103,7 +103,9 @@ func (b *bestRecords) NameRecord(ctx context.Context, name ipns.Name) ([]byte, e
 	for _, v := range b.versions {
 		r, invalid := ipfsclient.CheckNameRecord(name, storedRecord(v, name))
 		if invalid == nil && (best.Data == nil || r.Seq > best.Seq || r.Seq == best.Seq && r.Ends.After(best.Ends)) {
-			best, err, b.nodeIsBehind = r, nil, true
+			best = r
+			err = nil
+			b.nodeIsBehind = true
 		}
 	}
 	return best.Data, err

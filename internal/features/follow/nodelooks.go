@@ -74,7 +74,8 @@ func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin
 	for _, key := range slices.Sorted(maps.Keys(added)) {
 		found := added[key]
 		p := template
-		p.CID, p.Mode = found.CID, found.Mode
+		p.CID = found.CID
+		p.Mode = found.Mode
 		p.Name = shorten(found.Name, pinset.MaxName)
 		p.Created = r.Now
 		changed = append(changed, p)
@@ -97,7 +98,8 @@ func (l *nodeLooks) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals)
 
 		missing = l.goal.check(pins, m.Excused, facts)
 		if len(missing) < len(l.goal.missing) { // the node has lost some of them
-			l.goal, missing = nil, nil
+			l.goal = nil
+			missing = nil
 			continue
 		}
 		if len(missing) > 0 {

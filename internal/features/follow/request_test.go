@@ -34,7 +34,9 @@ func TestAdviceToTakeOverFitsTheRole(t *testing.T) {
 	r := clustertest.New(t, 3)
 	r.GiveRole(1, identity.RoleWriter)
 	r.GiveRole(2, identity.RoleWriter)
-	admin, importer, writer := newMember(t, r.Peers[0]), newMember(t, r.Peers[1]), newMember(t, r.Peers[2])
+	admin := newMember(t, r.Peers[0])
+	importer := newMember(t, r.Peers[1])
+	writer := newMember(t, r.Peers[2])
 	request := SourceRequest{Source: newFolder(t, "photo"), Name: "mirror", Every: Never, Hold: 3600}
 	memberstest.Value(importer.AddSource(importer.ctx, request))
 

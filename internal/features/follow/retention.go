@@ -144,11 +144,13 @@ func (r retention) keeps(versions []pinset.Pin, now time.Time) []bool {
 	}
 
 	for _, p := range r.periods() {
-		left, last := p.count, -1
+		left := p.count
+		last := -1
 		for i := 0; i < len(history) && left != 0; i++ {
 			current := p.of(history[i].at.In(r.zone))
 			if current != last || i == len(history)-1 {
-				kept[history[i].version], last = true, current
+				kept[history[i].version] = true
+				last = current
 				left--
 			}
 		}

@@ -227,7 +227,8 @@ func (st *settlement) measure(ctx context.Context, positions []int) ([]Look, err
 	known := st.memory.Marks.Last
 	order := slices.All(positions)
 	if st.current.Files > 0 {
-		known, order = st.current, slices.Backward(positions)
+		known = st.current
+		order = slices.Backward(positions)
 	} else if st.indexOf(known.Root) < 0 {
 		known = Look{}
 	}

@@ -34,7 +34,10 @@ func (f *Follower) source(name string, def Definition) source {
 		at = location{}
 	}
 	if at.Kind == def.Source && def.Peer == f.members.ID() {
-		def.Keep, def.Hold, def.Every, def.Options = at.Keep, at.Hold, at.Every, at.Options
+		def.Keep = at.Keep
+		def.Hold = at.Hold
+		def.Every = at.Every
+		def.Options = at.Options
 		def.Schedule = at.Schedule
 		def.Renews = at.Renews
 		def.Format = at.format()
@@ -199,7 +202,8 @@ func (s source) noteResult(ctx context.Context, err error) {
 	if err != nil {
 		retries := wait.Backoff{First: firstRetry, Max: 1024 * firstRetry}
 		s.next = now.Add(min(s.def.every(), retries.After(s.failures)))
-		s.failures, s.settleAt = s.failures+1, time.Time{}
+		s.failures = s.failures + 1
+		s.settleAt = time.Time{}
 	} else {
 		s.failures = 0
 	}
@@ -211,7 +215,8 @@ func (s source) noteResult(ctx context.Context, err error) {
 		if o.err == nil {
 			o.failing = now
 		}
-		o.looked, o.err = now, err
+		o.looked = now
+		o.err = err
 	})
 }
 
@@ -247,7 +252,8 @@ func (s source) allPins(ctx context.Context) (pins, unfinished []pinset.Pin, err
 // template returns a new pin of the source, without a CID. With here, this peer is a holder.
 func (s source) template(here bool) (pinset.Pin, error) {
 	p, err := s.def.Template()
-	p.Owner, p.Replication = s.owner(), p.Replication.Complete(s.cfg.Pins.Replication())
+	p.Owner = s.owner()
+	p.Replication = p.Replication.Complete(s.cfg.Pins.Replication())
 	p.Include = slices.DeleteFunc(p.Include, func(id peer.ID) bool { return !s.members.IsMember(id) })
 	if here {
 		p.Include = append(p.Include, s.members.ID())

@@ -46,7 +46,8 @@ func TestFirstPassThatIsCutOff(t *testing.T) {
 
 func TestPassDoesNotEndAConflict(t *testing.T) {
 	r := clustertest.New(t, 2)
-	m, dir := newMember(t, r.Peers[0]), newFolder(t, "photo")
+	m := newMember(t, r.Peers[0])
+	dir := newFolder(t, "photo")
 	change := func(name string) {
 		memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600))
 		m.sync("Photos")

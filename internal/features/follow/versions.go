@@ -176,7 +176,9 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 // asNewest returns an older version in the position of the next one.
 func asNewest(p, next pinset.Pin) pinset.Pin {
 	p = withHold(p, "").WithNotes(func(n *pinset.Notes) { n.Compared, n.Loss = false, false })
-	p.Item, p.Number, p.Seen = next.Item, next.Number, next.Seen
+	p.Item = next.Item
+	p.Number = next.Number
+	p.Seen = next.Seen
 	p.Created = next.Created
 	return p
 }

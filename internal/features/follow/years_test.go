@@ -122,8 +122,10 @@ func TestFolderLivesForThreeYears(t *testing.T) {
 
 func liveForThreeYears(t *testing.T, seed uint64) {
 	const life, day = 3 * 365 * 24 * time.Hour, 24 * time.Hour
-	m, dir := newMember(t, clustertest.New(t, 1).Peers[0]), newFolder(t, "stays")
-	dice, began := rand.New(rand.NewPCG(seed, 0)), time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)
+	m := newMember(t, clustertest.New(t, 1).Peers[0])
+	dir := newFolder(t, "stays")
+	dice := rand.New(rand.NewPCG(seed, 0))
+	began := time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)
 	now := began
 	m.peer.Clock = func() time.Time { return now }
 	all := []snapshot{{now, m.add(dir).Versions[0].CID, entriesOnDisk(t, dir)}}
@@ -155,7 +157,8 @@ func liveForThreeYears(t *testing.T, seed uint64) {
 			memberstest.Must(t, 0, os.RemoveAll(filepath.Join(dir, "d0")))
 		}
 
-		root, entries := m.sync("Photos").Versions[0].CID, entriesOnDisk(t, dir)
+		root := m.sync("Photos").Versions[0].CID
+		entries := entriesOnDisk(t, dir)
 		if last := all[len(all)-1]; root != last.root || !maps.Equal(entries, last.entries) {
 			all = append(all, snapshot{now, root, entries})
 		}

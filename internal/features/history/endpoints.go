@@ -80,7 +80,11 @@ func Routes(s service) []api.Route {
 type handlers struct{ service }
 
 func (q Query) filter(c api.Caller) (f RemovedFilter, err error) {
-	f.CIDs, f.Name, f.Prefix, f.Since, f.By = q.CIDs, q.Name, c.NamePrefix, q.Since, q.By
+	f.CIDs = q.CIDs
+	f.Name = q.Name
+	f.Prefix = c.NamePrefix
+	f.Since = q.Since
+	f.By = q.By
 	f.Keys = q.Keys
 	f.Owner, f.Owned, err = c.Listed(q.Owner)
 	return f, err

@@ -213,7 +213,8 @@ func (h *History) recordHistory(ctx context.Context) error {
 		if now := h.members.Now(); err == nil && now.Sub(saved) >= massSaveInterval {
 			h.mass.dropPinned(ctx, h.state)
 			h.mass.measure(h.cfg.Totals)
-			err, saved = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime()), now
+			err = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime())
+			saved = now
 		}
 		if now := h.members.Now(); err == nil && now.Sub(pruned) >= pruneInterval {
 			err = errors.Join(h.removed.prune(ctx, now.Add(-h.retention())), h.pruneWeakened(ctx))
@@ -317,7 +318,8 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 	}
 
 	for i, r := range records {
-		r.Seq, r.At = e.Seq, now.Unix()
+		r.Seq = e.Seq
+		r.At = now.Unix()
 		if err := h.removed.add(ctx, fmt.Sprintf("%08x-%016x-%x", e.Next.Epoch, e.Block, i), r); err != nil {
 			return err
 		}

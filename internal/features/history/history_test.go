@@ -237,7 +237,8 @@ func TestNewEpochRepeatsNothing(t *testing.T) {
 	w.log.Add(pinset.LogEntry{Author: ann, Seq: 1, Removed: removedKeys(3)})
 	w.log.Add(pinset.LogEntry{Author: ann, Seq: 2, Removed: removedKeys(4)})
 	w.take()
-	w.log.Epoch, w.log.Entries = 1, nil
+	w.log.Epoch = 1
+	w.log.Entries = nil
 	w.log.Add(pinset.LogEntry{Author: ann, Seq: 2, Removed: removedKeys(4)})
 	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Set: []string{keyN(3)}}) // after ann's removal, which was folded
 	w.take()

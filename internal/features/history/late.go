@@ -135,7 +135,8 @@ func hasExpired(key string, value []byte, now time.Time) bool {
 // add stores the earlier values of a late change. l.mu must be held.
 func (l *lateChanges) add(ctx context.Context, e pinset.LogEntry, now time.Time) error {
 	by := "/" + e.Author.String()
-	author, matters := l.authors[by], len(e.Written) > 0
+	author := l.authors[by]
+	matters := len(e.Written) > 0
 	if now.Sub(time.Unix(author.Last, 0)) > lateWarning {
 		author = lateAuthor{First: now.Unix()}
 	}
@@ -149,12 +150,14 @@ func (l *lateChanges) add(ctx context.Context, e pinset.LogEntry, now time.Time)
 			v.Value = b.Value
 		}
 
-		v.Epoch, v.Block = e.Next.Epoch, e.Block
+		v.Epoch = e.Next.Epoch
+		v.Block = e.Block
 		if err := l.put(ctx, lateValues+b.Key, v); err != nil {
 			return err
 		}
 
-		l.values[b.Key], matters = v, true
+		l.values[b.Key] = v
+		matters = true
 		author.Records = author.Records || strings.HasPrefix(b.Key, pinset.RecordPrefix)
 	}
 
@@ -308,7 +311,8 @@ func (h *History) LateHealth() (out []health.Finding) {
 }
 
 func (h *History) lateFinding(id peer.ID, a lateAuthor) health.Finding {
-	name, since := id.String(), time.Unix(a.First, 0).UTC()
+	name := id.String()
+	since := time.Unix(a.First, 0).UTC()
 	if r, ok := h.state.Authority().LastRecord(id); ok {
 		name = r.Name
 	}

@@ -44,7 +44,8 @@ func TestLateChangesAreUndone(t *testing.T) {
 	}
 	oneCopy := func(p *pinset.Pin) { p.Replication = pinset.Replication{Min: 1, Max: 1} }
 	expired := with(p, func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(-time.Hour).Truncate(time.Second) })
-	pin, unpin := crdtstatetest.PinOp(p), crdtstatetest.UnpinOp(p)
+	pin := crdtstatetest.PinOp(p)
+	unpin := crdtstatetest.UnpinOp(p)
 	part := crdtstatetest.PinOp(parts.Listing{CID: crdtstatetest.CID(3), Size: 9, Place: 1}.Pin(p))
 	rule := memberstest.Value(pinset.RecordKind[string]("rule").Set("a", "b"))
 	for _, tc := range []struct {
@@ -73,7 +74,9 @@ func TestLateChangesAreUndone(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := crdtstatetest.New(t, 3)
-			s, ctx, now := c.All(), t.Context(), time.Now()
+			s := c.All()
+			ctx := t.Context()
+			now := time.Now()
 			r := &lateRig{c, s[0], s[1], s[2]}
 			c.Commit(r.founder, pin, part, rule)
 			c.Pull(r.former, r.founder)
@@ -111,7 +114,8 @@ func TestLateChangesAreUndone(t *testing.T) {
 func TestRunningPeerRestoresWithinSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := crdtstatetest.New(t, 2)
-		s, p := c.All(), crdtstatetest.Pin(1)
+		s := c.All()
+		p := crdtstatetest.Pin(1)
 		c.Commit(s[0], crdtstatetest.PinOp(p))
 		c.Pull(s[1], s[0])
 		for _, e := range identitytest.RoleChange(t, s[0].Authority(), c.ID(1), identity.RoleKeeper) {

@@ -215,7 +215,8 @@ func (m *massRemovals) measure(totals func() (pinset.Totals, bool)) {
 	defer m.mu.Unlock()
 	for _, run := range m.runs {
 		if !run.IsMeasured {
-			run.Left, run.LeftBytes = uint64(left.Items), left.Bytes
+			run.Left = uint64(left.Items)
+			run.LeftBytes = left.Bytes
 			run.IsMeasured = true
 			m.dirty = true
 		}

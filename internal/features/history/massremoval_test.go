@@ -113,7 +113,8 @@ func TestOldItemsCannotHideBehindVersionsOfToday(t *testing.T) {
 
 	f.remove(fewestRemoved, func(p *takenPin) {
 		asVersion(p)
-		p.setBy, p.Created = ann, f.now
+		p.setBy = ann
+		p.Created = f.now
 	}, time.Minute)
 	if !f.isWarned() {
 		t.Error("the items are gone without a warning")
@@ -122,7 +123,8 @@ func TestOldItemsCannotHideBehindVersionsOfToday(t *testing.T) {
 
 // A member that restores or rewrites old pins has not just added them, so it cannot remove them silently.
 func TestOldPinsCannotBecomePinsOfToday(t *testing.T) {
-	restore, rewrite := pinset.LogEntry{Author: ann}, pinset.LogEntry{Author: ann}
+	restore := pinset.LogEntry{Author: ann}
+	rewrite := pinset.LogEntry{Author: ann}
 	for n := range fewestRemoved {
 		key := crdtstatetest.Pin(n).Key()
 		restore.Added = append(restore.Added, key)
@@ -134,7 +136,8 @@ func TestOldPinsCannotBecomePinsOfToday(t *testing.T) {
 		entry := rewrite
 		if how != "rewritten" {
 			f.remove(fewestRemoved, func(*takenPin) {}, time.Minute)
-			f.taken, f.left = 0, pinset.Totals{Items: fewestRemoved, Bytes: fewestRemoved}
+			f.taken = 0
+			f.left = pinset.Totals{Items: fewestRemoved, Bytes: fewestRemoved}
 			entry = restore
 		}
 		if how == "restored after a restart" {

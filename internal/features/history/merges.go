@@ -178,7 +178,8 @@ func (m *mergeLog) finish(ctx context.Context, before time.Time) error {
 		return fmt.Errorf("store merge: %w", err)
 	}
 
-	m.current, m.isUnsaved = nil, false
+	m.current = nil
+	m.isUnsaved = false
 	return m.stored.Save(ctx, nil)
 }
 
@@ -205,7 +206,8 @@ func (h *History) Merges(context.Context) ([]Merge, error) {
 	out := append([]Merge{}, finished...)
 	if m.current != nil {
 		last := *m.current
-		last.From, last.Contested = slices.Clone(last.From), slices.Clone(last.Contested)
+		last.From = slices.Clone(last.From)
+		last.Contested = slices.Clone(last.Contested)
 		out = append(out, last)
 	}
 	slices.Reverse(out)

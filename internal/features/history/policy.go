@@ -48,7 +48,8 @@ func (w watchedPolicy) next(r pinset.Replication, pins uint64, now time.Time) wa
 		w.Before = pinset.Replication{}
 	case !isSafe(old) && r.Max >= old.Max:
 	case w.Before.IsDefault():
-		w.Before, w.At = old, now.Unix()
+		w.Before = old
+		w.At = now.Unix()
 	default:
 		w.At = now.Unix()
 	}
@@ -59,7 +60,8 @@ func (w watchedPolicy) next(r pinset.Replication, pins uint64, now time.Time) wa
 func (h *History) notePolicy(ctx context.Context, accept bool) error {
 	h.policy.mu.Lock()
 	defer h.policy.mu.Unlock()
-	p, now := h.state.Authority().Policy(), h.members.Now()
+	p := h.state.Authority().Policy()
+	now := h.members.Now()
 	next := h.policy.state.next(pinset.Replication{Min: p.Min, Max: p.Max}, h.state.Summary().Count, now)
 	if next.Seen != h.policy.state.Seen {
 		next.IsConfirmed = h.members.Confirmations().Take(next.Seen.String())

@@ -105,7 +105,8 @@ func (p *removedPins) add(ctx context.Context, name string, rec removalRecord) e
 // prune deletes all removals before the given time, and the oldest if there are too many.
 func (p *removedPins) prune(ctx context.Context, before time.Time) error {
 	p.mu.Lock()
-	n, left := 0, p.count
+	n := 0
+	left := p.count
 	for n < len(p.index) && (p.index[n].at < before.Unix() || left > maxRemovedPins || len(p.index)-n > maxRemovals) {
 		left -= p.index[n].pins
 		n++
@@ -123,7 +124,8 @@ func (p *removedPins) prune(ctx context.Context, before time.Time) error {
 		return nil
 	}
 	p.mu.Lock()
-	p.index, p.count = slices.Delete(p.index, 0, n), left
+	p.index = slices.Delete(p.index, 0, n)
+	p.count = left
 	p.mu.Unlock()
 	if g, ok := p.store.(ds.GCDatastore); ok {
 		return g.CollectGarbage(ctx)
@@ -166,7 +168,9 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 	return func(yield func(Removed, error) bool) {
 		_ = h.readLog(ctx) // before the first result, record the latest removals; ignore the error, because recordHistory logs it and retries
 		retention := h.retention()
-		oldest, seen, p := h.members.Now().Add(-retention).Unix(), map[string]bool{}, h.removed
+		oldest := h.members.Now().Add(-retention).Unix()
+		seen := map[string]bool{}
+		p := h.removed
 		for _, row := range slices.Backward(p.latest(maxRemovals)) {
 			if row.at < oldest {
 				return
@@ -211,10 +215,12 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
 	case i < 0:
 		return false
 	case expiresEarlier(r.Pin, pins[i]):
-		r.Change, r.DataUntil = EarlierExpiry, pins[i].ExpireAt
+		r.Change = EarlierExpiry
+		r.DataUntil = pins[i].ExpireAt
 		return true
 	default:
-		r.Change, r.DataUntil = OneCopy, r.At.Add(h.trashTime())
+		r.Change = OneCopy
+		r.DataUntil = r.At.Add(h.trashTime())
 		return isCut(h.reports.View(), r.Pin, pins[i])
 	}
 	return i < 0
@@ -277,13 +283,17 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 	for _, p := range restored {
 		r := byKey[p.Key()].restored(p)
 		if r.Missing && h.wasNeverFound(ctx, p) {
-			r.Warning, r.Missing = "no member has ever had all of the data; the members keep searching", false
+			r.Warning = "no member has ever had all of the data; the members keep searching"
+			r.Missing = false
 		}
 		out = append(out, r)
 	}
 	err = h.pins.ChangePins(ctx, cut, func(i int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
 		old := cut[i]
-		p.Replication, p.Include, p.Tags, p.ExpireAt = old.Replication, old.Include, old.Tags, old.ExpireAt
+		p.Replication = old.Replication
+		p.Include = old.Include
+		p.Tags = old.Tags
+		p.ExpireAt = old.ExpireAt
 		if exists {
 			out = append(out, Restored{Pin: api.Pin{Pin: p}})
 		}

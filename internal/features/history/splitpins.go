@@ -45,7 +45,8 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 	}
 
 	latest := h.members.Now().Add(h.trashTime()).Unix() // for a part that is still pinned, and may be removed now
-	until, inTrash := map[cid.Cid]int64{}, map[peer.ID]bool{}
+	until := map[cid.Cid]int64{}
+	inTrash := map[peer.ID]bool{}
 	loose := map[cid.Cid]bool{} // parts that a member has only as garbage
 	for group := range slices.Chunk(listed, ask.BatchStatuses) {
 		answers := members.AskAnswering(ctx, h.members, trashRequest, cidsOf(group))

@@ -100,7 +100,8 @@ func (h *History) dataPin(ctx context.Context, p pinset.Pin) pinset.Pin {
 		return p
 	}
 
-	p.CID, p.Owner = k, pinset.OwnerOfTargets(p.Owner)
+	p.CID = k
+	p.Owner = pinset.OwnerOfTargets(p.Owner)
 	if shared, err := h.state.Pin(ctx, p.CID, p.Owner); err == nil {
 		return shared
 	}
@@ -206,7 +207,8 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 
 func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs, byOwner bool) EmptiedAt {
 	out := EmptiedAt{Peer: id, Name: h.members.NameOf(id)}
-	freed, waiting := map[string]bool{}, map[string]bool{}
+	freed := map[string]bool{}
+	waiting := map[string]bool{}
 	for _, r := range requests {
 		var done pinset.EmptiedTrash
 		var err error

@@ -94,7 +94,8 @@ type Restored struct {
 func (r *Removed) restored(p pinset.Pin) Restored {
 	out := Restored{Pin: api.Pin{Pin: p}}
 	if len(r.Holders) == 0 || r.Partial {
-		out.Warning, out.Missing = r.Data(), r.Garbage == 0 && !r.Unknown
+		out.Warning = r.Data()
+		out.Missing = r.Garbage == 0 && !r.Unknown
 	}
 	return out
 }

@@ -167,7 +167,8 @@ func (h *History) removalsOf(ctx context.Context, e pinset.LogEntry) (byMember m
 				by = peer.ID(w.Shortener)
 				bySource[r.Key] = w.BySource
 			}
-			r.Value, r.SetBy = w.Value, nil
+			r.Value = w.Value
+			r.SetBy = nil
 			if err := h.cfg.Store.Delete(ctx, weakenedKey(r.Key)); err != nil {
 				return nil, nil, fmt.Errorf("write the record of removed and changed items: %w", err)
 			}

@@ -35,7 +35,9 @@ const maxDepth = 32 // deeper clusters are shown at this depth
 // Clean makes the texts safe to print on a terminal, and corrects impossible depths.
 func (list clusters) Clean() {
 	for i, c := range list {
-		list[i].Cluster, list[i].Name, list[i].Error = ask.Clean(c.Cluster), ask.Clean(c.Name), ask.Clean(c.Error)
+		list[i].Cluster = ask.Clean(c.Cluster)
+		list[i].Name = ask.Clean(c.Name)
+		list[i].Error = ask.Clean(c.Error)
 		list[i].Depth = min(max(c.Depth, 0), i, maxDepth) // all ancestors of a cluster come before it
 	}
 }

@@ -85,7 +85,8 @@ func (lk *Linker) RemoveLink(ctx context.Context, name string) error {
 		if l.Name != name {
 			continue
 		}
-		found, l.Removed = true, true
+		found = true
+		l.Removed = true
 		if err := lk.storeLink(ctx, l); err != nil {
 			return err
 		}
@@ -99,7 +100,8 @@ func (lk *Linker) RemoveLink(ctx context.Context, name string) error {
 
 // Links returns all links, with the number and the size of their pins.
 func (lk *Linker) Links(ctx context.Context) ([]ClusterLink, error) {
-	out, seen := []ClusterLink{}, lk.linkTimes(ctx)
+	out := []ClusterLink{}
+	seen := lk.linkTimes(ctx)
 	for _, l := range lk.state.Authority().Links() {
 		own, _, err := lk.cfg.Items.Owned(ctx, l.Name)
 		if err != nil {

@@ -136,7 +136,8 @@ func (f *linkFinder) search(ctx context.Context, k cid.Cid, name string, depth i
 	children, err := f.read(ctx, k, name)
 	held, tooMany := held.AddLinks(children)
 	if tooMany != nil || depth > maxDepth {
-		children, err = nil, dagblock.ErrTooLarge
+		children = nil
+		err = dagblock.ErrTooLarge
 	}
 	if f.hasHoles && errors.Is(err, pinset.ErrMissing) {
 		f.leaveOut(name, NotSaved, "is not saved")
@@ -243,7 +244,8 @@ func hitsInCBOR(data []byte) (hits []hit) {
 	const byteString, textString = 2, 3
 	var key *field
 	for len(data) > 0 {
-		major, length := data[0]>>5, uint64(data[0]&31)
+		major := data[0] >> 5
+		length := uint64(data[0] & 31)
 		data = data[1:]
 		if length >= 28 { // the pieces of a value without a length follow
 			continue

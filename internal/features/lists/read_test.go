@@ -150,7 +150,8 @@ func TestEndlessLineIsReadInPieces(t *testing.T) {
 }
 
 func TestLongListGoesInBatches(t *testing.T) {
-	pairs, text := tiertest.Pick(t, 25_000, 500_000), cidA+"\nnothing\n"
+	pairs := tiertest.Pick(t, 25_000, 500_000)
+	text := cidA + "\nnothing\n"
 	input := &endless{text: text}
 	sent := 0
 	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {

@@ -144,9 +144,11 @@ func (j *jsonReader) scalar(at place) label {
 
 // text scans a key or scalar, and returns its beginning.
 func (j *jsonReader) text(at place, isKey bool) (text string, hasHits bool) {
-	stops, scanner := `"{}[],`, scan
+	stops := `"{}[],`
+	scanner := scan
 	if j.input.take('"') {
-		stops, scanner = `"`, scanField
+		stops = `"`
+		scanner = scanField
 		defer j.input.take('"')
 	}
 

@@ -158,13 +158,15 @@ func (t *textReader) takeTitles(text string) bool {
 	isData := func(title string) bool { return len(title) > maxTitle || strings.Contains(title, "://") }
 	for _, separator := range []byte(separators) {
 		if titles, _ := splitRow(text, separator); len(titles) > 1 && !slices.ContainsFunc(titles, isData) {
-			t.separator, t.titles = separator, titles
+			t.separator = separator
+			t.titles = titles
 			return true
 		}
 	}
 
 	if title := strings.Trim(text, `"`); addressTitle.MatchString(title) {
-		t.separator, t.titles = ',', []string{title}
+		t.separator = ','
+		t.titles = []string{title}
 	}
 	return t.titles != nil
 }

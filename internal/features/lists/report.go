@@ -129,7 +129,8 @@ func (r *Report) line(rec Record) (l Line, isWanted bool) {
 	l = Line{Line: rec.Line, Name: rec.Name, Addresses: []string{}}
 	var notes []string
 	var worst pinset.State
-	areAdded, isWrong := true, false
+	areAdded := true
+	isWrong := false
 	for i, e := range rec.Entries {
 		row, isAdded := r.rows[RowCID(e.Address)]
 		l.Addresses = append(l.Addresses, e.Address)

@@ -46,13 +46,15 @@ func spreadOf(members []Fill) Spread {
 			continue
 		}
 		s.Least, s.Most = min(s.Least, f.Fill), max(s.Most, f.Fill)
-		assigned, lent = assigned+f.Assigned.Bytes, lent+f.Lent
+		assigned = assigned + f.Assigned.Bytes
+		lent = lent + f.Lent
 	}
 
 	if lent == 0 {
 		return Spread{}
 	}
-	s.Mean, s.Points = ratio(assigned, lent), 100*(s.Most-s.Least)
+	s.Mean = ratio(assigned, lent)
+	s.Points = 100 * (s.Most - s.Least)
 	return s
 }
 

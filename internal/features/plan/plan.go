@@ -43,7 +43,11 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 
 	out := diff.Totals
 	out.Coded = BeforeAfter{before.UsableCoded(usualCode) << 20, after.UsableCoded(usualCode) << 20}
-	out.If, out.Members, out.Below, out.Usable, out.Warnings = changes, sim.Members(diff), below, usable(before, after), sim.Warnings
+	out.If = changes
+	out.Members = sim.Members(diff)
+	out.Below = below
+	out.Usable = usable(before, after)
+	out.Warnings = sim.Warnings
 	for _, m := range out.Members {
 		if m.After.Bytes > m.Lent.After && m.Lent.After > 0 {
 			out.Warnings = append(out.Warnings, fmt.Sprintf("%s would be assigned %s but lends only %s, so they would refuse the rest",
@@ -123,7 +127,9 @@ func (pl *Planner) Explain(ctx context.Context, k cid.Cid) (Explanation, error) 
 }
 
 func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
-	a, it, view := pl.state.Authority(), allocation.ItemOf(p, size), pl.reports.View()
+	a := pl.state.Authority()
+	it := allocation.ItemOf(p, size)
+	view := pl.reports.View()
 	placed := view.Allocate(it)
 	want := p.Replication.Or(view.Replication())
 	out := ExplainedPin{
@@ -138,11 +144,14 @@ func (pl *Planner) explainPin(p pinset.Pin, size uint64) ExplainedPin {
 		it.Size = 0 // members that are too small for the whole can hold parts
 	}
 
-	members, hash := view.Explain(it), copies.ItemHash(p.CID)
-	refusing, temporary := pl.reports.Refusing(hash), pl.reports.TemporaryHolders(hash)
+	members := view.Explain(it)
+	hash := copies.ItemHash(p.CID)
+	refusing := pl.reports.Refusing(hash)
+	temporary := pl.reports.TemporaryHolders(hash)
 	for _, m := range members {
 		r, _ := a.Member(m.Peer)
-		m.Name, m.Lent = r.Name, r.Lent
+		m.Name = r.Name
+		m.Lent = r.Lent
 		switch {
 		case slices.Contains(refusing, m.Peer):
 			m.Rule += "; " + pl.reports.Why(p.CID, m.Peer).Text("this member")

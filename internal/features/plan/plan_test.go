@@ -28,8 +28,10 @@ func filled(t *testing.T, pins int, lent ...uint64) *clustertest.Rig {
 // moved adds up the copies that members get and give away.
 func moved(o plan.Plan) (in, out pinset.Amount) {
 	for _, m := range o.Members {
-		in.Copies, in.Bytes = in.Copies+m.In.Copies, in.Bytes+m.In.Bytes
-		out.Copies, out.Bytes = out.Copies+m.Out.Copies, out.Bytes+m.Out.Bytes
+		in.Copies = in.Copies + m.In.Copies
+		in.Bytes = in.Bytes + m.In.Bytes
+		out.Copies = out.Copies + m.Out.Copies
+		out.Bytes = out.Bytes + m.Out.Bytes
 	}
 	return in, out
 }
@@ -65,7 +67,8 @@ func TestOutlookPredictsTheMoves(t *testing.T) {
 	}
 
 	rec := r.IDs.Record(1)
-	rec.Lent, rec.Seq = 15e11, 2
+	rec.Lent = 15e11
+	rec.Seq = 2
 	if _, err := r.Shared.Write(r.IDs.ID(1), pinset.Op{Key: identity.MemberKey(rec.Peer), Value: r.IDs.Seal(1, rec)}); err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +210,9 @@ func TestOutlookOfEachKindOfChange(t *testing.T) {
 
 func TestOutlookWarnings(t *testing.T) {
 	r := clustertest.NewWith(t, 3, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
-		rec.Region, rec.Household, rec.Lent = "fr", "home"+fmt.Sprint(i), 100e9
+		rec.Region = "fr"
+		rec.Household = "home" + fmt.Sprint(i)
+		rec.Lent = 100e9
 	})
 	p := r.Peers[0]
 	for i := range 60 {
@@ -293,7 +298,8 @@ func TestExplainAgreesWithAllocation(t *testing.T) {
 	}
 
 	for i, want := range []pinset.Pin{pin, other} {
-		got, share := e.Pins[i], 0.0
+		got := e.Pins[i]
+		share := 0.0
 		var holders []peer.ID
 		for _, m := range got.Members {
 			if m.Role == "required" || m.Role == "extra" || m.Role == "named" {
@@ -409,7 +415,8 @@ func TestBalanceExplainsItsLimits(t *testing.T) {
 
 			var codes, texts []string
 			for _, l := range b.Limits {
-				codes, texts = append(codes, l.Code), append(texts, l.Title)
+				codes = append(codes, l.Code)
+				texts = append(texts, l.Title)
 			}
 
 			slices.Sort(codes)
@@ -436,7 +443,8 @@ func TestItemCountsWithItsLargestVersion(t *testing.T) {
 	last := p.MustPin(pinset.Pin{CID: memberstest.CID(0), Name: "Photos", Size: 1e6, Replication: pinset.Replication{Min: 1, Max: 1}})
 	for i, size := range []uint64{3e6, 2e6} {
 		next := memberstest.Value(p.NextVersion(t.Context(), last, memberstest.CID(i+1)))
-		next.Size, next.Replication = size, both
+		next.Size = size
+		next.Replication = both
 		last = p.MustPin(next)
 	}
 

@@ -301,9 +301,13 @@ func (s *Simulation) Members(c *Comparison) []PlannedMember {
 
 func (s *Simulation) describe(id peer.ID, p *PlannedMember) {
 	if r, ok := s.authority.Member(id); ok {
-		p.Name, p.Site, p.Lent.Before = r.Name, allocation.Site(r.Domains()), r.Lent
+		p.Name = r.Name
+		p.Site = allocation.Site(r.Domains())
+		p.Lent.Before = r.Lent
 	} else {
-		p.Peer, p.Name, p.Note = "", fmt.Sprintf("joiner %d", 1+slices.Index(s.joiners, id)), NoteJoins
+		p.Peer = ""
+		p.Name = fmt.Sprintf("joiner %d", 1+slices.Index(s.joiners, id))
+		p.Note = NoteJoins
 	}
 
 	i := slices.IndexFunc(s.members, func(m allocation.Member) bool { return m.ID == id })
@@ -318,7 +322,8 @@ func (s *Simulation) describe(id peer.ID, p *PlannedMember) {
 	case m.Mirror || len(m.Mirrors) > 0:
 		p.Note = "mirror"
 	}
-	p.Site, p.Lent.After = allocation.Site(s.members[i].Domains), s.lent[id]
+	p.Site = allocation.Site(s.members[i].Domains)
+	p.Lent.After = s.lent[id]
 }
 
 // usable returns how much data fits into the cluster with one to five copies of each pin,

@@ -28,7 +28,8 @@ type stripe struct{ pinned, lost uint64 }
 func (a *splitPin) addPart(p pinset.Pin, m move) {
 	a.was, a.is = worse(a.was, m.was), worse(a.is, m.is)
 	if p.Shard == 0 {
-		a.lost, a.atRisk = a.lost || m.lost, a.atRisk || m.atRisk
+		a.lost = a.lost || m.lost
+		a.atRisk = a.atRisk || m.atRisk
 		return
 	}
 	s := a.stripes[p.Place]
@@ -70,8 +71,11 @@ func codeShort(view *allocation.View, it allocation.Item) allocation.Placement {
 
 // explainSplit changes the explanation of a split pin, so that it describes the parts.
 func (pl *Planner) explainSplit(ctx context.Context, parent pinset.Pin, out *ExplainedPin) error {
-	view, it, owner := pl.reports.View(), allocation.ItemOf(parent, 0), parent.OwnerOfParts()
-	worst, shares := codeShort(view, it), map[peer.ID]pinset.Amount{}
+	view := pl.reports.View()
+	it := allocation.ItemOf(parent, 0)
+	owner := parent.OwnerOfParts()
+	worst := codeShort(view, it)
+	shares := map[peer.ID]pinset.Amount{}
 	for p, err := range pl.state.QueryPins(ctx, pinset.PinQuery{Owner: owner, Owned: true, Sized: true}) {
 		if err != nil {
 			return err
@@ -86,13 +90,20 @@ func (pl *Planner) explainSplit(ctx context.Context, parent pinset.Pin, out *Exp
 	}
 
 	want := view.CopiesOf(it)
-	out.Split, out.Raid, out.Min, out.Max, out.Short, out.Reason = true, parent.Raid, want.Min, want.Max, worst.Short, worst.Reason
+	out.Split = true
+	out.Raid = parent.Raid
+	out.Min = want.Min
+	out.Max = want.Max
+	out.Short = worst.Short
+	out.Reason = worst.Reason
 	for i := range out.Members {
 		m := &out.Members[i]
 		if share := shares[m.Peer]; share.Copies > 0 {
-			m.Role, m.Rule = Parts, fmt.Sprintf("gets %d of the parts, with %s", share.Copies, pinset.FormatSize(share.Bytes))
+			m.Role = Parts
+			m.Rule = fmt.Sprintf("gets %d of the parts, with %s", share.Copies, pinset.FormatSize(share.Bytes))
 		} else if m.Rank > 0 {
-			m.Role, m.Rule = allocation.Spare, "gets none of the parts"
+			m.Role = allocation.Spare
+			m.Rule = "gets none of the parts"
 		}
 		m.Rank = 0
 	}

@@ -91,8 +91,11 @@ func TestEveryFieldIsListedOrExcluded(t *testing.T) {
 }
 
 func TestOnlyPublicRecordsArePublished(t *testing.T) {
-	row, link, removed := pinset.AliasCID("bafkqaaa/a"), pinset.AliasCID("bafkqaaa/b"), pinset.AliasCID("bafkqaaa/c")
-	all, want := map[string][]byte{}, map[string][]byte{}
+	row := pinset.AliasCID("bafkqaaa/a")
+	link := pinset.AliasCID("bafkqaaa/b")
+	removed := pinset.AliasCID("bafkqaaa/c")
+	all := map[string][]byte{}
+	want := map[string][]byte{}
 	add := func(to ...map[string][]byte) func(pinset.Op, error) {
 		return func(op pinset.Op, err error) {
 			if err != nil {

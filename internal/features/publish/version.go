@@ -149,7 +149,8 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 // store writes the blocks of the present state to the IPFS node, except the chunks that the
 // previous version has there.
 func (pb *Publisher) store(ctx context.Context, previous cid.Cid, about exportdag.About) (root cid.Cid, err error) {
-	stored, parent := map[cid.Cid]bool{}, ""
+	stored := map[cid.Cid]bool{}
+	parent := ""
 	if previous.Defined() {
 		parent = previous.String()
 		if _, err := pb.cfg.Node.DAGSize(ctx, previous, pinset.Recursive); err == nil {

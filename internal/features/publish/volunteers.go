@@ -35,7 +35,8 @@ func Reported(lists []Published) (best *Published) {
 	var most uint64
 	for i, p := range lists {
 		if !p.Stale && p.Volunteers.Count > most {
-			best, most = &lists[i], p.Volunteers.Count
+			best = &lists[i]
+			most = p.Volunteers.Count
 		}
 	}
 	return best

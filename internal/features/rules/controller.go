@@ -66,7 +66,8 @@ func (rs *Rules) withRules(ctx context.Context, parents derived.Parents) derived
 			return
 		}
 
-		def, now := rs.members.Reports().View().Replication(), rs.members.CorrectedNow()
+		def := rs.members.Reports().View().Replication()
+		now := rs.members.CorrectedNow()
 		rs.plan = func(pins []pinset.Pin) (set, remove []pinset.Pin) {
 			it := item{pins, rs.members.IsMember, rs.demand.count(pins[0].CID, now)}
 			return plan(rules, it, def, rs.members.Now(), now)

@@ -144,7 +144,9 @@ func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinse
 		}
 	}
 
-	best.Replication, best.Metadata, best.Origins = r.Replication(), nil, nil
+	best.Replication = r.Replication()
+	best.Metadata = nil
+	best.Origins = nil
 	best.Include = slices.DeleteFunc(slices.Clone(best.Include), func(id peer.ID) bool { return !it.isMember(id) })
 	best.Notes = nil
 	return best.AsNewItem(0), found

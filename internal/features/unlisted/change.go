@@ -36,7 +36,8 @@ func (fd *Finder) PinUnlisted(ctx context.Context, s Selection) (Result, error) 
 		seen := map[string]bool{}
 		for _, it := range chosen {
 			if p := pinAgain(it.pin).AddedBy(fd.cfg.AsAdder()); !seen[p.Key()] {
-				pins, seen[p.Key()] = append(pins, p), true
+				pins = append(pins, p)
+				seen[p.Key()] = true
 			}
 			if it.IsPartial() {
 				partial++
@@ -178,7 +179,8 @@ func (s Selection) divide(items []Item, usual func(Item) bool) (chosen, others [
 		isChosen := len(s.Items) == 0 && usual(it)
 		for _, text := range []string{it.CID, it.title()} {
 			if _, named := matched[text]; named {
-				isChosen, matched[text] = true, true
+				isChosen = true
+				matched[text] = true
 			}
 		}
 		if isChosen {

@@ -149,7 +149,8 @@ func (fd *Finder) group(ctx context.Context, roots []root) (items []Item) {
 		it := Item{CID: p.CID.String(), Name: p.Name, AllParts: int(p.Parts), pin: p}
 		for _, part := range fd.partsOf(ctx, p) {
 			if found := byCID[part]; found != nil {
-				it.roots, inSplitPin[part] = append(it.roots, found...), true
+				it.roots = append(it.roots, found...)
+				inSplitPin[part] = true
 				it.Parts++
 			}
 		}
@@ -170,7 +171,8 @@ func (fd *Finder) group(ctx context.Context, roots []root) (items []Item) {
 func (fd *Finder) single(ctx context.Context, same []root) Item {
 	p := pinset.Pin{CID: same[0].cid, Mode: pinset.Direct}
 	for _, r := range same {
-		p.Name, p.Mode = cmp.Or(p.Name, r.name), min(p.Mode, r.mode)
+		p.Name = cmp.Or(p.Name, r.name)
+		p.Mode = min(p.Mode, r.mode)
 	}
 	return Item{CID: p.CID.String(), Name: p.Name, Fragment: fd.isPart(ctx, p.CID), pin: p, roots: same}
 }
@@ -211,7 +213,8 @@ func (fd *Finder) measure(ctx context.Context, it *Item) error {
 		seen[pinset.V1(r.cid)] = true
 		size, err := fd.cfg.Node.DAGSize(ctx, r.cid, r.mode)
 		if err != nil {
-			it.Size, it.Fragment = 0, it.Fragment || it.Name == "" && it.Parts == 0
+			it.Size = 0
+			it.Fragment = it.Fragment || it.Name == "" && it.Parts == 0
 			return ctx.Err()
 		}
 		it.Size += size.Bytes

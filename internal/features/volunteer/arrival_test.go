@@ -132,7 +132,8 @@ func TestOtherSelectionIsNoLoss(t *testing.T) {
 	h := newHelper(t, 30)
 	list := h.list(0, 30, 0)
 	h.live(list, 1)
-	h.memory.Only, h.memory.IsReselected = []string{"maps/2*"}, true
+	h.memory.Only = []string{"maps/2*"}
+	h.memory.IsReselected = true
 	h.live(list, 1)
 	if got := h.says(); got != "" {
 		t.Errorf("health has %q", got)
@@ -146,7 +147,9 @@ func TestShareNeverShrinksByItself(t *testing.T) {
 			dice := rand.New(rand.NewPCG(seed, 90))
 			h := newHelper(t, 10+dice.Uint64N(40))
 			h.percent = 100
-			from, to, version := 0, 20+dice.IntN(20), 0
+			from := 0
+			to := 20 + dice.IntN(20)
+			version := 0
 			diesAt := dice.IntN(40)
 
 			var hadAtDeath, most int

@@ -325,7 +325,8 @@ func (fl *Follower) look(ctx context.Context, force bool) error {
 		if o.err == nil {
 			o.failing = now
 		}
-		o.looked, o.err = now, err
+		o.looked = now
+		o.err = err
 	})
 
 	// Others need the records most when the archive is gone, so a failed pass announces them, too.

@@ -131,7 +131,8 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 		delete(former, row.Place)
 
 		if !hasSuccessor && versions.last.CID.Defined() { // an earlier version stands for the unit
-			u.pinned, u.arrived = true, true
+			u.pinned = true
+			u.arrived = true
 			u.bytes = cmp.Or(u.bytes, row.Size)
 		}
 		u.hasBase = u.hasBase || versions.last.CID.Defined()
@@ -140,7 +141,8 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 	if m.IsReselected {
 		m.Marks.Reset()
 	}
-	m.Extra, m.IsReselected = extra, false
+	m.Extra = extra
+	m.IsReselected = false
 
 	for _, gone := range former {
 		if err := inv.addFormer(ctx, gone, &chain{meter: sizes}, pass); err != nil {

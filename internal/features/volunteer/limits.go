@@ -31,7 +31,8 @@ func (l *requestLimits) admit(from peer.ID, known bool, now time.Time) (done fun
 	defer l.mu.Unlock()
 	if now.Sub(l.hour) >= time.Hour {
 		l.hour = now
-		l.all.thisHour, l.others.thisHour = 0, 0
+		l.all.thisHour = 0
+		l.others.thisHour = 0
 	}
 	if now.Sub(l.day) >= 24*time.Hour {
 		l.day = now

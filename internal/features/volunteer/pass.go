@@ -113,7 +113,10 @@ func (fl *Follower) read(ctx context.Context, found listname.Found, root cid.Cid
 	fl.last.isSettled = false
 
 	unmatched := fl.remembered().unmatched(list)
-	fl.observe(func(o *outcome) { o.unread, o.unmatched = len(list.Unread), unmatched })
+	fl.observe(func(o *outcome) {
+		o.unread = len(list.Unread)
+		o.unmatched = unmatched
+	})
 	return nil
 }
 
@@ -188,7 +191,8 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 	surplus := p.surplus(pass, m.Marks)
 	fl.observe(func(o *outcome) {
 		o.later = len(p.bases)
-		o.surplus, o.delay = surplus, delay
+		o.surplus = surplus
+		o.delay = delay
 	})
 	_, err = fl.pins(ctx) // for Health
 	return err

@@ -67,7 +67,8 @@ func (p *plan) pinOf(k cid.Cid, mode pinset.Mode, name string, size uint64) pins
 	pin, exists := p.pins[keyOf(k)]
 	if !exists {
 		pin = p.template
-		pin.CID, pin.Mode = k, mode
+		pin.CID = k
+		pin.Mode = mode
 	}
 
 	pin.Mode = min(pin.Mode, mode) // a recursive pin cannot become direct
@@ -297,7 +298,8 @@ func (p *plan) offer(self peer.ID) offer {
 	expiring := p.makeRoom(taken)
 	growth := p.space / 100 // so that not each new version displaces a unit
 	o.space = max(min(taken, p.free), less(p.free, expiring+growth))
-	o.share, o.mustShrink = p.share, p.mustShrink
+	o.share = p.share
+	o.mustShrink = p.mustShrink
 	return o
 }
 
@@ -482,7 +484,8 @@ func (p *plan) keepEntry(e exportdag.Entry, place pinset.Place) {
 		old := p.pins[key]
 		e.Name = "part of " + cmp.Or(e.Name, e.Item.String())
 		if old.Noted().Manifest != "" {
-			e.Manifest, e.Number = old.Noted().Manifest, old.Number
+			e.Manifest = old.Noted().Manifest
+			e.Number = old.Number
 		}
 	}
 

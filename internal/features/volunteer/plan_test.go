@@ -220,7 +220,8 @@ func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
 			h := newHelper(t, 10)
 			list := func(from, to int) *exportdag.List { // item 1 is tiny
 				l := h.list(from, to, 0)
-				l.Units[1-from].Size, l.Entries[1-from][0].Size = 60, 60
+				l.Units[1-from].Size = 60
+				l.Entries[1-from][0].Size = 60
 				return l
 			}
 			h.pass(list(0, 2), false, pinCount{listed: 2})
@@ -309,7 +310,8 @@ func TestOnlySelectsNamesAndCollections(t *testing.T) {
 	list.Entries[5][0].Collection = "list:art"
 	h.pass(list, false, pinCount{listed: 30})
 
-	h.memory.Only, h.memory.IsReselected = []string{"maps/2*", "list:art"}, true
+	h.memory.Only = []string{"maps/2*", "list:art"}
+	h.memory.IsReselected = true
 	h.pass(list, false, pinCount{listed: 12})
 
 	list.Entries[5][0].Collection = "list:renamed" // the user has not asked for that

@@ -114,7 +114,8 @@ func (r *Registry) Stop(ctx context.Context) error {
 	if r.list != nil {
 		r.stop()
 	}
-	r.list, r.tally = nil, nil
+	r.list = nil
+	r.tally = nil
 	return eraseTally(ctx, r.cfg.Store)
 }
 

@@ -123,7 +123,8 @@ func (r *registryRig) summarise() (pinset.VolunteerSums, string) {
 
 func TestInvalidCheckInsAreNotStored(t *testing.T) {
 	r := newRegistryRig(t, 12)
-	ann, none := r.newcomer("ann"), newBitset(12)
+	ann := r.newcomer("ann")
+	none := newBitset(12)
 	changed := func(change func(*checkIn)) []byte {
 		c := ann
 		change(&c)

@@ -53,7 +53,8 @@ func (s *standing) negotiate(o offer, publisher peer.ID, now time.Time, ask func
 			return choose(o, needs{}), err
 		}
 		if s.Publisher != publisher || s.Met.After(now) {
-			s.Publisher, s.Met = publisher, now
+			s.Publisher = publisher
+			s.Met = now
 		}
 
 		next := choose(o, s.needsFrom(o, told.claim, needed, now))

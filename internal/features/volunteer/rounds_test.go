@@ -41,7 +41,8 @@ func TestGapDisplacesDataOnlyAfterAWeekWithThePublisher(t *testing.T) {
 	tl := tallyOf(t, ds.NewMapDatastore(), 10, 20)
 	claimRows(t, tl, "ann", 0)
 	o := emptyOffer("ben", 1, 10, 20)
-	o.units[0].pinned, o.units[0].arrived = true, true
+	o.units[0].pinned = true
+	o.units[0].arrived = true
 
 	s := &standing{Publisher: "former publisher", Met: firstCheckIn.AddDate(-1, 0, 0)}
 	wantRows(t, negotiateWith(t, tl, s, o, firstCheckIn), 0)
@@ -67,7 +68,8 @@ func TestGapIsNotTakenWithoutARecordedClaim(t *testing.T) {
 
 func TestClaimEndsIfTheUnitDoesNotArrive(t *testing.T) {
 	tl := tallyOf(t, ds.NewMapDatastore(), 10)
-	o, s := emptyOffer("ben", 1, 10), new(standing)
+	o := emptyOffer("ben", 1, 10)
+	s := new(standing)
 	pinChosen(o, negotiateWith(t, tl, s, o, firstCheckIn))
 
 	negotiateWith(t, tl, s, o, firstCheckIn.AddDate(0, 0, 30))
@@ -87,7 +89,8 @@ func TestArrivingShareCausesOnlyAFewCheckIns(t *testing.T) {
 		places[i] = pinset.Place(i + 1)
 	}
 	tl := tallyOf(t, ds.NewMapDatastore(), places...)
-	o, s := emptyOffer("ben", 100, places...), new(standing)
+	o := emptyOffer("ben", 100, places...)
+	s := new(standing)
 	pinChosen(o, negotiateWith(t, tl, s, o, firstCheckIn))
 
 	var reported []int

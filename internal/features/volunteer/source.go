@@ -129,7 +129,8 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 	s.Renews = fl.remembered().Source.Renews
 	s.Kept = seen.surplus.Kept(follow.Acceptance{Source: share.Source})
 	if share.Total == 0 {
-		s.State, s.Detail = follow.StateCopying, "the published list has not been read yet"
+		s.State = follow.StateCopying
+		s.Detail = "the published list has not been read yet"
 	} else {
 		s.Keeps = share.text()
 	}
@@ -138,7 +139,8 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 	}
 	if problems := fl.problems(); len(problems) > 0 {
 		s.State = follow.StateOf(problems[0])
-		s.Detail, s.Todo = problems[0].Detail, problems[0].Todo
+		s.Detail = problems[0].Detail
+		s.Todo = problems[0].Todo
 	}
 	return s, err
 }

@@ -155,7 +155,8 @@ func (t *tally) setUnits(ctx context.Context, places []pinset.Place) error {
 		}
 	}
 
-	t.numbering, t.totals = next, totals
+	t.numbering = next
+	t.totals = totals
 	return nil
 }
 

@@ -50,7 +50,8 @@ func bitsetOf(units int, rows ...int) bitset {
 }
 
 func tryClaim(t *testing.T, tl *tally, name string, rows ...int) (bitset, error) {
-	id, set := peerNamed(name), bitsetOf(len(tl.rows), rows...)
+	id := peerNamed(name)
+	set := bitsetOf(len(tl.rows), rows...)
 	return tl.record(t.Context(), id, claims{time: tl.volunteers[id].Sent + 1, claim: set, have: set}, firstCheckIn)
 }
 

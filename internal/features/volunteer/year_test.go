@@ -153,7 +153,8 @@ func (y *modelYear) arrive(day int) *modelVolunteer {
 }
 
 func (y *modelYear) tellLie(day int, now time.Time) {
-	held, told := y.held(), newBitset(len(y.places))
+	held := y.held()
+	told := newBitset(len(y.places))
 	for i := range y.places {
 		if y.lie(day, float64(i)/float64(len(y.places)), held.has(i)) {
 			told.add(i)

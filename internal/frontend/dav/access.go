@@ -28,7 +28,8 @@ type Access struct {
 func AccessOf(t api.MadeToken, phone api.PhoneAccess) Access {
 	a := Access{URL: cmp.Or(t.Endpoint, "http://HOST:PORT"+Path) + "/", User: "pinfold", Password: cmp.Or(t.Text, "SECRET")}
 	if phone.Address != "" {
-		a.NetworkURL, a.Fingerprint = phone.Address+Path+"/", phone.Fingerprint
+		a.NetworkURL = phone.Address + Path + "/"
+		a.Fingerprint = phone.Fingerprint
 	}
 	return a
 }

@@ -126,7 +126,8 @@ func (w *world) raw(data string) ipld.Node { return w.put(merkledag.NewRawNode([
 
 // file returns a file that consists of the given ones.
 func (w *world) file(parts ...ipld.Node) ipld.Node {
-	fsn, nd := boxofs.NewFSNode(boxofs.TFile), new(merkledag.ProtoNode)
+	fsn := boxofs.NewFSNode(boxofs.TFile)
+	nd := new(merkledag.ProtoNode)
 	for _, p := range parts {
 		fsn.AddBlockSize(describeBlock(p).size)
 		w.check(nd.AddNodeLink("", p))
@@ -342,7 +343,8 @@ func TestEveryEntryOfAFolderCanBeRead(t *testing.T) {
 	}
 
 	w.pin("odd", w.folder(append(pairs, "empty", w.raw(""))...), 1, 1, "")
-	got, seen := w.contents("/odd/"), map[string]bool{}
+	got := w.contents("/odd/")
+	seen := map[string]bool{}
 	for _, content := range got {
 		seen[content] = true
 	}
@@ -403,7 +405,9 @@ func TestTokens(t *testing.T) {
 
 func TestMissingDataGivesAnError(t *testing.T) {
 	w := newWorld(t)
-	first, last, whole := w.raw("first"), w.raw("last"), w.folder("x", w.raw("x"))
+	first := w.raw("first")
+	last := w.raw("last")
+	whole := w.folder("x", w.raw("x"))
 	short := w.file(w.raw("declared as long")).(*merkledag.ProtoNode).Copy().(*merkledag.ProtoNode)
 	w.check(short.SetLinks([]*ipld.Link{{Cid: w.raw("short").Cid()}}))
 	w.pin("f", w.folder("begin", w.file(first, w.raw("2")), "end", w.file(w.raw("1"), last), "raw", first, "short", w.put(short)), 1, 1, "")

@@ -93,12 +93,14 @@ func (c *catalog) top(ctx context.Context, owner string) (entry, error) {
 func (c *catalog) drop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.items, c.tops = nil, nil
+	c.items = nil
+	c.tops = nil
 }
 
 // update reads the items again if they may have changed. c.mu must be held.
 func (c *catalog) update(ctx context.Context) error {
-	start, digest := time.Now(), c.state.Summary().Digest
+	start := time.Now()
+	digest := c.state.Summary().Digest
 	isUsable := digest == c.digest || start.Before(c.nextRead)
 	if c.tops != nil && isUsable {
 		return nil
@@ -107,7 +109,9 @@ func (c *catalog) update(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the items: %w", err)
 	}
-	c.items, c.tops, c.digest = items, map[string]entry{}, digest
+	c.items = items
+	c.tops = map[string]entry{}
+	c.digest = digest
 	c.nextRead = start.Add(pauseFactor * time.Since(start))
 	return nil
 }
@@ -222,9 +226,11 @@ func (v version) entry(name string) entry {
 	}
 
 	e := newEntry(name, v.cid, v.size)
-	e.root, e.created = v.cid, v.created
+	e.root = v.cid
+	e.created = v.created
 	if v.mode == pinset.Direct && v.cid.Type() != cid.Raw { // the rest of a file or folder is not kept
-		e.kind, e.mode = kindOther, pinset.Direct
+		e.kind = kindOther
+		e.mode = pinset.Direct
 	}
 	return e
 }

@@ -39,7 +39,8 @@ type claim struct {
 // get a tag that depends only on their claim, as in "scan (3fa2c1d0).pdf". So do names that a path
 // cannot contain. Two names are equal if key returns the same for them.
 func distinctNames(claims []claim, key func(string) string) []string {
-	names, taken := make([]string, len(claims)), make(map[string]bool, len(claims))
+	names := make([]string, len(claims))
+	taken := make(map[string]bool, len(claims))
 	isFree := func(name string) bool { return !taken[key(name)] }
 	take := func(i int, name string) { names[i], taken[key(name)] = name, true }
 	attempts := map[claim]int{} // a folder can have any number of equal claims

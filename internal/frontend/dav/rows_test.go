@@ -13,8 +13,11 @@ import (
 
 func TestOnlyRowsWithACopyAreRead(t *testing.T) {
 	w := newWorld(t)
-	file, dead, lost := w.file(w.raw("sun")).Cid(), w.raw("dead").Cid(), w.raw("lost").Cid()
-	resolved, unresolved := pinset.AliasCID(dead.String()+"/1"), pinset.AliasCID(dead.String()+"/2")
+	file := w.file(w.raw("sun")).Cid()
+	dead := w.raw("dead").Cid()
+	lost := w.raw("lost").Cid()
+	resolved := pinset.AliasCID(dead.String() + "/1")
+	unresolved := pinset.AliasCID(dead.String() + "/2")
 	for name, k := range map[string]cid.Cid{"dead": dead, "lost": lost, "resolved": resolved, "unresolved": unresolved} {
 		w.setPins(append(w.pins, pinset.Pin{CID: k, Name: name, Owner: pinset.ListOwner + "art"}))
 	}

@@ -225,7 +225,8 @@ func (s *Server) propfind(w http.ResponseWriter, r *http.Request, owner string) 
 	}
 	prefix := httpserver.PublicURLOf(r).Path + Path
 	inner := r.Clone(r.Context())
-	inner.URL.Path, inner.Body = prefix+pathOf(r), io.NopCloser(bytes.NewReader(query))
+	inner.URL.Path = prefix + pathOf(r)
+	inner.Body = io.NopCloser(bytes.NewReader(query))
 	handler := webdav.Handler{Prefix: prefix, FileSystem: newListing(pathOf(r), e, children), LockSystem: s.locks}
 	handler.ServeHTTP(w, inner)
 	return nil
@@ -288,7 +289,8 @@ func (w *response) Write(p []byte) (int, error) {
 
 func (w *response) begin() {
 	if !w.begun {
-		w.status, w.begun = cmp.Or(w.status, http.StatusOK), true
+		w.status = cmp.Or(w.status, http.StatusOK)
+		w.begun = true
 		w.ResponseWriter.WriteHeader(w.status)
 	}
 }

@@ -130,7 +130,8 @@ func (t *tree) find(ctx context.Context, e entry, path string) (entry, error) {
 // within returns e as a part of its parent's version. Versions share the folders in memory.
 func (e entry) within(parent entry) entry {
 	if parent.made == nil {
-		e.root, e.created = parent.root, parent.created
+		e.root = parent.root
+		e.created = parent.created
 	}
 	return e
 }
@@ -210,7 +211,8 @@ func (t *tree) describe(ctx context.Context, e *entry) error {
 		t.described.Add(e.cid, d)
 	}
 
-	e.kind, e.stored = d.kind, d.stored
+	e.kind = d.kind
+	e.stored = d.stored
 	if d.kind == kindFile || e.size == 0 {
 		e.size = d.size
 	}

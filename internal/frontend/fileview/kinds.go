@@ -110,7 +110,8 @@ func (d *Content) ReadText(file io.Reader) error {
 // Charset guesses the encoding of a text from its beginning. It returns "utf-8", unless most of the
 // characters beyond ASCII are invalid in that encoding. Then it returns "windows-1252".
 func Charset(beginning []byte) string {
-	valid, invalid := 0, 0
+	valid := 0
+	invalid := 0
 	for rest := beginning; utf8.FullRune(rest); {
 		r, size := utf8.DecodeRune(rest)
 		if size > 1 {

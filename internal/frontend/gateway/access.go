@@ -152,7 +152,8 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	}
 	if err == nil && v.access == refused && !v.local && g.isPublicLeaf(v.ctx, p.RootCid()) {
 		v.root = p.RootCid()
-		v.access, v.onlyRoot = forEveryone, true
+		v.access = forEveryone
+		v.onlyRoot = true
 	}
 	if err == nil && v.access == refused && (v.local || g.public()) {
 		if root, ok := g.pinAround(v.ctx, p.RootCid()); ok {
@@ -238,7 +239,8 @@ func readsFromStart(r *http.Request) bool {
 
 // authorise sets v.access and v.onlyRoot for v.root.
 func (g *Gateway) authorise(v *visit) error {
-	v.access, v.onlyRoot = refused, false
+	v.access = refused
+	v.onlyRoot = false
 
 	// Clients ask for the empty CID to find out whether this is a gateway. Other CIDs that contain
 	// their data would let strangers show any text under this gateway's name.
@@ -265,9 +267,11 @@ func (g *Gateway) authorise(v *visit) error {
 	case shared:
 		v.access = forLink
 	case pinned && g.public():
-		v.access, v.onlyRoot = forEveryone, true
+		v.access = forEveryone
+		v.onlyRoot = true
 	case pinned && v.local:
-		v.access, v.onlyRoot = forMembers, pin.Mode != pinset.Recursive
+		v.access = forMembers
+		v.onlyRoot = pin.Mode != pinset.Recursive
 	}
 	return err
 }

@@ -58,7 +58,8 @@ func (s *site) scan() cid.Cid {
 
 // joined returns a file that consists of several blocks.
 func (s *site) joined(pieces ...cid.Cid) cid.Cid {
-	sizes, node := unixfs.NewFSNode(unixfs.TFile), new(merkledag.ProtoNode)
+	sizes := unixfs.NewFSNode(unixfs.TFile)
+	node := new(merkledag.ProtoNode)
 	for _, piece := range pieces {
 		sizes.AddBlockSize(uint64(len(s.data[piece])))
 		_ = node.AddRawLink("", &ipld.Link{Cid: piece})
@@ -210,7 +211,9 @@ func TestSharedWebsiteIsNoAlbum(t *testing.T) {
 
 func TestAlbumGivesErrorsForMissingData(t *testing.T) {
 	s := newSite(t)
-	piece, last, photo := s.file(strings.Repeat("x", 1<<20)), s.file("the end"), s.photo(0)
+	piece := s.file(strings.Repeat("x", 1<<20))
+	last := s.file("the end")
+	photo := s.photo(0)
 	link, _, _ := s.shareAlbum(map[string]cid.Cid{"a.jpg": photo, "more": s.holiday,
 		"small":  s.folder(map[string]cid.Cid{"a.txt": s.joined(s.beach, last)}),
 		"zlarge": s.folder(map[string]cid.Cid{"a.bin": s.joined(append(slices.Repeat([]cid.Cid{piece}, 9), last)...)})})
@@ -246,7 +249,8 @@ func TestAlbumGivesErrorsForMissingData(t *testing.T) {
 
 // largeFolder returns a folder with several blocks, whose files are called 0.txt, 1.txt and so on.
 func (s *site) largeFolder(files int) cid.Cid {
-	ctx, dag := s.t.Context(), mdtest.Mock()
+	ctx := s.t.Context()
+	dag := mdtest.Mock()
 	shard, _ := hamt.NewShard(dag, 256)
 	for i := range files {
 		_ = shard.SetLink(ctx, fmt.Sprintf("%d.txt", i), &ipld.Link{Cid: s.beach, Size: 12})

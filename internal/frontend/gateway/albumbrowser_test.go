@@ -116,7 +116,8 @@ func (b albumTab) download(text, name string) (data []byte) {
 }
 
 func TestAlbumInChromium(t *testing.T) {
-	b, s := newAlbumTab(t), newSite(t)
+	b := newAlbumTab(t)
+	s := newSite(t)
 	film, err := os.ReadFile("testdata/album.webm")
 	if err != nil {
 		t.Fatal(err)

@@ -241,7 +241,8 @@ func (a *album) newViewerPage(ctx context.Context, file api.Link, address string
 	address += "?filename=" + url.QueryEscape(zipfile.FileName(file.Name))
 	mediaType := fileview.MediaType(file.Name)
 	page := &viewerPage{Size: fileview.Size(file.Size), Download: address + "&download=true"}
-	page.Name, page.URL = file.Name, address+"&album="+partFile
+	page.Name = file.Name
+	page.URL = address + "&album=" + partFile
 	page.Kind, _, _ = strings.Cut(mediaType, "/")
 	switch mediaType {
 	case fileview.PDFType:

@@ -42,7 +42,8 @@ type albumReader struct {
 
 // newReader returns a reader that fails with the error missing if it cannot get a block.
 func (a *album) newReader(missing error, maxLinks int64) *albumReader {
-	g, stranger := a.v.g, !a.v.local
+	g := a.v.g
+	stranger := !a.v.local
 	block := func(ctx context.Context, c cid.Cid) ([]byte, error) {
 		b, err := g.block(ctx, c, stranger)
 		if err != nil {

@@ -184,7 +184,8 @@ func (oneMessage) ReleaseMsg([]byte)          {}
 func (s *bitswapServer) retryWants(ctx context.Context) {
 	for wait.Sleep(ctx, retryInterval) == nil {
 		for _, client := range s.host.Network().Peers() {
-			wants, misses := s.server.WantlistForPeer(client), 0
+			wants := s.server.WantlistForPeer(client)
+			misses := 0
 			rand.Shuffle(len(wants), func(i, j int) { wants[i], wants[j] = wants[j], wants[i] })
 			for _, k := range wants {
 				if data, err := s.store.get(ctx, k, nil); err == nil {

@@ -42,8 +42,11 @@ func (o *oneBlock) WaitToSend(_ context.Context, bytes int) error {
 }
 
 func TestOnlyBlocksSentToStrangersCountAgainstTheUploadLimit(t *testing.T) {
-	ctx, source := t.Context(), &oneBlock{block: blocks.NewBlock([]byte("12345"))}
-	local, limited, k := NewBlockstore(source), NewLimitedBlockstore(source), source.block.Cid()
+	ctx := t.Context()
+	source := &oneBlock{block: blocks.NewBlock([]byte("12345"))}
+	local := NewBlockstore(source)
+	limited := NewLimitedBlockstore(source)
+	k := source.block.Cid()
 	_, errLocal := local.Get(ctx, k)
 	_, errSize := limited.GetSize(ctx, k)
 	_, errGet := limited.Get(ctx, k)
@@ -57,7 +60,8 @@ func TestOnlyBlocksSentToStrangersCountAgainstTheUploadLimit(t *testing.T) {
 
 func TestNodeRefusesLargeMessagesAndATakenPort(t *testing.T) {
 	key, _, _ := crypto.GenerateEd25519Key(nil)
-	cfg, store := NodeConfig{Key: key, Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}}, NewBlockstore(&oneBlock{})
+	cfg := NodeConfig{Key: key, Listen: []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}}
+	store := NewBlockstore(&oneBlock{})
 	nobody := func() []ma.Multiaddr { return nil }
 	s, err := newBitswapServer(cfg, store, nobody)
 	if err != nil {

@@ -153,7 +153,9 @@ func stranger(_ *http.Request, rules *httpserver.Rules) { rules.Remote = true }
 
 func (s *site) expect(who reader, path string, status int, text string) *httptest.ResponseRecorder {
 	s.t.Helper()
-	w, r, rules := httptest.NewRecorder(), httptest.NewRequest("GET", "http://127.0.0.1:8081"+path, nil), httpserver.Rules{}
+	w := httptest.NewRecorder()
+	r := httptest.NewRequest("GET", "http://127.0.0.1:8081"+path, nil)
+	rules := httpserver.Rules{}
 	who(r, &rules)
 	s.newHandler(rules).ServeHTTP(w, r)
 	if w.Code != status || !strings.Contains(w.Body.String(), text) {

@@ -47,7 +47,8 @@ func (g *Gateway) pinAround(ctx context.Context, c cid.Cid) (root cid.Cid, found
 	if now := g.cfg.Members.Now(); !found && now.Sub(in.searched).Abs() >= searchEvery {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), searchTime) // others use the result, too
 		defer cancel()
-		in.roots, in.searched = g.search(ctx), now
+		in.roots = g.search(ctx)
+		in.searched = now
 		root, found = in.roots[pinset.V1(c)]
 	}
 	return root, found

@@ -91,7 +91,8 @@ func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error
 			share.Root = root
 			share.Older = g.showsOlder(ctx, s, time.Until(deadline))
 		}
-		share.Maker, share.MakerName = s.maker, g.cfg.Members.LastNameOf(s.maker)
+		share.Maker = s.maker
+		share.MakerName = g.cfg.Members.LastNameOf(s.maker)
 		out.Shares = append(out.Shares, share)
 	}
 	return out, nil

@@ -55,7 +55,8 @@ func TestNobodyCanShareInTheNameOfAnother(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.records[op.Key], s.authors[op.Key] = op.Value, "mallory"
+		s.records[op.Key] = op.Value
+		s.authors[op.Key] = "mallory"
 	}
 	s.expectMakers("mallory", "mallory")
 	s.expect(stranger, at(s.diary, ""), 200, "dear diary")

@@ -117,7 +117,8 @@ func (n *Node) switchTo(on bool) {
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.server, n.failure = s, err
+	n.server = s
+	n.failure = err
 }
 
 func (n *Node) state() (*bitswapServer, error) {
@@ -152,7 +153,8 @@ func (n *Node) tellMembers(ctx context.Context) {
 		now := fmt.Sprint(addrs, n.members.Connected()) // fmt sorts maps
 		if now != told || time.Since(at) > offerInterval {
 			members.AskConnected(ctx, n.members, offerRequest, offer{addrs})
-			told, at = now, time.Now()
+			told = now
+			at = time.Now()
 		}
 	}
 }

@@ -112,7 +112,8 @@ func (g *Gateway) listenForShares(addr string) error {
 		return err
 	}
 
-	listeners[0].Rules.Remote, listeners[0].Rules.MaxConnections = true, maxConnections
+	listeners[0].Rules.Remote = true
+	listeners[0].Rules.MaxConnections = maxConnections
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	open := &openPort{addr: listeners[0].Listener.Addr().(*net.TCPAddr).AddrPort(), answered: make(chan struct{})}

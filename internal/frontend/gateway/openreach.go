@@ -36,13 +36,15 @@ func (g *Gateway) reach() Reach {
 		out.Missing = "the port for others has not opened: " + (*failed).Error()
 	}
 	if g.cfg.InContainer && out.Audience == Computer {
-		out.Missing, out.Todo = "pinfold runs in a container, and does not know the address of this computer", adviceForContainer
+		out.Missing = "pinfold runs in a container, and does not know the address of this computer"
+		out.Todo = adviceForContainer
 	}
 	if g.cfg.HiddenPorts && out.URL != g.cfg.URL {
 		out = out.fromContainer(open != nil)
 	}
 
-	out.Open, out.Public = open != nil || failed != nil, g.public()
+	out.Open = open != nil || failed != nil
+	out.Public = g.public()
 	return out
 }
 
@@ -63,21 +65,31 @@ func sharePortReach(host string, port uint16, router *portmap.Forwarding, mayAsk
 	byHand := pinset.Advise("forward port %d (TCP) to this computer on your router, and put the router's public address into the share link", port)
 	switch {
 	case audienceOf(host) == Computer:
-		out.Audience, out.Who, out.Missing = Computer, "only this computer can open the share link", "this computer has no address in a network"
+		out.Audience = Computer
+		out.Who = "only this computer can open the share link"
+		out.Missing = "this computer has no address in a network"
 		out.Todo = pinset.Advise("connect it to a network, and then: %s", adviceToOpen)
 	case audienceOf(host) == Internet:
-		out.Audience, out.Note = Internet, unencrypted
+		out.Audience = Internet
+		out.Note = unencrypted
 		out.Who = fmt.Sprintf("everybody who has the share link can open it, if no firewall blocks port %d; pinfold has not checked that", port)
 	case !mayAsk:
-		out.Who, out.Missing, out.Todo = unknown, "this computer is set up not to ask the router to forward ports", byHand
+		out.Who = unknown
+		out.Missing = "this computer is set up not to ask the router to forward ports"
+		out.Todo = byHand
 	case router == nil:
-		out.Who, out.Missing, out.Todo = unknown, "the router has not answered yet", pinset.Advise("look again in a minute: %s", pinset.DoShareLs)
+		out.Who = unknown
+		out.Missing = "the router has not answered yet"
+		out.Todo = pinset.Advise("look again in a minute: %s", pinset.DoShareLs)
 	case !router.HasRouter:
 		// Some routers answer nothing while their own address is not public.
-		out.Who, out.Missing = unknown, "your router does not forward ports on request. It may have UPnP turned off, be offline, or be behind another router, as with carrier-grade NAT"
+		out.Who = unknown
+		out.Missing = "your router does not forward ports on request. It may have UPnP turned off, be offline, or be behind another router, as with carrier-grade NAT"
 		out.Todo = pinset.Advise("turn on UPnP in the router and try again, or %s. Behind another router, %s", byHand, adviceToMove)
 	case !router.Outside.IsValid():
-		out.Who, out.Missing, out.Todo = unknown, "your router has refused to forward the port", byHand
+		out.Who = unknown
+		out.Missing = "your router has refused to forward the port"
+		out.Todo = byHand
 	case audienceOf(router.Outside.Addr().String()) != Internet:
 		out.Who = "people in your local network can open the share link, but probably nobody on the Internet"
 		out.Missing = fmt.Sprintf("your router forwards the port, but its address %s is not public. It is behind another router, as with carrier-grade NAT", router.Outside.Addr())
@@ -85,7 +97,8 @@ func sharePortReach(host string, port uint16, router *portmap.Forwarding, mayAsk
 	default:
 		out.Note = "Try the share link on a phone without Wi-Fi. In your own network, some routers need " + out.URL + " instead. " +
 			"If your provider changes your address, you must send the share link again. " + unencrypted
-		out.Audience, out.URL = Internet, "http://"+router.Outside.String()
+		out.Audience = Internet
+		out.URL = "http://" + router.Outside.String()
 		out.Who = "everybody who has the share link can open it, unless a firewall blocks it: your router forwards the port, but pinfold has not tried it from outside"
 	}
 	return out

@@ -193,7 +193,8 @@ func (x *PinnedBlocks) endUpdate() {
 // update looks at the changed copies, or at all if changed is nil. It goes on after an error. It adds
 // before it removes, so that it need not read again what a new version shares with an old one.
 func (x *PinnedBlocks) update(ctx context.Context, copies Copies, changed map[cid.Cid]bool) (failed error) {
-	added, removed := copies.WholeCopies(ctx), x.index.roots(ctx, "")
+	added := copies.WholeCopies(ctx)
+	removed := x.index.roots(ctx, "")
 	if changed != nil {
 		added = func(yield func(cid.Cid, error) bool) {
 			maps.Keys(changed)(func(root cid.Cid) bool { return yield(root, nil) })

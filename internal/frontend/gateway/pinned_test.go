@@ -69,7 +69,8 @@ func (h *holder) block(data string, children ...cid.Cid) cid.Cid {
 }
 
 func (h *holder) set(root cid.Cid, held bool) {
-	h.pinned[root], h.copies[root] = held, held
+	h.pinned[root] = held
+	h.copies[root] = held
 	h.changed(root)
 	synctest.Wait()
 }
@@ -132,7 +133,10 @@ func (h *holder) expect(t *testing.T, want map[cid.Cid]bool) {
 func TestRemovedFileIsRefusedAndItsNeighbourServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHolder()
-		neighbour, removed, added, owners := h.block("neighbour"), h.block("removed"), h.block("added"), h.block("owner's")
+		neighbour := h.block("neighbour")
+		removed := h.block("removed")
+		added := h.block("added")
+		owners := h.block("owner's")
 		unchanged := neighbour
 		for range 100 {
 			unchanged = h.block("folder", unchanged)
@@ -142,7 +146,8 @@ func TestRemovedFileIsRefusedAndItsNeighbourServed(t *testing.T) {
 		h.set(first, true)
 		h.expect(t, map[cid.Cid]bool{neighbour: true, removed: true, added: false})
 
-		h.reads, h.writes = 0, 0
+		h.reads = 0
+		h.writes = 0
 		h.set(second, true)
 		h.pinned[first] = false // the copy is in the trash
 		want := map[cid.Cid]bool{neighbour: true, added: true, removed: false, first: false, owners: false}
@@ -185,7 +190,9 @@ func TestIndexBeginsWhenPublicAndRetries(t *testing.T) {
 
 func TestIndexEqualsAWalkAfterInterruptedChanges(t *testing.T) {
 	for seed := range uint64(10) {
-		h, ctx, dice := newHolder(), t.Context(), rand.New(rand.NewPCG(seed, 0))
+		h := newHolder()
+		ctx := t.Context()
+		dice := rand.New(rand.NewPCG(seed, 0))
 		all := []cid.Cid{h.block("a"), h.block("b"), h.block("c")}
 		pick := func() cid.Cid { return all[dice.IntN(len(all))] }
 		for i := range 15 {
@@ -201,7 +208,8 @@ func TestIndexEqualsAWalkAfterInterruptedChanges(t *testing.T) {
 			h.failAt = 0
 			_ = h.blocks.update(ctx, h, nil)
 
-			root, inside := pick(), map[string]bool{}
+			root := pick()
+			inside := map[string]bool{}
 			for todo := []cid.Cid{root}; len(todo) > 0 && h.copies[root]; todo = todo[1:] {
 				inside[shortHash(todo[0])] = true
 				if nd := h.nodes[todo[0]]; nd != nil {

@@ -36,7 +36,9 @@ func TestOnlyOwnWebsitesGetAnOrigin(t *testing.T) {
 		{"stranger", stranger, chrome, own(website) + at(website, "/"), 404, "", pageSandbox},
 		{"film", member, chrome, gateway + at(s.holiday, "/beach.txt?filename=a.webm"), 200, "", mediaSandbox},
 	} {
-		w, r, rules := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, row.address, nil), httpserver.Rules{}
+		w := httptest.NewRecorder()
+		r := httptest.NewRequest(http.MethodGet, row.address, nil)
+		rules := httpserver.Rules{}
 		r.Header.Set("User-Agent", row.browser)
 		r.Header.Set("Sec-Fetch-Dest", "document")
 		row.who(r, &rules)

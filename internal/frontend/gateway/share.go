@@ -294,10 +294,12 @@ func reachOf(addr, configured string, localIP func() string) Reach {
 	out := Reach{Audience: audienceOf(host), URL: configured}
 	switch out.Audience {
 	case Computer:
-		out.Who, out.Missing = "only this computer can open the share link", "the gateway has no address that other computers can reach"
+		out.Who = "only this computer can open the share link"
+		out.Missing = "the gateway has no address that other computers can reach"
 		out.Todo = adviceToOpen
 	case Network:
-		out.Who, out.Missing = "only people in your local network can open the share link", "the gateway has no address on the Internet"
+		out.Who = "only people in your local network can open the share link"
+		out.Missing = "the gateway has no address on the Internet"
 		out.Todo = adviceToOpen
 	default:
 		out.Who = "everybody who has the share link can open it, if no firewall blocks port " + port + "; pinfold has not checked that"

@@ -22,7 +22,8 @@ import (
 
 func from(addr string) reader {
 	return func(r *http.Request, rules *httpserver.Rules) {
-		r.RemoteAddr, rules.Remote = net.JoinHostPort(addr, "5000"), true
+		r.RemoteAddr = net.JoinHostPort(addr, "5000")
+		rules.Remote = true
 	}
 }
 
@@ -35,7 +36,8 @@ func throughProxy(addr string) reader {
 
 func TestRequestsWithoutALinkHaveTheirOwnLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, began := newSite(t), time.Now()
+		s := newSite(t)
+		began := time.Now()
 		s.expect(stranger, "/ipfs/nonsense", 400, "")
 		s.expect(stranger, at(boxo.EmptyIdentityCID, ""), 200, "")
 		s.expect(func(r *http.Request, rules *httpserver.Rules) { r.Method, rules.Remote = "OPTIONS", true }, "/", 200, "")
@@ -67,7 +69,8 @@ func TestStalledDownloadsOfOneAddressKeepNobodyOut(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			var downloads sync.WaitGroup
 			for i := range maxClientOpen {
-				r, rules := httptest.NewRequestWithContext(ctx, "GET", link, nil), httpserver.Rules{}
+				r := httptest.NewRequestWithContext(ctx, "GET", link, nil)
+				rules := httpserver.Rules{}
 				at(netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 7: byte(i)}).String())(r, &rules)
 				downloads.Go(func() { s.newHandler(rules).ServeHTTP(stalled{httptest.NewRecorder(), ctx}, r) })
 			}

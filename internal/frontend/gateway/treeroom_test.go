@@ -25,7 +25,8 @@ func TestOnlyTheBlocksOnOnePathAddUp(t *testing.T) {
 	}
 
 	var wide, deep treeRoom
-	wideErr, deepErr := wide.enter(all[0], links[1:]), deep.enter(all[0], links[1:2])
+	wideErr := wide.enter(all[0], links[1:])
+	deepErr := deep.enter(all[0], links[1:2])
 	for i := 1; i < 9; i++ {
 		wideErr = errors.Join(wideErr, wide.enter(all[i], links[9:]))
 		deepErr = errors.Join(deepErr, deep.enter(all[i], links[i+1:i+2]))

@@ -15,7 +15,8 @@ import (
 
 func TestMissingPieceOfAFileSaysTryLater(t *testing.T) {
 	s := newSite(t)
-	sizes, node := unixfs.NewFSNode(unixfs.TFile), new(merkledag.ProtoNode)
+	sizes := unixfs.NewFSNode(unixfs.TFile)
+	node := new(merkledag.ProtoNode)
 	for _, piece := range []cid.Cid{s.beach, s.diary} {
 		sizes.AddBlockSize(uint64(len(s.data[piece])))
 		if err := node.AddRawLink("", &ipld.Link{Cid: piece}); err != nil {

@@ -51,7 +51,9 @@ func TestLinkWorksWhileAnyVersionHasItsContent(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			pin.CID, pin.Name, pin.Mode = s.holiday, "holiday", pinset.Recursive
+			pin.CID = s.holiday
+			pin.Name = "holiday"
+			pin.Mode = pinset.Recursive
 			s.pins[s.holiday] = pin
 			link := s.share(s.holiday.String()+"/beach.txt", 0)
 

@@ -151,7 +151,8 @@ func (v *visit) noteLinks(b blocks.Block) error {
 		}
 	}
 
-	before, most := v.links.Add(int64(len(links)))-int64(len(links)), int64(maxListed)
+	before := v.links.Add(int64(len(links))) - int64(len(links))
+	most := int64(maxListed)
 	switch {
 	case v.local && v.begun.Load():
 		return nil

@@ -145,6 +145,7 @@ func (*fakeAudit) VerifyReceipt(doc audit.SignedReceipt, steward peer.ID) (audit
 
 func (f *fakeAudit) Report(ctx context.Context, c cid.Cid) (audit.SignedReceipt, error) {
 	doc, err := f.Receipt(ctx, c)
-	doc.Format, doc.Claims.Report = audit.ReportFormat, &audit.Report{}
+	doc.Format = audit.ReportFormat
+	doc.Claims.Report = &audit.Report{}
 	return doc, err
 }

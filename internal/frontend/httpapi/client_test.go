@@ -85,7 +85,8 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 		t.Fatal(err)
 	}
 
-	got, change := reply.Pin, reply.Change
+	got := reply.Pin
+	change := reply.Change
 	switch {
 	case time.Since(got.Created) > time.Minute:
 		t.Errorf("Created = %v, want within the last minute", got.Created)
@@ -99,7 +100,8 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("change.Author = %v, want %v", change.Author, testPeer("self").String())
 	}
 
-	want.Created, want.Rescued = got.Created, true
+	want.Created = got.Created
+	want.Rescued = true
 	if diff := cmp.Diff(want, got, same); diff != "" {
 		t.Errorf("pin (-want +got)\n%s", diff)
 	}
@@ -465,7 +467,8 @@ func TestNobodyAnswers(t *testing.T) {
 }
 
 func conformAdmin(t *testing.T, s *served, c *client.Client) {
-	ctx, bob := context.Background(), testPeer("bob")
+	ctx := context.Background()
+	bob := testPeer("bob")
 	s.adminCalls = nil
 	for what, err := range map[string]error{"drain": client.Do(ctx, c, members.Drain, members.ByID{ID: bob}), "undrain": client.Do(ctx, c, members.Undrain, members.ByID{ID: bob}), "role": client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: "keeper"})} {
 		if err != nil {

@@ -37,7 +37,8 @@ func (p params) addOptions() pinset.AddOptions {
 		o.RawLeaves = &raw
 	}
 
-	o.Layout.KeepMode, o.Layout.KeepMtime = p.flag("preserve-mode"), p.flag("preserve-mtime")
+	o.Layout.KeepMode = p.flag("preserve-mode")
+	o.Layout.KeepMtime = p.flag("preserve-mtime")
 	if o.Layout.KeepMode || o.Layout.KeepMtime {
 		if p.flag("raw-leaves") {
 			p.bad("raw-leaves", "false, because raw blocks cannot store times and permissions")
@@ -48,7 +49,8 @@ func (p params) addOptions() pinset.AddOptions {
 		o.Name = name
 	}
 
-	o.From, o.NoVersion = p.Get("from"), p.flag("no-version")
+	o.From = p.Get("from")
+	o.NoVersion = p.flag("no-version")
 	if text := p.Get("size"); text != "" {
 		var err error
 		if o.Size, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -68,14 +70,17 @@ func (p params) addOptions() pinset.AddOptions {
 		if !known || !verifcid.DefaultAllowlist.IsAllowed(code) || code == multihash.IDENTITY {
 			p.bad("hash", "a secure hash function, such as sha2-256 or blake3")
 		}
-		o.Layout.Hash, o.CIDVersion = code, 1 // CIDs of version 0 support only sha2-256
+		o.Layout.Hash = code
+		o.CIDVersion = 1 // CIDs of version 0 support only sha2-256
 	}
 
 	o.RenameExisting = p.flag("merge")
 	o.Unnamed = p.flag("unnamed")
 	o.ReportWaits = p.flag("report-waits")
 	o.NodeDefaults = p.flag("node-defaults")
-	o.Given.CIDVersion, o.Given.Hash, o.Given.Trickle = p.Get("cid-version") != "", p.Get("hash") != "", p.Get("layout") != ""
+	o.Given.CIDVersion = p.Get("cid-version") != ""
+	o.Given.Hash = p.Get("hash") != ""
+	o.Given.Trickle = p.Get("layout") != ""
 	o.NoPin = p.flag("no-pin") || !p.flagOr("pin", true)
 	if p.oneOf("format", "unixfs", "car") == "car" && (o.Wrap || o.OnlyHash) {
 		p.bad("format", "unixfs with wrap-with-directory or only-hash")
@@ -108,7 +113,9 @@ func (s *Server) add(c *call) error {
 		return err
 	}
 
-	template.Name, template.Owner, opts.NamePrefix = opts.Name, c.requestOwner(), c.grant.NamePrefix
+	template.Name = opts.Name
+	template.Owner = c.requestOwner()
+	opts.NamePrefix = c.grant.NamePrefix
 	check := template
 	check.CID = cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn") // Validate needs a CID, so use any valid one until the real CID is known
 	if err := cmp.Or(c.grant.CheckName(template.Name), check.Validate()); err != nil {
@@ -184,7 +191,8 @@ func (c *call) existingReading(at pinset.Address) pinset.Address {
 
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.
 func (s *Server) data(c *call) error {
-	format, media := c.params.oneOf("format", "raw", "tar", "car", "list", "links", "stat"), c.params.Get("type")
+	format := c.params.oneOf("format", "raw", "tar", "car", "list", "links", "stat")
+	media := c.params.Get("type")
 	offset, err := strconv.ParseInt(cmp.Or(c.params.Get("offset"), "0"), 10, 64)
 	if err != nil || offset < 0 || offset > 0 && (media != "" || cmp.Or(format, "raw") != "raw") {
 		c.params.bad("offset", "a number of bytes, and only with the format raw")
@@ -391,7 +399,8 @@ func (s *Server) listBlocks(c *call, list func(Daemon, context.Context) iter.Seq
 	_ = st.Append(func(b []byte) []byte {
 		return append(b, `{"peer_map":{`+id+`:{"peer":`+id+`,"peername":`+name+`,"keys":[`...)
 	})
-	comma, failed := "", error(nil)
+	comma := ""
+	failed := error(nil)
 	for key, err := range list(c.daemon, c.ctx()) {
 		if err == nil {
 			err = st.Append(func(b []byte) []byte { return append(b, comma+`{"key":"`+key.String()+`"}`...) })

@@ -74,7 +74,9 @@ func (c *call) read(p api.Parameter, field reflect.Value) {
 }
 
 func (c *call) readQuery(p api.Parameter, field reflect.Value) {
-	q, name, tag := c.params, p.Name, p.Field.Tag
+	q := c.params
+	name := p.Name
+	tag := p.Field.Tag
 	if q.Get(name) == "" && tag.Get("default") != "" {
 		q = params{url.Values{name: {tag.Get("default")}}}
 	}

@@ -24,7 +24,8 @@ func TestOwnersNeedAnEndpointThatAdmitsThem(t *testing.T) {
 		}
 
 		for token, allowed := range map[string]bool{"reader": true, "admin": true, "alice": forOwners} {
-			r, w := httptest.NewRequest("GET", "http://127.0.0.1/new", nil), httptest.NewRecorder()
+			r := httptest.NewRequest("GET", "http://127.0.0.1/new", nil)
+			w := httptest.NewRecorder()
 			r.Header.Set("Authorization", "Bearer "+token)
 			handler{s, httpserver.Rules{}}.ServeHTTP(w, r)
 			if allowed != (w.Code == http.StatusOK) {

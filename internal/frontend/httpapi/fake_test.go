@@ -122,7 +122,8 @@ func (f *fake) Remove(_ context.Context, id peer.ID) error { return f.recordCall
 func (f *fake) Allocate(pinset.Pin) []peer.ID { return []peer.ID{testPeer("self"), testPeer("bob")} }
 
 func (f *fake) Join(_ context.Context, in api.Join) (api.Joined, error) {
-	invite, settings := in.Invite, in.Settings
+	invite := in.Invite
+	settings := in.Settings
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.changes++
@@ -272,7 +273,8 @@ func (f *fake) Pin(_ context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID
 }
 
 func (f *fake) Unpin(_ context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
-	c, owner := r.CID, r.Owner
+	c := r.CID
+	owner := r.Owner
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p, ok := f.pins[pinset.Key(c, owner)]
@@ -741,7 +743,11 @@ type served struct {
 func serve(t testing.TB, cfg Config) *served {
 	t.Helper()
 	f := newFake()
-	cfg.Socket, cfg.Listen, cfg.Version, cfg.ClusterID, cfg.ClusterName = filepath.Join(disktest.ShortDir(t), "api"), []string{"127.0.0.1:0"}, "1.2.3", "bafycluster", "home"
+	cfg.Socket = filepath.Join(disktest.ShortDir(t), "api")
+	cfg.Listen = []string{"127.0.0.1:0"}
+	cfg.Version = "1.2.3"
+	cfg.ClusterID = "bafycluster"
+	cfg.ClusterName = "home"
 	s, err := New(cfg, Deps{Daemon: f, Routes: f.routes(), Authorise: grants, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "pinfold_pins 1") })})
 	if err != nil {
 		t.Fatal(err)

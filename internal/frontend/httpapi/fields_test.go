@@ -95,7 +95,10 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	want.Had = false // only exports have it
 	want.Address = want.CID.String() + "/x"
 	want.AlsoAt = []string{want.CID.String() + "/y"}
-	want.Mode, want.Raid, want.Shard, want.Manifest = pinset.Recursive, 4<<8|2, 0, want.CID.String() // a split pin is recursive, and no shard
+	want.Mode = pinset.Recursive // a split pin is recursive, and no shard
+	want.Raid = 4<<8 | 2
+	want.Shard = 0
+	want.Manifest = want.CID.String()
 	check := func(codec string, got pinset.Pin, err error, ignore ...string) {
 		t.Helper()
 		if diff := cmp.Diff(want, got, same, cmpopts.IgnoreFields(pinset.Pin{}, ignore...)); err != nil || diff != "" {
@@ -122,7 +125,8 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	s := serve(t, Config{})
 	c := client.New(s.socket, "")
 	defer c.Close()
-	s.pins[want.Key()], s.key = want, identitytest.Key(t, 1)
+	s.pins[want.Key()] = want
+	s.key = identitytest.Key(t, 1)
 	for got, err := range c.Pins(t.Context()) {
 		check("list", got, err)
 	}

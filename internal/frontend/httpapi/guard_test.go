@@ -290,8 +290,12 @@ func TestHowTokensAreSent(t *testing.T) {
 // access to other pins.
 func TestTokensOfOneOwner(t *testing.T) {
 	s := serve(t, Config{})
-	ctx, id := context.Background(), testCID("x")
-	admin, alice, news, pinner := client.New(s.tcp, "admin"), client.New(s.tcp, "alice"), client.New(s.tcp, "news"), client.New(s.tcp, "pinner")
+	ctx := context.Background()
+	id := testCID("x")
+	admin := client.New(s.tcp, "admin")
+	alice := client.New(s.tcp, "alice")
+	news := client.New(s.tcp, "news")
+	pinner := client.New(s.tcp, "pinner")
 	for _, p := range []pinset.Pin{{CID: id, Name: "default's"}, {CID: id, Owner: "bob"}, {CID: testCID("y"), Name: "news/1"}} {
 		if _, err := clienttest.Pin(ctx, admin, p, ""); err != nil {
 			t.Fatal(err)

@@ -119,7 +119,8 @@ func TestWhatIPFSClusterIgnoresHasNoEffect(t *testing.T) {
 		c.r.Header.Set("User-Agent", tc.agent)
 		c.route, c.arg, _ = s.router.find(c.r)
 
-		got, named := refused, ""
+		got := refused
+		named := ""
 		if c.readParams() == nil {
 			got = c.params.Encode()
 		}

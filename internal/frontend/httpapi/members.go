@@ -94,7 +94,8 @@ func (c *call) members() ([]pinset.Peer, error) {
 func (s *Server) id(c *call) error {
 	self := c.daemon.Self(c.ctx())
 	out := api.NewPeer(self, c.connectedMembers(self.ID)...)
-	out.ClusterID, out.ClusterName = c.s.cfg.ClusterID, c.s.cfg.ClusterName
+	out.ClusterID = c.s.cfg.ClusterID
+	out.ClusterName = c.s.cfg.ClusterName
 	return c.json(out, nil)
 }
 

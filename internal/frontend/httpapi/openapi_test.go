@@ -180,7 +180,8 @@ type object = map[string]any
 // their comments result in. With -update, it writes the file.
 func TestOpenAPI(t *testing.T) {
 	g := &schemas{t: t, comments: readComments(t, "../../../pinset", "../../../api", "../../health", "../../inode", "../../../identity", "../../cluster", "../../cluster/*", "../../cluster/status/judge", "../../cluster/status/overview", "../../features/*"), out: object{}}
-	options, paths := pinOptionDocs(g), map[string]object{}
+	options := pinOptionDocs(g)
+	paths := map[string]object{}
 	for _, r := range (&Server{}).routes() {
 		path := strings.ReplaceAll(r.path, "...}", "}")
 		key := r.method + " " + path
@@ -360,7 +361,8 @@ func (g *schemas) responses(reply any) object {
 }
 
 func (g *schemas) content(v any) object {
-	kind, schema := "application/json", object{}
+	kind := "application/json"
+	schema := object{}
 	switch v := v.(type) {
 	case typed:
 		schema = g.schema(v.Type)
@@ -368,11 +370,14 @@ func (g *schemas) content(v any) object {
 			schema["description"] = "one object per line"
 		}
 	case file:
-		kind, schema = "*/*", object{"type": "string", "format": "binary"}
+		kind = "*/*"
+		schema = object{"type": "string", "format": "binary"}
 	case ndjson:
-		kind, schema = "application/x-ndjson", object{"type": "string"}
+		kind = "application/x-ndjson"
+		schema = object{"type": "string"}
 	case multipartBody:
-		kind, schema = "multipart/form-data", object{"type": "object"}
+		kind = "multipart/form-data"
+		schema = object{"type": "object"}
 	default:
 		t := reflect.TypeOf(v)
 		if m, ok := t.MethodByName("Element"); ok {

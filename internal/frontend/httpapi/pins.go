@@ -23,7 +23,8 @@ import (
 )
 
 func (s *Server) pin(c *call) error {
-	goal, ch := c.params.waitGoal(), c.params.change()
+	goal := c.params.waitGoal()
+	ch := c.params.change()
 	if ch.unpin && goal.pinned == 0 {
 		goal.pinned = -1
 	}
@@ -64,7 +65,9 @@ func (s *Server) pin(c *call) error {
 			return p, err
 		}
 
-		p.CID, p.Owner, p.Place = id, to.owner, cmp.Or(p.Place, to.place)
+		p.CID = id
+		p.Owner = to.owner
+		p.Place = cmp.Or(p.Place, to.place)
 		p.Address = cmp.Or(address, p.Address)
 		p.Rescued = c.grant.Rescues()
 		if !exists || found {
@@ -177,7 +180,9 @@ func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error
 }
 
 func (p params) change() (ch change) {
-	ch.merge, ch.unpin, ch.adopt = p.flag("merge"), p.flag("unpin"), p.flag("adopt")
+	ch.merge = p.flag("merge")
+	ch.unpin = p.flag("unpin")
+	ch.adopt = p.flag("adopt")
 	ch.separate, ch.lookup = p.flag("separate"), p.flag("lookup")
 	if v := p.Get("pin-update"); v != "" {
 		var err error
@@ -213,7 +218,8 @@ func (c *call) withOptions(p pinset.Pin) (pinset.Pin, error) {
 	if len(c.params.Values) == 0 {
 		return p, nil
 	}
-	old, q := p, maps.Clone(c.params.Values)
+	old := p
+	q := maps.Clone(c.params.Values)
 	if !c.params.flag("merge") {
 		maps.DeleteFunc(q, func(name string, v []string) bool { return v[0] == "" && !strings.HasPrefix(name, "meta-") })
 	}
@@ -385,7 +391,9 @@ func (c *call) newestVersions(q pinFilter) (pinset.Newest, error) {
 	if !c.params.flag("newest") {
 		return nil, nil
 	}
-	q.Order, q.After, q.Sized = pinset.ByCID, pinset.Cursor{}, false
+	q.Order = pinset.ByCID
+	q.After = pinset.Cursor{}
+	q.Sized = false
 	return pinset.FindNewest(c.daemon.QueryPins(c.ctx(), q.PinQuery))
 }
 

@@ -56,7 +56,8 @@ func TestPinUpdate(t *testing.T) {
 
 	want := old.ForCID(next)
 	want.Place = allocation.PlaceOf(old)
-	want.Item, want.Number = stored.ID(), 1
+	want.Item = stored.ID()
+	want.Number = 1
 	want.Name = "site 2"
 	want.Rescued = true
 	if diff := cmp.Diff(want, got, same, cmpopts.IgnoreFields(pinset.Pin{}, "Created")); diff != "" {
@@ -93,7 +94,11 @@ func TestPinningAgainKeepsOtherOptions(t *testing.T) {
 		{"mode=recursive", func(p *pinset.Pin) { p.Mode = pinset.Recursive }, "mode"},
 		{"name=winter", func(p *pinset.Pin) { p.Name = "winter" }, "name"},
 		{"name=&tags=&user-allocations=&priority=&expire-in=0", func(p *pinset.Pin) {
-			p.Name, p.Tags, p.Include, p.Priority, p.ExpireAt = "", nil, nil, pinset.PriorityNormal, time.Time{}
+			p.Name = ""
+			p.Tags = nil
+			p.Include = nil
+			p.Priority = pinset.PriorityNormal
+			p.ExpireAt = time.Time{}
 		}, "name tags user-allocations priority expire-at"},
 		{"meta-a=b", func(p *pinset.Pin) { p.Metadata = map[string]string{"a": "b"} }, "meta"},
 		{"replication-max=5", func(p *pinset.Pin) { p.Replication.Max = 5 }, "replication"},
@@ -150,7 +155,8 @@ func TestAdoptNeedsAnAdmin(t *testing.T) {
 	defer admin.Close()
 	defer pinner.Close()
 
-	p, adopt := pinset.Pin{CID: testCID("x")}, url.Values{"adopt": {"true"}}
+	p := pinset.Pin{CID: testCID("x")}
+	adopt := url.Values{"adopt": {"true"}}
 	s.fake.adopt = func(_ context.Context, c cid.Cid) error { adopted = append(adopted, c); return nil }
 	if _, err := pinner.PinWith(t.Context(), p.CID.String(), adopt); pinset.KindOf(err) != pinset.KindForbidden || len(adopted) > 0 {
 		t.Errorf("with scope pin: %v, adopted %v", err, adopted)
@@ -183,7 +189,8 @@ func TestQueueThroughTheClient(t *testing.T) {
 	}
 
 	own := full
-	own.Running, own.Ready = []pinset.QueueItem{turn("alice")}, []pinset.QueueItem{}
+	own.Running = []pinset.QueueItem{turn("alice")}
+	own.Ready = []pinset.QueueItem{}
 	got, err = alice.Queue(t.Context(), 3)
 	if diff := cmp.Diff(own, got, same); err != nil || diff != "" {
 		t.Errorf("alice's: %v\n%s", err, diff)

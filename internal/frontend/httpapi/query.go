@@ -225,8 +225,11 @@ type pinFilter struct {
 func (c *call) pinFilter() (q pinFilter) {
 	var err error
 	p := c.params
-	q.Name, q.Prefix, q.Tags = p.Get("name"), p.Get("prefix"), p.words("tags")
-	q.Since, q.Before = p.pastTime("since", c.s.now()), p.pastTime("before", c.s.now())
+	q.Name = p.Get("name")
+	q.Prefix = p.Get("prefix")
+	q.Tags = p.words("tags")
+	q.Since = p.pastTime("since", c.s.now())
+	q.Before = p.pastTime("before", c.s.now())
 	switch {
 	case q.Name != "" || q.Prefix != "":
 		q.Order = pinset.ByName
@@ -239,7 +242,8 @@ func (c *call) pinFilter() (q pinFilter) {
 		if err != nil || at.Path == "" {
 			p.bad("address", "an address with a path, such as CID/1.png")
 		}
-		q.Address, q.Kind = at.String(), pinset.AddressPins
+		q.Address = at.String()
+		q.Kind = pinset.AddressPins
 	}
 	if text := p.Get("sort"); text != "" {
 		if q.Order, err = pinset.ParseOrder(text); err != nil {

@@ -159,7 +159,8 @@ func oneLine(s string) string {
 // lines responds with one line for each element. If the first element is an error, the
 // response is problem JSON. If there are no elements, the status is 204, as in ipfs-cluster.
 func lines[T any](c *call, seq iter.Seq2[T, error], write func([]byte, T) []byte) error {
-	st, empty := c.stream("application/json"), true
+	st := c.stream("application/json")
+	empty := true
 	for v, err := range seq {
 		if err == nil {
 			empty = false

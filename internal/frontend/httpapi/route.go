@@ -42,7 +42,9 @@ func changes() []string {
 // and downloads. These handlers must hide pins that the client may not see. All other
 // endpoints are declared as an api.Endpoint, and come from Deps.Routes.
 func (s *Server) routes() []route {
-	read, pin, admin := pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdmin
+	read := pinset.ScopeRead
+	pin := pinset.ScopePin
+	admin := pinset.ScopeAdmin
 	return []route{
 		{"GET", "/health", "", []string{"ready", "strict"}, s.healthOf},
 		{"GET", "/version", "", nil, s.version},
@@ -112,7 +114,8 @@ func (t router) withoutLastSlash(r *http.Request) *http.Request {
 	}
 
 	shorter := r.Clone(r.Context())
-	shorter.URL.Path, shorter.URL.RawPath = strings.TrimSuffix(r.URL.Path, "/"), strings.TrimSuffix(r.URL.RawPath, "/")
+	shorter.URL.Path = strings.TrimSuffix(r.URL.Path, "/")
+	shorter.URL.RawPath = strings.TrimSuffix(r.URL.RawPath, "/")
 	if found, _, ok := t.find(shorter); ok && found.isClusterPath() {
 		return shorter
 	}
@@ -251,7 +254,8 @@ func (c *call) serveDAV() error {
 // paths need a token too, so that nobody can find out which paths exist.
 func (c *call) authorise(known bool) error {
 	if c.guard.Socket && c.guard.IsLocal(c.r) {
-		c.grant, c.known = httpserver.Grant{User: "this computer's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}, true
+		c.grant = httpserver.Grant{User: "this computer's user", Scopes: []pinset.Scope{pinset.ScopeAdmin}}
+		c.known = true
 		return nil
 	}
 
@@ -274,7 +278,8 @@ func (c *call) authorise(known bool) error {
 		c.known = err == nil
 	}
 	if anonymous, ok := c.s.anonymous(c.guard, c.r); ok && !given {
-		c.grant, given = anonymous, true
+		c.grant = anonymous
+		given = true
 		c.known = anonymous.Has(pinset.ScopeRead)
 	}
 

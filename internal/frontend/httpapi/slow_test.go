@@ -158,7 +158,8 @@ func (webPage) LoginLinks(context.Context) []string                { return nil 
 func TestClientStopsReading(t *testing.T) {
 	f := newFake()
 	slow(t, f, func(t *testing.T, p *pipes) {
-		release, stopped := make(chan struct{}), make(chan struct{})
+		release := make(chan struct{})
+		stopped := make(chan struct{})
 		close(release)
 		f.pinsSeq = endless(release, stopped)
 		c := p.dial()
@@ -188,7 +189,8 @@ func TestServerStopsDuringList(t *testing.T) {
 	at := filepath.Join(t.TempDir(), "pipe")
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		release, stopped := make(chan struct{}), make(chan struct{})
+		release := make(chan struct{})
+		stopped := make(chan struct{})
 		close(release)
 		f.pinsSeq = endless(release, stopped)
 		s, err := New(Config{}, Deps{Daemon: f})

@@ -84,7 +84,9 @@ func (f *filter) selects(h pinset.Holding) bool {
 }
 
 func (s *Server) statuses(c *call) error {
-	f, local, ids := c.filter("filter"), c.params.flag("local"), c.params.cids("cids")
+	f := c.filter("filter")
+	local := c.params.flag("local")
+	ids := c.params.cids("cids")
 	q := c.pinFilter()
 	var err error
 	if f.newest, err = c.newestVersions(q); err != nil {

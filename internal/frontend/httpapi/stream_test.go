@@ -52,7 +52,8 @@ func within(t *testing.T, what string, done <-chan struct{}) {
 // one.
 func TestFirstLineArrivesAtOnce(t *testing.T) {
 	s := serve(t, Config{})
-	release, stopped := make(chan struct{}), make(chan struct{})
+	release := make(chan struct{})
+	stopped := make(chan struct{})
 	s.pinsSeq = endless(release, stopped)
 	c := client.New(s.socket, "")
 	defer c.Close()
@@ -84,7 +85,8 @@ func TestDisconnectedClientsLeaveNoGoroutines(t *testing.T) {
 
 	before := goroutines()
 	for i := range 20 {
-		release, stopped := make(chan struct{}), make(chan struct{})
+		release := make(chan struct{})
+		stopped := make(chan struct{})
 		s.pinsSeq = endless(release, stopped)
 		c := client.New([]string{s.socket, s.tcp}[i%2], "admin")
 		ctx, cancel := context.WithCancel(context.Background())
@@ -381,7 +383,8 @@ func TestLongListsUseLittleMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	n, peak := 0, uint64(0)
+	n := 0
+	peak := uint64(0)
 	for _, err := range c.Pins(context.Background()) {
 		if err != nil {
 			t.Fatal(err)
@@ -431,7 +434,8 @@ func BenchmarkList(b *testing.B) {
 				b.Fatal(err)
 			}
 
-			lines, buf := 0, make([]byte, 128<<10)
+			lines := 0
+			buf := make([]byte, 128<<10)
 			for err == nil {
 				var k int
 				k, err = resp.Body.Read(buf)

@@ -17,7 +17,8 @@ import (
 
 func TestTokensThroughTheClient(t *testing.T) {
 	s := serve(t, Config{})
-	c, ctx := client.New(s.tcp, "admin"), t.Context()
+	c := client.New(s.tcp, "admin")
+	ctx := t.Context()
 	want := api.Token{Note: "cron", Scopes: []string{"read", "pin"}, Owner: "zoë", NamePrefix: "a/", Expires: time.Now().Add(time.Hour).UTC().Truncate(time.Second)}
 	made, err := c.AddToken(ctx, want, "")
 	want.ID = made.ID

@@ -13,7 +13,8 @@ import (
 )
 
 func (s *Server) export(c *call) error {
-	st, encoder := c.stream("application/x-ndjson"), api.Encoder{}
+	st := c.stream("application/x-ndjson")
+	encoder := api.Encoder{}
 	write := func(v any) error {
 		return st.Append(func(b []byte) []byte { return append(appendJSON(b, v), '\n') })
 	}
@@ -40,9 +41,12 @@ func (s *Server) importPins(c *call) error {
 		return err
 	}
 
-	out.Source, out.Signed = "ipfs-cluster", r.signed
+	out.Source = "ipfs-cluster"
+	out.Signed = r.signed
 	if r.fromPinfold {
-		out.Source, out.By, out.Member = "pinfold", r.export.By.String(), c.daemon.IsMember(r.export.By)
+		out.Source = "pinfold"
+		out.By = r.export.By.String()
+		out.Member = c.daemon.IsMember(r.export.By)
 		out.At = r.export.At
 	}
 	return c.json(out, nil)
@@ -151,7 +155,8 @@ func (r *importReader) head(text []byte) error {
 	if o.Version != api.ExportVersion {
 		return pinset.Invalid("export of version %d: this pinfold reads version %d", o.Version, api.ExportVersion).WithHint("update pinfold")
 	}
-	r.fromPinfold, r.export = true, o
+	r.fromPinfold = true
+	r.export = o
 	return nil
 }
 

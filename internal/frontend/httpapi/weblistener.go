@@ -43,7 +43,8 @@ func (s *Server) ListenWeb(config *tls.Config, addrs ...string) error {
 
 	w.mu.Lock()
 	old := w.open
-	w.open, w.stop = next, nil
+	w.open = next
+	w.stop = nil
 	w.mu.Unlock()
 	if w.ctx != nil {
 		s.serveWeb()

@@ -25,7 +25,9 @@ func (s *Service) add(ctx context.Context, g httpserver.Grant, r request, replac
 		}
 	}
 
-	r.Owner, r.id, r.Created = g.Owner, newID(r.cid), a.nextCreated().UnixMilli()
+	r.Owner = g.Owner
+	r.id = newID(r.cid)
+	r.Created = a.nextCreated().UnixMilli()
 	ops, again, err := s.admit(ctx, a, g, r, old)
 	if err != nil {
 		return r, again, err
@@ -148,7 +150,8 @@ func (s *Service) pin(ctx context.Context, r, old request, records []pinset.Op) 
 				return err
 			}
 			fresh.Include = slices.DeleteFunc(slices.Clone(fresh.Include), func(id peer.ID) bool { return !s.cfg.Members.IsMember(id) })
-			fresh.Metadata, fresh.Origins = nil, nil
+			fresh.Metadata = nil
+			fresh.Origins = nil
 			fresh.Notes = nil
 		}
 	}
@@ -159,7 +162,8 @@ func (s *Service) pin(ctx context.Context, r, old request, records []pinset.Op) 
 		if !exists || !isUsable(p) {
 			p = fresh
 		}
-		p.Mode, p.ExpireAt = pinset.Recursive, time.Time{}
+		p.Mode = pinset.Recursive
+		p.ExpireAt = time.Time{}
 		p.Origins = bestAddresses(slices.Concat(httpserver.PublicAddrs(r.Origins), p.Origins), pinset.MaxOrigins)
 		return p, nil
 	})

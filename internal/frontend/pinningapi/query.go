@@ -72,7 +72,10 @@ func parseRequest(body io.Reader) (r request, err error) {
 		}
 	}
 
-	r.CID, r.Name, r.Origins, r.Meta = p.CID, p.Name, bestAddresses(p.Origins, maxAddresses), p.Meta
+	r.CID = p.CID
+	r.Name = p.Name
+	r.Origins = bestAddresses(p.Origins, maxAddresses)
+	r.Meta = p.Meta
 	return r, checkName(p.Name)
 }
 
@@ -205,9 +208,11 @@ func (q *query) selects(r request) bool {
 	if q.name == nil {
 		return true
 	}
-	name, want := r.Name, *q.name
+	name := r.Name
+	want := *q.name
 	if strings.HasPrefix(q.match, "i") {
-		name, want = foldCase(name), foldCase(want)
+		name = foldCase(name)
+		want = foldCase(want)
 	}
 	return name == want || strings.HasSuffix(q.match, "partial") && strings.Contains(name, want)
 }

@@ -74,7 +74,8 @@ func (s *Service) stored(ctx context.Context, owner, prefix string) ([]request, 
 	for id, r := range requests.Decode(entries) {
 		k, invalid := cid.Decode(r.CID)
 		if invalid == nil && r.Owner == owner && len(id) == 2*hashLength+randomLength {
-			r.id, r.cid = id[hashLength:], k
+			r.id = id[hashLength:]
+			r.cid = k
 			out = append(out, r)
 		}
 	}

@@ -43,7 +43,8 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request) (status int, bo
 		return 0, nil, err
 	}
 
-	ctx, path := r.Context(), strings.TrimSuffix(r.URL.Path, "/")
+	ctx := r.Context()
+	path := strings.TrimSuffix(r.URL.Path, "/")
 	id, hasID := strings.CutPrefix(path, Path+"/pins/")
 	if !hasID {
 		id = ""
@@ -113,13 +114,15 @@ func (s *Service) grantOf(r *http.Request) (httpserver.Grant, error) {
 
 // failure returns the response for an error.
 func failure(err error) (status int, body any) {
-	status, reason := pinset.HTTPStatus(err), ""
+	status = pinset.HTTPStatus(err)
+	reason := ""
 	var special *httpserver.StatusError
 	switch {
 	case errors.As(err, &special):
 		status = special.Status
 	case errors.Is(err, errOverQuota):
-		status, reason = http.StatusConflict, "INSUFFICIENT_FUNDS"
+		status = http.StatusConflict
+		reason = "INSUFFICIENT_FUNDS"
 	case status == http.StatusInsufficientStorage: // clients would take 507 for a fault of the server
 		status = http.StatusConflict
 	}
@@ -210,7 +213,8 @@ const (
 // requests that are not pinned according to them.
 func (s *Service) progressOfAll(ctx context.Context, all []request) ([]progress, error) {
 	out := make([]progress, len(all))
-	g, asked := new(errgroup.Group), 0
+	g := new(errgroup.Group)
+	asked := 0
 	g.SetLimit(askLimit)
 	for i, r := range all {
 		var err error

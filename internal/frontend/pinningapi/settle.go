@@ -225,7 +225,8 @@ func (s *Service) used(ctx context.Context, a *account, r request, replaces stri
 	}
 
 	leaving := predecessors(all, r.id, replaces)
-	counts, fetched := map[cid.Cid]bool{}, map[cid.Cid]uint64{}
+	counts := map[cid.Cid]bool{}
+	fetched := map[cid.Cid]uint64{}
 	for _, o := range all {
 		check, waits := unchecked[o.recordID()]
 		if o.needsPin() {
@@ -274,7 +275,8 @@ func predecessors(all []request, ids ...string) map[string]bool {
 	out := map[string]bool{}
 	for i := 0; i < len(ids); i++ {
 		if !out[ids[i]] {
-			out[ids[i]], ids = true, append(ids, replaced[ids[i]]...)
+			out[ids[i]] = true
+			ids = append(ids, replaced[ids[i]]...)
 		}
 	}
 	return out

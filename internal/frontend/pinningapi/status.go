@@ -78,7 +78,8 @@ func (s *Service) progressOf(ctx context.Context, r request, ask bool) (progress
 	at := describe(status)
 	at.mayReplace = s.cfg.Members.MayReplace(status)
 	if at.status == failed && status.Split == nil && s.cfg.Pins.WillSplit(ctx, p) {
-		at.status, at.details = queued, "the data is about to be split into parts"
+		at.status = queued
+		at.details = "the data is about to be split into parts"
 	}
 	return s.withQuota(ctx, r, status, at)
 }
@@ -107,7 +108,8 @@ func (s *Service) withQuota(ctx context.Context, r request, status pinset.Summar
 	case s.cfg.Members.CheckWriter() == nil:
 		r.Failed, err = s.checkQuota(ctx, r, status)
 	case at.status == pinned:
-		at.status, at.details = pinning, "another member still has to check the quota"
+		at.status = pinning
+		at.details = "another member still has to check the quota"
 	}
 
 	if r.Failed != "" {
@@ -124,7 +126,8 @@ const maxReasons = 3
 func describe(s pinset.Summary) progress {
 	at := progress{status: queued}
 	var reasons []string
-	assigned, refused := 0, 0
+	assigned := 0
+	refused := 0
 	for _, h := range s.Holdings {
 		if h.Status == pinset.StatusPinning || h.Status == pinset.StatusPinned {
 			at.status = pinning
@@ -148,16 +151,19 @@ func describe(s pinset.Summary) progress {
 	at.details = strings.Join(append([]string{fmt.Sprintf("copies: %d", s.Copies)}, reasons...), "; ")
 	switch {
 	case isOutOfReach(s):
-		at.status, at.details = pinning, at.details+". No member that has the data is online"
+		at.status = pinning
+		at.details = at.details + ". No member that has the data is online"
 	case s.Stored():
 		at.status = pinned
 	case len(s.Pins) == 0:
 	case s.Split != nil && !s.Split.Complete:
 		at.status = pinning
 	case len(s.Allocation) == 0:
-		at.status, at.details = failed, "no member has enough space. A member will fetch the data when it has"
+		at.status = failed
+		at.details = "no member has enough space. A member will fetch the data when it has"
 	case assigned > 0 && refused == assigned:
-		at.status, at.details = failed, at.details+". The members will try again"
+		at.status = failed
+		at.details = at.details + ". The members will try again"
 	}
 	return at
 }
@@ -235,7 +241,8 @@ func bestAddresses(all []string, n int) (out []string) {
 	for i, text := range all {
 		if a, err := ma.NewMultiaddr(text); err == nil && !slices.Contains(all[:i], text) {
 			g := addressGroup(a)
-			groups[g], out = append(groups[g], text), append(out, text)
+			groups[g] = append(groups[g], text)
+			out = append(out, text)
 		}
 	}
 

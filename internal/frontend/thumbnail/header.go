@@ -93,7 +93,8 @@ func (h *header) readChunks(r io.Reader, raw *bytes.Buffer) {
 
 	isOpaque := true
 	for at := int64(signature); readUpTo(at + head); {
-		size, kind := int64(binary.BigEndian.Uint32(raw.Bytes()[at:])), string(raw.Bytes()[at+4:at+head])
+		size := int64(binary.BigEndian.Uint32(raw.Bytes()[at:]))
+		kind := string(raw.Bytes()[at+4 : at+head])
 		at += head
 		switch {
 		case kind == "IDAT":
@@ -112,7 +113,8 @@ func (h *header) readChunks(r io.Reader, raw *bytes.Buffer) {
 // never finds another frame than the decoder.
 func (h *header) readSegments() {
 	for rest := h.raw[2:]; len(rest) >= 4 && rest[0] == 0xff; {
-		marker, end := rest[1], 2+int(binary.BigEndian.Uint16(rest[2:]))
+		marker := rest[1]
+		end := 2 + int(binary.BigEndian.Uint16(rest[2:]))
 		if end < 4 || end > len(rest) || marker < baselineFrame || marker >= 0xd0 && marker <= startOfScan || marker == 0xff {
 			return
 		}
@@ -181,14 +183,17 @@ func (h *header) memory() int64 {
 // jpegQuarters returns the memory for four pixels of a JPEG file, in bytes.
 func (h *header) jpegQuarters() int64 {
 	const componentsAt = 10
-	samples, isProgressive := int64(16), true
+	samples := int64(16)
+	isProgressive := true
 	if len(h.frame) > componentsAt {
 		var all, most int64
 		for c := h.frame[componentsAt:]; len(c) >= 3; c = c[3:] {
 			n := int64(c[1]>>4) * int64(c[1]&15)
-			all, most = all+n, max(most, n)
+			all = all + n
+			most = max(most, n)
 		}
-		samples, isProgressive = 4*int64(len(h.frame)-componentsAt)/3, h.frame[1] == progressiveFrame
+		samples = 4 * int64(len(h.frame)-componentsAt) / 3
+		isProgressive = h.frame[1] == progressiveFrame
 		if c := h.frame[componentsAt:]; len(c) == 9 && c[4] == 0x11 && c[7] == 0x11 && (c[1] == 0x22 || c[1] == 0x21 || c[1] == 0x12) { // the usual ways to store less colour
 			samples = 4 * all / most
 		}

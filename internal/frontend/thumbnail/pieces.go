@@ -68,7 +68,8 @@ func (r *pieceReader) piece(number int64) ([]byte, error) {
 			r.err = err
 			return nil, err
 		}
-		r.r, r.open = body, body
+		r.r = body
+		r.open = body
 	}
 
 	piece := make([]byte, min(pieceSize, int64(r.file.Size)-number*pieceSize))

@@ -15,7 +15,8 @@ func shrink(picture image.Image) *image.RGBA {
 	if side > 3*Side { // the exact method alone would take longer than decoding
 		rough := image.NewRGBA(image.Rect(0, 0, 3*Side, 3*Side))
 		draw.ApproxBiLinear.Scale(rough, rough.Rect, picture, square, draw.Src, nil)
-		picture, square = rough, rough.Rect
+		picture = rough
+		square = rough.Rect
 	}
 	out := image.NewRGBA(image.Rect(0, 0, min(side, Side), min(side, Side)))
 	draw.Draw(out, out.Rect, image.White, image.Point{}, draw.Src)
@@ -59,7 +60,9 @@ func average(picture image.RGBA64Image, area image.Rectangle) color.RGBA {
 		for x := area.Min.X; x < area.Max.X; x++ {
 			c := picture.RGBA64At(x, y)
 			white := 0xffff - uint64(c.A)
-			r, g, b = r+uint64(c.R)+white, g+uint64(c.G)+white, b+uint64(c.B)+white
+			r = r + uint64(c.R) + white
+			g = g + uint64(c.G) + white
+			b = b + uint64(c.B) + white
 		}
 	}
 	n := uint64(area.Dx()*area.Dy()) << 8

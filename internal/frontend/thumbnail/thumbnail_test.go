@@ -221,7 +221,9 @@ func TestBadPicturesCostLittleMemory(t *testing.T) {
 }
 
 func TestCacheKeepsTheLatestThumbnailsAndNoFailedReads(t *testing.T) {
-	m, opened, lost := NewMaker(10_000), 0, errors.New("the member is gone")
+	m := NewMaker(10_000)
+	opened := 0
+	lost := errors.New("the member is gone")
 	get := func(key int, end error) error {
 		_, err := m.Get(t.Context(), File{Key: fmt.Sprint(key), Open: func(int64) (io.ReadCloser, error) {
 			opened++
@@ -261,7 +263,8 @@ func (s stalled) Read([]byte) (int, error) {
 
 func TestLargePicturesAreDecodedOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, rest := NewMaker(1<<20), stalled{new(atomic.Int32), make(chan struct{})}
+		m := NewMaker(1 << 20)
+		rest := stalled{new(atomic.Int32), make(chan struct{})}
 		header := pngOfSize(6000)[:41] // up to the pixels; the picture needs more than half of maxMemory
 		for i := range 10 {
 			go func() {
@@ -291,7 +294,8 @@ func FuzzHeader(f *testing.F) {
 
 func TestLimitedMakerPausesAfterManyPictures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, begin := NewLimitedMaker(1<<20), time.Now()
+		m := NewLimitedMaker(1 << 20)
+		begin := time.Now()
 		file := fileOf(jpegFile())
 		file.Size = maxFile
 		for range 8 {

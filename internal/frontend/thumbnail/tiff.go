@@ -192,7 +192,8 @@ func (t *tiffFile) cutStrip(c image.Config) {
 func (t *tiffFile) memory(c image.Config) int64 {
 	const listEntry = 24
 	width, height := int64(c.Width), int64(c.Height)
-	block, blocks := width*height, height // pixels of a strip or tile, and their largest number
+	block := width * height // pixels of a strip or tile
+	blocks := height        // their largest number
 	if t.value(tileWidthTag) != 0 {
 		block = t.tileSide(tileWidthTag, width) * t.tileSide(tileHeightTag, height)
 		blocks = (width/8 + 1) * (height/8 + 1)
@@ -259,7 +260,8 @@ func (t *tiffFile) values(tag uint16) (values []int64) {
 	if e == nil {
 		return nil
 	}
-	count, size := t.order.Uint32(e[4:]), map[uint16]uint32{shortType: 2, longType: 4}[t.order.Uint16(e[2:])]
+	count := t.order.Uint32(e[4:])
+	size := map[uint16]uint32{shortType: 2, longType: 4}[t.order.Uint16(e[2:])]
 	if count > fewStrips || size == 0 {
 		return nil
 	}

@@ -65,7 +65,8 @@ func TestLargeScanBecomesAnUprightPicture(t *testing.T) {
 	const width, height = 6000, 2400
 	s := scan{width: width, height: height, orientation: 6, pixels: make([]byte, width*height)}
 	copy(s.pixels, bytes.Repeat([]byte{0xff}, width*height/2)) // the top, which becomes the right
-	f, opened := fileOf(s.file()), 0
+	f := fileOf(s.file())
+	opened := 0
 	open := f.Open
 	f.Open = func(offset int64) (io.ReadCloser, error) {
 		opened++
@@ -82,7 +83,8 @@ func TestLargeScanBecomesAnUprightPicture(t *testing.T) {
 }
 
 func TestTIFFThatCannotBeReadIsTriedAgain(t *testing.T) {
-	f, lost := fileOf(scan{width: 400, height: 400, pixels: make([]byte, 400*400)}.file()), errors.New("the member is gone")
+	f := fileOf(scan{width: 400, height: 400, pixels: make([]byte, 400*400)}.file())
+	lost := errors.New("the member is gone")
 	open := f.Open
 	f.Open = func(offset int64) (io.ReadCloser, error) {
 		if offset > 0 {

@@ -42,9 +42,11 @@ func (s *Server) add(r *http.Request, v *view) (string, error) {
 	}
 
 	if len(d.Added) > maxAdded {
-		d.Added, d.More = d.Added[:maxAdded], true
+		d.Added = d.Added[:maxAdded]
+		d.More = true
 	}
-	v.Title, v.Data = "Add", d
+	v.Title = "Add"
+	v.Data = d
 	return "add", nil
 }
 

@@ -22,7 +22,8 @@ import (
 // with a long name next to it.
 func folder(t *testing.T) (garden, long string) {
 	dir := t.TempDir()
-	garden, long = filepath.Join(dir, "Garden in the snow 🌨"), filepath.Join(dir, strings.Repeat("ß", 125)+".txt")
+	garden = filepath.Join(dir, "Garden in the snow 🌨")
+	long = filepath.Join(dir, strings.Repeat("ß", 125)+".txt")
 	if err := os.MkdirAll(filepath.Join(garden, "100% <b>"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,8 @@ import (
 
 func TestOnlyAdminAppointsSecondOne(t *testing.T) {
 	a := harbourStreet()
-	a.members[1].Role, a.findings = "writer", []health.Finding{{Code: "only-admin", Severity: health.Info}}
+	a.members[1].Role = "writer"
+	a.findings = []health.Finding{{Code: "only-admin", Severity: health.Info}}
 	b := open(t, a, "/", desktop)
 	b.sees("You are the only admin")
 	b.views("only-admin")
@@ -34,7 +35,8 @@ func TestOnlyAdminAppointsSecondOne(t *testing.T) {
 // The reminder does not depend on the number of admins.
 func TestStewardIsRemindedToSaveTheKey(t *testing.T) {
 	a := harbourStreet()
-	a.members[1].Role, a.findings = "admin", []health.Finding{{Code: "key-not-saved", Severity: health.Info}}
+	a.members[1].Role = "admin"
+	a.findings = []health.Finding{{Code: "key-not-saved", Severity: health.Info}}
 	b := open(t, a, "/", desktop)
 	b.sees("Whoever has it can hand over your role.")
 	if key := eval[string](b, "{const r = new XMLHttpRequest(); r.open('POST', document.querySelector('#key-not-saved [data-plain]').action, false); r.send(); r.responseText}"); key != "the key" {
@@ -63,7 +65,8 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 	a := harbourStreet()
 	a.removed, a.items = a.items[:massRemoval], a.items[massRemoval:]
 	a.versions = []cluster.Version{{Pin: a.items[0].Pin}, {Pin: a.items[1].Pin}}
-	a.sources, a.rules = []follow.Source{{Name: "docs", Kind: "name", State: "safe"}}, []rules.Listed{{ID: "news"}}
+	a.sources = []follow.Source{{Name: "docs", Kind: "name", State: "safe"}}
+	a.rules = []rules.Listed{{ID: "news"}}
 	b := open(t, a, "/", desktop)
 
 	// The script lists the targets of all forms and links that change the archive.

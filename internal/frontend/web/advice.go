@@ -166,7 +166,8 @@ func (v *view) advice(todo pinset.Todo, escape func(string) string, mark func(ur
 		if a.Kind == pinset.DoStatus && len(a.Args) == 2 {
 			// With "refused", the command also lists items that have copies.
 			if w, err := pinset.ParseState(a.Args[1]); err == nil && w != pinset.StateRefused {
-				page.url, page.text = itemsURL(w), "Show items"
+				page.url = itemsURL(w)
+				page.text = "Show items"
 			}
 		}
 

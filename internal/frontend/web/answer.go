@@ -113,7 +113,8 @@ func (a answer) withSources(o *overview.Overview, inactive *inactiveFolder, now 
 		return a
 	}
 
-	f, next := o.Findings[i], action{"Show sources", "/web/sources"}
+	f := o.Findings[i]
+	next := action{"Show sources", "/web/sources"}
 	if f.Code == "source-"+string(follow.StateStopped) { // the list of sources may lack it
 		next = action{"Show what to do", "/web/computer"}
 	}
@@ -150,48 +151,67 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	switch {
 	case o.Lost() > 0:
 		a.Icon = "octagon-x"
-		a.Text, a.Actions = whyLost(o, now), show
+		a.Text = whyLost(o, now)
+		a.Actions = show
 	case o.Reading:
-		a.Icon, a.Short = "clock", "Reading"
+		a.Icon = "clock"
+		a.Short = "Reading"
 		a.Text = "This takes a few seconds after a start."
 	case o.CutOff:
-		a.Icon, a.Short = "wifi-off", "No member answers"
+		a.Icon = "wifi-off"
+		a.Short = "No member answers"
 		a.Text = fmt.Sprintf("Either they are offline, or this computer is. At %s, %s. This page updates itself when one answers.", o.At.Local().Format("15:04"), lastKnown(o))
 	case o.Verdict == pinset.VerdictAlone:
-		a.Icon, a.Short = "users", "Only your copy"
-		a.Text, a.Actions = "Next, invite someone who keeps another copy.", []action{inviteSomeone}
+		a.Icon = "users"
+		a.Short = "Only your copy"
+		a.Text = "Next, invite someone who keeps another copy."
+		a.Actions = []action{inviteSomeone}
 	case o.IsAboutAlarm():
 		a.Icon = "triangle-alert"
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
 	case o.Verdict == pinset.VerdictAttention:
-		a.Icon, a.Short, a.Text = "triangle-alert", "Needs attention", firstProblem(o)
+		a.Icon = "triangle-alert"
+		a.Short = "Needs attention"
+		a.Text = firstProblem(o)
 	case o.Verdict == pinset.VerdictUnknown:
-		a.Icon, a.Short, a.Text = "circle-question-mark", "Not known", firstProblem(o)
+		a.Icon = "circle-question-mark"
+		a.Short = "Not known"
+		a.Text = firstProblem(o)
 	case o.Verdict == pinset.VerdictBusy && counted > 0:
-		a.Icon, a.Text = "circle-arrow-down", howBusy(o, counted)
+		a.Icon = "circle-arrow-down"
+		a.Text = howBusy(o, counted)
 	case o.State == pinset.StateUnknown:
-		a.Icon, a.Short = "clock", "Counting"
+		a.Icon = "clock"
+		a.Short = "Counting"
 		a.Text = "This page updates itself."
 	case len(o.Findings) > 0 && o.Findings[0].State == health.Pending:
-		a.Icon, a.Short = "clock", "Waiting"
+		a.Icon = "clock"
+		a.Short = "Waiting"
 		a.Text = firstProblem(o) + " If that lasts, you get a warning."
 	case o.Items == 0:
-		a.Icon, a.Short = "folder-open", "Empty"
-		a.Text, a.Actions = "Add the first files, or invite the people who will keep them with you.", []action{addFiles, inviteSomeone}
+		a.Icon = "folder-open"
+		a.Short = "Empty"
+		a.Text = "Add the first files, or invite the people who will keep them with you."
+		a.Actions = []action{addFiles, inviteSomeone}
 	case counted > 0 && !o.Holes:
 		a.Icon = "clock"
-		a.Text, a.Actions = "Some files of a followed folder could not be read. The others have their copies.", show
+		a.Text = "Some files of a followed folder could not be read. The others have their copies."
+		a.Actions = show
 	case counted > 0:
 		a.Icon = "clock"
-		a.Text, a.Actions = "What exists has its copies. The rest is added when it turns up.", show
+		a.Text = "What exists has its copies. The rest is added when it turns up."
+		a.Actions = show
 	case o.Volunteer:
-		a.Icon, a.Short = "circle-check", "Share arrived"
+		a.Icon = "circle-check"
+		a.Short = "Share arrived"
 		a.Text = "You keep one copy of each item for a public archive."
 		a.Actions = []action{{"Show your share", "/web/sources"}}
 	case o.Fewest == 1:
 		a = oneCopy(a, o.Items)
 	default:
-		a.Icon, a.Short, a.Text = "circle-check", "All safe", howSafe(o.Items, o)
+		a.Icon = "circle-check"
+		a.Short = "All safe"
+		a.Text = howSafe(o.Items, o)
 	}
 
 	if a.Short == "" {
@@ -226,7 +246,8 @@ func howBusy(o *overview.Overview, busy int) (text string) {
 
 // oneCopy explains an answer if no copy is missing, but some items are meant to have only one.
 func oneCopy(a answer, items int) answer {
-	a.Icon, a.Short = "triangle-alert", "Only one copy"
+	a.Icon = "triangle-alert"
+	a.Short = "Only one copy"
 	a.Text = "Each depends on a single member. They are set to one copy. To keep more, open an item and choose “Change”."
 	a.Actions = []action{{"Show items", "/web/items"}}
 	if items == 1 {
@@ -259,9 +280,12 @@ func lastKnown(o *overview.Overview) string {
 }
 
 func howSafe(items int, o *overview.Overview) string {
-	it, worst, copies := "Each has at least", "the least safe item", o.Fewest
+	it := "Each has at least"
+	worst := "the least safe item"
+	copies := o.Fewest
 	if items == 1 {
-		it, worst = "It has", "it"
+		it = "It has"
+		worst = "it"
 	}
 
 	switch {
@@ -293,7 +317,8 @@ func whyLost(o *overview.Overview, now time.Time) string {
 
 // whatIsLeft says how bad it is that items lack copies.
 func whatIsLeft(o *overview.Overview) string {
-	each, copies := "each", "a copy"
+	each := "each"
+	copies := "a copy"
 	if o.Items-o.Counts[pinset.StateSafe] == 1 {
 		each = "it"
 	}
@@ -324,10 +349,12 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 	}
 
 	if o.NeedSpace > 0 {
-		help, actions := "", []action{inviteSomeone}
+		help := ""
+		actions := []action{inviteSomeone}
 		other := slices.IndexFunc(o.NeedAt, func(n overview.SpaceNeed) bool { return !n.Self })
 		if o.NeedHere() > 0 && !diskIsFull {
-			help, actions = "lend "+size(o.NeedHere())+" more, ", []action{lendMore, inviteSomeone}
+			help = "lend " + size(o.NeedHere()) + " more, "
+			actions = []action{lendMore, inviteSomeone}
 		} else if other >= 0 {
 			help = "ask " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, "
 		}

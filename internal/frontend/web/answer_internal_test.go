@@ -13,7 +13,8 @@ import (
 
 // concluded returns the overview that the peer would give for one item in the state o.State.
 func concluded(o overview.Overview) *overview.Overview {
-	o.Items, o.Counts = 1, map[pinset.State]int{o.State: 1}
+	o.Items = 1
+	o.Counts = map[pinset.State]int{o.State: 1}
 	p := judge.Proofs{Counted: judge.Proof{Holds: true}, Heard: judge.Proof{Holds: !o.CutOff}, Reported: judge.Proof{Holds: true}}
 	if o.Counting {
 		p.Counted = judge.Lapsed(time.Minute)
@@ -23,7 +24,8 @@ func concluded(o overview.Overview) *overview.Overview {
 }
 
 func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
-	safe, short := pinset.StateSafe, pinset.StateShortOfCopies
+	safe := pinset.StateSafe
+	short := pinset.StateShortOfCopies
 	noDisk := []overview.Obstacle{{MissingCopy: judge.MissingCopy{Cause: judge.CauseDiskAway, Reason: pinset.ReasonNodeDown, Name: "fay"}}}
 	for want, o := range map[string]overview.Overview{
 		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":     {State: safe, Fewest: 3, FewestOnline: 3},
@@ -70,7 +72,8 @@ func TestBarSaysHowManyAreOnline(t *testing.T) {
 
 func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
 	all := make([]memberBar, 6)
-	all[0].Offline, all[0].Peer.Name = true, "attic"
+	all[0].Offline = true
+	all[0].Peer.Name = "attic"
 	for needed, want := range map[int]string{5: "You do not need to do anything", 6: "Too few members are online"} {
 		if got := ifOffline(all, &overview.Overview{MembersNeeded: needed}); !strings.HasPrefix(got, want) {
 			t.Errorf("an item needs %d members: got %q, want %q", needed, got, want)
@@ -89,7 +92,8 @@ func TestStoppedBackupIsNotGreen(t *testing.T) {
 		if tone, title := answerWith(f); tone != toneShort || title != `Source "Photos" is no longer saved` {
 			t.Errorf("%s: tone %s, title %q; want %s and the finding's title, capitalised", code, tone, title, toneShort)
 		}
-		f.Peer, f.Severity = "bob", health.Note
+		f.Peer = "bob"
+		f.Severity = health.Note
 		if tone, title := answerWith(f); tone != toneSafe || title != "Your item is safe" {
 			t.Errorf("%s at another member: %s, %q", code, tone, title)
 		}

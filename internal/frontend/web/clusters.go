@@ -43,12 +43,15 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	scheme, setting := "http://", "api.listen"
+	scheme := "http://"
+	setting := "api.listen"
 	if r.TLS != nil {
-		scheme, setting = "https://", "web.listen"
+		scheme = "https://"
+		setting = "web.listen"
 	}
 	if origin := httpserver.PublicURLOf(r).Origin; origin != "" {
-		scheme, setting = origin[:strings.Index(origin, "://")+len("://")], "api.url"
+		scheme = origin[:strings.Index(origin, "://")+len("://")]
+		setting = "api.url"
 	}
 
 	for _, link := range links {

@@ -129,7 +129,8 @@ func (s *Server) addEvents(r *http.Request, d *computerData, now time.Time) erro
 	}
 
 	if limit > 0 && len(all) > latest {
-		all, d.Earlier = all[len(all)-latest:], true
+		all = all[len(all)-latest:]
+		d.Earlier = true
 	}
 	d.Days = eventDays(all, now)
 	return nil
@@ -216,11 +217,14 @@ func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *ove
 	d := lentDisk{Unit: "GB", Used: size(self.Used), Free: size(self.Lent - min(self.Lent, self.Used)), Rest: size(all - self.Lent), All: size(most)}
 	unit := 1e9
 	if all < 10e9 {
-		d.Unit, unit = "MB", 1e6
+		d.Unit = "MB"
+		unit = 1e6
 	}
 
-	d.Lent, d.Most = number(float64(self.Lent)/unit), number(float64(all)/unit)
-	d.Bar.Lent, d.Bar.Used = percent(self.Lent, all), percent(self.Used, all)
+	d.Lent = number(float64(self.Lent) / unit)
+	d.Most = number(float64(all) / unit)
+	d.Bar.Lent = percent(self.Lent, all)
+	d.Bar.Used = percent(self.Used, all)
 	if o.IsAboutAlarm() && o.NeedHere() > 0 {
 		if d.Need = o.NeedHere(); self.Lent+d.Need <= most {
 			d.More = self.Lent + d.Need
@@ -237,7 +241,8 @@ func (s *Server) addQueue(r *http.Request, d *computerData, now time.Time) error
 		return err
 	}
 
-	d.Paused, d.Waiting = pauseEnd(q.PausedUntil, now), q.Waiting
+	d.Paused = pauseEnd(q.PausedUntil, now)
+	d.Waiting = q.Waiting
 	for _, it := range q.Running {
 		if it.Status != pinset.StatusPinning.String() {
 			continue

@@ -52,7 +52,8 @@ func TestOnlyAFolderHasTheIconOfAFolder(t *testing.T) {
 		a := harbourStreet()
 		a.items = a.items[:1]
 		p := &a.items[0].Pin
-		p.Name, p.CID = "README", cid.NewCidV1(cid.DagProtobuf, p.CID.Hash())
+		p.Name = "README"
+		p.CID = cid.NewCidV1(cid.DagProtobuf, p.CID.Hash())
 		a.files = map[string]string{p.CID.String() + file: "text"}
 
 		get := getter(t, a)
@@ -193,7 +194,8 @@ func TestHeadlineAfterADeadLaptop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := afterDeadLaptop()
-			a.items[0].State, a.items[0].Online = row.state, row.online
+			a.items[0].State = row.state
+			a.items[0].Online = row.online
 			_, page := getter(t, a)("/")
 			if !strings.Contains(page, "<h1>"+row.title+"</h1>") || strings.Contains(page, `class="overview safe"`) {
 				t.Errorf("want the warning %q in:\n%s", row.title, page)

@@ -68,7 +68,8 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster
 func exactPath(f cluster.DeletedFile) string { return cmp.Or(string(f.File.RawName), f.File.Name) }
 
 func newDeletedRow(f cluster.DeletedFile, now time.Time) deletedRow {
-	file, version := exactPath(f), refText(f.Pin.CID, f.Pin.Owner)
+	file := exactPath(f)
+	version := refText(f.Pin.CID, f.Pin.Owner)
 	row := deletedRow{Path: file, Size: size(f.File.Size), Gone: since(f.Gone, now), Version: version, Address: fileAddress(version, file), Icon: fileview.FileIcon(file)}
 	if f.File.Dir {
 		row.Icon = "folder"
@@ -89,7 +90,8 @@ func (s *Server) deletedPage(r *http.Request, v *view) (string, error) {
 	for _, f := range found.Files[:min(len(found.Files), maxDeletedRows)] {
 		d.Rows = append(d.Rows, newDeletedRow(f, v.Now))
 	}
-	v.Title, v.Data = "Deleted files of "+d.Name, d
+	v.Title = "Deleted files of " + d.Name
+	v.Data = d
 	return "deleted", nil
 }
 
@@ -116,7 +118,8 @@ func writeDeleted(z *zipfile.Writer, top string, found cluster.DeletedFiles) err
 
 	used := map[string]map[string]bool{} // maps each folder to the names in it
 	for _, f := range found.Files {
-		own, folder := exactPath(f), top
+		own := exactPath(f)
+		folder := top
 		names := strings.Split(own, "/")
 		for _, name := range names[:len(names)-1] {
 			folder += "/" + zipfile.SafeName(name, map[string]bool{})

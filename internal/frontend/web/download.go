@@ -163,7 +163,8 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 		if !isWithin {
 			name = nameOf(&it.Pin)
 		}
-		d.name, d.Partial = cmp.Or(zipfile.FileName(name), "_"), !isOnline(&it)
+		d.name = cmp.Or(zipfile.FileName(name), "_")
+		d.Partial = !isOnline(&it)
 		d.hasHoles = it.Remnant != nil
 		if len(it.Holders) == 0 {
 			var cancel context.CancelFunc

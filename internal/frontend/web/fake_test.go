@@ -185,7 +185,9 @@ func (a *archive) goOffline(name string, since time.Time) {
 	a.offline = append(a.offline, id)
 	for i := range a.members {
 		if a.members[i].ID == id {
-			a.members[i].Connected, a.members[i].Connection, a.members[i].LastSeen = false, "", since
+			a.members[i].Connected = false
+			a.members[i].Connection = ""
+			a.members[i].LastSeen = since
 		}
 	}
 
@@ -193,7 +195,8 @@ func (a *archive) goOffline(name string, since time.Time) {
 		it := &a.items[i]
 		if at := slices.Index(it.Holders, id); at >= 0 {
 			it.Holders = slices.Delete(it.Holders, at, at+1)
-			it.State, it.Copies = pinset.StateShortOfCopies, it.Copies-1
+			it.State = pinset.StateShortOfCopies
+			it.Copies = it.Copies - 1
 			it.Missing = append(it.Missing, judge.MissingCopy{Cause: judge.CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: since})
 		}
 	}
@@ -202,7 +205,11 @@ func (a *archive) goOffline(name string, since time.Time) {
 // state returns the overview that follows from the items.
 func (a *archive) state() overview.Overview {
 	o := a.overview
-	o.Items, o.Copies, o.Fewest, o.Counts, o.At = len(a.items), 3, 3, map[pinset.State]int{}, time.Now()
+	o.Items = len(a.items)
+	o.Copies = 3
+	o.Fewest = 3
+	o.Counts = map[pinset.State]int{}
+	o.At = time.Now()
 	o.FewestOnline = 3
 	obstacles := map[string]*overview.Obstacle{}
 	for _, it := range a.items {
@@ -222,7 +229,8 @@ func (a *archive) state() overview.Overview {
 
 		for _, m := range it.Missing {
 			if m.Cause == judge.CauseFetching {
-				o.Left, o.Missing = max(o.Left, m.Left), o.Missing+it.Size-m.Progress.Bytes
+				o.Left = max(o.Left, m.Left)
+				o.Missing = o.Missing + it.Size - m.Progress.Bytes
 				continue
 			}
 			key := string(m.Cause) + m.Name
@@ -392,7 +400,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "GET /capacity":
 		c := pinset.Capacity{Members: len(a.members)}
 		for i, m := range a.members {
-			c.Lent, c.Used = c.Lent+m.Lent, c.Used+m.Used
+			c.Lent = c.Lent + m.Lent
+			c.Used = c.Used + m.Used
 			c.Usable = append(c.Usable, pinset.Fit{Replication: i + 1})
 		}
 		for i := range c.Usable {
@@ -489,7 +498,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.sources = append(a.sources, follow.Source{Name: ask.Name, Kind: "name", Source: ask.Source, State: follow.StateSafe})
 		if !strings.HasPrefix(ask.Source, "/ipns/") {
 			added := &a.sources[len(a.sources)-1]
-			added.Kind, added.Source, added.Path, added.Peer = follow.KindFolder, "folder at study-pc", ask.Source, a.members[0].ID
+			added.Kind = follow.KindFolder
+			added.Source = "folder at study-pc"
+			added.Path = ask.Source
+			added.Peer = a.members[0].ID
 		}
 		lines = append(lines, a.sources[len(a.sources)-1])
 	case "POST /sources/docs":
@@ -512,7 +524,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "POST /rules/news":
 		added := rules.Listed{ID: "news", Pins: 2, Bytes: gb}
 		_ = json.NewDecoder(r.Body).Decode(&added.Rule)
-		a.rules, lines = append(a.rules, added), append(lines, added)
+		a.rules = append(a.rules, added)
+		lines = append(lines, added)
 	case "DELETE /rules/news":
 		a.rules = a.rules[:len(a.rules)-1]
 	case "GET /state/published":
@@ -547,7 +560,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "POST /tokens":
 		var ask api.NewToken
 		_ = json.NewDecoder(r.Body).Decode(&ask)
-		ask.ID, ask.Created = fmt.Sprint("id", len(a.tokens)), time.Now()
+		ask.ID = fmt.Sprint("id", len(a.tokens))
+		ask.Created = time.Now()
 		a.tokens = append(a.tokens, api.MadeToken{Token: ask.Token, Text: "secret-" + ask.ID})
 		lines = append(lines, a.tokens[len(a.tokens)-1])
 	default:
@@ -709,7 +723,8 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 		panic(err)
 	}
 
-	name, bytes := "", int64(0)
+	name := ""
+	bytes := int64(0)
 	for part, err := parts.NextPart(); err == nil; part, err = parts.NextPart() {
 		_, params, _ := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
 		path, _ := url.QueryUnescape(params["filename"])
@@ -720,7 +735,9 @@ func (a *archive) upload(w http.ResponseWriter, r *http.Request) {
 	}
 
 	it := a.add(name, uint64(bytes), time.Now())
-	it.State, it.Copies, it.Missing = pinset.StateFetching, 1, []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
+	it.State = pinset.StateFetching
+	it.Copies = 1
+	it.Missing = []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas", Peer: testPeer("bilal-nas")}}
 	added := api.Added{Name: name}
 	if r.URL.Query().Has("version-of") {
 		added.Warning = `the new version lacks "bob.jpg"`
@@ -743,7 +760,8 @@ func (a *archive) samples() (out []events.Sample) {
 	for day := 30; day >= 0; day-- {
 		s := events.Sample{Time: time.Now().Add(-time.Duration(day) * 24 * time.Hour), Items: now.Items, Safe: now.Items}
 		for _, m := range a.members {
-			s.Lent, s.Used = s.Lent+m.Lent, s.Used+m.Used*uint64(100-day)/100
+			s.Lent = s.Lent + m.Lent
+			s.Used = s.Used + m.Used*uint64(100-day)/100
 		}
 
 		switch day {
@@ -789,7 +807,8 @@ func throughSocket(t *testing.T) context.Context {
 func (a *archive) addToken(_ context.Context, t api.Token, _ string) (string, api.Token, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t.ID, t.Created = fmt.Sprint("id", len(a.tokens)), time.Now()
+	t.ID = fmt.Sprint("id", len(a.tokens))
+	t.Created = time.Now()
 	a.tokens = append(a.tokens, api.MadeToken{Token: t, Text: "secret-" + t.ID})
 	return "secret-" + t.ID, t, nil
 }

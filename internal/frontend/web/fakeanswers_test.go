@@ -144,7 +144,8 @@ func (a *archive) newVersion(root, without string) api.NewVersion {
 				a.versions = []cluster.Version{{Pin: it.Pin}}
 			}
 			it.Pin.CID = testCID(root + without)
-			a.items, a.versions = append(a.items, it), append(a.versions, cluster.Version{Pin: it.Pin})
+			a.items = append(a.items, it)
+			a.versions = append(a.versions, cluster.Version{Pin: it.Pin})
 		}
 	}
 
@@ -162,7 +163,9 @@ func landscape(n int) string {
 	p := image.NewRGBA(image.Rect(0, 0, 240, 160))
 	for y := range 160 {
 		for x := range 240 {
-			c, dx, dy := color.RGBA{uint8(90 + n*23%140 + y/8), uint8(150 + y/3), uint8(230 - n*17%90), 255}, x-70-n*31%100, y-30-n*7%40
+			c := color.RGBA{uint8(90 + n*23%140 + y/8), uint8(150 + y/3), uint8(230 - n*17%90), 255}
+			dx := x - 70 - n*31%100
+			dy := y - 30 - n*7%40
 			if y > 110+(x-n*50%240)*(x-n*50%240)/900 {
 				c = color.RGBA{uint8(30 + n*11%60), uint8(160 - y/2), 60, 255}
 			} else if dx*dx+dy*dy < 200 {
@@ -247,7 +250,8 @@ func (a *archive) setup(r *http.Request) any {
 		first := a.clusters[0].FirstStart
 		a.clusters[0].FirstStart = false
 		if first {
-			a.name, a.clusters[0].Name = a.created.Name, a.created.Name
+			a.name = a.created.Name
+			a.clusters[0].Name = a.created.Name
 		}
 		return api.Joined{Cluster: "fictional", Name: a.created.Name, Restarts: first}
 	case "POST /cluster/join":
@@ -297,14 +301,17 @@ func (a *archive) plan(r *http.Request) plan.Plan {
 	for _, m := range a.members {
 		lent += m.Lent
 		if m.ID.String() == rest {
-			moved, lent, p.AtRisk = m.Used, lent-m.Lent, 537
+			moved = m.Used
+			lent = lent - m.Lent
+			p.AtRisk = 537
 		}
 	}
 
 	for _, m := range a.members {
 		row := plan.PlannedMember{Peer: m.ID, Name: m.Name, Before: pinset.Amount{Bytes: m.Used}, Lent: plan.BeforeAfter{Before: m.Lent, After: m.Lent}}
 		if m.ID.String() == rest {
-			row.Note, row.Lent.After = "leaves", 0
+			row.Note = "leaves"
+			row.Lent.After = 0
 		} else {
 			row.In.Bytes = uint64(float64(moved) / float64(lent) * float64(m.Lent))
 			row.After.Bytes = m.Used + row.In.Bytes

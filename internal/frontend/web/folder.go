@@ -112,7 +112,8 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 	above := ""
 	for name := range strings.FieldsFuncSeq(l.Path, func(r rune) bool { return r == '/' }) {
 		f.Above = append(f.Above, crumb{f.Name, fileAddress(l.ref, above)})
-		f.Name, above = name, path.Join(above, name)
+		f.Name = name
+		above = path.Join(above, name)
 	}
 
 	if page.Offset > 0 {
@@ -135,7 +136,8 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 // neighbour returns the address of the file before (step -1) or after (step 1) entry i of a page, or "".
 func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, i, step int) string {
 	e, found := fileview.Neighbour(page, i, step, func(offset int) (api.FolderPage, error) {
-		l.At, l.Offset = "", offset
+		l.At = ""
+		l.Offset = offset
 		return client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
 	})
 	if !found {

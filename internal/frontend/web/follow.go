@@ -98,7 +98,8 @@ func (s *Server) followPage(r *http.Request, v *view) (string, error) {
 		d.Earlier = all[i].Name
 	}
 
-	v.Title, v.Data = "Follow a folder", d
+	v.Title = "Follow a folder"
+	v.Data = d
 	return "follow", err
 }
 

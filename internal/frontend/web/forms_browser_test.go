@@ -176,7 +176,8 @@ func (b formTab) awaitRequest(want *regexp.Regexp) {
 	b.t.Helper()
 	for began, tick := time.Now(), time.Tick(10*time.Millisecond); ; <-tick {
 		b.archive.mu.Lock()
-		arrived, changes := slices.ContainsFunc(b.archive.traffic, want.MatchString), slices.Clone(b.archive.requests)
+		arrived := slices.ContainsFunc(b.archive.traffic, want.MatchString)
+		changes := slices.Clone(b.archive.requests)
 		b.archive.mu.Unlock()
 		if arrived {
 			return

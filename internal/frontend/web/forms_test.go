@@ -196,7 +196,8 @@ func withGuest(a *archive) {
 }
 
 func atFirstStart(a *archive) {
-	a.items, a.members = nil, a.members[:1]
+	a.items = nil
+	a.members = a.members[:1]
 	a.clusters[0].FirstStart = true
 }
 

@@ -138,7 +138,8 @@ func (s *Server) bringBackPage(r *http.Request, v *view) (string, error) {
 		}
 	}
 
-	v.Title, v.Data = "Bring the files back", d
+	v.Title = "Bring the files back"
+	v.Data = d
 	return "bringback", err
 }
 

@@ -54,7 +54,8 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		d.Roles = append(d.Roles, inviteRoleOf(id))
 	}
 	if len(d.Roles) > 0 {
-		d.Roles[0].Value, d.Form = "", r.FormValue("form") == "invite" || r.Form.Has("invite") // without a role, the policy decides
+		d.Roles[0].Value = "" // without a role, the policy decides
+		d.Form = r.FormValue("form") == "invite" || r.Form.Has("invite")
 	}
 
 	for _, i := range slices.Backward(list.Invites) {
@@ -76,7 +77,8 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 
 		d.Open = append(d.Open, row)
 		if made := s.invite.Load(); made != nil && made.ID == i.ID && r.Form.Has("invited") {
-			d.Invite, d.Message = made, inviteMessage(v.Cluster, made.Text)
+			d.Invite = made
+			d.Message = inviteMessage(v.Cluster, made.Text)
 		}
 	}
 

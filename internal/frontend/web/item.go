@@ -113,7 +113,8 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
-	d.Address, d.DataCID = it.Pin.Address, it.Pin.CID.String()
+	d.Address = it.Pin.Address
+	d.DataCID = it.Pin.CID.String()
 	if it.Path != nil {
 		d.DataCID = it.Path.Target
 	}
@@ -127,7 +128,8 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.Partial = !d.Ready && !it.Pin.IsPlaceholder() && s.isFolderWithin(r.Context(), id, previewTime/4)
-	v.Title, v.Data = d.Name, d
+	v.Title = d.Name
+	v.Data = d
 	return "item", nil
 }
 
@@ -166,7 +168,8 @@ func (d *itemData) addMembers(it *overview.Item, members []memberBar, now time.T
 
 		for _, c := range it.Missing {
 			if c.Peer == m.Peer.ID {
-				row.Icon, row.Text = causeIcon(c.Cause), sentence(strings.TrimPrefix(why(c, now), "is "))
+				row.Icon = causeIcon(c.Cause)
+				row.Text = sentence(strings.TrimPrefix(why(c, now), "is "))
 				row.Class = string(it.State)
 				missing = append(missing, row)
 			}

@@ -35,7 +35,8 @@ func photo() string {
 // withFiles returns an archive in which some items have data.
 func withFiles() (a *archive, folder, text string) {
 	a = troubled()
-	folder, text = a.items[1].Pin.CID.String(), a.add("notes.txt", 30, a.items[3].Pin.Created).Pin.CID.String()
+	folder = a.items[1].Pin.CID.String()
+	text = a.add("notes.txt", 30, a.items[3].Pin.Created).Pin.CID.String()
 	a.files = map[string]string{
 		folder + "/IMG_2043.png": photo(), folder + "/letter.txt": "Dear <b>Minka</b>", folder + "/page.html": "<script>alert(1)</script>",
 		folder + "/Minka on the windowsill, first day after the operation, with Oma’s hand.jpg": "x", text: "Milk, bread\u202e\n",
@@ -138,7 +139,8 @@ func TestChangeAndRemoveItem(t *testing.T) {
 
 func TestChangeItemWithoutName(t *testing.T) {
 	a := harbourStreet()
-	a.items[0].Pin.Name, a.items[1].Pin.Owner = "", "sailing-club"
+	a.items[0].Pin.Name = ""
+	a.items[1].Pin.Owner = "sailing-club"
 	b := open(t, a, "/web/items/"+a.items[0].Pin.CID.String(), desktop)
 	b.press("Change")
 	b.press("Save")

@@ -104,7 +104,8 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 
 	icons := s.icons(r)
 	if d.State == "removed" {
-		page.Items, page.Total = nil, len(removed)
+		page.Items = nil
+		page.Total = len(removed)
 		d.addRemoved(removed[min(ask.Offset, len(removed)):min(ask.Offset+pageSize, len(removed))], v.Members, icons, v.Now)
 	}
 

@@ -32,7 +32,10 @@ func troubled() *archive {
 
 	missing := func(i int, state pinset.State, copies int, m ...judge.MissingCopy) {
 		it := &a.items[i]
-		it.State, it.Copies, it.Holders, it.Missing = state, copies, it.Holders[:copies], m
+		it.State = state
+		it.Copies = copies
+		it.Holders = it.Holders[:copies]
+		it.Missing = m
 		it.Online = copies
 		for i := range m {
 			m[i].Peer = testPeer(m[i].Name)

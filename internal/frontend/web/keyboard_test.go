@@ -20,7 +20,8 @@ import (
 // is.
 func TestKeyboard(t *testing.T) {
 	a := harbourStreet()
-	a.items, a.members = a.items[:3], a.members[:3]
+	a.items = a.items[:3]
+	a.members = a.members[:3]
 	a.addSourcesAndRules()
 	a.files = map[string]string{a.items[0].Pin.CID.String() + "/2019/a.png": photo(), a.items[0].Pin.CID.String() + "/2019/b.txt": ""}
 	b := open(t, a, "/", desktop)

@@ -115,7 +115,8 @@ func (s *Server) listItem(r *http.Request, v *view, list lists.ByName) (string, 
 		d.addRow(row, links[i])
 	}
 
-	v.Title, v.Data = list.Name, d
+	v.Title = list.Name
+	v.Data = d
 	return "listitem", nil
 }
 

@@ -20,9 +20,11 @@ func TestListIsAnItemThatOpensLikeAFolder(t *testing.T) {
 	a.items = append(a.items[:3], overview.Item{List: list, Answer: judge.Answer{State: pinset.StatePartlyFound, Size: gb, Copies: 3}})
 	a.files = map[string]string{}
 	for i := range 9 {
-		name, content := fmt.Sprintf("Dunes %d/image", i), landscape(i)
+		name := fmt.Sprintf("Dunes %d/image", i)
+		content := landscape(i)
 		if i > 6 {
-			name, content = fmt.Sprint("Dunes ", i), `{"name": "Dunes"}`
+			name = fmt.Sprint("Dunes ", i)
+			content = `{"name": "Dunes"}`
 		}
 		id := testCID(name).String()
 		a.files[id] = content

@@ -50,7 +50,8 @@ func isInList(p *pinset.Pin) bool { return p.Type().Purpose == pinset.PurposeLis
 func (s *Server) listPage(r *http.Request, v *view) (_ string, err error) {
 	query := r.URL.Query()
 	d := &listsData{States: pinset.States(), Open: query.Get("open"), State: query.Get("state")}
-	v.Title, v.Data = "Lists", d
+	v.Title = "Lists"
+	v.Data = d
 	if d.Lists, err = client.Get(r.Context(), s.API, lists.All); err != nil || d.Open == "" {
 		return "lists", err
 	}
@@ -73,7 +74,8 @@ func (s *Server) listPage(r *http.Request, v *view) (_ string, err error) {
 
 // changeLists processes all forms of the page.
 func (s *Server) changeLists(r *http.Request) (*notice, error) {
-	ctx, form := r.Context(), r.PostForm
+	ctx := r.Context()
+	form := r.PostForm
 	list := lists.ByName{Name: form.Get("list")}
 	switch form.Get("do") {
 	case "search":

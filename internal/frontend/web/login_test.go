@@ -58,7 +58,8 @@ func (v *visitor) login(link string) int {
 	v.t.Helper()
 	code, _, h := v.visit("GET", strings.TrimPrefix(link, v.base), typed...)
 	if c, err := http.ParseSetCookie(h.Get("Set-Cookie")); err == nil {
-		v.cookies, v.prefix = []*http.Cookie{c}, strings.TrimSuffix(h.Get("Location"), "/")
+		v.cookies = []*http.Cookie{c}
+		v.prefix = strings.TrimSuffix(h.Get("Location"), "/")
 	}
 	return code
 }

@@ -251,7 +251,8 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 }
 
 func (d *membersData) filter(search, show string) {
-	d.Search, d.Show = search, show
+	d.Search = search
+	d.Show = show
 	found := slices.DeleteFunc(d.Members, func(m memberBar) bool {
 		return !strings.Contains(strings.ToLower(m.Name+" "+m.Place), strings.ToLower(search))
 	})
@@ -290,7 +291,8 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 		return nil, nil
 	}
 
-	d.Member, d.Others = all[i], slices.Delete(slices.Clone(all), i, i+1)
+	d.Member = all[i]
+	d.Others = slices.Delete(slices.Clone(all), i, i+1)
 	switch id := d.Member.Peer.ID; d.Do { // if a dry run fails, sending the form says why
 	case "role":
 		d.Role = cmp.Or(r.PostForm.Get("role"), d.Member.Peer.Role)

@@ -61,7 +61,8 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	above := ""
 	for name := range strings.FieldsFuncSeq(into, func(r rune) bool { return r == '/' }) {
 		d.Above = append(d.Above, crumb{d.Into, address(above)})
-		d.Into, above = name, path.Join(above, name)
+		d.Into = name
+		above = path.Join(above, name)
 	}
 
 	offset, _ := strconv.ParseUint(r.URL.Query().Get("offset"), 10, 31) // the first page is the default
@@ -83,7 +84,8 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	if next := page.Offset + len(page.Entries); next < page.Total {
 		d.More = d.Here + "&offset=" + strconv.Itoa(next)
 	}
-	v.Title, v.Data = "Rename or move", d
+	v.Title = "Rename or move"
+	v.Data = d
 	return "move", nil
 }
 

@@ -75,7 +75,8 @@ func TestSeveralFilesBecomeOneAlbum(t *testing.T) {
 	a.items[0].Pin.CID = cid.NewCidV1(cid.DagProtobuf, a.items[0].Pin.CID.Hash()) // the other items are raw blocks, and so no folders
 	root := a.items[0].Pin.CID.String()
 	a.files = map[string]string{root + "/old.jpg": "photo"}
-	existing, before := a.items[0].Pin, len(a.items)
+	existing := a.items[0].Pin
+	before := len(a.items)
 	b := open(t, a, "/web/add", phone)
 	b.chooseFiles("image.jpg", "image.jpg", "film.mov")
 	b.sees("Add 3 files")

@@ -141,7 +141,8 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 			r.Text = reasonAndCure(b.MissingCopy)
 		case judge.CauseNoProvider:
 			r.Title += " for a computer that has the data"
-			r.Text, r.URL = "The members keep trying.", itemsURL(pinset.StateLost, pinset.StateNotFound)
+			r.Text = "The members keep trying."
+			r.URL = itemsURL(pinset.StateLost, pinset.StateNotFound)
 		default:
 			if b.Name != "" {
 				r.Title += " for " + b.Name
@@ -161,7 +162,8 @@ func fetches(all []overview.Item) (out []fetch) {
 		who, bytes, longest := fetchers(&i)
 		f := fetch{CID: i.Pin.CID.String(), Name: nameOf(&i.Pin), Left: left(longest), Amount: size(bytes)}
 		if i.Size > 0 {
-			f.Percent, f.Amount = percent(bytes, i.Size), part(bytes, i.Size)
+			f.Percent = percent(bytes, i.Size)
+			f.Amount = part(bytes, i.Size)
 		}
 
 		switch len(who) {
@@ -188,7 +190,8 @@ func visible(name, otherwise string) string {
 
 func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 	all := v.Members
-	d.AllMembers, d.Online = len(all), onlineCount(all)+" online"
+	d.AllMembers = len(all)
+	d.Online = onlineCount(all) + " online"
 	if len(all) == 1 {
 		d.Online = ""
 	}
@@ -197,7 +200,8 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 	d.Members = all
 	if len(all) > maxListed {
 		d.Members = slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool { return m.Problem == nil })
-		d.Members, d.MoreMembers = d.Members[:min(len(d.Members), maxListed)], true
+		d.Members = d.Members[:min(len(d.Members), maxListed)]
+		d.MoreMembers = true
 	}
 
 	capacity, err := client.Get(r.Context(), s.API, cluster.GetCapacity)

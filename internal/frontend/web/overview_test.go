@@ -109,7 +109,8 @@ func TestScreenshots(t *testing.T) {
 func TestNoLinkToMoreFetchesIfAllAreShown(t *testing.T) {
 	a := harbourStreet()
 	it := &a.items[0]
-	it.State, it.Missing = pinset.StateShortOfCopies, []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"}}
+	it.State = pinset.StateShortOfCopies
+	it.Missing = []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Name: "bilal-nas"}}
 	a.overview.Fetching = []overview.Item{*it}
 	b := open(t, a, "/", desktop)
 	b.sees("bilal-nas fetches it")

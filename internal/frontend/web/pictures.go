@@ -94,6 +94,7 @@ func (s *Server) checkPicture(ctx context.Context, d *preview) {
 	}
 	defer body.Close()
 	if thumbnail.IsTooLarge(ctx, body) {
-		d.Kind, d.URL = "huge", ""
+		d.Kind = "huge"
+		d.URL = ""
 	}
 }

@@ -58,7 +58,8 @@ func newPlanData(q url.Values, all []memberBar) *planData {
 		var largest uint64
 		for _, m := range all {
 			if !m.Self && m.Peer.Lent > largest {
-				d.Who, largest = m.ID, m.Peer.Lent
+				d.Who = m.ID
+				largest = m.Peer.Lent
 			}
 		}
 	}
@@ -89,26 +90,39 @@ func nameOfMember(id string, all []memberBar) string {
 func (d *planData) answer(p *plan.Plan, v *view) answer {
 	name := nameOfMember(d.Who, d.Members)
 	lacking := lackingSpace(p)
-	risk, short := int(p.AtRisk), int(p.Short.After)
+	risk := int(p.AtRisk)
+	short := int(p.Short.After)
 	a := answer{Tone: toneSafe, Icon: "circle-check", Title: "All items would stay safe", Text: d.room(p, &v.Overview)}
 	switch {
 	case p.Lost > 0:
-		a.Tone, a.Icon, a.Title = toneLost, "octagon-x", items(int(p.Lost), "would be lost", "would be lost")
+		a.Tone = toneLost
+		a.Icon = "octagon-x"
+		a.Title = items(int(p.Lost), "would be lost", "would be lost")
 		a.Text = "No other member has them. Let " + name + " hand over their copies before they leave."
 	case d.hasTooFewMembers(p):
-		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", "There are too few members for "+d.Copies+" copies"
+		a.Tone = toneShort
+		a.Icon = "triangle-alert"
+		a.Title = "There are too few members for " + d.Copies + " copies"
 		a.Text = "Each copy needs a member of its own. Invite someone, or keep fewer copies."
 	case short > int(p.Short.Before):
-		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", items(short, "would", "would")+" have too few copies"
+		a.Tone = toneShort
+		a.Icon = "triangle-alert"
+		a.Title = items(short, "would", "would") + " have too few copies"
 		a.Text = "Nothing would be lost, but the cluster needs more members for this number of copies."
 	case lacking > 0:
-		a.Tone, a.Icon, a.Title = toneShort, "triangle-alert", "The members would need "+size(lacking)+" more disk space"
+		a.Tone = toneShort
+		a.Icon = "triangle-alert"
+		a.Title = "The members would need " + size(lacking) + " more disk space"
 		a.Text = fmt.Sprintf("Nothing would be lost. The members have room for %s of the %s that they would have to copy.", size(p.Moved.Bytes-min(p.Moved.Bytes, lacking)), size(p.Moved.Bytes))
 	case risk > 0:
-		a.Tone, a.Icon, a.Title = toneBusy, "circle-arrow-down", items(risk, "would", "would")+" get a new copy"
+		a.Tone = toneBusy
+		a.Icon = "circle-arrow-down"
+		a.Title = items(risk, "would", "would") + " get a new copy"
 		a.Text = "Nothing would be lost, and the other members have room for all copies. " + a.Text
 	case v.Answer.Tone != toneSafe:
-		a.Tone, a.Title, a.Text = toneUnknown, "Nothing would get worse", v.Answer.Title+" now. "+a.Text
+		a.Tone = toneUnknown
+		a.Title = "Nothing would get worse"
+		a.Text = v.Answer.Title + " now. " + a.Text
 	}
 
 	if p.Older > 0 {
@@ -168,9 +182,12 @@ func (d *planData) addRows(p *plan.Plan) {
 			Lent: percent(m.Lent.After, largest), Keeps: percent(m.After.Bytes-m.In.Bytes, largest), Gets: percent(m.In.Bytes, largest)}
 		switch {
 		case m.Note == plan.NoteJoins:
-			row.Name, row.Holds = "New member", "–"
+			row.Name = "New member"
+			row.Holds = "–"
 		case row.Away:
-			row.Fetches, row.Lent, row.Keeps = "Leaves", percent(m.Lent.Before, largest), percent(m.Before.Bytes, largest)
+			row.Fetches = "Leaves"
+			row.Lent = percent(m.Lent.Before, largest)
+			row.Keeps = percent(m.Before.Bytes, largest)
 		case m.In.Bytes == 0:
 			row.Fetches = "–"
 		}

@@ -81,14 +81,18 @@ func (s *Server) plots(r *http.Request, o *overview.Overview, now time.Time) ([]
 	}
 
 	steps := 30
-	lent, used, short := make([]float64, steps), make([]float64, steps), make([]float64, steps)
+	lent := make([]float64, steps)
+	used := make([]float64, steps)
+	short := make([]float64, steps)
 	for _, v := range samples {
 		i := int(float64(steps) * float64(v.Time.Sub(first)) / float64(now.Sub(first)+1))
 		if i < 0 {
 			continue
 		}
 		i = min(i, steps-1)
-		lent[i], used[i], short[i] = float64(v.Lent), float64(v.Used), max(short[i], float64(v.Items-v.Safe))
+		lent[i] = float64(v.Lent)
+		used[i] = float64(v.Used)
+		short[i] = max(short[i], float64(v.Items-v.Safe))
 	}
 
 	for i := 1; i < steps; i++ { // a step without a sample, for example because the peer did not run, gets the disk space of the step before

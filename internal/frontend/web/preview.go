@@ -41,7 +41,9 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	ctx, cancel := context.WithTimeout(browse.Mark(r.Context(), browse.Files), previewTime)
 	defer cancel()
 
-	root, file, d := it.Pin.CID.String(), cleanPath(r.URL.Query().Get("file")), new(preview)
+	root := it.Pin.CID.String()
+	file := cleanPath(r.URL.Query().Get("file"))
+	d := new(preview)
 	l, err := s.API.Stat(ctx, path.Join(root, file))
 	if err != nil {
 		d.Away = pinset.KindOf(err) != pinset.KindInvalid
@@ -54,7 +56,8 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 		d.cid = pinset.V1(id)
 	}
 	if !l.Dir {
-		d.Name, d.Path = it.Pin.Name, path.Join(root, file)
+		d.Name = it.Pin.Name
+		d.Path = path.Join(root, file)
 		if file != "" {
 			d.Name = path.Base(file)
 		} else if isInList(&it.Pin) {
@@ -97,7 +100,8 @@ func (s *Server) addContent(ctx context.Context, d *preview) error {
 	case kind == "":
 		return nil
 	case kind == fileview.PDFType:
-		d.Kind, d.URL = "pdf", "/web/pdf/"+url.PathEscape(zipfile.FileName(d.Name))+"?"+url.Values{"of": {d.Path}}.Encode()
+		d.Kind = "pdf"
+		d.URL = "/web/pdf/" + url.PathEscape(zipfile.FileName(d.Name)) + "?" + url.Values{"of": {d.Path}}.Encode()
 		return nil
 	case kind == fileview.TIFFType:
 		d.URL = "/web/picture?" + url.Values{"of": {d.Path}}.Encode()

@@ -14,7 +14,8 @@ func TestOnlyABrowserOnThisComputerOpensPortsAndInstallsServices(t *testing.T) {
 	v.login(page.LoginLinks(throughSocket(t))[0])
 	for _, path := range []string{"/web/computer/phone", "/web/computer/autostart"} {
 		for from, refused := range map[string]bool{"192.168.1.7:5000": true, "127.0.0.1:5000": false, "[::1]:5000": false} {
-			w, r := httptest.NewRecorder(), httptest.NewRequest("POST", v.prefix+path, strings.NewReader("do=on"))
+			w := httptest.NewRecorder()
+			r := httptest.NewRequest("POST", v.prefix+path, strings.NewReader("do=on"))
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			r.AddCookie(v.cookies[0])
 			r.RemoteAddr = from
@@ -29,7 +30,8 @@ func TestOnlyABrowserOnThisComputerOpensPortsAndInstallsServices(t *testing.T) {
 func TestNoBrowserIsOnThisComputerBehindAReverseProxy(t *testing.T) {
 	v, page := newVisitor(t, harbourStreet())
 	v.login(page.LoginLinks(throughSocket(t))[0])
-	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", v.prefix+"/web/computer/autostart", strings.NewReader("form=autostart"))
+	w := httptest.NewRecorder()
+	r := httptest.NewRequest("POST", v.prefix+"/web/computer/autostart", strings.NewReader("form=autostart"))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.AddCookie(v.cookies[0])
 	r.RemoteAddr = "127.0.0.1:5000"

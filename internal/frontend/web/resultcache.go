@@ -26,7 +26,9 @@ func (c *resultCache[T]) get(key string, most time.Duration, f func() (T, error)
 	}
 	v, err := f()
 	if err == nil {
-		c.key, c.value, c.until = key, v, time.Now().Add(min(most, 100*time.Since(began)))
+		c.key = key
+		c.value = v
+		c.until = time.Now().Add(min(most, 100*time.Since(began)))
 	}
 	return v, err
 }

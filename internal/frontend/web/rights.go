@@ -81,12 +81,14 @@ func (s *Server) checkLoss(r *http.Request, c members.Change, leaving []members.
 // changeRights makes a change with the answers from the template "questions". If one is missing,
 // the dialog appears again and asks for it.
 func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcome, error) {
-	c.Guests, c.Revive = r.PostForm.Get("guests"), r.PostForm.Has("revive") || c.Action == members.ClaimSteward
+	c.Guests = r.PostForm.Get("guests")
+	c.Revive = r.PostForm.Has("revive") || c.Action == members.ClaimSteward
 	plan, err := s.dryRun(r, c)
 	if err != nil {
 		return plan, err
 	}
-	lacksGuests, lacksRevive := len(plan.Guests) > 0 && c.Guests == "", len(plan.Revived) > 0 && !c.Revive
+	lacksGuests := len(plan.Guests) > 0 && c.Guests == ""
+	lacksRevive := len(plan.Revived) > 0 && !c.Revive
 	if lacksGuests || lacksRevive {
 		return plan, pinset.Errorf(pinset.KindConflict, "nothing has changed yet").WithHint("answer the question above first")
 	}
@@ -126,7 +128,8 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 		return nil, err
 	}
 
-	d.Member, d.Invite = nextSteward(r.FormValue("next"), d.Steward, v.Members), s.claimInvite.Load()
+	d.Member = nextSteward(r.FormValue("next"), d.Steward, v.Members)
+	d.Invite = s.claimInvite.Load()
 	if hasPlan := d.Do == "give" || d.Do == "accept" || d.Old != ""; !hasPlan {
 		return d, nil
 	}

@@ -26,7 +26,9 @@ func (a *archive) hasMade(t *testing.T, want members.Change) {
 
 func TestAdminDecidesAboutGuests(t *testing.T) {
 	a := harbourStreet()
-	a.members[0].Steward, a.members[1].Role, a.members[3].Guest = true, "writer", true
+	a.members[0].Steward = true
+	a.members[1].Role = "writer"
+	a.members[3].Guest = true
 	a.members[3].InvitedBy = a.members[2].ID
 	a.findings = []health.Finding{{Code: "guests-wait", Severity: health.Info}}
 	b := open(t, a, "/web/members", desktop)
@@ -54,7 +56,8 @@ func TestAdminDecidesAboutGuests(t *testing.T) {
 
 func TestMemberAcceptsAndClaims(t *testing.T) {
 	a := harbourStreet()
-	a.members[0].Role, a.members[1].Steward = "keeper", true
+	a.members[0].Role = "keeper"
+	a.members[1].Steward = true
 	a.findings = []health.Finding{
 		{Code: "steward-claim", Severity: health.Warning},
 		{Code: "steward-unconfirmed", Severity: health.Warning, Title: "attic has not confirmed that"},
@@ -78,7 +81,8 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 	a.change(func() {
 		a.removed, a.items = a.items[:1], a.items[1:]
 		a.steward.Behind = []string{"attic"}
-		a.outcome.Undone, a.outcome.Invite = []peer.ID{a.members[1].ID}, &pinset.Invite{Text: strings.Repeat("pinfold1again", 90)}
+		a.outcome.Undone = []peer.ID{a.members[1].ID}
+		a.outcome.Invite = &pinset.Invite{Text: strings.Repeat("pinfold1again", 90)}
 	})
 	b.press("Actions for bilal-nas")
 	b.press("They are gone, or their key was stolen")

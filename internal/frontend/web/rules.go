@@ -26,7 +26,8 @@ func (rulesData) Effect(r rules.Listed) string {
 
 func (s *Server) rulePage(r *http.Request, v *view) (_ string, err error) {
 	d := &rulesData{}
-	v.Title, v.Data = "Rules", d
+	v.Title = "Rules"
+	v.Data = d
 	if d.Rules, err = client.Get(r.Context(), s.API, rules.List); err == nil {
 		d.Published, err = client.Get(r.Context(), s.API, publish.List)
 	}
@@ -35,7 +36,8 @@ func (s *Server) rulePage(r *http.Request, v *view) (_ string, err error) {
 
 // changeRules processes all forms of the page.
 func (s *Server) changeRules(r *http.Request) (*notice, error) {
-	ctx, form := r.Context(), r.PostForm
+	ctx := r.Context()
+	form := r.PostForm
 	switch {
 	case form.Has("remove"):
 		_, err := client.Call(ctx, s.API, rules.Remove, rules.ByID{ID: form.Get("remove")})

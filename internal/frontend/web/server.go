@@ -227,7 +227,8 @@ func serveStatic(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has(staticVersion) {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
-	files, name := static, path.Join("static", r.URL.Path)
+	files := static
+	name := path.Join("static", r.URL.Path)
 	if _, err := fs.Stat(files, name); err != nil {
 		files = fileview.Static
 	}

@@ -37,7 +37,8 @@ func (s *Server) StripPrefix(r *http.Request) *http.Request {
 		return r
 	}
 	r = r.Clone(context.WithValue(r.Context(), prefixKey{}, prefix))
-	r.URL.Path, r.URL.RawPath = strings.TrimPrefix(r.URL.Path, prefix), strings.TrimPrefix(r.URL.RawPath, prefix)
+	r.URL.Path = strings.TrimPrefix(r.URL.Path, prefix)
+	r.URL.RawPath = strings.TrimPrefix(r.URL.RawPath, prefix)
 	return r
 }
 

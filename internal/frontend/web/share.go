@@ -103,7 +103,8 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	open, typed := cleanPath(r.URL.Query().Get("file")), cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
+	open := cleanPath(r.URL.Query().Get("file"))
+	typed := cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
 	q := gateway.ShareRequest{Path: path.Join(ref.CID.String(), open, typed), ExpireIn: uint32(days) * 24 * 60 * 60}
 	if r.PostForm.Get("shows") == "latest" {
 		it, err := s.shownItem(r)

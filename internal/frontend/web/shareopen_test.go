@@ -52,7 +52,8 @@ func (a *archive) expectShared(t *testing.T, path string) {
 
 func TestItemListsALinkWhoseVersionIsGone(t *testing.T) {
 	a, root := withAlbum(0)
-	name, gone := a.items[0].Pin.Name, testCID("a removed version")
+	name := a.items[0].Pin.Name
+	gone := testCID("a removed version")
 	a.shares = []gateway.Share{
 		{CID: testCID("old"), Root: gone, Name: name + "/2019", URL: "http://127.0.0.1:8081/old", Unpinned: true},
 		{CID: testCID("other"), Root: gone, Name: name + " 2/2019", Unpinned: true},

@@ -35,7 +35,8 @@ func (s *Server) sources(r *http.Request, v *view) (string, error) {
 		}
 	}
 
-	v.Title, v.Data = "Sources", rows
+	v.Title = "Sources"
+	v.Data = rows
 	return "sources", err
 }
 

@@ -14,7 +14,8 @@ import (
 
 // addSourcesAndRules adds an IPNS name, a folder that is missing, a node and a rule.
 func (a *archive) addSourcesAndRules() {
-	now, week := time.Now(), 7*24*time.Hour
+	now := time.Now()
+	week := 7 * 24 * time.Hour
 	a.sources = []follow.Source{
 		{Name: "Newsletter", Kind: "name", Source: "/ipns/" + testKey, State: follow.StateSafe, RecordEnds: now.Add(week), Pins: 2, Versions: []follow.SourceVersion{
 			{CID: a.items[0].Pin.CID, Created: now, Size: gb}, {CID: a.items[1].Pin.CID, Created: now.Add(-week), Size: gb, Expires: now.Add(week)}}},

@@ -85,7 +85,8 @@ func copiesText(n int) string {
 func (d *itemData) addShares(it *overview.Item, members []memberBar, now time.Time) {
 	for _, m := range members {
 		share := it.Share(m.Peer.ID)
-		row, notes := itemMember{ID: m.ID, Name: m.Name, Icon: "check"}, []string{size(share.Held)}
+		row := itemMember{ID: m.ID, Name: m.Name, Icon: "check"}
+		notes := []string{size(share.Held)}
 		if slices.Contains(it.Split.Whole, m.Peer.ID) {
 			notes[0] = "A whole copy"
 		}
@@ -93,7 +94,8 @@ func (d *itemData) addShares(it *overview.Item, members []memberBar, now time.Ti
 		i := slices.IndexFunc(it.Missing, func(c judge.MissingCopy) bool { return c.Peer == m.Peer.ID })
 		switch {
 		case i >= 0:
-			row.Icon, row.Class = causeIcon(it.Missing[i].Cause), string(it.State)
+			row.Icon = causeIcon(it.Missing[i].Cause)
+			row.Class = string(it.State)
 			notes = append(notes, strings.TrimPrefix(why(it.Missing[i], now), "is "))
 			if share.Missing+share.Refused > 0 {
 				notes = append(notes, size(share.Missing+share.Refused)+" missing")

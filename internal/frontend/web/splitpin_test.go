@@ -11,13 +11,16 @@ import (
 
 func TestItemThatIsKeptInParts(t *testing.T) {
 	a := harbourStreet()
-	it, slow := &a.items[4], a.members[5]
+	it := &a.items[4]
+	slow := a.members[5]
 	it.Split = &pinset.SplitStatus{Parts: 1432, Complete: true, Bytes: 100 * gb, ByCopies: []uint64{0, 38 * gb, 22 * gb, 40 * gb}, Copies: 1, Short: 2}
 	for _, id := range it.Holders {
 		it.Split.Members = append(it.Split.Members, pinset.SplitShare{Peer: id, Held: 71 * gb, Missing: 25 * gb})
 	}
 
-	it.State, it.Copies, it.Missing = pinset.StateFetching, 1, []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Peer: slow.ID, Name: slow.Name}}
+	it.State = pinset.StateFetching
+	it.Copies = 1
+	it.Missing = []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Peer: slow.ID, Name: slow.Name}}
 	b := open(t, a, "/web/items/"+it.Pin.CID.String(), desktop)
 	b.sees("in 1432 parts")
 	b.sees("2 copies or more")

@@ -104,7 +104,9 @@ func (s *Server) createCluster(r *http.Request) (api.Joined, error) {
 	help := volunteerSettings(form)
 	in := api.NewCluster{Settings: peerSettings(form), Only: help.Only, Nickname: help.Nickname}
 	if form.Get("do") != "volunteer" {
-		in.Name, in.Public, in.Isolated = strings.TrimSpace(form.Get("name")), form.Get("readers") == "public", form.Get("readers") == "isolated"
+		in.Name = strings.TrimSpace(form.Get("name"))
+		in.Public = form.Get("readers") == "public"
+		in.Isolated = form.Get("readers") == "isolated"
 	} else if in.Volunteer = help.Address; in.Volunteer == "" {
 		return api.Joined{}, pinset.Invalid("enter the address of the archive")
 	}

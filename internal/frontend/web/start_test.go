@@ -37,8 +37,10 @@ func (b *tab) pick(name string, down int) {
 
 func TestFirstStartRestoresASavedKey(t *testing.T) {
 	a := harbourStreet()
-	a.items, a.members = nil, a.members[:1]
-	a.members[0].Used, a.members[0].Lent = 0, 20_000_000_000
+	a.items = nil
+	a.members = a.members[:1]
+	a.members[0].Used = 0
+	a.members[0].Lent = 20_000_000_000
 	a.clusters = []api.Cluster{{Name: "study-pc's cluster", Current: true, FirstStart: true}}
 	file := filepath.Join(t.TempDir(), "pinfold.key")
 	if err := os.WriteFile(file, []byte("the key"), 0o600); err != nil {
@@ -61,8 +63,10 @@ func TestFirstStartRestoresASavedKey(t *testing.T) {
 
 func TestFirstStart(t *testing.T) {
 	a := harbourStreet()
-	a.items, a.members = nil, a.members[:1]
-	a.members[0].Used, a.members[0].Lent = 0, 265_300_000_000
+	a.items = nil
+	a.members = a.members[:1]
+	a.members[0].Used = 0
+	a.members[0].Lent = 265_300_000_000
 	a.clusters = []api.Cluster{{Name: "study-pc's cluster", Current: true, FirstStart: true}}
 	b := open(t, a, "/", desktop)
 	b.sees("Welcome to pinfold")

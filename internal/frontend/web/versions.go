@@ -69,7 +69,8 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		}
 		d.Versions = append(d.Versions, row)
 	}
-	d.IsOlder, d.CanRestore = !d.Versions[0].Shown, cluster.CheckChangeable(versions[len(versions)-1].Pin, "") == nil
+	d.IsOlder = !d.Versions[0].Shown
+	d.CanRestore = cluster.CheckChangeable(versions[len(versions)-1].Pin, "") == nil
 }
 
 // withOlderVersions returns a pin, and all older versions if it is the newest one.

@@ -67,7 +67,8 @@ func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
 func TestRemovedVersionsReturnTogether(t *testing.T) {
 	a := harbourStreet()
 	for range 3 {
-		a.items[0].Pin.Name, a.items[0].Pin.Item = "Summer", 7
+		a.items[0].Pin.Name = "Summer"
+		a.items[0].Pin.Item = 7
 		a.move(a.items[0].Pin.CID.String(), &a.items, &a.removed)
 	}
 	b := open(t, a, "/web/items?state=removed", desktop)
@@ -81,6 +82,7 @@ func TestRemovedVersionsReturnTogether(t *testing.T) {
 func TestOverviewDoesNotCountOlderVersions(t *testing.T) {
 	a := harbourStreet()
 	a.items = a.items[:3]
-	a.items[1].Older, a.items[2].Older = true, true
+	a.items[1].Older = true
+	a.items[2].Older = true
 	open(t, a, "/", desktop).sees("Your item is safe")
 }

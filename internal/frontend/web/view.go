@@ -104,7 +104,8 @@ func dict(pairs ...any) map[string]any {
 }
 
 func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, name string, v *view) {
-	v.Name, v.Now = name, time.Now()
+	v.Name = name
+	v.Now = time.Now()
 	var page bytes.Buffer
 	if err := templates()[name].ExecuteTemplate(&page, "layout.html", v); err != nil {
 		s.Log.Error("cannot render a web page", "page", name, "err", err)
@@ -188,7 +189,9 @@ func (s *Server) load(r *http.Request, v *view) error {
 		return err
 	}
 
-	v.Self, v.Cluster, v.Now = self.Peer, self.ClusterName, time.Now()
+	v.Self = self.Peer
+	v.Cluster = self.ClusterName
+	v.Now = time.Now()
 	v.Findings = slices.Clone(v.Overview.Findings)
 	s.addClusters(v)
 	if v.Members, err = s.members(r, v); err != nil {

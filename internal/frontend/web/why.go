@@ -119,9 +119,11 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 
 	switch {
 	case it.State == pinset.StateFetching:
-		r.Icon, r.Text = "circle-arrow-down", progressOf(it)
+		r.Icon = "circle-arrow-down"
+		r.Text = progressOf(it)
 	case it.State == pinset.StateShortOfCopies, it.State == pinset.StateRefused, it.IsStalled:
-		r.Icon, r.Class = "triangle-alert", "short"
+		r.Icon = "triangle-alert"
+		r.Class = "short"
 		switch m.Cause {
 		case judge.CauseOffline:
 			r.Text = "Waits for " + m.Name + ", " + offline(m, now) + "." + whyNoOther(it, members)
@@ -134,9 +136,13 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 			}
 		}
 	case it.State == pinset.StateLost, it.State == pinset.StateNotFound:
-		r.Icon, r.Class, r.Text = "circle-x", "lost", "A member has had it, and nobody finds it now. If you have the files, add them again."
+		r.Icon = "circle-x"
+		r.Class = "lost"
+		r.Text = "A member has had it, and nobody finds it now. If you have the files, add them again."
 		if it.State == pinset.StateNotFound {
-			r.Icon, r.Class, r.Text = "clock", "busy", "Nobody who is online has it. Ask the person who shared it to switch on their computer."
+			r.Icon = "clock"
+			r.Class = "busy"
+			r.Text = "Nobody who is online has it. Ask the person who shared it to switch on their computer."
 			if isInList(&it.Pin) || it.Pin.IsAlias() {
 				r.Text = "The members keep searching."
 			}
@@ -148,7 +154,8 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 			r.Text += " Next try at " + m.Retry.Local().Format("15:04") + "."
 		}
 	case it.State == pinset.StateNoCopyOnline:
-		r.Icon, r.Class = "circle-x", "lost"
+		r.Icon = "circle-x"
+		r.Class = "lost"
 		r.Text = whyItemIsLost(it, m, now)
 	}
 	return r
@@ -214,7 +221,9 @@ func progressOf(it *overview.Item) string {
 func fetchers(it *overview.Item) (who []string, bytes uint64, longest time.Duration) {
 	for _, m := range it.Missing {
 		if m.Cause == judge.CauseFetching {
-			who, bytes, longest = append(who, isolate(m.Name)), max(bytes, m.Progress.Bytes), max(longest, m.Left)
+			who = append(who, isolate(m.Name))
+			bytes = max(bytes, m.Progress.Bytes)
+			longest = max(longest, m.Left)
 		}
 	}
 	return who, bytes, longest
@@ -233,8 +242,10 @@ const maxBoxes = 5
 func newCopiesBar(it *overview.Item) copiesBar {
 	if r := it.Remnant; r != nil {
 		kept := *it
-		kept.Remnant, kept.Split = nil, nil
-		kept.Copies, kept.Want = r.Copies, r.Copies+r.Short
+		kept.Remnant = nil
+		kept.Split = nil
+		kept.Copies = r.Copies
+		kept.Want = r.Copies + r.Short
 		kept.Online = r.Online
 		return newCopiesBar(&kept)
 	}

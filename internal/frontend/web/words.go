@@ -63,7 +63,8 @@ func since(t, now time.Time) string {
 
 // date formats a time in one of the given layouts. It returns "" if the time is zero.
 func date(t, now time.Time, today, thisWeek, earlier string) string {
-	t, now = t.Local(), now.Local()
+	t = t.Local()
+	now = now.Local()
 	switch days := daysBetween(t, now); {
 	case t.Unix() <= 0:
 		return ""

@@ -6,7 +6,8 @@ import (
 )
 
 func TestSortedSetIsLikeAMapButSmall(t *testing.T) {
-	set, twin := NewBlockSet().hashes, map[uint64]bool{}
+	set := NewBlockSet().hashes
+	twin := map[uint64]bool{}
 	dice := rand.New(rand.NewPCG(1, 2))
 	for i := range 100_000 {
 		hash := dice.Uint64N(50_000) * 0x9e3779b97f4a7c15

@@ -67,7 +67,8 @@ func TestLeafTableKnowsWhatWasAddedAndNothingElse(t *testing.T) {
 func TestOnlyBlocksWithoutLinksAreLeaves(t *testing.T) {
 	s := openStore(t, t.TempDir())
 	defer s.close(t)
-	leaf, parent := merkledag.NodeWithData([]byte("data")), merkledag.NodeWithData([]byte("data"))
+	leaf := merkledag.NodeWithData([]byte("data"))
+	parent := merkledag.NodeWithData([]byte("data"))
 	if err := parent.AddNodeLink("", leaf); err != nil {
 		t.Fatal(err)
 	}

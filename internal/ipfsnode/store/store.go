@@ -97,7 +97,8 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, disk: d, neverPinned: NewBlockSet(), sessions: make(map[*Session]struct{}), deletions: make(chan struct{}, 1)}
 	s.leaves.path, s.leaves.hasRoom = filepath.Join(cfg.Dir, leavesFile), s.hasRoom
 	s.written.Store(1)
-	s.usage.unit, s.usage.shards = 1, map[string]int64{}
+	s.usage.unit = 1
+	s.usage.shards = map[string]int64{}
 	if cfg.CountOverhead {
 		s.usage.unit = measureUnit(cfg.Dir)
 	}
@@ -270,7 +271,8 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 	}
 	defer s.lockBlock(hash)()
 
-	key, size := keyOf(hash), int64(len(data))
+	key := keyOf(hash)
+	size := int64(len(data))
 	exists, err := s.disk.Has(ctx, key)
 	if exists && s.isUnreadable(hash) {
 		return true, s.replace(ctx, hash, data)

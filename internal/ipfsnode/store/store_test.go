@@ -296,7 +296,8 @@ func TestCollectKeepsNeededBlocks(t *testing.T) {
 
 // After a crash, the upper bound of the usage is far too high. It must not refuse data that fits.
 func TestCrashTakesNoSpace(t *testing.T) {
-	dir, limit := t.TempDir(), func(c *Config) { c.Limit = func() uint64 { return 2000 } }
+	dir := t.TempDir()
+	limit := func(c *Config) { c.Limit = func() uint64 { return 2000 } }
 	crashed := openStore(t, dir, limit)
 	crashed.put(t, crashed.NewSession(), block(1, 800))
 	if err := crashed.Checkpoint(); err != nil {

@@ -80,7 +80,10 @@ func (u *usage) open(dir string) error {
 		u.saved = usageRecord{Bound: unknownSize, Slack: unknownSize}
 	}
 
-	u.used, u.slack, u.exact, u.padding = u.saved.Bound, u.saved.Slack, u.saved.Clean, u.saved.Padding
+	u.used = u.saved.Bound
+	u.slack = u.saved.Slack
+	u.exact = u.saved.Clean
+	u.padding = u.saved.Padding
 	if max(u.saved.Unit, 1) != u.unit { // the blocks come from another file system, so Recover must count them
 		u.used, u.slack, u.exact = unknownSize, unknownSize-(u.used-u.slack), false
 	}
@@ -163,7 +166,8 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 	u := &s.usage
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	total, padding := u.used+n, u.padding+u.paddingOf(n)
+	total := u.used + n
+	padding := u.padding + u.paddingOf(n)
 	taken := total + padding + u.shardBytes
 	if _, exists := u.shards[shardOf(key)]; !exists && s.cfg.CountOverhead {
 		taken += u.unit
@@ -188,7 +192,8 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 		}
 	}
 
-	u.used, u.padding = total, padding
+	u.used = total
+	u.padding = padding
 	if u.written != nil {
 		u.written[key] = n
 	}
@@ -250,12 +255,16 @@ func (s *Store) Recover(ctx context.Context) error {
 	sum, padding, err := s.countOldBlocks(ctx)
 	u.mu.Lock()
 	for _, n := range u.written {
-		sum, padding = sum+n, padding+u.paddingOf(n)
+		sum = sum + n
+		padding = padding + u.paddingOf(n)
 	}
 
 	u.written = nil
 	if err == nil {
-		u.used, u.padding, u.slack, u.exact = sum, padding, 0, true
+		u.used = sum
+		u.padding = padding
+		u.slack = 0
+		u.exact = true
 	}
 	return err
 }
@@ -290,7 +299,8 @@ func (s *Store) countOldBlocks(ctx context.Context) (sum, padding int64, err err
 				continue
 			}
 		}
-		sum, padding = sum+int64(b.Size), padding+s.usage.paddingOf(int64(b.Size))
+		sum = sum + int64(b.Size)
+		padding = padding + s.usage.paddingOf(int64(b.Size))
 	}
 	return sum, padding, nil
 }

@@ -53,7 +53,8 @@ func TestServeCancelsStreams(t *testing.T) {
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	begun, ended := make(chan struct{}), make(chan error, 1)
+	begun := make(chan struct{})
+	ended := make(chan error, 1)
 	stream := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		close(begun)
 		<-r.Context().Done()
@@ -81,7 +82,8 @@ func TestServeStopsWhenAListenerFails(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	begun, ended := make(chan struct{}), make(chan error, 1)
+	begun := make(chan struct{})
+	ended := make(chan error, 1)
 	stream := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		close(begun)
 		<-r.Context().Done()

@@ -103,7 +103,8 @@ func (g Rules) BehindProxy(next http.Handler) http.Handler {
 
 		r = r.WithContext(context.WithValue(r.Context(), publicKey{}, g.Public))
 		if u := *r.URL; strings.HasPrefix(u.EscapedPath(), base+"/") {
-			u.Path, u.RawPath = strings.TrimPrefix(u.Path, base), strings.TrimPrefix(u.RawPath, base)
+			u.Path = strings.TrimPrefix(u.Path, base)
+			u.RawPath = strings.TrimPrefix(u.RawPath, base)
 			r.URL = &u
 		}
 

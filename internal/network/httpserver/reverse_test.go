@@ -46,7 +46,8 @@ func TestRequestsBehindAProxy(t *testing.T) {
 		{"DNS rebinding", "evil.example:9094", forwarded + own, refused},
 		{"the proxy's origin past the proxy", "127.0.0.1:9094", own, refused},
 	} {
-		r, w := httptest.NewRequest("POST", "http://"+tc.host+"/pins/x", nil), httptest.NewRecorder()
+		r := httptest.NewRequest("POST", "http://"+tc.host+"/pins/x", nil)
+		w := httptest.NewRecorder()
 		for line := range strings.SplitSeq(tc.headers, ",") {
 			if name, value, ok := strings.Cut(line, ": "); ok {
 				r.Header.Set(name, value)

@@ -47,7 +47,8 @@ func (e *uploadEntries) Next() bool {
 	} else {
 		e.more = e.more && e.DirIterator.Next()
 		if e.atUnnamedDir() { // nobody could tell its files from the roots before it
-			e.more, e.err = false, pinset.Invalid("a directory without a name must be the only entry of an upload")
+			e.more = false
+			e.err = pinset.Invalid("a directory without a name must be the only entry of an upload")
 		}
 	}
 	if e.more && e.Name() == "" {

@@ -55,7 +55,8 @@ func TestPublicPortIsTheSameAfterRestart(t *testing.T) {
 		return m.GetMapping(listen[0]).String()
 	}
 
-	free, taken := fakeRouter{}, fakeRouter{9096: true}
+	free := fakeRouter{}
+	taken := fakeRouter{9096: true}
 	if got := mapped("alice", free); got != "/ip4/11.1.0.1/tcp/9096" {
 		t.Errorf("mapped to %s", got)
 	}

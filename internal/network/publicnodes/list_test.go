@@ -54,7 +54,8 @@ func has(l *List, a ma.Multiaddr) bool { return slices.ContainsFunc(l.Proven(max
 
 func TestStrangersCannotPushOutWorkingNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, honest := New(configured()), nodesIn(11, 16)
+		l := New(configured())
+		honest := nodesIn(11, 16)
 		l.Prove(honest)
 		for i := 20; i < 30; i++ {
 			strangers := nodesIn(i, 100)
@@ -101,7 +102,8 @@ func TestPlacesOfOneSearch(t *testing.T) {
 
 func TestNodeLeavesAfterThreeMissesWhileOthersAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, nodes := New(configured()), nodesIn(11, 2)
+		l := New(configured())
+		nodes := nodesIn(11, 2)
 		l.Prove(nodes)
 		for range 5 {
 			if search(l) == nil || !l.NeedsHints() {
@@ -125,7 +127,8 @@ func TestNodeLeavesAfterThreeMissesWhileOthersAnswer(t *testing.T) {
 
 func TestOneLivingHintIsEnough(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, living := New(configured()), nodesIn(12, 1)
+		l := New(configured())
+		living := nodesIn(12, 1)
 		l.Prove(nodesIn(11, 16))
 		l.Hint(FromInvite, living)
 		l.Hint(FromKubo, nodesIn(13, 100))
@@ -136,7 +139,8 @@ func TestOneLivingHintIsEnough(t *testing.T) {
 }
 
 func TestWhatSurvivesRestart(t *testing.T) {
-	own, other := configured(), infoOf(nodeAt("/ip4/10.0.0.1/tcp/4001"))
+	own := configured()
+	other := infoOf(nodeAt("/ip4/10.0.0.1/tcp/4001"))
 	usual := dht.GetDefaultBootstrapPeerAddrInfos()
 	for name, tc := range map[string]struct {
 		before, after []peer.AddrInfo
@@ -151,7 +155,8 @@ func TestWhatSurvivesRestart(t *testing.T) {
 		"cut off":        {usual, usual, `{"origin":["default"],"proven":[{"ad`, 0},
 		"empty entries":  {usual, usual, `{"origin":["default"],"proven":[{},null],"hints":{"kubo":[null]}}`, 0},
 	} {
-		path, log := filepath.Join(t.TempDir(), "nodes"), slog.New(slog.DiscardHandler)
+		path := filepath.Join(t.TempDir(), "nodes")
+		log := slog.New(slog.DiscardHandler)
 		Open(path, tc.before, log).Prove(nodesIn(11, 3))
 		if tc.content != "" {
 			if err := os.WriteFile(path, []byte(tc.content), 0o600); err != nil {

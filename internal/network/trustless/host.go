@@ -44,7 +44,8 @@ type host struct {
 func (h *host) awaitPause(ctx context.Context) error {
 	for {
 		h.mu.Lock()
-		left, refusal := time.Until(h.pausedUntil), h.refusal
+		left := time.Until(h.pausedUntil)
+		refusal := h.refusal
 		h.mu.Unlock()
 
 		if left <= 0 {

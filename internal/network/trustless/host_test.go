@@ -43,7 +43,8 @@ func askInVain(t *testing.T, c *Client, how Manner) {
 func TestPatientRequestsYieldAndLeaveASlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &failing{status: http.StatusGatewayTimeout, delay: time.Second}
-		c, began := New(g), time.Now()
+		c := New(g)
+		began := time.Now()
 		var asking sync.WaitGroup
 		for _, how := range []Manner{Patient, Patient, Patient, Patient, Brief, Brief, Brief, Brief, Brief} {
 			asking.Go(func() { askInVain(t, c, how) })
@@ -72,7 +73,8 @@ func TestOnlyFaultsPauseAHost(t *testing.T) {
 		"names a distant day": {&failing{status: 503, retryAfter: "Sun, 02 Jan 2000 00:00:00 GMT"}, 1, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			client, began := New(c.gateway), time.Now()
+			client := New(c.gateway)
+			began := time.Now()
 			for range 20 {
 				askInVain(t, client, Brief)
 			}

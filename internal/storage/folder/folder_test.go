@@ -179,7 +179,9 @@ func TestFileThatChangesWhileItIsReadIsNamed(t *testing.T) {
 
 func TestLinkThatReplacesAFileIsNotFollowed(t *testing.T) {
 	for _, replaced := range []string{"", "sub/file", "sub"} {
-		dir, outside, want := t.TempDir(), t.TempDir(), ""
+		dir := t.TempDir()
+		outside := t.TempDir()
+		want := ""
 		write(t, dir, "sub/file", "public")
 		write(t, outside, "sub/file", "secret")
 		tree := scan(t, dir, Options{})

@@ -43,7 +43,8 @@ func (t *Tree) Retry() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	broken := t.broken
-	t.broken, t.careful = false, t.careful || broken
+	t.broken = false
+	t.careful = t.careful || broken
 	return broken
 }
 
@@ -132,7 +133,8 @@ func (t *Tree) update(change func()) {
 func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error) {
 	stall.Progress(ctx)
 	t.mu.Lock()
-	unreadable, careful := e.err != nil, t.careful
+	unreadable := e.err != nil
+	careful := t.careful
 	t.mu.Unlock()
 	switch {
 	case e.leftOut != "", unreadable && im.Last == nil:
@@ -291,7 +293,10 @@ func (r *reader) finish() {
 	now, err := r.Stat()
 	changed := err != nil || stampOf(now) != stamp
 	settled := !changed && !stamp.isRecent(r.openedAt)
-	r.tree.update(func() { r.entry.changed, r.tree.unsettled = changed, r.tree.unsettled || !settled })
+	r.tree.update(func() {
+		r.entry.changed = changed
+		r.tree.unsettled = r.tree.unsettled || !settled
+	})
 	if settled && r.done != nil {
 		r.done(r.entry.path, stamp)
 	}

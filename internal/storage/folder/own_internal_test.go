@@ -15,7 +15,8 @@ func TestSavedKeyIsOwnDataUnderAnyName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	saved, letter := filepath.Join(t.TempDir(), "download (1).txt"), filepath.Join(t.TempDir(), "letter.key")
+	saved := filepath.Join(t.TempDir(), "download (1).txt")
+	letter := filepath.Join(t.TempDir(), "letter.key")
 	if err := errors.Join(key.Save(saved), os.WriteFile(letter, []byte(strings.Repeat("x", minKeySize+1)), 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -62,7 +62,8 @@ func estimate(path string, size int64, mayRepeat bool) (int64, fingerprint) {
 	}
 	defer f.Close()
 
-	id, extents := fingerprint{size: size}, extentsOf(f, size)
+	id := fingerprint{size: size}
+	extents := extentsOf(f, size)
 	for _, x := range extents {
 		id.data += x.size
 	}
@@ -72,7 +73,8 @@ func estimate(path string, size int64, mayRepeat bool) (int64, fingerprint) {
 		samples = max(samples, 1)
 	}
 
-	stored, piece := id.data, make([]byte, 4096)
+	stored := id.data
+	piece := make([]byte, 4096)
 	for i := range samples {
 		step := id.data / samples
 		at := offsetIn(extents, i*step+step/2)

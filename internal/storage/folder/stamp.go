@@ -49,7 +49,8 @@ func (t *Tree) HasSameContent(before, now Stamp) bool {
 // isRecent reports whether a write at the given time could have left the stamp as it is.
 func (s Stamp) isRecent(now time.Time) bool {
 	for _, nanos := range []int64{s.Modified, s.Changed} {
-		at, precision := time.Unix(0, nanos), 20*time.Millisecond // of the kernel's clock, and of exFAT
+		at := time.Unix(0, nanos)
+		precision := 20 * time.Millisecond // of the kernel's clock, and of exFAT
 		if at.Nanosecond() == 0 {
 			precision = 2 * time.Second // of FAT
 		}

@@ -68,7 +68,8 @@ func (j *Journal[T]) Add(ctx context.Context, r T) error {
 		number = j.numbers[n-1] + 1
 	}
 
-	j.records, j.numbers = append(j.records, r), append(j.numbers, number)
+	j.records = append(j.records, r)
+	j.numbers = append(j.numbers, number)
 	close(j.added)
 	j.added = make(chan struct{})
 	for j.unsaved++; j.unsaved > 0; j.unsaved-- {
@@ -86,7 +87,8 @@ func (j *Journal[T]) Add(ctx context.Context, r T) error {
 		if err := j.store.Delete(ctx, j.key(j.numbers[0])); err != nil {
 			return err
 		}
-		j.records, j.numbers = j.records[1:], j.numbers[1:]
+		j.records = j.records[1:]
+		j.numbers = j.numbers[1:]
 	}
 	return nil
 }

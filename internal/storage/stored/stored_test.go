@@ -14,7 +14,9 @@ import (
 type counters struct{ Day, Month int }
 
 func TestOnlyTheDatastoreCanMakeLoadFail(t *testing.T) {
-	ctx, store, key := t.Context(), ds.NewMapDatastore(), ds.NewKey("/counters")
+	ctx := t.Context()
+	store := ds.NewMapDatastore()
+	key := ds.NewKey("/counters")
 	value := stored.JSON[counters](store, key)
 	expect := func(when string, err error, want counters) {
 		t.Helper()

@@ -45,7 +45,8 @@ func (f folders) ReadFrom(_ context.Context, path string, _ int64) (io.ReadClose
 func zipOf(t *testing.T, data folders, top Item) (r *zip.Reader, names []string) {
 	var out bytes.Buffer
 	z := NewWriter(t.Context(), &out, data)
-	top.At, top.Dir = "cid", true
+	top.At = "cid"
+	top.Dir = true
 	if err := z.Add("top", top); err != nil || z.Close() != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +109,8 @@ func TestZIPKeepsValidNamesAndListsWhatItChanges(t *testing.T) {
 
 func TestFolderThatRepeatsItselfEndsAtTheLimit(t *testing.T) {
 	z := NewWriter(t.Context(), io.Discard, folders{"cid": {{Name: "a", CID: "cid", Dir: true}, {Name: "b", CID: "cid", Dir: true}}})
-	z.ByCID, z.MaxMemory = true, 100*entryBytes
+	z.ByCID = true
+	z.MaxMemory = 100 * entryBytes
 	if err := z.Add("top", Item{Link: api.Link{Dir: true}, At: "cid"}); !errors.Is(err, ErrTooMany) {
 		t.Errorf("got %v, want %v", err, ErrTooMany)
 	}

@@ -92,7 +92,9 @@ func (n *Network) stateOf(i int) pinset.PeerState {
 	s := pinset.PeerState{ID: n.rig.IDs.ID(i), Connected: !n.rig.IsCut(n.self, i), Addrs: n.rig.Peers[i].Net.OwnAddrs}
 	if s.Connected {
 		sum := n.rig.Peers[i].State.Summary()
-		s.LastSeen, s.Digest, s.Count = time.Now(), sum.Digest, sum.Count
+		s.LastSeen = time.Now()
+		s.Digest = sum.Digest
+		s.Count = sum.Count
 		s.StatusReport = n.rig.Peers[i].Seqs()[s.ID]
 	}
 	return s

@@ -100,7 +100,8 @@ type AnyState interface {
 
 // Build creates the peer's parts in the same way as package daemon. Store and Clock must be set.
 func (p *Peer) Build(key identity.Key, rendezvous identity.RendezvousKey, state AnyState, net members.Network) {
-	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
+	ctx := context.Background()
+	log := slog.New(slog.DiscardHandler)
 	p.Reports = Value(members.OpenReports(ctx, p.Store, key, state, log))
 	p.RendezvousKeys = identity.NewRendezvousKeys(rendezvous)
 	p.Record = members.NewRecord(members.RecordConfig{Key: key, State: state, Log: log})

@@ -63,7 +63,8 @@ func (l *SharedState) Write(author peer.ID, ops ...pinset.Op) (pinset.ChangeID, 
 		if err := l.Current.Check(author, control); err != nil {
 			return pinset.ChangeID{}, pinset.Wrap(pinset.KindForbidden, err, "commit")
 		}
-		l.Current, ch.Authority = l.Current.After(author, control...), true
+		l.Current = l.Current.After(author, control...)
+		ch.Authority = true
 	}
 
 	for _, op := range ops {
@@ -298,7 +299,8 @@ func (s *State) Summary() pinset.StateSummary {
 	}
 
 	h.Sum(sum.Digest[:0])
-	s.sum, s.sumAt = sum, len(s.Commits)
+	s.sum = sum
+	s.sumAt = len(s.Commits)
 	return sum
 }
 
@@ -338,15 +340,18 @@ func (f *Feed) Pending() pinset.Changes {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	c := f.wait
-	f.wait, f.some = pinset.Changes{}, false
+	f.wait = pinset.Changes{}
+	f.some = false
 	return c
 }
 
 func (f *Feed) Next(ctx context.Context) (pinset.Changes, error) {
 	for {
 		f.Mu.Lock()
-		c, some := f.wait, f.some
-		f.wait, f.some = pinset.Changes{}, false
+		c := f.wait
+		some := f.some
+		f.wait = pinset.Changes{}
+		f.some = false
 		f.Mu.Unlock()
 		if some {
 			return c, nil

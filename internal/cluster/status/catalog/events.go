@@ -214,7 +214,8 @@ func (w *Watcher) look(ctx context.Context) {
 
 	if now.authority != w.last.authority {
 		w.pending.all = true
-		w.last, w.authors = look{}, nil
+		w.last = look{}
+		w.authors = nil
 	}
 	for id := range now.vector {
 		if _, known := w.last.vector[id]; !known {

@@ -36,7 +36,8 @@ func Assign(view *allocation.View, pins []pinset.Pin, size uint64) Assignment {
 		a.Required = union(a.Required, placed.Holders[:min(placed.Required, len(placed.Holders))])
 		a.Chosen = union(a.Chosen, placed.Chosen())
 		if placed.Short > 0 && a.Reason == "" {
-			a.Shortage, a.Reason = placed.Shortage, placed.Reason
+			a.Shortage = placed.Shortage
+			a.Reason = placed.Reason
 		}
 		if needed := placed.Required + placed.Short; needed > a.Needed || a.Replication.IsDefault() {
 			a.Needed = max(needed, a.Needed)

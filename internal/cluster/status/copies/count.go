@@ -43,11 +43,13 @@ func HoldersOf(pins []pinset.Pin, holdings []pinset.Holding, offline map[peer.ID
 // CountWhole counts the copies of data of which each holder has everything.
 func CountWhole(holders []Holder) (n Count) {
 	for i, h := range holders {
-		isFirst, isFirstOnline := true, !h.Offline
+		isFirst := true
+		isFirstOnline := !h.Offline
 		if h.Node != "" {
 			for _, earlier := range holders[:i] {
 				if earlier.Node == h.Node {
-					isFirst, isFirstOnline = false, isFirstOnline && earlier.Offline
+					isFirst = false
+					isFirstOnline = isFirstOnline && earlier.Offline
 				}
 			}
 		}
@@ -82,7 +84,8 @@ func CountOnline(s pinset.Summary, offline map[peer.ID]time.Time) int {
 // several members have counts for only one of them. The result can then be too low, but it is
 // never too high, and it is 0 only if the stripe cannot be read.
 func CountStripe(shards [][]Holder, raid pinset.Raid) Count {
-	all, online := map[peer.ID]int{}, map[peer.ID]int{}
+	all := map[peer.ID]int{}
+	online := map[peer.ID]int{}
 	for _, holders := range shards {
 		if len(holders) > 0 {
 			all[holders[0].node()]++

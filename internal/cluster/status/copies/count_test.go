@@ -110,13 +110,15 @@ func (tr *trial) raid() pinset.Raid { return pinset.Raid((2+tr.IntN(3))<<8 | (1 
 
 // splitPin returns the parts of a split pin that wants two copies or has a code.
 func (tr *trial) splitPin(raid pinset.Raid) (parent pinset.Pin, parts []Part, data []pieces) {
-	view, want := allocation.NewView(nil, allocation.Policy{}), pinset.Replication{Min: 2, Max: 2}
+	view := allocation.NewView(nil, allocation.Policy{})
+	want := pinset.Replication{Min: 2, Max: 2}
 	if raid != 0 {
 		want = pinset.Replication{Min: raid.Parity() + 1, Max: raid.Parity() + 1}
 	}
 
 	add := func(p pinset.Pin, have []int) {
-		p.CID, p.Size = pinset.PlaceholderCID(fmt.Sprint(len(parts))), 1
+		p.CID = pinset.PlaceholderCID(fmt.Sprint(len(parts)))
+		p.Size = 1
 		parts = append(parts, NewPart(view, p, tr.holdings(have), tr.offline))
 	}
 	for place := range pinset.Place(1 + tr.IntN(3)) {
@@ -140,8 +142,10 @@ func (tr *trial) splitPin(raid pinset.Raid) (parent pinset.Pin, parts []Part, da
 func TestWholeCopiesMatchBruteForce(t *testing.T) {
 	for seed := range tiertest.Seeds(0, uint64(500)) {
 		tr := newTrial(seed, true)
-		have, pins := tr.Perm(trialMembers)[:tr.IntN(trialMembers+1)], []pinset.Pin{{Mode: pinset.Direct}, {}}
-		holdings, want := tr.holdings(have), tr.bruteForce(pieces{[][]int{have}, 1})
+		have := tr.Perm(trialMembers)[:tr.IntN(trialMembers+1)]
+		pins := []pinset.Pin{{Mode: pinset.Direct}, {}}
+		holdings := tr.holdings(have)
+		want := tr.bruteForce(pieces{[][]int{have}, 1})
 		if got := CountWhole(HoldersOf(pins, holdings, tr.offline)); got != want {
 			t.Fatalf("seed %d: got %+v, want %+v", seed, got, want)
 		}
@@ -176,7 +180,8 @@ func TestSplitPinMatchesBruteForce(t *testing.T) {
 	for seed := range tiertest.Seeds(0, uint64(1000)) {
 		tr := newTrial(seed, true)
 		parent, parts, data := tr.splitPin([]pinset.Raid{0, tr.raid()}[seed%2])
-		a, want := CountSplit(parent, parts), tr.bruteForce(data...)
+		a := CountSplit(parent, parts)
+		want := tr.bruteForce(data...)
 		if got := (Count{a.Copies, a.Online}); got != want || a.Short != max(0, parent.Replication.Min-want.Copies) {
 			t.Fatalf("seed %d, code %s: got %+v and %d too few, want %+v", seed, parent.Raid, got, a.Short, want)
 		}
@@ -216,14 +221,17 @@ func TestSoleHoldersMatchBruteForce(t *testing.T) {
 
 // Either stripe can be the one that lacks the shards.
 func TestTwoStripesAtOnePlaceCountAsTheWorse(t *testing.T) {
-	a, b, c := []Holder{{Member: "a"}}, []Holder{{Member: "b"}}, []Holder{{Member: "c"}}
+	a := []Holder{{Member: "a"}}
+	b := []Holder{{Member: "b"}}
+	c := []Holder{{Member: "c"}}
 	if got := CountStripe([][]Holder{a, b, c, a, nil, nil}, 2<<8|1); got != (Count{}) {
 		t.Errorf("got %+v, want no copies", got)
 	}
 }
 
 func TestFurtherCopiesOfTheIndexDoNotCount(t *testing.T) {
-	tr, view := newTrial(0, false), allocation.NewView(nil, allocation.Policy{})
+	tr := newTrial(0, false)
+	view := allocation.NewView(nil, allocation.Policy{})
 	index := pinset.Pin{Owner: pinset.PartOwner, Notes: &pinset.Notes{Index: true}, Size: 1, Replication: pinset.Replication{Min: 2, Max: 3}}
 	a := CountSplit(pinset.Pin{Parts: 1}, []Part{NewPart(view, index, tr.holdings(tr.Perm(trialMembers)), nil)})
 	if a.Copies != 3 || !slices.Equal(a.ByCopies, []uint64{0, 0, 0, 1}) {

@@ -24,7 +24,8 @@ type Part struct {
 
 // NewPart returns the Part for the pin of a part and its status at the members.
 func NewPart(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, offline map[peer.ID]time.Time) Part {
-	it, pins := allocation.ItemOf(p, 0), []pinset.Pin{p}
+	it := allocation.ItemOf(p, 0)
+	pins := []pinset.Pin{p}
 	placed := view.Allocate(it)
 	part := Part{Pin: p, Needed: max(1, placed.Required+placed.Short), Holders: HoldersOf(pins, holdings, offline)}
 
@@ -92,7 +93,8 @@ func CountSplit(parent pinset.Pin, parts []Part) *pinset.SplitStatus {
 	}
 	for _, u := range unitsOf(parts) {
 		n, needed := u.count(parent.Raid)
-		a.Copies, a.Online = min(a.Copies, n.Copies), min(a.Online, n.Online)
+		a.Copies = min(a.Copies, n.Copies)
+		a.Online = min(a.Online, n.Online)
 		a.Short = max(a.Short, needed-n.Copies)
 		for _, p := range u {
 			addPart(a, p, n, needed)
@@ -100,7 +102,9 @@ func CountSplit(parent pinset.Pin, parts []Part) *pinset.SplitStatus {
 	}
 
 	if !a.Complete {
-		a.Copies, a.Online, a.Short = 0, 0, max(a.Short, 1)
+		a.Copies = 0
+		a.Online = 0
+		a.Short = max(a.Short, 1)
 	}
 	return a
 }

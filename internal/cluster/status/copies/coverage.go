@@ -76,9 +76,11 @@ func (c *Coverage) CoversAll(ctx context.Context, a Assignment, id peer.ID) bool
 // Covering is like CoversAll, but checks several members at once.
 func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) map[peer.ID]bool {
 	out := make(map[peer.ID]bool, len(ids))
-	now, knowsPolicy := c.View(), c.knowledgeOfPolicy(ctx)
+	now := c.View()
+	knowsPolicy := c.knowledgeOfPolicy(ctx)
 	for _, p := range a.Pins {
-		it, hash := allocation.ItemOf(p, a.Size), ItemHash(p.CID)
+		it := allocation.ItemOf(p, a.Size)
+		hash := ItemHash(p.CID)
 		knows, err := c.KnowledgeOf(ctx, p)
 		for _, id := range ids {
 			if !now.Holds(id, it) {
@@ -99,7 +101,8 @@ func (c *Coverage) Covering(ctx context.Context, a Assignment, ids ...peer.ID) m
 // CoveredEarlier reports whether a member held a pin when it signed its latest status
 // report. If in doubt, it returns true, to avoid unnecessary temporary copies.
 func (c *Coverage) CoveredEarlier(ctx context.Context, p pinset.Pin, by peer.ID) bool {
-	s, hash := c.Counted(by), ItemHash(p.CID)
+	s := c.Counted(by)
+	hash := ItemHash(p.CID)
 	if s == nil || s.Except.Lacks(hash) || c.store.Disputed(by, hash) || !c.Knows(ctx, s, p.Key()) {
 		return false
 	}
@@ -128,7 +131,8 @@ func (c *Coverage) LackedNetwork(k cid.Cid, id peer.ID) bool {
 
 // Why returns the reason that a member reports for lacking or refusing a CID.
 func (c *Coverage) Why(k cid.Cid, id peer.ID) pinset.Reason {
-	s, hash := c.Counted(id), ItemHash(k)
+	s := c.Counted(id)
+	hash := ItemHash(k)
 	switch {
 	case s == nil:
 		return pinset.ReasonUnreported
@@ -232,7 +236,8 @@ type reporter struct {
 // Snapshot returns a snapshot of all status reports, except those of the given members.
 func (c *Coverage) Snapshot(ctx context.Context, except map[peer.ID]bool) *Snapshot {
 	out := &Snapshot{c: c, view: c.View(), counted: map[peer.ID]*StatusReport{}, members: map[peer.ID]reporter{}, digest: c.state.Summary().Digest}
-	vector, knowsPolicy := c.state.Vector(), c.knowledgeOfPolicy(ctx)
+	vector := c.state.Vector()
+	knowsPolicy := c.knowledgeOfPolicy(ctx)
 	for _, m := range c.state.Authority().Members() {
 		s := c.Counted(m.Peer)
 		out.counted[m.Peer] = s
@@ -271,7 +276,8 @@ func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID
 			if err != nil {
 				return false
 			}
-			s.lastCID, s.lastOwner = p.CID, p.Owner
+			s.lastCID = p.CID
+			s.lastOwner = p.Owner
 			s.knows = knows
 		}
 		if !s.knows(r.StatusReport) {

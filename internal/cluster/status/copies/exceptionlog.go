@@ -47,7 +47,8 @@ func (l *exceptionLog) add(x Exceptions) {
 
 	// The last revision always stays, because a member may be about to ask for it. The others
 	// may take as much memory as the set itself.
-	first, entries := len(l.earlier)-1, uint64(0)
+	first := len(l.earlier) - 1
+	entries := uint64(0)
 	for first > 0 && len(l.earlier)-first < maxRevisions {
 		entries += uint64(len(l.earlier[first-1].diff))
 		if entries > x.size {
@@ -205,7 +206,8 @@ func (s *Store) saveExceptions(ctx context.Context, id peer.ID, x Exceptions) er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	log := s.logs[id]
-	log.saved, log.savedAt = x.digest, time.Now()
+	log.saved = x.digest
+	log.savedAt = time.Now()
 	s.logs[id] = log
 	return nil
 }

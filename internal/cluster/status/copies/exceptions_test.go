@@ -63,7 +63,8 @@ type exchange struct {
 }
 
 func newExchange(t *testing.T) *exchange {
-	c, disk := identitytest.New(t, 2), store()
+	c := identitytest.New(t, 2)
+	disk := store()
 	return &exchange{t, c, c.ID(1), open(t, c, 1, store(), 0, 1), open(t, c, 0, disk, 0, 1), disk}
 }
 

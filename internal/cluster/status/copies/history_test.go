@@ -21,7 +21,8 @@ func sealed(t *testing.T, c *identitytest.Cluster, author int, s StatusReport) [
 
 // The chain continues after a restart and after the store was lost.
 func TestStatusReportsFormAChain(t *testing.T) {
-	ctx, c := context.Background(), identitytest.New(t, 2)
+	ctx := context.Background()
+	c := identitytest.New(t, 2)
 	st := store()
 	b := open(t, c, 0, st, 0, 1)
 	var before []byte
@@ -63,7 +64,8 @@ func TestStatusReportsFormAChain(t *testing.T) {
 
 // Receiving an old status report again is not a contradiction.
 func TestHistoryKeepsContradictingStatusReports(t *testing.T) {
-	ctx, c := context.Background(), identitytest.New(t, 2)
+	ctx := context.Background()
+	c := identitytest.New(t, 2)
 	st := store()
 	b := open(t, c, 0, st, 0, 1)
 	at := identitytest.Start()

@@ -167,7 +167,9 @@ func OpenStatusReport(c identity.ClusterID, raw []byte) (*StatusReport, error) {
 
 func (r statusReportRecord) statusReport() (*StatusReport, error) {
 	s := &r.StatusReport
-	s.At, s.CompleteSince, s.Vector = fromUnix(r.At), fromUnix(r.Since), make(pinset.Vector, len(r.Vector))
+	s.At = fromUnix(r.At)
+	s.CompleteSince = fromUnix(r.Since)
+	s.Vector = make(pinset.Vector, len(r.Vector))
 	if r.Seq == 0 || r.At > maxUnix || r.Since > maxUnix {
 		return nil, fmt.Errorf("status report number %d, or a date in it, is out of range", r.Seq)
 	}
@@ -220,12 +222,14 @@ func (r statusReportRecord) readExceptions(s *StatusReport) (err error) {
 
 // describeChanges adds the difference to the author's previous set, if that is useful and short.
 func (s *StatusReport) describeChanges(previous Exceptions) {
-	s.base, s.diff = [32]byte{}, nil
+	s.base = [32]byte{}
+	s.diff = nil
 	if s.Except.FitsInReport() {
 		return
 	}
 	if diff := difference(previous.entries, s.Except.entries); len(diff) > 0 && len(diff) <= maxDifference {
-		s.base, s.diff = previous.digest, EncodeEntries(diff)
+		s.base = previous.digest
+		s.diff = EncodeEntries(diff)
 	}
 }
 

@@ -149,7 +149,8 @@ func open(t *testing.T, c *identitytest.Cluster, i int, s ds.Datastore, members 
 }
 
 func TestStoreKeepsLatestStatusReports(t *testing.T) {
-	ctx, c := context.Background(), identitytest.New(t, 4)
+	ctx := context.Background()
+	c := identitytest.New(t, 4)
 	st := store()
 	b := open(t, c, 0, st, 0, 1, 2)
 	say := func(author int, seq uint64) []byte {
@@ -201,7 +202,8 @@ func TestStoreKeepsLatestStatusReports(t *testing.T) {
 }
 
 func TestStatusReportNumberRisesAfterRestartAndLoss(t *testing.T) {
-	ctx, c := context.Background(), identitytest.New(t, 2)
+	ctx := context.Background()
+	c := identitytest.New(t, 2)
 	st := store()
 	b := open(t, c, 0, st, 0, 1)
 	var last []byte
@@ -228,7 +230,8 @@ func TestStatusReportNumberRisesAfterRestartAndLoss(t *testing.T) {
 
 // If a status report cannot be saved, the next one gets the same sequence number.
 func TestSignFailsIfDiskFails(t *testing.T) {
-	ctx, c := context.Background(), identitytest.New(t, 1)
+	ctx := context.Background()
+	c := identitytest.New(t, 1)
 	st := &failing{Datastore: store()}
 	b := open(t, c, 0, st, 0)
 	for _, fail := range []string{"put", "sync"} {
@@ -303,7 +306,8 @@ func FuzzOpenStatusReport(f *testing.F) {
 
 // A restored peer can reach the number of a report that it has lost.
 func TestReusedReportNumberIsNoticed(t *testing.T) {
-	ctx, c := context.Background(), identitytest.New(t, 1)
+	ctx := context.Background()
+	c := identitytest.New(t, 1)
 	first, restored := open(t, c, 0, store(), 0), open(t, c, 0, store(), 0)
 	lost, err := first.Sign(ctx, StatusReport{Items: 5})
 	own, err2 := restored.Sign(ctx, StatusReport{})

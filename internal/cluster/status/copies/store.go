@@ -257,13 +257,16 @@ func (s *Store) Sign(ctx context.Context, x StatusReport) ([]byte, error) {
 	s.signing.Lock()
 	defer s.signing.Unlock()
 	s.mu.RLock()
-	previous, known := s.latest[s.key.ID()], s.logs[s.key.ID()].newest
+	previous := s.latest[s.key.ID()]
+	known := s.logs[s.key.ID()].newest
 	if s.lost.seq() > previous.seq() {
 		previous = s.lost
 	}
 
 	s.mu.RUnlock()
-	x.Author, x.Seq, x.PrevHash = s.key.ID(), previous.seq()+1, nil
+	x.Author = s.key.ID()
+	x.Seq = previous.seq() + 1
+	x.PrevHash = nil
 	if previous.Raw != nil {
 		hash := HashOf(previous.Raw)
 		x.PrevHash = hash[:]

@@ -19,8 +19,10 @@ func TestVerdict(t *testing.T) {
 		}
 		return c
 	}
-	stalled, founder := items(pinset.StateWaiting), items(pinset.StateShortOfCopies)
-	stalled.Stalled, founder.NeverShared = 1, true
+	stalled := items(pinset.StateWaiting)
+	founder := items(pinset.StateShortOfCopies)
+	stalled.Stalled = 1
+	founder.NeverShared = true
 	onlyMember := health.Finding{Code: judge.CodeOnlyMember, Severity: health.Warning}
 	found := func(s health.Severity) []health.Finding { return []health.Finding{{Severity: s}} }
 	excused := func(code string, s health.State) []health.Finding {

@@ -67,7 +67,8 @@ func Item(f *Facts, c Circumstances, fetches Fetches) Answer {
 	case a.lacksFor(CauseFull):
 		a.State = pinset.StateRefused
 	default:
-		a.State, a.IsStalled = pinset.StateWaiting, true
+		a.State = pinset.StateWaiting
+		a.IsStalled = true
 	}
 
 	a.addPins(f.Pins)
@@ -154,7 +155,9 @@ func (f *Facts) withRemnants(out Answer, now Circumstances, all Fetches) Answer 
 		return out
 	}
 
-	out.State, out.Size, out.Missing = worst.State, max(f.Remnant.Size, 1), worst.Missing
+	out.State = worst.State
+	out.Size = max(f.Remnant.Size, 1)
+	out.Missing = worst.Missing
 	if worst.State == pinset.StateSafe {
 		out.State = pinset.StatePartlyFound
 	}
@@ -180,9 +183,11 @@ func (f *Facts) alias(now Circumstances, all Fetches) Answer {
 
 	for _, pin := range f.PathPins[1:] {
 		folder := pin.fold(now, all)
-		out.Copies, out.Online = min(out.Copies, folder.Copies), min(out.Online, folder.Online)
+		out.Copies = min(out.Copies, folder.Copies)
+		out.Online = min(out.Online, folder.Online)
 		if folder.State > out.State {
-			out.State, out.Missing = folder.State, folder.Missing
+			out.State = folder.State
+			out.Missing = folder.Missing
 		}
 	}
 	return out

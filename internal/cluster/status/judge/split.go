@@ -18,9 +18,11 @@ func (f *Facts) split(now Circumstances, all Fetches) Answer {
 	}
 
 	out := ofParts(f.Existing(), max(f.Remnant.Size, 1), now, all)
-	out.Copies, out.Online = 0, 0
+	out.Copies = 0
+	out.Online = 0
 	if f.Had && out.State != pinset.StateNoCopyOnline && len(f.Split.RefusersOfGaps()) == 0 { // the gaps are losses
-		out.State, out.Missing = pinset.StateLost, []MissingCopy{{Cause: CauseNoProvider, Reason: pinset.ReasonNotFound}}
+		out.State = pinset.StateLost
+		out.Missing = []MissingCopy{{Cause: CauseNoProvider, Reason: pinset.ReasonNotFound}}
 	}
 	if out.State != pinset.StateSafe {
 		return out
@@ -64,7 +66,8 @@ func ofParts(s pinset.Summary, size uint64, c Circumstances, fetches Fetches) An
 	case !isReadable && len(offline) > 0:
 		slices.SortStableFunc(offline, func(a, b MissingCopy) int { return b.Since.Compare(a.Since) })
 		it.Missing = slices.DeleteFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseOffline })
-		it.State, it.Missing = pinset.StateNoCopyOnline, append(offline, it.Missing...)
+		it.State = pinset.StateNoCopyOnline
+		it.Missing = append(offline, it.Missing...)
 		return it
 	case s.Short == 0 && isReadable:
 		it.State = pinset.StateSafe
@@ -73,14 +76,16 @@ func ofParts(s pinset.Summary, size uint64, c Circumstances, fetches Fetches) An
 	case !isReadable && noProvider:
 		it.State = pinset.StateLost
 	case !a.Complete:
-		it.State, it.Missing = pinset.StateWaiting, append([]MissingCopy{{Cause: CauseUnfinished, Reason: pinset.ReasonUnfinished}}, it.Missing...)
+		it.State = pinset.StateWaiting
+		it.Missing = append([]MissingCopy{{Cause: CauseUnfinished, Reason: pinset.ReasonUnfinished}}, it.Missing...)
 		return it
 	case slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseFetching }):
 		it.State = pinset.StateFetching
 	case slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return comesLater(m, c.Now) }):
 		it.State = pinset.StateWaiting
 	case len(it.Missing) == 0:
-		it.State, it.Missing = pinset.StateShortOfCopies, []MissingCopy{{Cause: CauseTooFew, Reason: cmp.Or(s.Shortage, pinset.ReasonTooFewMembers)}}
+		it.State = pinset.StateShortOfCopies
+		it.Missing = []MissingCopy{{Cause: CauseTooFew, Reason: cmp.Or(s.Shortage, pinset.ReasonTooFewMembers)}}
 	default:
 		it.State = pinset.StateShortOfCopies
 	}
@@ -95,7 +100,8 @@ func missingShares(a *pinset.SplitStatus, size uint64, c Circumstances, fetches 
 	causes := map[peer.ID]MissingCopy{}
 	var held, all uint64
 	for _, m := range a.Members {
-		held, all = held+m.Held, all+m.Held+m.Missing
+		held = held + m.Held
+		all = all + m.Held + m.Missing
 		_, isOffline := c.Offline[m.Peer]
 		switch {
 		case m.Missing > 0 && isOffline:
@@ -128,7 +134,8 @@ func missingShares(a *pinset.SplitStatus, size uint64, c Circumstances, fetches 
 
 	for _, id := range slices.Sorted(maps.Keys(causes)) {
 		m := causes[id]
-		m.Progress, m.Left = pinset.Progress{Bytes: uint64(float64(size) * float64(held) / float64(max(all, 1)))}, 0
+		m.Progress = pinset.Progress{Bytes: uint64(float64(size) * float64(held) / float64(max(all, 1)))}
+		m.Left = 0
 		missing = append(missing, m)
 	}
 	return missing, noProvider

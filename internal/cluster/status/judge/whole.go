@@ -44,7 +44,8 @@ func (f *Facts) whole(now Circumstances, fetches map[peer.ID]pinset.Local) Answe
 func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 	it := Answer{Size: f.Size, Copies: s.Copies, Online: copies.CountOnline(s, c.Offline), Want: s.Copies + s.Short}
 	var unreachable []MissingCopy
-	coming, online := f.Spares, 0
+	coming := f.Spares
+	online := 0
 	for _, h := range s.Holdings {
 		lastSeen, isOffline := c.Offline[h.Peer]
 		isPinned := h.Status == pinset.StatusPinned
@@ -102,7 +103,8 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 	switch {
 	case online == 0 && len(unreachable) > 0:
 		slices.SortStableFunc(unreachable, func(a, b MissingCopy) int { return b.Since.Compare(a.Since) }) // the member that went offline last comes first, because it is the most likely to return soon
-		it.State, it.Missing = pinset.StateNoCopyOnline, append(unreachable, it.Missing...)
+		it.State = pinset.StateNoCopyOnline
+		it.Missing = append(unreachable, it.Missing...)
 		return it
 	case s.Short == 0:
 		it.State = pinset.StateSafe
@@ -131,7 +133,8 @@ func (c Circumstances) offlineCopy(id peer.ID, name string) MissingCopy {
 	if c.DiskAway[id] { // switching a computer off does not mend its disk
 		m.Cause = CauseDiskAway
 	} else if why := c.CannotWrite[id]; why != pinset.NoReason {
-		m.Cause, m.Reason = CauseFull, why
+		m.Cause = CauseFull
+		m.Reason = why
 	}
 	return m
 }
@@ -167,7 +170,9 @@ func missingCopy(h pinset.Holding, c Circumstances) MissingCopy {
 		if h.Reason == pinset.ReasonPaused || h.Reason == pinset.ReasonHours || h.Reason == pinset.ReasonTraffic {
 			m.Cause = CausePaused
 		} else if since, isSilent := c.Silent[h.Peer]; isSilent {
-			m.Cause, m.Reason, m.Since = CauseError, pinset.ReasonUnreported, since
+			m.Cause = CauseError
+			m.Reason = pinset.ReasonUnreported
+			m.Since = since
 		}
 	}
 	return m

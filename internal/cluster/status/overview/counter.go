@@ -135,7 +135,8 @@ func (sv *Surveyor) countAll(ctx context.Context) {
 	for {
 		q.mu.Lock()
 		r := q.next
-		q.next, q.isRunning = nil, r != nil
+		q.next = nil
+		q.isRunning = r != nil
 		q.mu.Unlock()
 		if r == nil {
 			return
@@ -163,7 +164,8 @@ type counter struct {
 
 // update brings the catalog up to date, and publishes a snapshot if it has changed.
 func (sv *Surveyor) update(ctx context.Context, c *counter) error {
-	now, last := sv.members.Now(), sv.snapshot.Load()
+	now := sv.members.Now()
+	last := sv.snapshot.Load()
 	isAlone := len(sv.state.Authority().Members()) == 1
 	fetches := sv.status.KnownFetches()
 	c.queues.update(sv.members, c.fetches, fetches)
@@ -220,8 +222,10 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 // this peer is cut off concerns all entries alike, so readers of a snapshot apply that.
 func (sv *Surveyor) circumstancesOfCatalog(c *counter) judge.Circumstances {
 	now := sv.status.CircumstancesNow()
-	now.Offline, now.CutOff = c.watcher.Offline(), false
-	now.Silent, now.CannotWrite = c.members.Silent, c.members.CannotWrite
+	now.Offline = c.watcher.Offline()
+	now.CutOff = false
+	now.Silent = c.members.Silent
+	now.CannotWrite = c.members.CannotWrite
 	return now
 }
 

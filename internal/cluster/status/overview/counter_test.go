@@ -19,10 +19,12 @@ func TestCatalogEqualsFullCount(t *testing.T) {
 	for seed := range int64(tiertest.Pick(t, 2, 12)) {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 5)
-			me, events := r.Peers[0], clustertest.RandomEvents{Rig: r, Rand: rand.New(rand.NewSource(seed))}
+			me := r.Peers[0]
+			events := clustertest.RandomEvents{Rig: r, Rand: rand.New(rand.NewSource(seed))}
 			for step := range 120 {
 				event := events.Next()
-				got, want := memberstest.Value(me.CatalogCount(t.Context())), memberstest.Value(me.FullCount(t.Context()))
+				got := memberstest.Value(me.CatalogCount(t.Context()))
+				want := memberstest.Value(me.FullCount(t.Context()))
 				if diff := cmp.Diff(want, got); diff != "" {
 					t.Fatalf("seed %d, step %d, %s:\n%s", seed, step, event, diff)
 				}

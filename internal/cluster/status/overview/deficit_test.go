@@ -119,14 +119,16 @@ func scanDeficit(t *testing.T, p *clustertest.Peer) map[cid.Cid]int {
 	_, absent, _ := p.Away()
 	for pins, err := range stream.GroupByCID(p.State.Pins(t.Context(), "")) {
 		memberstest.Must(t, 0, err)
-		need, copies := 0, 0
+		need := 0
+		copies := 0
 		for _, pin := range pins {
 			at := p.View().Allocate(allocation.ItemOf(pin, 0))
 			need = max(need, at.Required+at.Short)
 		}
 
 		for _, m := range p.State.Authority().Members() {
-			covers, some := true, false
+			covers := true
+			some := false
 			for _, pin := range pins {
 				if p.View().Holds(m.Peer, allocation.ItemOf(pin, 0)) {
 					some = true

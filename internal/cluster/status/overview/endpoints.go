@@ -91,9 +91,11 @@ func (h handlers) follow(ctx context.Context, q Query) iter.Seq2[Overview, error
 		for more := yield(last, err); more && err == nil && q.Follow && wait.Sleep(ctx, overviewInterval) == nil; {
 			var o Overview
 			o, err = h.overview(ctx, q)
-			last.At, last.Findings = o.At, o.Findings // the counts and the revision change with the findings
+			last.At = o.At
+			last.Findings = o.Findings // the counts and the revision change with the findings
 			if err != nil || !reflect.DeepEqual(o, last) {
-				last, more = o, yield(o, err)
+				last = o
+				more = yield(o, err)
 			}
 		}
 	}

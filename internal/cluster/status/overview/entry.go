@@ -246,7 +246,9 @@ func classOf(pins []pinset.Pin) class {
 
 // withAllCopies writes the state of a CID that lacks no copy into its class, and returns the details.
 func (l *lookups) withAllCopies(c *class, pins []pinset.Pin, it *Item) *details {
-	c.state, c.hasMinimum, c.isSought = it.State, true, it.IsSought()
+	c.state = it.State
+	c.hasMinimum = true
+	c.isSought = it.IsSought()
 	if r := remarksOf(l.scan.view, pins, it); r != nil {
 		return &details{remarks: r}
 	}
@@ -262,7 +264,8 @@ func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
 	}
 
 	c.lacksCopy = true
-	c.state, c.hasMinimum = it.State, it.HasMinimum()
+	c.state = it.State
+	c.hasMinimum = it.HasMinimum()
 	c.isSought, c.isStalled = it.IsSought(), it.IsStalled
 	c.isPlaceholder = f.IsPlaceholder()
 	lacksData := it.State == pinset.StatePartlyFound || c.isSought && c.isOnlyInLists()
@@ -282,7 +285,8 @@ func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
 		d.whole = new(it)
 	}
 	if a := it.Split; a != nil { // these would take memory for each part of each version
-		a.Each, a.Thin = nil, nil
+		a.Each = nil
+		a.Thin = nil
 	}
 	return d
 }

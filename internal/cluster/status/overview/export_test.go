@@ -52,7 +52,8 @@ func (s *Snapshot) Counts() map[pinset.State]int { return s.sum.Counts }
 // Newest returns the newest items with the times of their creation.
 func (s *Snapshot) Newest() (cids []cid.Cid, created []int64) {
 	for _, k := range s.newest.items {
-		cids, created = append(cids, k.cid), append(created, k.created)
+		cids = append(cids, k.cid)
+		created = append(created, k.created)
 	}
 	return cids, created
 }

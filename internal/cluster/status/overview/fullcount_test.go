@@ -62,7 +62,8 @@ func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
 		newest[item.Key] = item.Newest()
 	}
 
-	t, lists := newTally(sv.self), listItems{}
+	t := newTally(sv.self)
+	lists := listItems{}
 	now := sv.status.CircumstancesNow()
 	now.CutOff = false // applies when an answer is read
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {

@@ -93,7 +93,8 @@ func TestWhatNobodyEverHadIsNoAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)
 		p := r.Peers[0]
-		dead, added := pinset.Pin{CID: memberstest.CID(1)}, pinset.Pin{CID: memberstest.CID(2), Size: 100}
+		dead := pinset.Pin{CID: memberstest.CID(1)}
+		added := pinset.Pin{CID: memberstest.CID(2), Size: 100}
 		check := func(want pinset.State, warns bool, missing ...cid.Cid) {
 			t.Helper()
 			for _, o := range r.Peers {

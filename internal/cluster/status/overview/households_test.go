@@ -17,9 +17,11 @@ func TestItemsInOneHouseholdAreNamedAndSafe(t *testing.T) {
 	policy := identity.DefaultPolicy()
 	policy.Max = 2
 	r := clustertest.NewWith(t, 3, policy, func(i int, rec *identity.Record) {
-		rec.Household, rec.Lent = "one", 2e12
+		rec.Household = "one"
+		rec.Lent = 2e12
 		if i == 2 {
-			rec.Household, rec.Lent = "two", 2e6
+			rec.Household = "two"
+			rec.Lent = 2e6
 		}
 	})
 	p, small := r.Peers[0], r.Peers[2]

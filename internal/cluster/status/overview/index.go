@@ -116,7 +116,8 @@ func (sv *Surveyor) pinEntries(ctx context.Context) (entries []pinEntry, err err
 func (t *index) drop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.entries, t.idle = nil, nil
+	t.entries = nil
+	t.idle = nil
 }
 
 func (sv *Surveyor) readEntries(ctx context.Context) ([]pinEntry, error) {
@@ -202,7 +203,9 @@ func (sv *Surveyor) newEntry(p *pinset.Pin) pinEntry {
 		e.created = p.Created.Unix()
 	}
 	if p.Type().Listed() && !p.IsPlaceholder() {
-		e.item, e.number, e.follows = p.ID(), p.Number, p.MayFollowAnother()
+		e.item = p.ID()
+		e.number = p.Number
+		e.follows = p.MayFollowAnother()
 	}
 	return e
 }
@@ -288,7 +291,8 @@ func fold(s string) string {
 // search returns a function that reports whether an entry's name contains all words of the
 // text, or its CID begins with the text.
 func search(text string) func(*pinEntry) bool {
-	words, hasCID := strings.Fields(fold(text)), cidPrefix(text)
+	words := strings.Fields(fold(text))
+	hasCID := cidPrefix(text)
 	return func(e *pinEntry) bool {
 		for _, word := range words {
 			if !strings.Contains(e.name, word) {

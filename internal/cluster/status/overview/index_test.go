@@ -122,7 +122,8 @@ func TestFirstPageWithoutIndex(t *testing.T) {
 		c.MustPin(pinset.Pin{CID: memberstest.CID(i), Name: "changed"})
 	}
 
-	s, q := memberstest.Value(c.Await(t.Context())), overview.ItemQuery{Limit: overview.MaxNewest / 2}
+	s := memberstest.Value(c.Await(t.Context()))
+	q := overview.ItemQuery{Limit: overview.MaxNewest / 2}
 	got, gotCIDs, ok := c.FirstPage(q, s)
 	want, wantCIDs, err := c.FindItems(t.Context(), q, s)
 	switch {

@@ -66,7 +66,8 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 			}
 		}
 		if n, ok := page.versions[versionKey{hashOf(k), key.further}]; ok && n != 1 {
-			it.Versions, it.Older = n, n == 0
+			it.Versions = n
+			it.Older = n == 0
 			item, err := pinset.FindItem(ctx, sv.state, it.Pin.ItemKey())
 			if err != nil {
 				return page, err
@@ -107,12 +108,15 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isC
 		return page, nil, err
 	}
 
-	anyState, before, matches := len(q.States) == 0, q.Before.Add(time.Second-1).Unix(), search(q.Search)
+	anyState := len(q.States) == 0
+	before := q.Before.Add(time.Second - 1).Unix()
+	matches := search(q.Search)
 	compare := func(a, b *pinEntry) int { return a.compare(b, q.Order) }
 	var found []*pinEntry // matching entries; complete up to the end of the requested page
 	var last *pinEntry    // entries that sort after this one are on later pages
 	end := q.Offset + max(q.Limit, 1)
-	page.Counts, page.versions = map[pinset.State]int{}, countVersions(entries, &q)
+	page.Counts = map[pinset.State]int{}
+	page.versions = countVersions(entries, &q)
 	hasCID := cidPrefix(q.Search)
 	lists := s.lists.clone()
 	for r := range lists.group(entries, &q) {
@@ -130,7 +134,8 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isC
 		if r.isList() {
 			state = lists[r.owner].State
 		} else if e != nil && e.pins > 0 {
-			state, hasMinimum = e.state, e.hasMinimum
+			state = e.state
+			hasMinimum = e.hasMinimum
 		}
 		state = judge.Proven(state, isCurrent)
 

@@ -225,13 +225,15 @@ func BenchmarkManyVersions(b *testing.B) {
 	const members, versions, changes = 20, 170, 240
 	ids := crdtstatetest.New(b, members)
 	cfg := ids.Config(0)
-	cfg.Store, cfg.Dir = "pebble", b.TempDir()
+	cfg.Store = "pebble"
+	cfg.Dir = b.TempDir()
 	state := ids.OpenWith(cfg)
 	enterAll(ids, state)
 	c := clustertest.OnState(ids.Cluster, state)
 
 	listed := make([]parts.Listing, 7000)
-	number, written := 0, 0
+	number := 0
+	written := 0
 	addVersion := func(changed int) {
 		number++
 		parent := pinset.Pin{CID: memberstest.CID(number), Name: "mirror", PartSet: "mirror", Item: 1, Number: uint64(number)}
@@ -264,9 +266,11 @@ func BenchmarkManyVersions(b *testing.B) {
 	}
 	reportAll()
 
-	before, began := liveBytes(), time.Now()
+	before := liveBytes()
+	began := time.Now()
 	count(b, 0)
-	first, kept := time.Since(began), liveBytes()-before
+	first := time.Since(began)
+	kept := liveBytes() - before
 
 	b.Run("change", func(b *testing.B) {
 		for b.Loop() {

@@ -123,7 +123,8 @@ func TestNewItemIsNotSafe(t *testing.T) {
 		}
 	}
 
-	one, two := map[pinset.State]int{pinset.StateSafe: 1}, map[pinset.State]int{pinset.StateSafe: 1, pinset.StateWaiting: 1}
+	one := map[pinset.State]int{pinset.StateSafe: 1}
+	two := map[pinset.State]int{pinset.StateSafe: 1, pinset.StateWaiting: 1}
 	check("before", pinset.StateSafe, one)
 	c.MustPin(pinset.Pin{CID: memberstest.CID(2)})
 	check("added", pinset.StateWaiting, two)

@@ -108,7 +108,8 @@ func (e *pinEntry) isList() bool { return e.cid == "" }
 func (all listItems) group(index []pinEntry, q *ItemQuery) iter.Seq[*pinEntry] {
 	onlyPins := q.Owned || q.Peer != "" || q.Holder != ""
 	return func(yield func(*pinEntry) bool) {
-		lists, pins := map[string]*pinEntry{}, map[string]int{}
+		lists := map[string]*pinEntry{}
+		pins := map[string]int{}
 		for i := range index {
 			r := &index[i]
 			isGrouped := r.typ.Purpose == pinset.PurposeList && !onlyPins

@@ -13,7 +13,8 @@ import (
 
 // itemsOnlyOn returns the hashes of the items that would be lost without some members.
 func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
-	out, now := map[uint64]bool{}, sv.status.CircumstancesNow()
+	out := map[uint64]bool{}
+	now := sv.status.CircumstancesNow()
 	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err

@@ -137,7 +137,9 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 		t.worst.add(s.rest)
 	}
 
-	t.Items, t.Counts, t.Here = page.All, page.Counts, page.Here
+	t.Items = page.All
+	t.Counts = page.Counts
+	t.Here = page.Here
 	t.Stalled = own.stalled
 	found := sv.checkShortages(&own)
 	for i := range found {
@@ -151,7 +153,8 @@ func (sv *Surveyor) finishOverview(t *tally, count countResult, findings []healt
 	t.finish()
 	t.Volunteer = sv.isVolunteer()
 	t.New = len(sv.state.Authority().EverMembers()) == 1
-	t.At, t.Copies = sv.members.Now().UTC(), sv.reports.View().Replication().Min
+	t.At = sv.members.Now().UTC()
+	t.Copies = sv.reports.View().Replication().Min
 
 	p := sv.proofs(count)
 	t.Counts = proven(t.Counts, p.AreCurrent())
@@ -296,7 +299,8 @@ func (t *tally) addObstacles(it Item) {
 		case judge.CauseFetching, judge.CauseUnconfirmed, judge.CauseQueued, judge.CauseUnfinished:
 			continue
 		case judge.CauseNoProvider: // nobody has the data, so list this once and not for each member
-			m.Peer, m.Name = "", ""
+			m.Peer = ""
+			m.Name = ""
 			if m.Reason == pinset.ReasonSearching || m.Reason == pinset.ReasonNoNetwork {
 				m.Reason = pinset.ReasonNotFound
 			}
@@ -304,13 +308,16 @@ func (t *tally) addObstacles(it Item) {
 
 		i := slices.IndexFunc(t.Obstacles, func(o Obstacle) bool { return o.Cause == m.Cause && o.Reason == m.Reason && o.Peer == m.Peer })
 		if i < 0 {
-			i, m.Progress, m.Left = len(t.Obstacles), pinset.Progress{}, 0
+			i = len(t.Obstacles)
+			m.Progress = pinset.Progress{}
+			m.Left = 0
 			t.Obstacles = append(t.Obstacles, Obstacle{MissingCopy: m})
 		}
 
 		o := &t.Obstacles[i]
 		if m.Since.Before(o.Since) {
-			o.Since, o.Error = m.Since, m.Error
+			o.Since = m.Since
+			o.Error = m.Error
 		}
 		if !m.Retry.IsZero() && (o.Retry.IsZero() || m.Retry.Before(o.Retry)) {
 			o.Retry = m.Retry
@@ -358,8 +365,10 @@ func (t *tally) addNeeds(it Item) {
 }
 
 func (t *tally) finish() {
-	t.Fewest, t.FewestOnline = t.worst.count.Copies, t.worst.count.Online
-	t.Coded, t.MembersNeeded = t.worst.coded, t.worst.members
+	t.Fewest = t.worst.count.Copies
+	t.FewestOnline = t.worst.count.Online
+	t.Coded = t.worst.coded
+	t.MembersNeeded = t.worst.members
 	slices.SortFunc(t.NeedAt, func(a, b SpaceNeed) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Peer, b.Peer)) })
 	slices.SortFunc(t.Obstacles, func(a, b Obstacle) int {
 		return cmp.Or(cmp.Compare(b.Items, a.Items), cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Peer, b.Peer))

@@ -54,7 +54,8 @@ func (sv *Surveyor) checkProofs(p proofs, isReading bool, countErr error) (out [
 		var summary, detail string
 		switch {
 		case countErr != nil:
-			summary, detail = "the copies cannot be counted", pinset.Message(countErr)
+			summary = "the copies cannot be counted"
+			detail = pinset.Message(countErr)
 		case p.Counted.Age == 0:
 			summary = "pinfold has just started, and has not counted the copies yet"
 		default:

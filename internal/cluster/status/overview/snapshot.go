@@ -111,7 +111,8 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 		s.sum.count(list.State, 1)
 		s.sum.Ending.add(min(list.List.ending.Items, 1), list.List.ending.First)
 	}
-	s.sum.Short, s.sum.Stalled = s.short, s.shortages.stalled
+	s.sum.Short = s.short
+	s.sum.Stalled = s.shortages.stalled
 	s.oneHousehold = households.findings()
 	return s
 }
@@ -178,8 +179,10 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 			}
 
 			e := last.entries.Get(k)
-			s.State, s.Since = e.state, e.since()
-			s.Until, s.Omitted = e.remarks().until, e.remarks().omitted
+			s.State = e.state
+			s.Since = e.since()
+			s.Until = e.remarks().until
+			s.Omitted = e.remarks().omitted
 			sv.status.ExplainCopies(&s, offline)
 			if !yield(s, nil) {
 				return

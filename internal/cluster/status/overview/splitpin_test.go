@@ -22,14 +22,16 @@ func TestSplitPinIsOneItem(t *testing.T) {
 	for copies, afterLoss := range map[int]pinset.State{1: pinset.StateNoCopyOnline, 2: pinset.StateSafe} {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 4)
-			me, other := r.Peers[0], r.IDs.ID(1)
+			me := r.Peers[0]
+			other := r.IDs.ID(1)
 			parent, parts := r.PinSplit(pinset.Pin{CID: memberstest.CID(1), Name: "films", Replication: pinset.Replication{Min: copies, Max: copies}}, 40)
 			defer r.Run(t, 0)()
 
 			check := func(when string, want pinset.State) {
 				t.Helper()
 				time.Sleep(5 * time.Minute)
-				o, page := memberstest.Value(me.Overview(t.Context())), memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Limit: 99}))
+				o := memberstest.Value(me.Overview(t.Context()))
+				page := memberstest.Value(me.Items(t.Context(), overview.ItemQuery{Limit: 99}))
 				switch {
 				case o.Items != 1:
 					t.Errorf("%d copies, %s: Items = %v, want 1", copies, when, o.Items)
@@ -150,7 +152,8 @@ func TestOverviewAndItemAgreeOnHowManyMayBeLost(t *testing.T) {
 			}
 			for _, online := range []int{3, 2} {
 				time.Sleep(3 * time.Minute)
-				o, it := memberstest.Value(me.Overview(t.Context())), memberstest.Value(me.Item(t.Context(), c.pin.CID))
+				o := memberstest.Value(me.Overview(t.Context()))
+				it := memberstest.Value(me.Item(t.Context(), c.pin.CID))
 				switch {
 				case o.Fewest != 3:
 					t.Errorf("%s, %d copies online: Fewest = %v, want 3", name, online, o.Fewest)
@@ -206,7 +209,8 @@ func TestOverviewCountsTheLeastSafeItem(t *testing.T) {
 }
 
 func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
-	one, three := pinset.Replication{Min: 1, Max: 1}, pinset.Replication{Min: 3, Max: 3}
+	one := pinset.Replication{Min: 1, Max: 1}
+	three := pinset.Replication{Min: 3, Max: 3}
 	for name, c := range map[string]struct {
 		pin  pinset.Pin
 		want pinset.State
@@ -219,7 +223,8 @@ func TestDiskThatIsAwayIsAnObstacle(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.New(t, 3)
-			me, other := r.Peers[0], r.IDs.ID(1)
+			me := r.Peers[0]
+			other := r.IDs.ID(1)
 			c.pin.CID = memberstest.CID(1)
 			lost := []cid.Cid{c.pin.CID}
 			if c.pin.Split {

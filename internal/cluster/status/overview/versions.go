@@ -19,7 +19,8 @@ import (
 // countItemsOf returns the number of entries that the pins of one CID have in the list of items: one for each
 // further pin, and one for those of all other owners. Older versions and the pins of lists have none.
 func countItemsOf(pins []pinset.Pin, newest pinset.Newest) int {
-	further, others := 0, 0
+	further := 0
+	others := 0
 	for _, p := range pins {
 		switch {
 		case !p.Type().Listed() || isRow(p) || newest.Replaces(p):

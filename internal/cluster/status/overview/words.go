@@ -57,7 +57,8 @@ func (o *Overview) setTitle() {
 	case isAboutSomethingElse:
 		o.Title += ", but something needs your attention"
 	case o.Verdict == pinset.VerdictUnknown:
-		o.Title, o.About = "It is not known whether everything is all right", nil
+		o.Title = "It is not known whether everything is all right"
+		o.About = nil
 	}
 }
 

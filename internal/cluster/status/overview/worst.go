@@ -24,5 +24,6 @@ func (w *worst) add(o worst) {
 		*w = o
 	}
 	w.count = copies.Count{Copies: min(w.count.Copies, o.count.Copies), Online: min(w.count.Online, o.count.Online)}
-	w.coded, w.members = w.coded || o.coded, max(w.members, o.members)
+	w.coded = w.coded || o.coded
+	w.members = max(w.members, o.members)
 }

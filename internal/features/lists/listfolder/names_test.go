@@ -35,7 +35,8 @@ func TestNamesAreSafeAndDistinct(t *testing.T) {
 	}
 
 	files, claims := nameRows(rows)
-	tag, seen := regexp.MustCompile(`[0-9a-f]{8}`), map[string]bool{}
+	tag := regexp.MustCompile(`[0-9a-f]{8}`)
+	seen := map[string]bool{}
 	for i, test := range tests {
 		got := claims.withExtension(files[i], test.extension)
 		if tag.ReplaceAllString(got, "TAG") != test.want || seen[zipfile.FoldName(got)] {

@@ -71,7 +71,8 @@ func (a *archive) split(p pinset.Pin, listed ...parts.Listing) pinset.Pin {
 	c.Keep(listed)
 	all, err := c.Finish()
 	a.must(err)
-	p.Manifest, p.Parts = all[len(all)-1].CID.String(), uint32(len(all))
+	p.Manifest = all[len(all)-1].CID.String()
+	p.Parts = uint32(len(all))
 	return p
 }
 
@@ -153,7 +154,8 @@ func TestUnreadManifestCostsOnlyItsOwnUnits(t *testing.T) {
 	a := newArchive(t)
 	split := a.split(pinset.Pin{CID: named("split")}, parts.Listing{CID: named(1), Place: 1, Size: 1})
 	whole := pinset.Pin{CID: named("whole"), Place: 2, Size: 1}
-	complete, r := a.publish(split, whole), a.reader()
+	complete := a.publish(split, whole)
+	r := a.reader()
 
 	all := maps.Clone(a.blocks)
 	delete(a.blocks, cid.MustParse(split.Manifest))

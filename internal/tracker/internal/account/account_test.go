@@ -47,7 +47,8 @@ func TestUploadWithoutAPinCountsUntilTheCollection(t *testing.T) {
 
 func TestOverlapCountsOnceWhileTheBaseIsHeld(t *testing.T) {
 	const size = 1 << 20
-	p, base := partstest.New(t, lent), ipfsclienttest.CID(1)
+	p := partstest.New(t, lent)
+	base := ipfsclienttest.CID(1)
 	e := ledger.Entry{State: pinset.StatusPinned, Actual: ledger.WholeDAG, Size: size}
 	p.Put(t, base, e)
 	p.Put(t, ipfsclienttest.CID(2), e.WithBaseOf(ledger.Entry{Base: base.String(), BaseSize: size, OwnSize: size, Overlap: size - 100}))

@@ -56,8 +56,10 @@ func (d *Demand) ForFetches(bytes uint64) {
 func (d *Demand) ForUpload(bytes uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.upload, d.uploadAt = bytes, time.Now()
-	d.isNew, d.hasFailed = true, false
+	d.upload = bytes
+	d.uploadAt = time.Now()
+	d.isNew = true
+	d.hasFailed = false
 }
 
 // UploadFailed records that the upload has ended without a pin. UploadBytes then returns 0.

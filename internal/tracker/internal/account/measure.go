@@ -102,7 +102,9 @@ func (a *Account) MeasureOverlap(ctx context.Context, k cid.Cid, e *ledger.Entry
 		}
 	}
 
-	e.Base, e.BaseSize, e.OwnSize = pinset.V1(base).String(), baseSize, size
+	e.Base = pinset.V1(base).String()
+	e.BaseSize = baseSize
+	e.OwnSize = size
 	e.Overlap = min(size-min(size, found.bytes), baseSize)
 	return e.Overlap
 }
@@ -118,7 +120,9 @@ func (a *Account) MeasureShared(ctx context.Context, k cid.Cid, e *ledger.Entry,
 		return 0
 	}
 
-	e.Base, e.BaseSize, e.OwnSize = pinset.V1(base).String(), baseSize, size
+	e.Base = pinset.V1(base).String()
+	e.BaseSize = baseSize
+	e.OwnSize = size
 	e.Overlap = min(shared, size, baseSize)
 	return e.Overlap
 }

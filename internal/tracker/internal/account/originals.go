@@ -75,7 +75,9 @@ func (a *Account) MeasurePart(ctx context.Context, k cid.Cid, e *ledger.Entry, b
 		return 0
 	}
 
-	e.Base, e.BaseSize, e.OwnSize = base.String(), baseSize, e.Size
+	e.Base = base.String()
+	e.BaseSize = baseSize
+	e.OwnSize = e.Size
 	e.Overlap = min(shared, e.Size, baseSize)
 	return e.Overlap
 }

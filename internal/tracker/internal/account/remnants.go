@@ -75,7 +75,8 @@ func (a *usage) RemnantFor(k, parent cid.Cid) (base cid.Cid, size uint64) {
 	defer a.mu.Unlock()
 	for _, c := range a.versions.byParent[parent] {
 		if v := a.versions.replicas[c]; v.used > size && !v.estimated && !a.versions.leadsTo(c, k) {
-			base, size = c, v.used
+			base = c
+			size = v.used
 		}
 	}
 	return base, size

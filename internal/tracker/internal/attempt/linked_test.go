@@ -10,7 +10,8 @@ import (
 )
 
 func TestLinkedCID(t *testing.T) {
-	folder, other := blocks.NewBlock([]byte("folder")).Cid(), blocks.NewBlock([]byte("other")).Cid()
+	folder := blocks.NewBlock([]byte("folder")).Cid()
+	other := blocks.NewBlock([]byte("other")).Cid()
 	raw := cid.NewCidV1(cid.Raw, folder.Hash())
 	for name, tc := range map[string]struct {
 		pins []pinset.Pin

@@ -22,12 +22,18 @@ func (s *speed) note(now time.Time, bytes uint64) {
 	a := arrival{now, bytes}
 	switch {
 	case s.last.at.IsZero():
-		s.from, s.next, s.last = a, a, a
+		s.from = a
+		s.next = a
+		s.last = a
 	case bytes <= s.last.bytes:
 	case now.Sub(s.last.at) >= speedWindow/2:
-		s.from, s.next, s.last = s.last, a, a
+		s.from = s.last
+		s.next = a
+		s.last = a
 	case now.Sub(s.next.at) >= speedWindow/2:
-		s.from, s.next, s.last = s.next, a, a
+		s.from = s.next
+		s.next = a
+		s.last = a
 	default:
 		s.last = a
 	}

@@ -273,7 +273,8 @@ func (w *watchdog) yield() {
 func (w *watchdog) noteNewData() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.lost, w.atGateway = false, false
+	w.lost = false
+	w.atGateway = false
 	w.idleSince = time.Time{}
 	if w.cancel != nil {
 		w.slot.Progressed()

@@ -85,10 +85,13 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 		needed = needed || rank < at.Required || w.Named || h.takesOver(ctx, p, at, rank)
 		w.Required = w.Required || rank < at.Required
 		if w.Depth == ledger.Nothing || p.Priority.Before(w.Priority) {
-			w.Owner, w.Priority = p.Owner, p.Priority
+			w.Owner = p.Owner
+			w.Priority = p.Priority
 		}
 		if x := ledger.DepthOf(p.Mode); x > w.Depth {
-			w.Depth, w.V0, w.Name = x, p.CID.Version() == 0, h.cfg.Prefix.PinName(p.Name)
+			w.Depth = x
+			w.V0 = p.CID.Version() == 0
+			w.Name = h.cfg.Prefix.PinName(p.Name)
 		}
 		if w.Depth == ledger.WholeDAG {
 			w.Size = max(w.Size, it.Size)
@@ -96,8 +99,10 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 	}
 
 	if w.Depth == ledger.Nothing {
-		w.Name, w.V0 = h.cfg.Prefix.PinName(pins[0].Name), pins[0].CID.Version() == 0
-		w.Owner, w.Priority = pins[0].Owner, pins[0].Priority
+		w.Name = h.cfg.Prefix.PinName(pins[0].Name)
+		w.V0 = pins[0].CID.Version() == 0
+		w.Owner = pins[0].Owner
+		w.Priority = pins[0].Priority
 	}
 	if w.Handoff <= w.Depth {
 		w.Handoff = ledger.Nothing
@@ -243,7 +248,8 @@ func (h *Holders) Searched(cids []cid.Cid) []bool {
 
 // Record notes the assignment in the ledger entry of a CID with the given number of pins.
 func (w Assignment) Record(e *ledger.Entry, pinCount int) {
-	e.Desired, e.Seen = w.Depth, e.Seen || pinCount > 0
+	e.Desired = w.Depth
+	e.Seen = e.Seen || pinCount > 0
 	e.Handoff = max(e.Handoff, w.Handoff)
 	if max(w.Depth, w.Handoff) > ledger.Nothing {
 		e.Apply(retention.Wanted{})

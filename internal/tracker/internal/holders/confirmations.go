@@ -149,14 +149,16 @@ func (h *Holders) storedConfirmations(k cid.Cid) stored.Value[Confirmations] {
 // CollectConfirmations returns the stored confirmations of some CIDs. If ask is set, it first
 // asks the holders. The answers are stored, because the holders may be online on different days.
 func (h *Holders) CollectConfirmations(ctx context.Context, required map[cid.Cid][]Requirement, ask bool) (map[cid.Cid]Confirmations, error) {
-	got, before := map[cid.Cid]Confirmations{}, map[cid.Cid]Confirmations{}
+	got := map[cid.Cid]Confirmations{}
+	before := map[cid.Cid]Confirmations{}
 	for k := range required {
 		list, err := h.storedConfirmations(k).Load(ctx) // if the record is damaged, the members are asked again
 		if err != nil {
 			return nil, fmt.Errorf("read confirmations: %w", err)
 		}
 		if list != nil {
-			got[k], before[k] = list, maps.Clone(list)
+			got[k] = list
+			before[k] = maps.Clone(list)
 		}
 	}
 

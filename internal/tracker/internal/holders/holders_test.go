@@ -17,7 +17,8 @@ import (
 
 func TestOnlyTheHolderPlansAFetch(t *testing.T) {
 	for holder, want := range map[peer.ID]bool{partstest.Self: true, partstest.Other: false} {
-		p, k := partstest.New(t, 1<<20), ipfsclienttest.CID(1)
+		p := partstest.New(t, 1<<20)
+		k := ipfsclienttest.CID(1)
 		p.Cluster.Pin(k, holder)
 		pins, w, err := p.Holders.Read(t.Context(), p.Holders.View(), k)
 		partstest.Check(t, err)
@@ -45,7 +46,8 @@ func TestHolderMustReportAndConfirmItsCopy(t *testing.T) {
 	for _, tc := range []struct{ reports, confirms bool }{{true, true}, {true, false}, {false, true}} {
 		p := partstest.New(t, 1<<20)
 		k, required := moved(t, p)
-		p.Cluster.Reported[k], p.Cluster.Confirmed[k] = tc.reports, tc.confirms
+		p.Cluster.Reported[k] = tc.reports
+		p.Cluster.Confirmed[k] = tc.confirms
 
 		got, err := p.Holders.CollectConfirmations(t.Context(), required, true)
 		partstest.Check(t, err)
@@ -59,7 +61,8 @@ func TestStoredConfirmationCountsForADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := partstest.New(t, 1<<20)
 		k, required := moved(t, p)
-		p.Cluster.Reported[k], p.Cluster.Confirmed[k] = true, true
+		p.Cluster.Reported[k] = true
+		p.Cluster.Confirmed[k] = true
 		_, err := p.Holders.CollectConfirmations(t.Context(), required, true)
 		partstest.Check(t, err)
 

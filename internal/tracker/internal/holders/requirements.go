@@ -80,7 +80,9 @@ func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pin
 
 		it := allocation.ItemOf(p, size)
 		at := view.Allocate(it)
-		among, need, short := at.Holders, at.Required, at.Short > 0
+		among := at.Holders
+		need := at.Required
+		short := at.Short > 0
 		if p.Shard > 0 { // a mirror can have the other shards of the stripe, too
 			among = at.Chosen()
 		}
@@ -162,7 +164,8 @@ func (h *Holders) IsClaimed(ctx context.Context, pins []pinset.Pin) bool {
 
 func allMet(required []Requirement, counts func(*Requirement, peer.ID) bool) bool {
 	for i := range required {
-		r, have := &required[i], 0
+		r := &required[i]
+		have := 0
 		for _, id := range r.Among {
 			if counts(r, id) {
 				have++

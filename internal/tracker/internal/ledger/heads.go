@@ -91,7 +91,8 @@ func (l *Ledger) readCIDs(ctx context.Context, at ds.Key) (cids []cid.Cid, err e
 		var n int
 		var c cid.Cid
 		n, c, err = cid.CidFromBytes(raw)
-		cids, raw = append(cids, c), raw[n:]
+		cids = append(cids, c)
+		raw = raw[n:]
 	}
 
 	if err != nil {

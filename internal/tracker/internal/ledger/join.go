@@ -30,13 +30,16 @@ func Join(ctx context.Context, all iter.Seq2[pinset.Pin, error], entries iter.Se
 			order = pinset.CompareCIDs(g.cid, it.CID)
 		}
 
-		usePins, useEntry := pinned && order <= 0, known && order >= 0
+		usePins := pinned && order <= 0
+		useEntry := known && order >= 0
 		if usePins {
-			k, pins = g.cid, g.pins
+			k = g.cid
+			pins = g.pins
 			g, err1, pinned = nextPins()
 		}
 		if useEntry {
-			k, e = it.CID, it.Entry
+			k = it.CID
+			e = it.Entry
 			it, err2, known = nextEntry()
 		}
 		if err == nil {

@@ -22,7 +22,8 @@ func restart(t *testing.T, p *partstest.Parts, client node.Client, confirmedID s
 }
 
 func TestUnpinNeedsAVerdict(t *testing.T) {
-	p, k := partstest.New(t, 1<<20), ipfsclienttest.CID(1)
+	p := partstest.New(t, 1<<20)
+	k := ipfsclienttest.CID(1)
 	e := p.Hold(t, k)
 	if err := p.Node.Unpin(t.Context(), k, e, pinset.Recursive, deletion.Verdict{}); err == nil || !p.IPFS.Holds(k) {
 		t.Fatalf("without a verdict: %v; held: %t", err, p.IPFS.Holds(k))

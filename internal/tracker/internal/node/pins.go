@@ -59,7 +59,8 @@ func (n *Node) FindPin(ctx context.Context, k cid.Cid, e ledger.Entry) (p pinset
 	for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
 		wrapper, _ := n.PinTarget(k, e, mode)
 		if p, err = n.PinOf(ctx, wrapper); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
-			p.CID, p.Mode = e.PinnedCID(k), mode
+			p.CID = e.PinnedCID(k)
+			p.Mode = mode
 			break
 		}
 	}

@@ -167,7 +167,8 @@ func (pl *Planner) evaluate(ctx context.Context, changes <-chan pinset.Changes) 
 		pl.setProblem(err)
 		var pause time.Duration
 		if err != nil {
-			view, pause = nil, stateRetry // evaluate all CIDs again in the next iteration
+			view = nil // evaluate all CIDs again in the next iteration
+			pause = stateRetry
 		} else {
 			pl.scheduler.AddBacklog(-taken)
 			taken = 0

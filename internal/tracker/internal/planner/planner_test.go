@@ -57,7 +57,8 @@ func TestOnlyAssignedPinsGetAnEntryAndAJob(t *testing.T) {
 
 func TestPinThatReturnsTakesItsCopyOutOfTheTrash(t *testing.T) {
 	pl, p := newPlanner(t)
-	k, pinned := ipfsclienttest.CID(1), partstest.Pinned()
+	k := ipfsclienttest.CID(1)
+	pinned := partstest.Pinned()
 	p.Hold(t, k, pinned, retention.Removed{At: pinned.At})
 	p.Cluster.Pin(k, partstest.Self)
 	partstest.Check(t, pl.EvaluateChanges(t.Context(), p.Holders.View(), pinset.Changes{CIDs: []cid.Cid{k}}))

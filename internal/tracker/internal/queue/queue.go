@@ -239,7 +239,8 @@ func (q *Queue) Schedule(j *Job, now, due time.Time) {
 		due = now.Add(maxDelay / 2) // retry at least twice a day, because the limits can change
 	}
 	if due.After(now) {
-		j.phase, j.due = later, due.UnixMilli()
+		j.phase = later
+		j.due = due.UnixMilli()
 		heap.Push(&q.later, j)
 		return
 	}
@@ -262,7 +263,8 @@ func (q *Queue) Take(j *Job) {
 		q.ownerOf(j).lanes[j.Lane].Remove(j.place)
 		j.place = nil
 	}
-	j.phase, j.Cached = busy, nil
+	j.phase = busy
+	j.Cached = nil
 }
 
 // Remove deletes a job that was taken from the queue.
@@ -345,7 +347,8 @@ func (h laterHeap) Len() int           { return len(h) }
 func (h laterHeap) Less(a, b int) bool { return h[a].due < h[b].due }
 func (h laterHeap) Swap(a, b int) {
 	h[a], h[b] = h[b], h[a]
-	h[a].index, h[b].index = int32(a), int32(b)
+	h[a].index = int32(a)
+	h[b].index = int32(b)
 }
 
 func (h *laterHeap) Push(x any) {

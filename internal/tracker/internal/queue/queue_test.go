@@ -22,7 +22,8 @@ var start = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 // phase. No more jobs run than there are slots.
 func TestQueueStaysConsistent(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
-	q, now := New(Limits{Downloading: 2, Searching: 2, Checking: 2}), start
+	q := New(Limits{Downloading: 2, Searching: 2, Checking: 2})
+	now := start
 	running := map[*Slot]bool{}
 	one := func() *Slot {
 		for s := range running {
@@ -32,12 +33,16 @@ func TestQueueStaysConsistent(t *testing.T) {
 	}
 
 	for step := range 50_000 {
-		k, s := testCID(rng.IntN(40)), one()
+		k := testCID(rng.IntN(40))
+		s := one()
 		switch n := rng.IntN(6); {
 		case n < 2 && !q.IsBusy(k): // take a job and schedule it
 			j := q.GetOrAdd(k)
 			q.Take(j)
-			j.Lane, j.Owner, j.Need, j.Lacks = Lane(rng.IntN(int(NumLanes))), fmt.Sprint(rng.IntN(4)), uint64(rng.IntN(100)), Resource(rng.IntN(3))
+			j.Lane = Lane(rng.IntN(int(NumLanes)))
+			j.Owner = fmt.Sprint(rng.IntN(4))
+			j.Need = uint64(rng.IntN(100))
+			j.Lacks = Resource(rng.IntN(3))
 			q.Schedule(j, now, now.Add(time.Duration(rng.IntN(20)-10)*time.Second))
 		case n == 2:
 			if s := q.Start(Allowed(rng.IntN(3))); s != nil {
@@ -93,7 +98,8 @@ func checkQueue(t *testing.T, q *Queue, running map[*Slot]bool) {
 func (q *Queue) add(party string, l Lane, n int) {
 	for range n {
 		j := q.GetOrAdd(testCID(len(q.jobs)))
-		j.Owner, j.Lane = party, l
+		j.Owner = party
+		j.Lane = l
 		q.Schedule(j, start, time.Time{})
 	}
 }
@@ -267,7 +273,9 @@ func TestWaitingJobsStartWhenThereIsSpace(t *testing.T) {
 	q := New(Limits{Downloading: 1})
 	for i, lane := range []Lane{Excess, Repair, Repair} {
 		j := q.GetOrAdd(testCID(i))
-		j.Lacks, j.Need, j.Lane = Space, 10, lane
+		j.Lacks = Space
+		j.Need = 10
+		j.Lane = lane
 		q.Schedule(j, start, start.Add(time.Hour))
 	}
 	for _, step := range []struct{ free, ready, extra int }{{0, 0, 0}, {25, 2, 0}, {25, 2, 0}, {10, 2, 0}, {11, 3, 1}} {

@@ -145,7 +145,8 @@ func (q *Queue) begin(j *Job, c Class) *Slot {
 	q.started++
 	q.runs[c]++
 	o := q.ownerOf(j)
-	o.running, o.served = o.running+1, q.started
+	o.running = o.running + 1
+	o.served = q.started
 	return s
 }
 

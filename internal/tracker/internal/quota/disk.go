@@ -83,7 +83,9 @@ func (q *DiskQuota) Refresh(ctx context.Context, from RepoStater) error {
 	q.mu.Lock()
 	q.disk.at = time.Now() // set the time before the request, so that concurrent callers do not send another one
 	q.disk.asked++
-	asked, received, added := q.disk.asked, q.disk.received, q.disk.added
+	asked := q.disk.asked
+	received := q.disk.received
+	added := q.disk.added
 	q.mu.Unlock()
 	stat, err := from.RepoStat(ctx)
 	if err != nil {
@@ -100,8 +102,11 @@ func (q *DiskQuota) Refresh(ctx context.Context, from RepoStater) error {
 		return nil
 	}
 
-	d.stat, d.known, d.answered = stat, d.known || stat.Free > 0, asked
-	d.receivedBefore, d.addedBefore = received, added // keep counting the bytes that arrived during the request, because the answer perhaps does not include them
+	d.stat = stat
+	d.known = d.known || stat.Free > 0
+	d.answered = asked
+	d.receivedBefore = received // keep counting the bytes that arrived during the request, because the answer perhaps does not include them
+	d.addedBefore = added
 	return nil
 }
 
@@ -137,7 +142,8 @@ func (q *DiskQuota) BelowReserve() (free, reserve uint64, below bool) {
 // knows that only for all its blocks, which include garbage and its owner's data. So the replicas get a
 // share that corresponds to their size. The mutex must be held.
 func (q *DiskQuota) overhead(c *Reservation) uint64 {
-	data, overhead := q.disk.stat.Used-q.disk.stat.Dirs, q.disk.stat.Overhead+q.disk.stat.Dirs
+	data := q.disk.stat.Used - q.disk.stat.Dirs
+	overhead := q.disk.stat.Overhead + q.disk.stat.Dirs
 	arrived := max(c.stored, c.received, c.held) // of the replica that has the reservation
 	ours := q.held - min(q.held, q.shared+c.held) + arrived
 	if ours > 0 && ours >= data {

@@ -58,7 +58,8 @@ func (s Counter) At(now time.Time) Counter {
 // Plus returns a copy of the counter to which a download of the given size was added.
 func (s Counter) Plus(now time.Time, bytes uint64) Counter {
 	s = s.At(now)
-	s.Today, s.Month = add(s.Today, bytes), add(s.Month, bytes)
+	s.Today = add(s.Today, bytes)
+	s.Month = add(s.Month, bytes)
 	return s
 }
 

@@ -134,7 +134,8 @@ func TestCounterMatchesListOfDownloads(t *testing.T) {
 		in := place(t, []string{"UTC", "Europe/Berlin", "America/Sao_Paulo"}[rnd.IntN(3)])
 		r := TrafficLimits{Day: 1 + rnd.Uint64N(1000), Month: rnd.Uint64N(8000)}
 		now := time.Unix(1_500_000_000+rnd.Int64N(100_000_000), 0).In(in)
-		days, months := map[string]uint64{}, map[string]uint64{}
+		days := map[string]uint64{}
+		months := map[string]uint64{}
 		var spent Counter
 		for range 400 {
 			now = now.Add(time.Duration(rnd.Int64N(int64(6 * time.Hour))))

@@ -154,7 +154,8 @@ func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (lef
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.running += used - c.held
-	c.held, c.active = used, true
+	c.held = used
+	c.active = true
 	c.before = used
 	q.setDeclared(c, 0)
 	left = q.replicaLimit(c, lent)
@@ -273,7 +274,8 @@ func (q *DiskQuota) Extend(c *Reservation, bytes uint64) bool {
 		}
 		q.resize(c, total)
 	}
-	c.granted, c.suspended = max(c.granted, bytes), 0
+	c.granted = max(c.granted, bytes)
+	c.suspended = 0
 	return true
 }
 

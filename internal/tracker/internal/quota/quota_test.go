@@ -78,7 +78,8 @@ func TestRandomReservations(t *testing.T) {
 		held := make([]uint64, len(claims)) // bytes held by the item of each reservation
 		for range 2000 {
 			i := rng.IntN(len(claims))
-			c, n := &claims[i], rng.Uint64N(600)
+			c := &claims[i]
+			n := rng.Uint64N(600)
 			switch rng.IntN(6) {
 			case 0:
 				q.Release(c)
@@ -160,7 +161,8 @@ func TestOutdatedDiskStatisticIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewDiskQuota(func() uint64 { return 1000 }, 100)
 		ask := func() (diskTold, <-chan error) {
-			d, done := make(diskTold), make(chan error, 1)
+			d := make(diskTold)
+			done := make(chan error, 1)
 			go func() { done <- r.Refresh(t.Context(), d) }()
 			synctest.Wait()
 			return d, done
@@ -220,7 +222,8 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 	var most uint64 // largest sum of the sizes of all items
 	for seed := range tiertest.Seeds(0, uint64(200)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		q, node := newQuota(lent, 0), &blockNode{}
+		q := newQuota(lent, 0)
+		node := &blockNode{}
 		items := make([]item, 8)
 		for i := range items {
 			items[i].blocks = rng.Uint64() & rng.Uint64()
@@ -261,7 +264,9 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 			case 7:
 				q.Release(&it.c)
 				q.UpdateHeld(nil, it.held, 0)
-				it.held, it.here, it.fetching = 0, 0, false
+				it.held = 0
+				it.here = 0
+				it.fetching = false
 			}
 
 			var sum uint64
@@ -287,7 +292,8 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 // garbage collection deletes its data, and the node fetches the data again.
 func TestStoredItemIsDeletedAndFetchedAgain(t *testing.T) {
 	const pinned, item, next = 0xfff, 0x1f << 20, 0xff << 30 // sets of 12, 5 and 8 blocks
-	q, node := newQuota(20, 20), &blockNode{pinned | item}   // the sizes of the pinned items add up to 20
+	q := newQuota(20, 20)                                    // the sizes of the pinned items add up to 20
+	node := &blockNode{pinned | item}
 	refresh := func() {
 		if err := q.Refresh(t.Context(), node); err != nil {
 			t.Fatal(err)

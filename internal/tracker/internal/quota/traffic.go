@@ -106,7 +106,8 @@ func (f *Traffic) Received(now time.Time, r *TrafficReservation, bytes uint64) D
 		r.received = bytes
 	}
 	if r.reserved > 0 { // a fetch can use its reserved traffic, even if other fetches have received more than expected
-		limits.Day, limits.Month = 0, 0
+		limits.Day = 0
+		limits.Month = 0
 	}
 	return limits.Over(now, f.used.Plus(now, f.reserved), r.received, r.Bulk)
 }

@@ -26,7 +26,8 @@ func TestDamagedTrafficCountersBeginAnew(t *testing.T) {
 func TestReservedTrafficStaysAvailable(t *testing.T) {
 	f := &Traffic{limits: func() TrafficLimits { return TrafficLimits{Day: 100} }}
 	now := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
-	known, unknown := &TrafficReservation{}, &TrafficReservation{}
+	known := &TrafficReservation{}
+	unknown := &TrafficReservation{}
 	for _, tc := range []struct {
 		what string
 		why  string

@@ -165,7 +165,8 @@ func (c *Candidate) requireEnough(p retention.Periods, e *ledger.Entry) bool {
 	}
 
 	if !isEnough() && widest != nil && len(widest.Among) >= deletion.SafeHolders {
-		widest.Need, c.Holders = deletion.SafeHolders, deletion.SafeHolders
+		widest.Need = deletion.SafeHolders
+		c.Holders = deletion.SafeHolders
 	}
 	return isEnough()
 }

@@ -40,8 +40,10 @@ func (r *Reclaimer) findFresh(ctx context.Context, why reconciler.Cause) (fresh 
 	}
 	r.trash.AwaitRemovals(ctx)
 
-	now, periods := time.Now(), r.trash.Periods()
-	periods.NeedsSpace, periods.Collects = true, why == reconciler.Collection
+	now := time.Now()
+	periods := r.trash.Periods()
+	periods.NeedsSpace = true
+	periods.Collects = why == reconciler.Collection
 	for it, err := range r.account.All(ctx) {
 		if err != nil {
 			return nil, err

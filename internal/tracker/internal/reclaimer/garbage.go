@@ -25,7 +25,9 @@ func (r *Reclaimer) requestCollection() {
 // CollectGarbage lets the node delete all unpinned data if pinfold needs the space. It
 // does nothing during downloads, because garbage collection would block new pins.
 func (r *Reclaimer) CollectGarbage(ctx context.Context) error {
-	garbage, lent, left := r.account.Garbage(), r.account.Lent(), r.account.Left()
+	garbage := r.account.Garbage()
+	lent := r.account.Lent()
+	left := r.account.Left()
 	used, _ := r.account.Held()
 	_, _, diskIsLow := r.account.BelowReserve()
 	refuses := r.account.Totals().Items[pinset.StatusRefused] > 0

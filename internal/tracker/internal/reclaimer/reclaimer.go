@@ -138,7 +138,8 @@ func (r *Reclaimer) Run(ctx context.Context) error {
 			pause = 0
 		}
 
-		last, next = refused, time.Now().Add(pause)
+		last = refused
+		next = time.Now().Add(pause)
 		earliest = time.Now().Add(min(10*time.Since(began), maxBackoff))
 	}
 	return ctx.Err()

@@ -37,7 +37,9 @@ func newReclaimer(t *testing.T, lent uint64) (*Reclaimer, *partstest.Parts) {
 
 func TestFreshTrashGoesFirstAndThenConfirmedExcess(t *testing.T) {
 	fresh, protected := ipfsclienttest.CID(1), ipfsclienttest.CID(2)
-	confirmed, unconfirmed, required := ipfsclienttest.CID(3), ipfsclienttest.CID(4), ipfsclienttest.CID(5)
+	confirmed := ipfsclienttest.CID(3)
+	unconfirmed := ipfsclienttest.CID(4)
+	required := ipfsclienttest.CID(5)
 	all := []cid.Cid{fresh, protected, confirmed, unconfirmed, required}
 
 	for _, tc := range []struct {
@@ -57,7 +59,8 @@ func TestFreshTrashGoesFirstAndThenConfirmedExcess(t *testing.T) {
 				for k, holder := range map[cid.Cid]peer.ID{confirmed: partstest.Other, unconfirmed: partstest.Other, required: partstest.Self} {
 					p.Hold(t, k)
 					p.Cluster.Pin(k, holder)
-					p.Cluster.Reported[k], p.Cluster.Confirmed[k] = true, k != unconfirmed
+					p.Cluster.Reported[k] = true
+					p.Cluster.Confirmed[k] = k != unconfirmed
 				}
 
 				_, _, err := r.reclaim(t.Context(), []uint64{tc.need}, forFetches)

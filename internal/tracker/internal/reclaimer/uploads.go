@@ -74,13 +74,15 @@ func (u *Upload) prepare() error {
 	}
 
 	// Kubo cannot collect garbage during an upload, so make room before it
-	room, timeout := u.r.roomForUpload(), uploadRoomWait
+	room := u.r.roomForUpload()
+	timeout := uploadRoomWait
 	if size := pinset.UploaderOf(u.ctx).Size; size > 0 && size <= u.r.account.Lent() {
 		size = min(size+size/16, u.r.account.Lent()) // blocks take more space than their data
 		if size <= u.r.account.Left() && room == u.r.roomStep() {
 			return nil
 		}
-		room, timeout = max(room, size), importRoomWait
+		room = max(room, size)
+		timeout = importRoomWait
 	}
 	u.r.reclaimUntil(u.ctx, room, u.r.account.Left, timeout)
 	return nil
@@ -94,7 +96,8 @@ func (u *Upload) start() error {
 		return pinset.NothingLent()
 	}
 
-	left, uploading := u.r.account.Left(), u.r.account.Uploading()
+	left := u.r.account.Left()
+	uploading := u.r.account.Uploading()
 	u.left = left - min(left, uploading)
 	held, fetches := u.r.account.Held()
 	if held+fetches+uploading > u.r.account.Lent()+UploadStep { // check small uploads, too, because there can be many of them
@@ -131,7 +134,8 @@ func (u *Upload) checkSpace() error {
 
 	taken := stat.Used + stat.Overhead
 	if u.size == 0 {
-		u.before, u.size = u.read, taken
+		u.before = u.read
+		u.size = taken
 	}
 
 	u.grown = u.before + taken - min(taken, u.size)

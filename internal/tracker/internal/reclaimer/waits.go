@@ -54,7 +54,8 @@ func (r *Reclaimer) LongestWait() (Wait, bool) {
 // announceWait tells the uploader, the log and LongestWait what an upload waits for, unless end is
 // called within silentWait.
 func (r *Reclaimer) announceWait(ctx context.Context, timeout time.Duration) (end func()) {
-	w, announced := &Wait{Since: time.Now()}, make(chan struct{})
+	w := &Wait{Since: time.Now()}
+	announced := make(chan struct{})
 	timer := time.AfterFunc(silentWait, func() {
 		defer close(announced)
 		what := "other members to confirm data that this computer can then delete"

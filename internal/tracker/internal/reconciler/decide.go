@@ -106,7 +106,8 @@ func decide(now time.Time, f facts) action {
 		e.Handoff = ledger.Nothing // pinfold has no pin on the node, so there is no handoff replica
 	}
 	if target == ledger.Nothing && f.isOurs(f.incomplete) {
-		f.node, ours = f.incomplete, true // the CID is no longer needed, so remove its incomplete pin
+		f.node = f.incomplete // the CID is no longer needed, so remove its incomplete pin
+		ours = true
 	}
 
 	switch {
@@ -172,7 +173,8 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion
 		onNode = f.incomplete.depth // the node still has some blocks, and other members could need them
 	}
 
-	held, why := max(e.Held(), e.Handoff, onNode), garbage()
+	held := max(e.Held(), e.Handoff, onNode)
+	why := garbage()
 
 	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
 	// In another cluster, an incomplete pin is one that has too few copies so far.
@@ -241,7 +243,8 @@ func judgeExcess(now time.Time, f *facts, unpinned deletion.Verdict) (stay, dele
 	}
 
 	excess := e.Retention.Excess(now, f.periods, f.holders)
-	excess.Confirmed, excess.Changed = !f.unconfirmed, excess.Changed && othersHoldIt
+	excess.Confirmed = !f.unconfirmed
+	excess.Changed = excess.Changed && othersHoldIt
 	return stay{}, deletion.Decide(excess)
 }
 
@@ -272,7 +275,9 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 	unrecorded := due && e.Actual == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
 	fresh := f.fetched && (due || e.Actual < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
 	if fresh && !f.sharedPin && f.space.Over(e.Size) {
-		e.Expected, e.Partial, e.MaxPartial = max(e.Expected, e.Size), max(e.Partial, e.Size), 0
+		e.Expected = max(e.Expected, e.Size)
+		e.Partial = max(e.Partial, e.Size)
+		e.MaxPartial = 0
 		if e.Growth > 0 {
 			e.Growth = max(e.Growth, e.Size-e.Overlap)
 		}
@@ -286,7 +291,10 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 		e.Apply(retention.Protected{})
 	}
 
-	e.Actual, e.Name, e.External, e.ExternalName = f.node.depth, f.node.name, ledger.Nothing, ""
+	e.Actual = f.node.depth
+	e.Name = f.node.name
+	e.External = ledger.Nothing
+	e.ExternalName = ""
 	clearFailure(e)
 	if target == f.assigned.Depth && f.node.depth > target && !f.heldElsewhere && !f.sharedPin {
 		return unpinOurs(now, f, why) // only the root block is assigned, but the whole DAG is pinned
@@ -316,13 +324,23 @@ func useExternalPin(now time.Time, f *facts, st stay) action {
 }
 
 func recordExternalPin(e *ledger.Entry, by nodePin) {
-	e.Actual, e.Size, e.External, e.ExternalName = ledger.Nothing, 0, by.depth, by.name
+	e.Actual = ledger.Nothing
+	e.Size = 0
+	e.External = by.depth
+	e.ExternalName = by.name
 	e.Apply(retention.Protected{}) // the node's owner had the data without pinfold
 }
 
 func clearFailure(e *ledger.Entry) {
-	e.Garbage, e.Growth = false, 0
-	e.Attempts, e.Retry, e.Error, e.Expected, e.Partial, e.MaxPartial, e.TrafficWait = 0, 0, "", 0, 0, 0, false
+	e.Garbage = false
+	e.Growth = 0
+	e.Attempts = 0
+	e.Retry = 0
+	e.Error = ""
+	e.Expected = 0
+	e.Partial = 0
+	e.MaxPartial = 0
+	e.TrafficWait = false
 	e.Claimed = 0
 	e.Reason = pinset.NoReason
 }
@@ -330,9 +348,11 @@ func clearFailure(e *ledger.Entry) {
 // recordMissing updates the ledger entry of a CID that the IPFS node no longer pins.
 func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 	e := &f.entry
-	placed, external := f.node.depth, ledger.Nothing
+	placed := f.node.depth
+	external := ledger.Nothing
 	if !ours {
-		placed, external = ledger.Nothing, f.node.depth
+		placed = ledger.Nothing
+		external = f.node.depth
 	}
 	if target > f.assigned.Depth {
 		e.Handoff = target
@@ -355,7 +375,9 @@ func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 		e.Expected, e.Size = max(e.Expected, e.Size), 0
 	}
 
-	e.Actual, e.External, e.ExternalName = min(e.Actual, placed), external, ""
+	e.Actual = min(e.Actual, placed)
+	e.External = external
+	e.ExternalName = ""
 	if external > ledger.Nothing {
 		e.ExternalName = f.node.name
 	}
@@ -397,11 +419,13 @@ func fetchMissing(now time.Time, f *facts, target ledger.Depth) action {
 		e.Explain(pinset.NoReason, "")
 	}
 
-	e.TrafficWait, e.Garbage = false, false
+	e.TrafficWait = false
+	e.Garbage = false
 	if e.Name == "" {
 		// Keep the name if the entry already has one. An earlier fetch can still succeed and
 		// create a pin with this name.
-		e.Name, e.V0 = f.assigned.Name, f.assigned.V0
+		e.Name = f.assigned.Name
+		e.V0 = f.assigned.V0
 	}
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
 }

@@ -73,7 +73,8 @@ func TestDecide(t *testing.T) {
 		{"disk at its reserve", facts{assigned: whole, pinCount: 1, entry: queued, space: quota.Space{Lent: 100, Known: true, Free: 50, Reserve: 45}}, actRefuse, pinset.StatusRefused},
 		{"disk not known", facts{assigned: whole, pinCount: 1, entry: queued, space: quota.Space{Lent: 100, Reserve: 45}}, actFetch, pinset.StatusQueued},
 	} {
-		tc.f.prefix, tc.f.cid = testMark, pinset.V1(testCID(1))
+		tc.f.prefix = testMark
+		tc.f.cid = pinset.V1(testCID(1))
 		if tc.f.pinCount > 0 {
 			tc.f.pinned = ledger.WholeDAG
 		}
@@ -191,7 +192,8 @@ func randomFacts(rng *rand.Rand) facts {
 		if flip() {
 			f.entry.Actual = ledger.Depth(rng.IntN(3))
 		} else {
-			f.entry.External, f.entry.ExternalName = ledger.Depth(rng.IntN(3)), "mine"
+			f.entry.External = ledger.Depth(rng.IntN(3))
+			f.entry.ExternalName = "mine"
 		}
 	}
 	if f.node.depth = ledger.Depth(rng.IntN(3)); f.node.depth > ledger.Nothing {
@@ -207,7 +209,8 @@ func TestDecideAgreesWithItsNaiveTwin(t *testing.T) {
 	seen := map[verb]int{}
 	for range 500_000 {
 		f := randomFacts(rng)
-		a, want := decide(testNow, f), naive(testNow, f)
+		a := decide(testNow, f)
+		want := naive(testNow, f)
 		seen[a.verb]++
 		if a.verb != want {
 			t.Fatalf("%+v:\ngot %s, want %s", f, a.verb, want)
@@ -275,7 +278,8 @@ func TestDamagedCopyGoesIntoTheTrash(t *testing.T) {
 	if a.verb != actKeep || !a.entry.InTrash() || a.entry.Held() != ledger.Nothing {
 		t.Errorf("action %s, entry %+v; want it kept in the trash, holding nothing", a.verb, a.entry)
 	}
-	f.entry, f.periods.Uptime = a.entry, week
+	f.entry = a.entry
+	f.periods.Uptime = week
 	if a := decide(testNow, f); a.verb != actUnpin || a.why.Reason != deletion.GivenUp {
 		t.Errorf("after a week: %s, %s", a.verb, a.why.Reason)
 	}

@@ -61,7 +61,9 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 	ours := g.node.name == dag.Name || g.lease.Entry().Actual > ledger.Nothing && g.node.name == g.lease.Entry().Name
 	switch {
 	case g.node.depth == ledger.WholeDAG && ours:
-		e.Name, e.External, e.ExternalName = g.node.name, ledger.Nothing, "" // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
+		e.Name = g.node.name // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
+		e.External = ledger.Nothing
+		e.ExternalName = ""
 	case g.node.depth == ledger.WholeDAG:
 		recordExternalPin(e, g.node)
 	case g.node.depth == ledger.OneBlock && !ours:
@@ -123,7 +125,9 @@ func (im *Importer) adopt(ctx context.Context, g *inspection) error {
 	}
 
 	e := &g.entry
-	e.Name, e.External, e.ExternalName = g.assigned.Name, ledger.Nothing, ""
+	e.Name = g.assigned.Name
+	e.External = ledger.Nothing
+	e.ExternalName = ""
 	e.Apply(retention.Protected{}) // the data is older than its pin
 	g.assigned.Record(e, len(g.pins))
 	return im.pinAs(ctx, g, g.node.depth, size.Bytes, true)
@@ -163,7 +167,8 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, si
 			e.SetState(pinset.StatusQueued, time.Now())
 			return g.lease.Write(ctx, *e)
 		}
-		e.Actual, e.Size = x, max(e.Size, size)
+		e.Actual = x
+		e.Size = max(e.Size, size)
 	}
 
 	clearFailure(e)

@@ -21,7 +21,8 @@ func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
 	p := partstest.New(t, 1<<30)
 	p.World.SimulatedDAG = nil
 
-	kept, gone := merkledag.NewRawNode(make([]byte, 1000)), merkledag.NewRawNode(make([]byte, 5000))
+	kept := merkledag.NewRawNode(make([]byte, 1000))
+	gone := merkledag.NewRawNode(make([]byte, 5000))
 	root := merkledag.NodeWithData(nil)
 	var car bytes.Buffer
 	err := errors.Join(root.AddNodeLink("kept", kept), root.AddNodeLink("gone", gone))

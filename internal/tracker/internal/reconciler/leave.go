@@ -234,7 +234,8 @@ func (d *Departure) leaveVerdict(ctx context.Context, it ledger.Replica, confirm
 		return deletion.Verdict{}, err
 	}
 
-	e, now := &it.Entry, time.Now()
+	e := &it.Entry
+	now := time.Now()
 	d.rc.trash.NotePins(e, d.rc.holders.View(), pins)
 	f := e.Retention.Excess(now, d.rc.trash.Periods(), holders)
 	if confirmed && trash.IsRemoved(e, pins) {

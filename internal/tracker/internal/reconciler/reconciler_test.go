@@ -131,7 +131,8 @@ func TestMovedCopyWaitsForTheGracePeriodAndAConfirmation(t *testing.T) {
 		c := newOneCID(t)
 		c.Hold(t, c.k)
 		c.Cluster.Pin(c.k, partstest.Other)
-		c.Cluster.Reported[c.k], c.Cluster.Confirmed[c.k] = true, true
+		c.Cluster.Reported[c.k] = true
+		c.Cluster.Confirmed[c.k] = true
 		c.wantKept(Routine)
 
 		time.Sleep(gracePeriod)

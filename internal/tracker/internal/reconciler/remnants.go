@@ -166,7 +166,9 @@ func (rc *Reconciler) makeRemnant(ctx context.Context, parent *scheduler.Lease) 
 	ctx, cancel := context.WithTimeout(ctx, time.Minute+20*time.Since(began))
 	defer cancel()
 	handover := scheduler.Update{Lease: parent, Entry: parent.Entry()}
-	handover.Entry.Partial, handover.Entry.MaxPartial, handover.Entry.Growth = 0, 0, 0
+	handover.Entry.Partial = 0
+	handover.Entry.MaxPartial = 0
+	handover.Entry.Growth = 0
 	if handover.Entry.State == pinset.StatusWaiting { // otherwise each later attempt would reserve the declared size of the holes
 		handover.Entry.Expected = 0
 	}
@@ -218,7 +220,8 @@ func (g *inspection) pinRemnant(ctx context.Context, size uint64, handover sched
 		return err
 	}
 
-	e.Actual, e.Size = ledger.WholeDAG, size
+	e.Actual = ledger.WholeDAG
+	e.Size = size
 	clearFailure(e)
 	e.SetState(pinset.StatusPinned, time.Now())
 	g.rc.account.NoteStored(&g.lease.Space, size)

@@ -125,9 +125,13 @@ func (im *Importer) pinGuarded(ctx context.Context, g *inspection, c cid.Cid, mo
 	if err := g.readPins(ctx); err != nil {
 		return err
 	}
-	e, x := &g.entry, ledger.DepthOf(mode)
+	e := &g.entry
+	x := ledger.DepthOf(mode)
 	g.node = nodePin{depth: x} // without a name, so that pinAs replaces it
-	e.Name, e.V0, e.External, e.ExternalName = g.assigned.Name, c.Version() == 0, ledger.Nothing, ""
+	e.Name = g.assigned.Name
+	e.V0 = c.Version() == 0
+	e.External = ledger.Nothing
+	e.ExternalName = ""
 	e.Apply(retention.Protected{}) // the data is older than its pin
 	e.SetState(pinset.StatusQueued, time.Now())
 	g.assigned.Record(e, 1)                 // the pinset has had a pin, even if it was just removed

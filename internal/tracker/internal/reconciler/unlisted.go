@@ -144,14 +144,18 @@ func (im *Importer) claim(ctx context.Context, g *inspection, c cid.Cid, x ledge
 
 	e := &g.entry
 	if isUnlisted {
-		e.Name, e.V0, e.Wrapped = own.Name, as.V0, as.Wrapped
+		e.Name = own.Name
+		e.V0 = as.V0
+		e.Wrapped = as.Wrapped
 	} else if _, err := im.rc.node.PinOf(ctx, c); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
 		return err // the pin is somebody else's, or a worker is about to record it
 	} else {
-		e.Name, e.V0 = g.assigned.Name, c.Version() == 0
+		e.Name = g.assigned.Name
+		e.V0 = c.Version() == 0
 	}
 
-	e.External, e.ExternalName = ledger.Nothing, ""
+	e.External = ledger.Nothing
+	e.ExternalName = ""
 	e.SetState(pinset.StatusQueued, time.Now())
 	g.assigned.Record(e, len(g.pins))
 	im.rc.trash.NotePins(e, g.view, g.pins)

@@ -125,9 +125,11 @@ func (e Pinned) apply(s *Stored) {
 	// A request or consent ends with the reason for which it was given.
 	isSameCut := s.Changed > 0 && !changed && !e.IsAssigned
 	if s.Trashed > 0 || !isSameCut {
-		s.Requested, s.Accepted = false, false
+		s.Requested = false
+		s.Accepted = false
 	}
-	s.Trashed, s.TrashedUp = 0, 0
+	s.Trashed = 0
+	s.TrashedUp = 0
 }
 
 // Listed means that pins of any type need all of the copy. It is then not unlisted, and gets repaired.
@@ -136,7 +138,8 @@ type Listed struct{}
 func (Listed) apply(s *Stored) {
 	if s.Unlisted || s.Damaged {
 		s.Vanished = s.Vanished && !s.Unlisted // a part can have its own pin without its split pin
-		s.Unlisted, s.Damaged = false, false
+		s.Unlisted = false
+		s.Damaged = false
 		s.Accepted = false
 	}
 }
@@ -160,7 +163,8 @@ func (e Removed) apply(s *Stored) {
 	s.Trashed = min(s.Trashed, e.At.Wall.UnixMilli()) // a time in the future comes from a wrong clock
 	if s.Trashed <= 0 {
 		s.Trashed, s.TrashedUp = e.At.millis()
-		s.Requested, s.Accepted = false, false // these were about something else
+		s.Requested = false // these were about something else
+		s.Accepted = false
 	}
 	s.UndoOver = s.Rescued && e.At.Uptime-millis(s.TrashedUp) >= deletion.UndoTime
 }
@@ -203,7 +207,8 @@ func (e Orphaned) apply(s *Stored) {
 	if s.FirstSeen == 0 {
 		s.Provisional = false
 		s.FirstSeen, s.FirstSeenUp = e.At.millis()
-		s.Trashed, s.TrashedUp = 0, 0
+		s.Trashed = 0
+		s.TrashedUp = 0
 	}
 }
 
@@ -243,7 +248,8 @@ type Wanted struct{}
 func (Wanted) apply(s *Stored) {
 	if s.Cut {
 		s.Cut = false
-		s.Requested, s.Accepted = false, false
+		s.Requested = false
+		s.Accepted = false
 	}
 }
 
@@ -265,10 +271,13 @@ func (Needed) apply(s *Stored) { s.Covered = 0 }
 type StateLost struct{}
 
 func (StateLost) apply(s *Stored) {
-	s.Unlisted, s.Protected = true, true
+	s.Unlisted = true
+	s.Protected = true
 	if s.Trashed > 0 { // a lost delta can contain a pin
-		s.Trashed, s.TrashedUp = 0, 0
-		s.Requested, s.Accepted = false, false
+		s.Trashed = 0
+		s.TrashedUp = 0
+		s.Requested = false
+		s.Accepted = false
 	}
 }
 
@@ -284,7 +293,8 @@ type LedgerRestored struct{}
 
 func (LedgerRestored) apply(s *Stored) {
 	StateLost{}.apply(s)
-	s.Requested, s.Accepted = false, false
+	s.Requested = false
+	s.Accepted = false
 }
 
 // Vanished means that the pin went missing with a downloaded snapshot.
@@ -409,7 +419,8 @@ func (r Retention) Removal(now time.Time, p Periods) deletion.Facts {
 func (r Retention) Excess(now time.Time, p Periods, holders int) deletion.Facts {
 	f := r.since(now, p, r.s.Changed, r.s.ChangedUp)
 	f.Claim = deletion.Pinned
-	f.Confirmed, f.Holders = true, holders
+	f.Confirmed = true
+	f.Holders = holders
 	f.Changed = r.s.Changed > 0
 	return f
 }

@@ -113,11 +113,13 @@ func TestFirstPinMakesAPartOfACopyInTheTrash(t *testing.T) {
 
 // The histories have all events except Provisional and Accepted, and no space is needed.
 func TestNoHistoryDeletesBeforeThePeriodsAreOver(t *testing.T) {
-	rng, deletions := rand.New(rand.NewPCG(1, 2)), 0
+	rng := rand.New(rand.NewPCG(1, 2))
+	deletions := 0
 	for range 300 {
 		var r Retention
 		var history []Event
-		now, requested := on(0), false
+		now := on(0)
+		requested := false
 		needed := now // the uptime at the last pin, and the earliest time that the clock has shown since
 
 		for range 30 {

@@ -42,7 +42,8 @@ func (l *Lease) Slot() Slot { return Slot{l} }
 // with calls f under the scheduler's lock, unless the lease has ended. It wakes Run if another job can
 // have the slot afterwards.
 func (sl Slot) with(f func(*queue.Queue, *queue.Slot)) {
-	l, s := sl.l, sl.l.s
+	l := sl.l
+	s := sl.l.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running[l.CID()] != l {
@@ -60,7 +61,8 @@ func (sl Slot) with(f func(*queue.Queue, *queue.Slot)) {
 func (sl Slot) Begin(f Fetch, isHandoff bool) {
 	l := sl.l
 	l.s.mu.Lock()
-	l.fetch, l.isHandoff = f, isHandoff
+	l.fetch = f
+	l.isHandoff = isHandoff
 	unwanted, paused := l.isUnwanted(), l.paused
 	l.s.mu.Unlock()
 
@@ -175,7 +177,8 @@ func (s *Scheduler) PauseRareFetches(ctx context.Context) (others map[cid.Cid]bo
 func (s *Scheduler) Preempt(ctx context.Context, parent cid.Cid) (*Lease, error) {
 	for {
 		s.mu.Lock()
-		l, inTheWay := s.takeFamily(parent), parent
+		l := s.takeFamily(parent)
+		inTheWay := parent
 		if other := s.families[parent]; other != nil {
 			inTheWay = other.CID()
 		}

@@ -37,7 +37,9 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 	e := o.Entry
 	s.report.update(j, func() {
 		changed := j.Changed && j.Suspect // if the CID changed during the work, its pin must be checked again
-		j.Assigned, j.Confirmed, j.Suspect = e.Desired > ledger.Nothing || changed && j.Assigned, e.Held() >= e.Desired, changed
+		j.Assigned = e.Desired > ledger.Nothing || changed && j.Assigned
+		j.Confirmed = e.Held() >= e.Desired
+		j.Suspect = changed
 		failed := e.State == pinset.StatusRefused || e.State == pinset.StatusPinError && s.node.Status().Storage.Present()
 		j.Refused = failed && max(e.Desired, e.Handoff) > ledger.Nothing
 		j.Handoff = o.Assigned.Handoff > ledger.Nothing && e.Desired == ledger.Nothing && e.Handoff > ledger.Nothing && e.Held() >= e.Handoff
@@ -52,7 +54,10 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 		s.report.version++
 	}
 
-	j.Owner, j.Priority, j.Need, j.Lacks = o.Assigned.Owner, o.Assigned.Priority, e.Need(), queue.Nothing
+	j.Owner = o.Assigned.Owner
+	j.Priority = o.Assigned.Priority
+	j.Need = e.Need()
+	j.Lacks = queue.Nothing
 	j.Reason = e.Reason
 	j.Kept = o.Kept
 	j.Excess = o.Assigned.Excess
@@ -163,7 +168,8 @@ func (s *Scheduler) queueCheck(k cid.Cid) {
 	if j == nil {
 		// The CID has no job yet. Create one, and assume that the CID is assigned to this peer.
 		j = s.queue.GetOrAdd(k)
-		j.Assigned, j.Confirmed = true, true
+		j.Assigned = true
+		j.Confirmed = true
 	}
 
 	s.report.update(j, func() { j.Suspect = true })

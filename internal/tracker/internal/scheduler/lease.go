@@ -110,7 +110,11 @@ func (s *Scheduler) Withdraw(ctx context.Context, isAssigned map[cid.Cid]bool) (
 		s.withdrawn[k] = true
 		if assigned {
 			j := l.job
-			s.report.update(j, func() { j.Assigned, j.Confirmed, j.Refused = true, false, true })
+			s.report.update(j, func() {
+				j.Assigned = true
+				j.Confirmed = false
+				j.Refused = true
+			})
 			j.Reason = pinset.ReasonLentSpace
 		}
 	}

@@ -78,7 +78,8 @@ func (s *Scheduler) Enqueue(ctx context.Context, plans []Plan, isNew bool) error
 	defer s.mu.Unlock()
 	mayCache := s.queue.Ready() < maxCached && !s.node.IsOffline()
 	for i, p := range plans {
-		j, e := p.Lease.job, p.Entry
+		j := p.Lease.job
+		e := p.Entry
 		suspect := j.Suspect
 		s.end(p.Lease)
 		s.finishJob(j, Outcome{Entry: e, Assigned: p.Assigned, isNew: isNew, quiet: !existed[i] && len(p.Pins) > 0})
@@ -103,7 +104,10 @@ func (s *Scheduler) NoteChange(k cid.Cid, r Reading) {
 	s.mu.Lock()
 	isLeased := s.queue.IsBusy(k)
 	j := s.queue.GetOrAdd(k)
-	s.report.update(j, func() { j.Assigned, j.Suspect = r.Assigned.Depth > ledger.Nothing, true })
+	s.report.update(j, func() {
+		j.Assigned = r.Assigned.Depth > ledger.Nothing
+		j.Suspect = true
+	})
 	if isLeased {
 		j.Changed = true
 	} else { // the lease has just ended, perhaps with the old assignment

@@ -176,7 +176,8 @@ func (s *Scheduler) runJobs(ctx context.Context, work Work, l *Lease) {
 func (s *Scheduler) runJob(ctx context.Context, work Work, l *Lease) {
 	var err error
 	if c, ok := l.slot.Cached.(*cached); ok && s.isCurrent(c) {
-		l.entry, l.reading = c.entry, &c.Reading
+		l.entry = c.entry
+		l.reading = &c.Reading
 	} else {
 		l.entry, err = s.account.Get(ctx, l.CID())
 	}

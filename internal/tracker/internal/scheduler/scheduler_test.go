@@ -45,7 +45,9 @@ func enqueue(t *testing.T, s *Scheduler, k cid.Cid, e ledger.Entry) {
 
 func TestSecondLeaseBeginsInTheInstantThatTheFirstEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, k, began := newScheduler(t), testCID(1), time.Now()
+		s := newScheduler(t)
+		k := testCID(1)
+		began := time.Now()
 		first := acquire(t, s, k)
 		go func() {
 			time.Sleep(time.Microsecond)
@@ -63,7 +65,8 @@ func TestSecondLeaseBeginsInTheInstantThatTheFirstEnds(t *testing.T) {
 }
 
 func TestLeasedCIDGetsNoWorkerAndNoOtherLease(t *testing.T) {
-	s, k := newScheduler(t), testCID(1)
+	s := newScheduler(t)
+	k := testCID(1)
 	enqueue(t, s, k, queued)
 	l := acquire(t, s, k)
 
@@ -81,7 +84,9 @@ func TestLeasedCIDGetsNoWorkerAndNoOtherLease(t *testing.T) {
 }
 
 func TestWithdrawnCopyIsRefusedAndNotConfirmed(t *testing.T) {
-	s, k, busy := newScheduler(t), testCID(1), testCID(2)
+	s := newScheduler(t)
+	k := testCID(1)
+	busy := testCID(2)
 	acquire(t, s, busy)
 	leases, err := s.Withdraw(t.Context(), map[cid.Cid]bool{k: true, busy: true})
 	switch {
@@ -122,7 +127,9 @@ func isCached(s *Scheduler, k cid.Cid) bool { return s.queue.Find(k).Cached != n
 // A reading is deleted if the size has changed, or if it is too old.
 func TestCachedItemsAreDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, sized, other := newScheduler(t), testCID(1), testCID(2)
+		s := newScheduler(t)
+		sized := testCID(1)
+		other := testCID(2)
 		enqueue(t, s, sized, queued)
 		enqueue(t, s, other, queued)
 
@@ -142,7 +149,8 @@ func TestCachedItemsAreDeleted(t *testing.T) {
 
 // Copies that do not fit into the disk quota wait for long, so they are not cached.
 func TestRefusedItemsAreNotCached(t *testing.T) {
-	s, k := newScheduler(t), testCID(1)
+	s := newScheduler(t)
+	k := testCID(1)
 	enqueue(t, s, k, Refuse(time.Now(), k, queued, pinset.ReasonLentSpace, "no space"))
 	if n := s.Stats().Postponed; n != 1 || isCached(s, k) {
 		t.Errorf("%d jobs are postponed; cached: %t", n, isCached(s, k))
@@ -160,7 +168,8 @@ func TestSearchPausesGrowToAWeek(t *testing.T) {
 
 // Without a plan, the report would not list the missing copy, and each fetch would be abandoned.
 func TestJobThatGetsItsAssignmentBackNeedsAPlan(t *testing.T) {
-	s, k := newScheduler(t), testCID(1)
+	s := newScheduler(t)
+	k := testCID(1)
 	assigned := Reading{Assigned: holders.Assignment{Depth: ledger.WholeDAG}}
 	enqueue(t, s, k, queued)
 	if !s.UpdateWaiting(k, assigned) {

@@ -116,7 +116,8 @@ func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Lo
 		l.Error = "the IPFS node does not work: " + pinset.Message(status.Offline.Err)
 	}
 	if unable := status.CannotServe(); unable.Present() && e.State == pinset.StatusPinned {
-		l.Status, l.Since = pinset.StatusUnexpected, unable.Since
+		l.Status = pinset.StatusUnexpected
+		l.Since = unable.Since
 		l.Reason = status.Reason()
 		if !status.Offline.Present() {
 			l.Error = unable.Err.Error()
@@ -139,10 +140,12 @@ func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Lo
 			l.Reason = cmp.Or(l.Reason, s.jobOf(k).Kept)
 		}
 	case pinset.StatusQueued, pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusRefused, pinset.StatusUnexpected:
-		now, lane := s.conditions(), s.jobOf(k).Lane
+		now := s.conditions()
+		lane := s.jobOf(k).Lane
 		l.Reason = now.whyMissing(l.Reason, lane)
 		if traffic := now.traffic(lane); l.Reason == traffic.Why && l.Error == "" {
-			l.Error, l.Retry = traffic.Reason, traffic.Retry
+			l.Error = traffic.Reason
+			l.Retry = traffic.Retry
 		}
 	}
 	return l
@@ -161,7 +164,8 @@ func (s *Scheduler) jobOf(k cid.Cid) queue.Job {
 // describe adds to the status of an entry what its worker is doing.
 func (l *Lease) describe(out pinset.Local, e ledger.Entry) pinset.Local {
 	l.s.mu.Lock()
-	doing, fetch := l.activity, l.fetch
+	doing := l.activity
+	fetch := l.fetch
 	l.s.mu.Unlock()
 
 	f := FetchState{LastProgress: l.began}
@@ -171,19 +175,27 @@ func (l *Lease) describe(out pinset.Local, e ledger.Entry) pinset.Local {
 
 	switch {
 	case doing.confirmed && e.Held() == ledger.Nothing:
-		out.Status, out.Since = pinset.StatusPinned, f.LastProgress
+		out.Status = pinset.StatusPinned
+		out.Since = f.LastProgress
 		out.Progress = f.Progress
-		out.Reason, out.Error = pinset.NoReason, ""
+		out.Reason = pinset.NoReason
+		out.Error = ""
 	case doing.unpinning:
-		out.Status, out.Since = pinset.StatusUnpinning, l.began
+		out.Status = pinset.StatusUnpinning
+		out.Since = l.began
 	case doing.removed && e.State == pinset.StatusPinned:
-		out.Status, out.Since = pinset.StatusUnpinQueued, l.began
+		out.Status = pinset.StatusUnpinQueued
+		out.Since = l.began
 	case f.Running:
-		out.Status, out.Since = pinset.StatusPinning, l.began
-		out.Progress, out.Rate = f.Progress, f.Rate
-		out.Reason, out.Error = pinset.ReasonFetching, f.WaitsFor
+		out.Status = pinset.StatusPinning
+		out.Since = l.began
+		out.Progress = f.Progress
+		out.Rate = f.Rate
+		out.Reason = pinset.ReasonFetching
+		out.Error = f.WaitsFor
 		if f.WaitsFor != "" {
-			out.Status, out.Reason = pinset.StatusWaiting, pinset.ReasonSearching
+			out.Status = pinset.StatusWaiting
+			out.Reason = pinset.ReasonSearching
 		}
 		if f.Lost && e.State == pinset.StatusWaiting {
 			out.Since = time.UnixMilli(e.Since)

@@ -78,7 +78,9 @@ func TestAdminEndsOnePeriodAndTheOwnerTheOther(t *testing.T) {
 func TestLostStateUnlistsCopiesWhoseRemovalWasNotSeen(t *testing.T) {
 	tr, p := newTrash(t)
 	p.Ledger.RecordHeads(func() []cid.Cid { return []cid.Cid{ipfsclienttest.CID(9)} })
-	missing, neverPinned, removed := ipfsclienttest.CID(1), ipfsclienttest.CID(2), ipfsclienttest.CID(3)
+	missing := ipfsclienttest.CID(1)
+	neverPinned := ipfsclienttest.CID(2)
+	removed := ipfsclienttest.CID(3)
 	p.Hold(t, missing, partstest.Pinned())
 	p.Hold(t, neverPinned, removedNow(tr))
 	p.Hold(t, removed, partstest.Pinned(), removedNow(tr))
