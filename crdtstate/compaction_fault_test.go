@@ -3,10 +3,10 @@ package crdtstate_test
 import (
 	"errors"
 	"fmt"
+	"math/rand"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
@@ -36,80 +36,84 @@ var errFault = errors.New("the disk fails")
 // continues in the new epoch, and can begin the next one without a restart.
 func TestEpochBeginsDespiteError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := gathered(t, 3, nil)
-		defer c.end()
-		victim := c.peers[1]
-		var failed atomic.Bool
-		victim.disk.Fail = func(at string) error {
-			if at == "after begin" && failed.CompareAndSwap(false, true) {
-				return errFault
-			}
-			return nil
-		}
-
+		s := newFaultStory(t, "after begin", 1)
 		for i := range 40 {
 			if i%20 == 0 {
-				c.peers[0].state.Compact()
+				s.play("alice: compact")
 			}
-			for _, p := range c.peers {
-				c.write(p)
-			}
-			c.sync(c.peers[0], victim)
-			c.sync(c.peers[2], victim)
-			c.sync(c.peers[0], c.peers[2])
-			time.Sleep(6 * time.Second)
-			synctest.Wait()
+			s.round()
+			s.play("tick")
 		}
-
-		if !failed.Load() {
-			t.Fatal("no epoch began")
-		}
-		c.settle()
-		c.verify(0, true)
-		if c.epochs < 2 {
-			t.Errorf("%d epochs began, want two", c.epochs)
-		}
+		s.end(t, 2)
 	})
 }
 
 func epochFault(t *testing.T, point string, nth int) {
-	c := gathered(t, 3, nil)
-	defer c.end()
-	victim := c.peers[1]
-	var hit atomic.Int64
-	var failed atomic.Bool
-	victim.disk.Fail = func(at string) error {
-		if at == point && hit.Add(1) == int64(nth) {
-			failed.Store(true)
+	s := newFaultStory(t, point, nth)
+	s.play("alice: compact")
+	restarted := false
+	for range 30 {
+		s.round()
+		if s.failed.Load() && !restarted {
+			s.writeAt("bob") // the process continues to write for a moment before it crashes
+			s.play("bob: crash\nbob: reopen")
+			restarted = true
+		}
+		s.play("tick")
+	}
+	s.end(t, 1)
+}
+
+// faultStory is a story in which Bob's disk fails once. It has no file, because two loops then race to repair the state.
+type faultStory struct {
+	*story
+	rng    *rand.Rand
+	writes int
+	failed atomic.Bool
+}
+
+// newFaultStory lets the disk fail when it reaches a point for the n-th time.
+func newFaultStory(t *testing.T, point string, nth int) *faultStory {
+	s := &faultStory{story: newStory(t), rng: rand.New(rand.NewSource(1))}
+	s.play("cluster alice bob carol")
+
+	var hits atomic.Int64
+	s.computer("bob").fault = func(at string) error {
+		if at == point && hits.Add(1) == int64(nth) {
+			s.failed.Store(true)
 			return errFault
 		}
 		return nil
 	}
+	return s
+}
 
-	c.peers[0].state.Compact()
-	for range 30 {
-		for _, p := range c.peers {
-			c.write(p)
-		}
-		c.sync(c.peers[0], victim)
-		c.sync(c.peers[2], victim)
-		c.sync(c.peers[0], c.peers[2])
-		if failed.Swap(false) { // the process continues to write for a moment before it crashes
-			c.write(victim)
-			c.stop(victim)
-			c.start(victim)
-		}
+func (s *faultStory) writeAt(who string) {
+	s.writes++
+	s.play(randomWrite(s.rng, who, s.writes))
+}
 
-		time.Sleep(6 * time.Second)
-		synctest.Wait()
+// round lets each member write, and each pair meet once.
+func (s *faultStory) round() {
+	for _, c := range s.computers {
+		s.writeAt(c.name)
+	}
+	for _, pair := range [][2]string{{"alice", "bob"}, {"carol", "bob"}, {"alice", "carol"}} {
+		s.play(fmt.Sprintf("deliver %s to=%s\ndeliver %[2]s to=%[1]s", pair[0], pair[1]))
+	}
+}
+
+func (s *faultStory) end(t *testing.T, wantEpochs uint64) {
+	t.Helper()
+	if !s.failed.Load() {
+		t.Error("the disk never failed")
 	}
 
-	if hit.Load() < int64(nth) {
-		t.Fatalf("%s never happened", point)
+	s.play("sync\nverify")
+	if s.failure != "" {
+		t.Fatalf("the story fails: %s", s.failure)
 	}
-	c.settle()
-	c.verify(0, true)
-	if c.epochs == 0 {
-		t.Error("no epoch began")
+	if got := s.computer("bob").epoch; got < wantEpochs {
+		t.Errorf("%d epochs began, want at least %d", got, wantEpochs)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // gathered returns a cluster of n members with equal states. The caller must run in a
 // synctest bubble.
 func gathered(t *testing.T, n int, cfg func(n int, cfg *crdtstate.Config)) *testCluster {
-	c := newTestCluster(t, n, 1)
+	c := newTestCluster(t, n)
 	c.cfg = cfg
 	c.gather()
 	return c
@@ -243,51 +243,5 @@ func TestSnapshotDownloadContinues(t *testing.T) {
 		c.start(d)
 		check(t, d.state)
 		agree(t, a.state, d.state)
-	})
-}
-
-// A new member gets the current snapshot, even while the next compaction has to wait for
-// an offline member.
-func TestJoinWhileCompactionWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := gathered(t, 4, nil)
-		defer c.end()
-		a, b, away, d := c.peers[0], c.peers[1], c.peers[2], c.peers[3]
-		c.stop(d)
-		c.remove(d)
-		a.state.Compact()
-		c.meet(4, 6*time.Second)
-		if a.state.Epoch() != 1 {
-			t.Fatal("no epoch")
-		}
-
-		c.Commit(a.state, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
-		c.meet(1, time.Second)
-		b.state.Compact()
-		for proposed := 0; proposed < 2; { // sync without peer a, so that it proposes last
-			c.sync(b, away)
-			info, err := b.state.Info()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if info.Next != nil {
-				proposed = len(info.Next.Proposed)
-			}
-		}
-
-		c.stop(away)
-		c.meet(3, 6*time.Second)
-		info, err := a.state.Info()
-		if err != nil || info.Epoch != 1 || info.Next == nil || len(info.Next.Acknowledged) != 2 || len(info.Next.Waiting) != 1 {
-			t.Fatalf("the second epoch is not held up: %+v, %v", info, err)
-		}
-
-		joined := c.Open(3)
-		if err := crdtstatetest.InstallSnapshot(t.Context(), joined, a.state); err != nil {
-			t.Fatal(err)
-		}
-
-		c.Pull(joined, a.state)
-		agree(t, a.state, joined)
 	})
 }

@@ -122,7 +122,7 @@ func check(t testing.TB, s *crdtstate.State) {
 		switch k[:3] {
 		case "/p/":
 			pins++
-		case "/m/", "/c/", "/x/", "/i/", "/j/", "/f/", "/s/":
+		case "/m/", "/c/", "/x/", "/i/", "/j/", "/f/", "/o/", "/s/":
 		default:
 			t.Fatalf("key %s was written", k)
 		}
@@ -200,4 +200,21 @@ func agree(t testing.TB, states ...*crdtstate.State) {
 			t.Fatalf("peer %d has %v %v\npeer 0 has %v %v", i+1, got, got.Heads, want, want.Heads)
 		}
 	}
+}
+
+// liveNames returns the names in all values of a pin that were not removed.
+func liveNames(t testing.TB, s *crdtstate.State, key string) (names []string) {
+	values, err := s.LiveValues(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, v := range values {
+		pin, err := pinset.Check(key, v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		names = append(names, pin.Name)
+	}
+	return names
 }

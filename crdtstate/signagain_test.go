@@ -93,7 +93,7 @@ func TestRejectedBlocksAreSignedAgain(t *testing.T) {
 				t.Errorf("peer %d: %s has signed the link of a removed member", p.n, author)
 			}
 			for _, n := range []int{2, 3} {
-				if len(c.seen(p.state, crdtstatetest.Pin(n).Key())) == 0 {
+				if len(liveNames(t, p.state, crdtstatetest.Pin(n).Key())) == 0 {
 					t.Errorf("peer %d: pin %d is lost", p.n, n)
 				}
 			}

@@ -1,7 +1,6 @@
 package crdtstate_test
 
 import (
-	"context"
 	"fmt"
 	"math/rand"
 	"slices"
@@ -21,6 +20,7 @@ import (
 // Members write while they are split into random groups. After a full exchange, all
 // members agree. The state of each member always matches its log.
 func TestStatesAgreeAfterSplit(t *testing.T) {
+	tiertest.Second(t, "writes long histories; TestStories has short ones")
 	for _, tc := range []struct {
 		store              string
 		members, steps, in int
@@ -118,35 +118,9 @@ func randomOps(rng *rand.Rand, n int, name string) []pinset.Op {
 	return ops
 }
 
-// If a pin is removed by one member and added by another at the same time, it stays. If
-// the remover has seen the latest value, the pin is removed everywhere.
-func TestPinSurvivesConcurrentRemoval(t *testing.T) {
-	ctx := context.Background()
-	c := crdtstatetest.New(t, 3)
-	s := c.All()
-	seen, repinned := crdtstatetest.Pin(1), crdtstatetest.Pin(2)
-	c.Commit(s[0], crdtstatetest.PinOp(seen), crdtstatetest.PinOp(repinned))
-	c.Pull(s[1], s[0])
-	c.Pull(s[2], s[0])
-	c.Commit(s[1], crdtstatetest.UnpinOp(seen), crdtstatetest.UnpinOp(repinned))
-	c.Commit(s[2], crdtstatetest.PinOp(repinned))
-	for _, order := range [][2]int{{1, 2}, {2, 1}} {
-		x := c.Open(0)
-		c.Pull(x, s[0])
-		c.Pull(x, s[order[0]])
-		c.Pull(x, s[order[1]])
-		check(t, x)
-		if _, err := x.Pin(ctx, repinned.CID, ""); err != nil {
-			t.Errorf("order %v: the re-pin was lost: %v", order, err)
-		}
-		if _, err := x.Pin(ctx, seen.CID, ""); pinset.KindOf(err) != pinset.KindNotFound {
-			t.Errorf("order %v: the removed pin: %v", order, err)
-		}
-	}
-}
-
 // The same deltas give the same state, in whatever order they arrive.
 func TestOrderOfArrivalDoesNotMatter(t *testing.T) {
+	tiertest.Second(t, "writes long histories; TestStories has short ones")
 	c := crdtstatetest.New(t, 4)
 	s := c.All()
 	rng := rand.New(rand.NewSource(7))
@@ -303,74 +277,6 @@ func TestRemovalKeepsNewerPins(t *testing.T) {
 	c.Commit(s[0], pinset.Op{Key: old.Key(), Before: replaced.Head})
 	if _, err := s[0].Pin(t.Context(), old.CID, ""); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("not pinned again: %v, want KindNotFound", err)
-	}
-}
-
-// During a partition, one member adds a recursive pin, and another one a direct pin of the
-// same CID. Afterwards, the recursive pin stays, even if the direct one has a longer history.
-func TestRecursivePinWinsAfterSplit(t *testing.T) {
-	for _, first := range []int{0, 1} {
-		c := crdtstatetest.New(t, 3)
-		s := c.All()
-		recursive, direct := crdtstatetest.Pin(1), crdtstatetest.Pin(1)
-		recursive.Name, direct.Mode = "whole", pinset.Direct
-		c.Commit(s[0], crdtstatetest.PinOp(recursive))
-		for n := range 5 {
-			c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(10+n)))
-		}
-
-		c.Commit(s[1], crdtstatetest.PinOp(direct))
-		c.Pull(s[2], s[first])
-		c.Pull(s[2], s[1-first])
-		c.Pull(s[0], s[1])
-		c.Pull(s[1], s[0])
-		agree(t, s...)
-		for i := range s {
-			check(t, s[i])
-			if p, err := s[i].Pin(t.Context(), direct.CID, ""); err != nil || p.Mode != pinset.Recursive || p.Name != "whole" {
-				t.Errorf("peer %d has the pin %+v, %v", i, p, err)
-			}
-		}
-
-		c.Commit(s[2], crdtstatetest.UnpinOp(direct))
-		if _, err := s[2].Pin(t.Context(), direct.CID, ""); pinset.KindOf(err) != pinset.KindNotFound {
-			t.Errorf("after the removal: %v", err)
-		}
-	}
-}
-
-// During a partition, one member returns to an old version, which gets the next number. Another one
-// changes an option of that old version, and has the longer history. The edit must not be undone.
-func TestLaterVersionWinsAfterSplit(t *testing.T) {
-	for _, first := range []int{0, 1} {
-		c := crdtstatetest.New(t, 3)
-		s := c.All()
-		earlier := crdtstatetest.Pin(1).AsNewItem(7)
-		later := earlier
-		earlier.Number, later.Number = 1, 3
-
-		c.Commit(s[0], crdtstatetest.PinOp(later))
-		for n := range 5 {
-			c.Commit(s[1], crdtstatetest.PinOp(crdtstatetest.Pin(10+n)))
-		}
-		c.Commit(s[1], crdtstatetest.PinOp(earlier))
-
-		c.Pull(s[2], s[first])
-		c.Pull(s[2], s[1-first])
-		c.Pull(s[0], s[1])
-		c.Pull(s[1], s[0])
-		agree(t, s...)
-		for i := range s {
-			check(t, s[i])
-			if p, err := s[i].Pin(t.Context(), later.CID, ""); err != nil || p.Number != later.Number {
-				t.Errorf("peer %d has the pin %+v, %v", i, p, err)
-			}
-		}
-
-		c.Commit(s[2], crdtstatetest.PinOp(earlier))
-		if p, err := s[2].Pin(t.Context(), later.CID, ""); err != nil || p.Number != earlier.Number {
-			t.Errorf("a write that knows both values: %+v, %v", p, err)
-		}
 	}
 }
 

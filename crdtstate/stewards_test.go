@@ -2,13 +2,10 @@ package crdtstate_test
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
@@ -73,38 +70,6 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 	}
 }
 
-// Two members claim the role of a dead steward, and only one of them has its last pin.
-func TestClaimOfAMemberConfirmsItsAncestorsWhileItWaits(t *testing.T) {
-	for name, tt := range map[string]struct {
-		isEvicted bool
-		wantPins  int
-	}{"a member": {false, 1}, "an evicted member": {true, 0}} {
-		t.Run(name, func(t *testing.T) {
-			c := crdtstatetest.New(t, 3)
-			s := c.All()
-			founder, rival, receiver := s[0], s[1], s[2]
-			c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
-			c.Pull(rival, founder)
-			claim(c, rival, 1)
-			claim(c, receiver, 2)
-			if tt.isEvicted {
-				remove(t, c, receiver, 2, 1)
-			}
-
-			_, err := crdtstatetest.Deliver(t.Context(), receiver, rival)
-			if errors.Is(err, crdtstate.ErrRefused) != tt.isEvicted {
-				t.Errorf("deliver the rival's blocks: %v", err)
-			}
-			if got := int(receiver.Summary().Count); got != tt.wantPins {
-				t.Errorf("%d pins, want %d", got, tt.wantPins)
-			}
-			if got := receiver.Authority().Steward(); got != c.ID(2) {
-				t.Errorf("the peer obeys %s", got)
-			}
-		})
-	}
-}
-
 // Bob's charter follows Alice's. A peer has Mallory in her place, as a false invite can make it.
 func TestTrueCharterDoesNotCountBehindFalsePredecessor(t *testing.T) {
 	c := crdtstatetest.New(t, 5)
@@ -129,29 +94,6 @@ func TestTrueCharterDoesNotCountBehindFalsePredecessor(t *testing.T) {
 	}
 }
 
-// The old steward's key can sign a second handover, but who has obeyed the first one keeps to it.
-func TestPeersFollowOneHandover(t *testing.T) {
-	c := crdtstatetest.New(t, 4)
-	s := c.All()
-	thief := c.Open(0)
-	c.Pull(thief, s[0])
-	handOver := func(from, to *crdtstate.State, heir int) {
-		c.Commit(from, opsOf(valueOf(from.Authority().NewCharter(from.Authority().SignedLine(), []peer.ID{c.ID(heir)}, c.ID(heir))))...)
-		c.Pull(to, from)
-		c.Commit(to, opsOf(valueOf(to.Authority().NewCharter(valueOf(to.Authority().NextTerm(c.Keys[heir])), []peer.ID{c.ID(0)}, "")))...)
-	}
-
-	handOver(s[0], s[1], 1)
-	c.Pull(s[3], s[1])
-	handOver(thief, s[2], 2)
-	if _, err := crdtstatetest.Deliver(t.Context(), s[3], s[2]); !errors.Is(err, identity.ErrOtherSteward) {
-		t.Errorf("the second handover: %v", err)
-	}
-	if want := (identity.Line{c.ID(0), c.ID(1)}); !slices.Equal(s[3].Stewards(), want) || s[3].Authority().IsAdmin(c.ID(2)) {
-		t.Errorf("the peer obeys %v, want %v", s[3].Stewards(), want)
-	}
-}
-
 // compactAmong lets some peers compact the history, and exchange nothing with the others.
 func compactAmong(t *testing.T, c *crdtstatetest.Cluster, states ...*crdtstate.State) {
 	t.Helper()
@@ -172,42 +114,6 @@ func compactAmong(t *testing.T, c *crdtstatetest.Cluster, states ...*crdtstate.S
 	if states[0].Epoch() != want {
 		t.Fatalf("the compaction has not finished: %+v", valueOf(states[0].Info()))
 	}
-}
-
-func TestSnapshotOfAnotherStewardWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := crdtstatetest.New(t, 4)
-		s := c.All()
-		claim(c, s[1], 1)
-		remove(t, c, s[1], 1, 3)
-		if err := s[2].AcceptStewards(s[1].Stewards()); err != nil {
-			t.Fatal(err)
-		}
-		compactAmong(t, c, s[1], s[2])
-		if err := crdtstatetest.InstallSnapshot(t.Context(), s[0], s[1]); !errors.Is(err, identity.ErrOtherSteward) || s[0].Epoch() != 0 {
-			t.Errorf("the steward gets a snapshot in which most members have replaced it: %v", err)
-		}
-	})
-}
-
-// A thief evicts a member, removes the pins, and compacts the history with the others.
-func TestNewStewardTakesNoSnapshotOfTheThief(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := crdtstatetest.New(t, 4)
-		s := c.All()
-		thief, claimer := s[0], s[1]
-		c.Commit(thief, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
-		c.Pull(claimer, thief)
-		remove(t, c, thief, 0, 1)
-		c.Commit(thief, crdtstatetest.UnpinOp(crdtstatetest.Pin(1)))
-		compactAmong(t, c, thief, s[2], s[3])
-		claim(c, claimer, 1)
-		for range 2 {
-			if err := crdtstatetest.InstallSnapshot(t.Context(), claimer, s[2]); !errors.Is(err, crdtstate.ErrNotAcknowledged) || claimer.Summary().Count != 1 {
-				t.Errorf("%d pins: %v", claimer.Summary().Count, err)
-			}
-		}
-	})
 }
 
 // forged returns a snapshot of the next epoch that lacks some keys, and that the given peers acknowledge.
@@ -284,87 +190,11 @@ func TestNewcomerTrustsItsInviteAndItsSteward(t *testing.T) {
 	})
 }
 
-// The new steward took no part in the compaction. A member passes its acknowledgement on, also
-// after a restart.
-func TestNewStewardAcknowledgesItsSnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := crdtstatetest.New(t, 4)
-		founder := c.Founded()
-		compactAmong(t, c, founder)
-		claimer, cfg := c.Open(1), c.Config(2)
-		member := c.OpenWith(cfg)
-		must(t, crdtstatetest.InstallSnapshot(t.Context(), claimer, founder))
-		must(t, crdtstatetest.InstallSnapshot(t.Context(), member, founder))
-		c.Enter(claimer, 1)
-		claim(c, claimer, 1)
-
-		must(t, member.AcceptStewards(claimer.Stewards()))
-		c.Pull(member, claimer)
-		for _, raw := range claimer.CompactionRecords() {
-			valueOf(member.AddCompactionRecord(t.Context(), raw))
-		}
-		synctest.Wait()
-		must(t, member.Close())
-		member = c.OpenWith(cfg)
-
-		sleeper := c.Open(3)
-		must(t, sleeper.AcceptStewards(claimer.Stewards()))
-		if err := crdtstatetest.InstallSnapshot(t.Context(), sleeper, founder); !errors.Is(err, crdtstate.ErrNotAcknowledged) {
-			t.Errorf("with the acknowledgement of the old steward: %v", err)
-		}
-		must(t, crdtstatetest.InstallSnapshot(t.Context(), sleeper, member))
-	})
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// An admin sleeps through two compactions, with a demoted admin's changes in its log.
-func TestChangesOfDemotedAdminAreNotSignedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := crdtstatetest.New(t, 3)
-		s := c.All()
-		founder, sleeper, demoted := s[0], s[1], s[2]
-		giveRole := func(i int, role identity.Role) {
-			c.Commit(founder, opsOf(identitytest.RoleChange(t, founder.Authority(), c.ID(i), role)...)...)
-		}
-		giveRole(1, identity.RoleAdmin)
-		giveRole(2, identity.RoleAdmin)
-		c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(1)))
-		c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(2))) // the parent that the compactions forget
-		c.Pull(demoted, founder)
-		evil := identity.DefaultPolicy()
-		evil.FillDays = 666
-		c.Commit(demoted, pinset.Op{Key: identity.PolicyKey, Value: valueOf(evil.Encode())})
-		c.Commit(demoted, crdtstatetest.UnpinOp(crdtstatetest.Pin(1)))
-		c.Pull(sleeper, demoted)
-
-		c.Commit(founder, crdtstatetest.UnpinOp(crdtstatetest.Pin(2)))
-		giveRole(2, identity.RoleObserver)
-		for _, i := range []int{1, 2} {
-			c.Commit(founder, opsOf(valueOf(founder.Authority().LastingAbsence(c.ID(i), c.ID(0))))...)
-		}
-
-		compactAmong(t, c, founder)
-		c.Commit(founder, crdtstatetest.PinOp(crdtstatetest.Pin(3)))
-		compactAmong(t, c, founder)
-
-		if err := crdtstatetest.InstallSnapshot(t.Context(), sleeper, founder); err != nil {
-			t.Fatal(err)
-		}
-		r := c.Record(1)
-		r.Seq, r.Incarnation = 2, 1
-		c.Commit(sleeper, pinset.Op{Key: identity.MemberKey(r.Peer), Value: c.Seal(1, r)})
-		synctest.Wait()
-		c.Pull(founder, sleeper)
-		if founder.Authority().Policy().FillDays == evil.FillDays || founder.Summary().Count != 2 {
-			t.Errorf("%d pins, and the policy %+v", founder.Summary().Count, founder.Authority().Policy())
-		}
-	})
 }
 
 func TestHistorySaysWhichChangesCameTooLate(t *testing.T) {
