@@ -150,7 +150,7 @@ func openClose(b *testing.B, cfg crdtstate.Config) {
 	}
 	b.StopTimer()
 	if s.Summary().Count != 100_000 {
-		b.Fatal(s.Summary())
+		b.Fatalf("the state has %d pins, want 100,000", s.Summary().Count)
 	}
 	if err := s.Close(); err != nil {
 		b.Fatal(err)
@@ -189,7 +189,7 @@ func BenchmarkPins(b *testing.B) {
 					n++
 				}
 				if n != 100_000 {
-					b.Fatal(n)
+					b.Fatalf("listed %d pins, want 100,000", n)
 				}
 			}
 

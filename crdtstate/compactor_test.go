@@ -227,8 +227,12 @@ func TestSnapshotDownloadContinues(t *testing.T) {
 			})
 
 			arrived++
-			if left > 1 && !errors.Is(err, errFault) || left == 1 && err != nil {
-				t.Fatalf("attempt %d, %d pieces left: %v", attempt, left, err)
+			var want error
+			if left > 1 {
+				want = errFault
+			}
+			if !errors.Is(err, want) {
+				t.Fatalf("attempt %d, %d pieces left: error = %v, want %v", attempt, left, err, want)
 			}
 		}
 

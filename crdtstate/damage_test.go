@@ -326,7 +326,9 @@ func (d damage) happens(t *testing.T, p *pair) {
 
 	have, err := namesOf(s)
 	t.Logf("opened: %v; signing paused: %v; read: %v", s.Summary(), s.SigningPaused(), err)
-	if (len(have) != len(want) || s.Summary().Digest != p.other.Summary().Digest) && s.SigningPaused() == nil && err == nil {
+	differs := len(have) != len(want) || s.Summary().Digest != p.other.Summary().Digest
+	noticed := s.SigningPaused() != nil || err != nil
+	if differs && !noticed {
 		t.Errorf("it opens with another state, and signing is not paused: %v, the other peer has %v", s.Summary(), p.other.Summary())
 	}
 	if s.SigningPaused() != nil && err == nil {

@@ -43,8 +43,17 @@ func TestFeed(t *testing.T) {
 	r := c.Commit(s[0], crdtstatetest.PinOp(p), crdtstate.SizeOp(crdtstatetest.CID(2), 5))
 	c.Pull(s[1], s[0])
 	got := next(t, f)
-	if len(got.CIDs) != 1 || len(got.Sized) != 1 || !got.Sized[0].Equals(crdtstatetest.CID(2)) || got.Rescan || got.Authority || got.Vector[c.ID(0)].Seq != r.Seq {
-		t.Errorf("changes %+v", got)
+	if len(got.CIDs) != 1 {
+		t.Errorf("CIDs = %v, want one", got.CIDs)
+	}
+	if want := crdtstatetest.CID(2); len(got.Sized) != 1 || !got.Sized[0].Equals(want) {
+		t.Errorf("Sized = %v, want only %v", got.Sized, want)
+	}
+	if got.Rescan || got.Authority {
+		t.Errorf("Rescan = %v and Authority = %v, want neither", got.Rescan, got.Authority)
+	}
+	if seq := got.Vector[c.ID(0)].Seq; seq != r.Seq {
+		t.Errorf("the author's Seq = %d, want %d", seq, r.Seq)
 	}
 
 	c.Commit(s[1], crdtstatetest.UnpinOp(p))

@@ -197,7 +197,7 @@ func TestFailedWrites(t *testing.T) {
 			out, err := cmd.Output()
 			var n int
 			if _, scanErr := fmt.Sscanf(string(out), "acknowledged %d\n", &n); err != nil || scanErr != nil {
-				t.Fatalf("%v\n%s\n%.3000s", err, out, stderr.String())
+				t.Fatalf("the process has failed, or has not said what it acknowledged: %v\n%s\n%.3000s", err, out, stderr.String())
 			}
 
 			s = openOnDisk(t, cfg)

@@ -131,7 +131,7 @@ func BenchmarkIndex(b *testing.B) {
 	filling := time.Since(began)
 	for b.Loop() {
 		if got := listed(b, s, q); len(got) != 1 {
-			b.Fatal(got)
+			b.Fatalf("listed %v, want one pin", got)
 		}
 	}
 

@@ -45,7 +45,7 @@ func TestCompactionDoesNotMakeADeltaLate(t *testing.T) {
 	if _, err := next.CopyTail(t.Context(), from, 0, func(blocklog.Checked, bool) {}); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := next.Reader().Meta(pos); err != nil || m.Revoked {
-		t.Errorf("%+v, %v", m, err)
+	if valueOf(next.Reader().Meta(pos)).Revoked {
+		t.Error("the copied delta is Revoked, although it arrived before the demotion")
 	}
 }

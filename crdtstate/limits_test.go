@@ -82,7 +82,8 @@ func rawsOf(blocks []*blocklog.Block) (raws [][]byte, cids []cid.Cid) {
 
 func named(s *crdtstate.State, code, who string) bool {
 	return slices.ContainsFunc(s.Health(), func(e health.Finding) bool {
-		return e.Code == code && strings.Contains(e.Title, who) && e.Advice != "" && !e.Since.IsZero()
+		isComplete := e.Advice != "" && !e.Since.IsZero()
+		return e.Code == code && strings.Contains(e.Title, who) && isComplete
 	})
 }
 
@@ -100,8 +101,11 @@ func TestByteLimit(t *testing.T) {
 		heads := cids[len(cids)-1:]
 		before := s[0].Summary().Blocks
 		n, err := receiveHeads(s[0], heads, raws...)
-		if !errors.Is(err, crdtstate.ErrOverQuota) || errors.Is(err, crdtstate.ErrRefused) || n < 15 || n > 30 {
-			t.Fatalf("%d admitted: %v", n, err)
+		if !errors.Is(err, crdtstate.ErrOverQuota) || errors.Is(err, crdtstate.ErrRefused) {
+			t.Fatalf("error = %v, want ErrOverQuota without ErrRefused", err)
+		}
+		if n < 15 || n > 30 {
+			t.Fatalf("admitted %d blocks, want 15 to 30", n)
 		}
 		if !named(s[0], "state-rate-limit", c.ID(2).String()) {
 			t.Errorf("health: %v", s[0].Health())

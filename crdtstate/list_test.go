@@ -299,6 +299,6 @@ func TestSizedPinsContainPublishedSizes(t *testing.T) {
 	}
 
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("sizes differ (-want +got):\n%s", diff)
 	}
 }

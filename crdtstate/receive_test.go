@@ -81,7 +81,7 @@ func TestInvalidDeliveries(t *testing.T) {
 	} {
 		x := c.Open(1)
 		n, err := receive(x, tc.raws...)
-		if n != tc.admit || tc.want == nil && err != nil || !errors.Is(err, tc.want) {
+		if n != tc.admit || !errors.Is(err, tc.want) {
 			t.Errorf("%s: admitted %d, %v; want %d, %v", tc.name, n, err, tc.admit, tc.want)
 		}
 		check(t, x)

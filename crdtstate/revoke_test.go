@@ -91,7 +91,7 @@ func TestRevocation(t *testing.T) {
 			was := x.Summary()
 			n, err := receive(x, raw)
 			if n != 0 || !errors.Is(err, crdtstate.ErrRefused) {
-				t.Errorf("%s: %d, %v", name, n, err)
+				t.Errorf("%s: admitted %d with the error %v, want 0 and ErrRefused", name, n, err)
 			}
 
 			good := forge(t, c, x, func(*forgery) {})
@@ -286,7 +286,7 @@ func TestLeavingDeltaArrivesTwice(t *testing.T) {
 			return nil, io.EOF
 		})
 		if err != nil || len(stays.Health()) > 0 {
-			t.Errorf("%v, health: %+v", err, stays.Health())
+			t.Errorf("error = %v and health = %+v, want neither", err, stays.Health())
 		}
 	})
 }

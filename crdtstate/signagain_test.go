@@ -57,9 +57,12 @@ func TestRejectedBlocksAreSignedAgain(t *testing.T) {
 			time.Sleep(6 * time.Second)
 		}
 
-		info, err := a.state.Info()
-		if err != nil || info.Epoch != 1 || info.Next == nil || len(info.Next.Acknowledged) != 2 || len(info.Next.Waiting) != 1 {
-			t.Fatalf("the second epoch is not held up: %+v, %v", info, err)
+		info := valueOf(a.state.Info())
+		if info.Epoch != 1 || info.Next == nil {
+			t.Fatalf("Epoch = %d and Next = %v, want a compaction that waits in epoch 1", info.Epoch, info.Next)
+		}
+		if next := info.Next; len(next.Acknowledged) != 2 || len(next.Waiting) != 1 {
+			t.Fatalf("Acknowledged = %v and Waiting = %v, want two members and one", next.Acknowledged, next.Waiting)
 		}
 
 		c.sync(a, back)

@@ -229,7 +229,11 @@ func TestExpiryKeepsLongerPins(t *testing.T) {
 		t.Helper()
 		for i, s := range s {
 			p, err := s.Pin(t.Context(), lasting.CID, "")
-			if want == "" && pinset.KindOf(err) != pinset.KindNotFound || want != "" && (err != nil || p.Name != want) {
+			isRight := err == nil && p.Name == want
+			if want == "" {
+				isRight = pinset.KindOf(err) == pinset.KindNotFound
+			}
+			if !isRight {
 				t.Errorf("%s, member %d has the pin %q (%v), want %q", when, i, p.Name, err, want)
 			}
 		}

@@ -51,7 +51,7 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 
 	_, err := crdtstatetest.Deliver(t.Context(), holdout, follower)
 	if !errors.Is(err, identity.ErrOtherSteward) || errors.Is(err, crdtstate.ErrRefused) || len(holdout.Health()) > 0 {
-		t.Fatalf("%v, health: %+v", err, holdout.Health())
+		t.Fatalf("error = %v and health = %+v, want only ErrOtherSteward", err, holdout.Health())
 	}
 	if holdout.Authority().Steward() != c.ID(0) || holdout.Summary().Count != 1 {
 		t.Fatalf("the peer has %d pins, and obeys %s", holdout.Summary().Count, holdout.Authority().Steward())
@@ -132,7 +132,7 @@ func TestAllOtherMembersCannotSignASnapshot(t *testing.T) {
 		forgery := forged(c, s[2], pinset.PinPrefix, c.Keys[2], c.Keys[3])
 		for name, victim := range map[string]*crdtstate.State{"the steward": s[0], "a member": s[1], "a member without a state": c.Open(1)} {
 			if err := forgery.InstallAt(t.Context(), victim); !errors.Is(err, crdtstate.ErrNotAcknowledged) {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: error = %v, want ErrNotAcknowledged", name, err)
 			}
 			if _, pieces := victim.SnapshotProgress(); pieces > 0 {
 				t.Errorf("%s keeps %d pieces", name, pieces)
@@ -206,8 +206,12 @@ func TestHistorySaysWhichChangesCameTooLate(t *testing.T) {
 	c.Commit(s[1], crdtstatetest.UnpinOp(crdtstatetest.Pin(1)))
 	c.Pull(s[0], s[1])
 	for e, err := range s[0].History(t.Context(), pinset.LogPosition{}) {
-		if err != nil || len(e.Set) > 0 && e.Revoked || len(e.Removed) > 0 && !e.Revoked {
-			t.Errorf("%+v, %v", e, err)
+		must(t, err)
+		if len(e.Set) > 0 && e.Revoked {
+			t.Errorf("the pin from before the demotion is Revoked: %+v", e)
+		}
+		if len(e.Removed) > 0 && !e.Revoked {
+			t.Errorf("the removal after the demotion is not Revoked: %+v", e)
 		}
 	}
 }

@@ -20,15 +20,32 @@ func TestCompactionStartsByItself(t *testing.T) {
 		a.state.PretendChanges(200_000)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if info, err := a.state.Info(); err != nil || !info.Compacting.Auto || !info.Compacting.Long || info.Next == nil || len(info.Next.Proposed) != 1 || len(info.Next.Waiting) != 1 {
-			t.Errorf("while the other member is offline: %+v, %v", info, err)
+
+		info := valueOf(a.state.Info())
+		if !info.Compacting.Auto || !info.Compacting.Long {
+			t.Errorf("Compacting = %+v, want Auto and Long", info.Compacting)
+		}
+		if info.Next == nil {
+			t.Fatal("no compaction has begun while the other member is offline")
+		}
+		if next := info.Next; len(next.Proposed) != 1 || len(next.Waiting) != 1 {
+			t.Errorf("Proposed = %v and Waiting = %v, want one member in each", next.Proposed, next.Waiting)
 		}
 
 		c.meet(4, 6*time.Second)
 		for _, p := range c.peers {
-			info, err := p.state.Info()
-			if err != nil || info.Epoch != 1 || info.Pins != 1 || info.Compacting.Long || info.Changes != 0 {
-				t.Errorf("peer %d: %+v, %v", p.n, info, err)
+			info := valueOf(p.state.Info())
+			if info.Epoch != 1 {
+				t.Errorf("peer %d: Epoch = %d, want 1", p.n, info.Epoch)
+			}
+			if info.Pins != 1 {
+				t.Errorf("peer %d: Pins = %d, want 1", p.n, info.Pins)
+			}
+			if info.Changes != 0 {
+				t.Errorf("peer %d: Changes = %d, want 0", p.n, info.Changes)
+			}
+			if info.Compacting.Long {
+				t.Errorf("peer %d: the history is still long", p.n)
 			}
 		}
 	})
