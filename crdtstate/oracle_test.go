@@ -64,6 +64,13 @@ func bonus(key string, value []byte) uint64 {
 // check verifies everything that must be true for a state after each commit.
 func check(t testing.TB, s *crdtstate.State) {
 	t.Helper()
+	checkVector(t, s, checkContent(t, s))
+}
+
+// checkContent is like check, and returns the log. It leaves out the vector, which is ahead of
+// the log while a peer has yet to sign its own changes again.
+func checkContent(t testing.TB, s *crdtstate.State) []*blocklog.Block {
+	t.Helper()
 	log, err := s.LogBlocks()
 	if err != nil {
 		t.Fatal(err)
@@ -131,9 +138,9 @@ func check(t testing.TB, s *crdtstate.State) {
 	if sum.Digest() != got.Digest || got.Count != pins || got.Blocks != uint64(len(log)) {
 		t.Fatalf("summary %v of %d blocks; the state has %d pins in %d blocks, digest %x", got, got.Blocks, pins, len(log), sum.Digest())
 	}
-	checkVector(t, s, log)
 	checkList(t, s, values)
 	checkOrders(t, s)
+	return log
 }
 
 func names(m map[string][]cid.Cid) map[string][]string {

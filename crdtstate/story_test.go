@@ -245,6 +245,8 @@ func (s *story) act(c *computer, st step) {
 		s.close(c)
 	case "copy":
 		s.must(s.deliver(c, s.add(st.word(0), c.key), ""))
+	case "check":
+		checkContent(s.t, c.state)
 	case "every-order":
 		s.everyOrder(c)
 	default:

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
@@ -100,7 +101,7 @@ func randomPlot(seed, length int, withAbsence bool) plot {
 		case r < 72:
 			add("deliver %s to=%s\ndeliver %[2]s to=%[1]s", who, other)
 		case r < 76:
-			add("deliver %s to=%s only=deltas", who, other)
+			add("deliver %s to=%s only=deltas\n%[2]s: check", who, other)
 		case r < 80:
 			add("deliver %s to=%s only=records", who, other)
 		case r < 85:
@@ -108,7 +109,7 @@ func randomPlot(seed, length int, withAbsence bool) plot {
 		case r < 87:
 			add("%s: reopen", who)
 		case r < 89:
-			add("%s: crash\n%[1]s: reopen", who)
+			add("%s: crash\n%[1]s: reopen\n%[1]s: check", who)
 		case r < 92:
 			add("tick")
 		case !withAbsence || who == "alice": // the steward stays
@@ -152,6 +153,10 @@ func (p plot) shrink(t *testing.T) plot {
 	for size := max(len(p.steps)/2, 1); ; size = max(size/2, 1) {
 		before := len(p.steps)
 		for end := before; end > 0; end -= size {
+			if deadline, ok := t.Deadline(); ok && time.Until(deadline) < 30*time.Second {
+				return p // a longer story is better than none
+			}
+
 			shorter := p
 			shorter.steps = slices.Concat(p.steps[:max(end-size, 0)], p.steps[end:])
 			if shorter.play(t).failure != "" {
