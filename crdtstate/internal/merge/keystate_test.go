@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -39,6 +40,15 @@ func TestBuilderContinuesKeyStates(t *testing.T) {
 		}
 		if err != nil || !slices.Equal(c.Live, live) || string(c.Value) != value {
 			t.Fatalf("key %d: %q live at %v, %v; want %q at %v", i, c.Value, c.Live, err, value, live)
+		}
+	}
+}
+
+func TestKeyStateThatIsCutOffIsRefused(t *testing.T) {
+	raw := (&KeyState{Live: []uint64{1, 300}, removed: make([][32]byte, 1)}).encode()
+	for n := range raw {
+		if _, err := DecodeKeyState(raw[:n]); !errors.Is(err, errKeyState) {
+			t.Errorf("%d of %d bytes: error = %v, want %v", n, len(raw), err, errKeyState)
 		}
 	}
 }
