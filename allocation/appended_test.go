@@ -142,3 +142,59 @@ func TestHouseholdWithoutARegionGetsOneCopy(t *testing.T) {
 		}
 	}
 }
+
+// An item of 1 GiB is drawn among members with 8 GiB. Without that limit, the other one would often come first.
+func TestMemberJustTooSmallForTheDrawGetsTheOffSiteCopy(t *testing.T) {
+	var d dice
+	home := []string{"", "one"}
+	v := NewView([]Member{{ID: "a", Cap: 8192, Domains: home}, {ID: "b", Cap: 8192, Domains: home}, {ID: "other", Cap: 8191}}, Policy{})
+
+	for range 20 {
+		it := Item{Hash: d.hash(), Size: 1 << 30}
+		if got := v.Allocate(it); len(got.Holders) != 3 || got.Appended != 1 {
+			t.Fatalf("placement = %+v, want 3 holders, of which 1 is appended", got)
+		}
+		if got := v.Explain(it)[2].Role; got != OffSite {
+			t.Fatalf("role of the last member = %s, want %s", got, OffSite)
+		}
+	}
+}
+
+func TestDrawAvoidsTheRegionOfANamedMemberWithoutAHousehold(t *testing.T) {
+	v := NewView([]Member{
+		{ID: "named", Cap: 1000, Domains: []string{"fr", ""}},
+		{ID: "near", Cap: 1 << 20, Domains: []string{"fr", "one"}},
+		{ID: "far", Cap: 1},
+	}, Policy{Replication: pinset.Replication{Min: 2, Max: 2}})
+
+	got := v.Allocate(Item{Place: 1, Include: []peer.ID{"named"}}).Holders
+	if want := []peer.ID{"named", "far"}; !slices.Equal(got, want) {
+		t.Errorf("holders = %q, want %q", got, want)
+	}
+}
+
+func TestWhoSharesAHousehold(t *testing.T) {
+	v := viewInHomes(3, 2)
+	for other, want := range map[peer.ID]bool{"0/2": true, "1/1": false, "stranger": false} {
+		if got := v.SameHousehold("0/0", other); got != want {
+			t.Errorf("%s: SameHousehold = %t, want %t", string(other), got, want)
+		}
+	}
+	if v.Without("0/2").HasSharedHousehold() {
+		t.Error("HasSharedHousehold is true, although each member has its own")
+	}
+}
+
+func TestWhoMirrorsAPin(t *testing.T) {
+	v := NewView([]Member{
+		{ID: "all", Mirror: true},
+		{ID: "of ann", Mirrors: []peer.ID{"ann"}},
+		{ID: "of ben", Mirrors: []peer.ID{"ben"}},
+		{ID: "ann", Cap: 1000},
+	}, Policy{})
+	for id, want := range map[peer.ID]bool{"all": true, "of ann": true, "of ben": false, "ann": false} {
+		if got := v.Mirrors(id, Item{Place: 1}); got != want {
+			t.Errorf("%s: Mirrors = %t, want %t", string(id), got, want)
+		}
+	}
+}

@@ -144,6 +144,66 @@ func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
 	}
 }
 
+// All members and versions must agree on the holder of each shard. With equal weights, the best
+// pair of a shard and a member is that with the highest draw.
+func TestShardsGoToTheBestFreePairs(t *testing.T) {
+	v := viewInHomes(8, 8)
+	for stripe := range 10 {
+		place := uint64(shardItem(stripe, 0).Place)
+		want := make([]peer.ID, 6)
+		for range want {
+			var best float64
+			var bestShard int
+			var bestMember peer.ID
+			for shard, holder := range want {
+				for _, m := range v.members {
+					x := draw(place+uint64(shard)*0x9e3779b97f4a7c15, key(memberDomain, m.ID))
+					isFree := holder == "" && !slices.Contains(want, m.ID)
+					if isFree && x > best {
+						best = x
+						bestShard, bestMember = shard, m.ID
+					}
+				}
+			}
+			want[bestShard] = bestMember
+		}
+
+		if got := stripeHolders(v, stripe); !slices.Equal(got, want) {
+			t.Errorf("stripe %d: holders = %q, want %q", stripe, got, want)
+		}
+	}
+}
+
+func TestSixMembersAreEnoughForFourPlusTwo(t *testing.T) {
+	v := viewInHomes(6, 6)
+	it := Item{Split: true, Raid: pinset.UsualRaid}
+	if err := v.CheckCode(it); err != nil {
+		t.Error(err)
+	}
+	if got := v.UsableCoded(it); got != 4000 {
+		t.Errorf("UsableCoded = %d MiB, want 4000 of 6000", got)
+	}
+}
+
+// Only its parts can make a split pin safe.
+func TestSplitPinLacksAllItsCopies(t *testing.T) {
+	v := viewInHomes(6, 6)
+	for raid, want := range map[pinset.Raid]pinset.Replication{0: {Min: 2, Max: 3}, pinset.UsualRaid: {Min: 3, Max: 3}} {
+		it := Item{Place: 1, Split: true, Raid: raid}
+		if got := v.CopiesOf(it); got != want {
+			t.Errorf("code %q: CopiesOf = %s, want %s", raid, got, want)
+		}
+		if got := v.Allocate(it).Short; got != want.Min {
+			t.Errorf("code %q: Short = %d, want %d", raid, got, want.Min)
+		}
+
+		ranked := v.Ranked(it)
+		if got := v.TemporaryHolders(it, map[peer.ID]bool{ranked[0]: true, ranked[1]: true}); got != nil {
+			t.Errorf("code %q: temporary holders = %q, want none", raid, got)
+		}
+	}
+}
+
 // placeFor returns a place that depends only on a text.
 func placeFor(text string) pinset.Place {
 	return pinset.Place(max(1, key("pinfold place ", []byte(text))))
