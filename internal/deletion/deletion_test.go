@@ -53,3 +53,11 @@ func TestDecide(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAReasonAllowsDeletion(t *testing.T) {
+	for v, want := range map[Verdict]bool{{}: false, {Wait: day}: false, {Reason: GivenUp}: true} {
+		if got := v.Allowed(); got != want {
+			t.Errorf("%+v: Allowed = %t, want %t", v, got, want)
+		}
+	}
+}
