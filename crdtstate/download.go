@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
@@ -44,12 +45,42 @@ type refusal struct {
 func (s *State) LastDownload() string { return s.view.Load().download }
 
 // NeedsSnapshot reports whether this peer must download a snapshot to begin the given
-// epoch. A peer that has acknowledged the snapshot can compute it without a download.
+// epoch. A peer that has acknowledged the snapshot can compute it without a download, unless it
+// waits for an acknowledgement that may never come.
 func (s *State) NeedsSnapshot(epoch uint64) bool {
-	current := s.Epoch()
+	if next := s.Epoch() + 1; epoch != next {
+		return epoch > next
+	}
+
 	s.compactor.mu.Lock()
-	defer s.compactor.mu.Unlock()
-	return epoch > current+1 || epoch == current+1 && s.compactor.frontier == nil
+	hasAcknowledged := s.compactor.frontier != nil
+	s.compactor.mu.Unlock()
+	if !hasAcknowledged {
+		return true
+	}
+
+	d, _ := s.decide()
+	return slices.ContainsFunc(d.Frontier, func(p *compaction.Proposal) bool {
+		return slices.Contains(d.Waiting, p.Author) && s.hasReturnedSince(p)
+	})
+}
+
+// hasReturnedSince reports whether the author of a proposal has joined again after it. The others can
+// have finished without that member, which then downloads the snapshot instead of acknowledging it.
+func (s *State) hasReturnedSince(p *compaction.Proposal) bool {
+	now, _ := s.Authority().Member(p.Author)
+	if now.Incarnation == 0 {
+		return false
+	}
+
+	s.write.Lock()
+	defer s.write.Unlock()
+	var then uint64
+	err := s.read(func(e *epoch.Epoch) (err error) {
+		then, err = e.IncarnationAt(p.Author, p.Heads)
+		return err
+	})
+	return err == nil && then < now.Incarnation // after an error, this peer goes on waiting
 }
 
 // SnapshotProgress returns the root hash of a partially downloaded snapshot, and the

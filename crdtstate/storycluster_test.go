@@ -206,7 +206,7 @@ func (c *computer) reaches(other *computer) bool {
 }
 
 // deliver gives a computer the compaction records, the deltas and the snapshot that it lacks.
-// The argument only can limit that to "records" or "deltas".
+// The argument only can limit that to "records", "deltas" or "snapshot".
 func (s *story) deliver(from, to *computer, only string) error {
 	switch only {
 	case "records":
@@ -214,9 +214,14 @@ func (s *story) deliver(from, to *computer, only string) error {
 		return nil
 	case "deltas":
 		return s.deliverDeltas(from, to)
+	case "snapshot":
+		if !to.state.NeedsSnapshot(from.state.Epoch()) {
+			return nil
+		}
+		return s.deliverSnapshot(from, to)
 	case "":
 	default:
-		s.t.Fatalf("only=%s, want records or deltas", only)
+		s.t.Fatalf("only=%s, want records, deltas or snapshot", only)
 	}
 
 	s.deliverRecords(from, to)
@@ -226,7 +231,7 @@ func (s *story) deliver(from, to *computer, only string) error {
 	}
 
 	s.deliverRecords(from, to) // the deltas can have made their authors known
-	err = s.download(to, func() error { return crdtstatetest.InstallSnapshot(s.t.Context(), to.state, from.state) })
+	err = s.deliverSnapshot(from, to)
 	if err == nil {
 		return s.deliverDeltas(from, to)
 	}
@@ -234,6 +239,10 @@ func (s *story) deliver(from, to *computer, only string) error {
 		s.badSnapshot = err
 	}
 	return err
+}
+
+func (s *story) deliverSnapshot(from, to *computer) error {
+	return s.download(to, func() error { return crdtstatetest.InstallSnapshot(s.t.Context(), to.state, from.state) })
 }
 
 // deliverRecords waits after each record, because the compactor acts on it at once.
