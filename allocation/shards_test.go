@@ -161,7 +161,8 @@ func TestShardsGoToTheBestFreePairs(t *testing.T) {
 					isFree := holder == "" && !slices.Contains(want, m.ID)
 					if isFree && x > best {
 						best = x
-						bestShard, bestMember = shard, m.ID
+						bestShard = shard
+						bestMember = m.ID
 					}
 				}
 			}

@@ -77,7 +77,8 @@ func (c *testCluster) member(p *testPeer) bool {
 	}
 
 	r := c.Record(p.n)
-	r.Seq, r.Incarnation = max(a.NextSeq(c.ID(p.n)), p.seq+1), a.NextIncarnation(c.ID(p.n))
+	r.Seq = max(a.NextSeq(c.ID(p.n)), p.seq+1)
+	r.Incarnation = a.NextIncarnation(c.ID(p.n))
 	ops := []pinset.Op{{Key: identity.MemberKey(c.ID(p.n)), Value: c.Seal(p.n, r)}}
 	if p.n == 0 && !a.EverMember(c.ID(0)) {
 		ops = append(ops, c.AdmissionOps()...)

@@ -63,7 +63,8 @@ func victim(spec string) {
 	t := keyMaker{}
 	c := crdtstatetest.New(t, 1)
 	cfg := c.Config(0)
-	cfg.Store, cfg.Dir = store, dir
+	cfg.Store = store
+	cfg.Dir = dir
 	s, err := crdtstate.Open(context.Background(), cfg)
 	if err != nil {
 		fmt.Println("error", err)
@@ -114,7 +115,8 @@ func write(s *crdtstate.State, rng *rand.Rand, w int, say func(string, ...any)) 
 			p.Name = fmt.Sprintf("%d.%d.%d", w, step, rng.Int31())
 			op := crdtstatetest.PinOp(p)
 			if rng.Intn(4) == 0 {
-				op, p.Name = crdtstatetest.UnpinOp(p), ""
+				op = crdtstatetest.UnpinOp(p)
+				p.Name = ""
 			}
 			ops = append(ops, op)
 			begun = append(begun, fmt.Sprintf("b %d %d %s", w, n, p.Name))
@@ -222,7 +224,8 @@ func TestPinsSurviveKill9(t *testing.T) {
 				check(t, s)
 				l.check(t, s)
 				if s.Epoch() != number {
-					number, life = s.Epoch(), 0
+					number = s.Epoch()
+					life = 0
 				}
 				if h := s.Health(); len(h) != 0 {
 					t.Errorf("round %d: health %+v", round, h)

@@ -355,7 +355,8 @@ func largest(t *testing.T, pattern string) (path string) {
 	most := int64(-1)
 	for _, p := range paths {
 		if st, err := os.Stat(p); err == nil && st.Size() > most {
-			path, most = p, st.Size()
+			path = p
+			most = st.Size()
 		}
 	}
 	return path
@@ -375,7 +376,8 @@ func TestSinglePeerReportsLostChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			epoch, keep := filepath.Join(cfg.Dir, "epoch-0"), filepath.Join(t.TempDir(), "epoch-0")
+			epoch := filepath.Join(cfg.Dir, "epoch-0")
+			keep := filepath.Join(t.TempDir(), "epoch-0")
 			if err := os.CopyFS(keep, os.DirFS(epoch)); err != nil {
 				t.Fatal(err)
 			}

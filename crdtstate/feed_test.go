@@ -250,7 +250,8 @@ func TestCallsShareDeltas(t *testing.T) {
 // commitOne pins a CID. Every tenth call instead tries to write the record of another
 // member, which is refused.
 func commitOne(t *testing.T, s *crdtstate.State, i int) {
-	op, want := crdtstatetest.PinOp(crdtstatetest.Pin(i)), pinset.KindInternal
+	op := crdtstatetest.PinOp(crdtstatetest.Pin(i))
+	want := pinset.KindInternal
 	if i%10 == 0 {
 		op = pinset.Op{Key: identity.MemberKey(outsiderKey(t).ID()), Value: []byte("x")}
 		want = pinset.KindForbidden

@@ -116,7 +116,8 @@ func squeezed(spec string) {
 	store, dir, _ := strings.Cut(spec, ":")
 	c := crdtstatetest.New(keyMaker{}, 1)
 	cfg := c.Config(0)
-	cfg.Store, cfg.Dir = store, dir
+	cfg.Store = store
+	cfg.Dir = dir
 	s, err := crdtstate.Open(context.Background(), cfg)
 	if err != nil {
 		fmt.Println("open:", err)
@@ -125,7 +126,8 @@ func squeezed(spec string) {
 
 	signal.Ignore(syscall.SIGXFSZ)
 	limit(1 << 19)
-	n, failed := 0, error(nil)
+	n := 0
+	failed := error(nil)
 	for failed == nil && n < 100_000 {
 		_, failed = s.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(n)))
 		n++

@@ -66,8 +66,10 @@ func TestIndexIsFilledDuringChanges(t *testing.T) {
 func TestQueriesDoNotReadAllPins(t *testing.T) {
 	c, s := source(t, 3000, 500)
 	part, expiring := crdtstatetest.Pin(1), crdtstatetest.Pin(2)
-	part.Owner, part.Name = pinset.PartOwner+"1", "part"
-	expiring.Name, expiring.ExpireAt = "report", time.Unix(1<<32, 0)
+	part.Owner = pinset.PartOwner + "1"
+	part.Name = "part"
+	expiring.Name = "report"
+	expiring.ExpireAt = time.Unix(1<<32, 0)
 	c.Commit(s, crdtstatetest.PinOp(part), crdtstatetest.PinOp(expiring), crdtstate.SizeOp(part.CID, 1<<20))
 	for _, q := range []pinset.PinQuery{
 		{Name: "report"}, {Name: "report", Order: pinset.ByDate}, {Owner: part.Owner, Owned: true}, {Kind: pinset.ExpiringPins}, {Kind: pinset.SplitPins},
@@ -126,7 +128,8 @@ func BenchmarkIndex(b *testing.B) {
 		c.Commit(s, ops...)
 	}
 
-	q, began := pinset.PinQuery{Name: "an item of the collection 00000007"}, time.Now()
+	q := pinset.PinQuery{Name: "an item of the collection 00000007"}
+	began := time.Now()
 	listed(b, s, q)
 	filling := time.Since(began)
 	for b.Loop() {

@@ -56,10 +56,12 @@ func (f *flooder) delta(size int, height uint64, parents ...cid.Cid) *blocklog.B
 
 // chain signs n deltas, each with the previous one as its parent.
 func (f *flooder) chain(n, size int) (out []*blocklog.Block) {
-	at, height := f.root, f.high
+	at := f.root
+	height := f.high
 	for range n {
 		b := f.delta(size, height, at)
-		at, height = b.CID, height+1
+		at = b.CID
+		height = height + 1
 		out = append(out, b)
 	}
 	return out
@@ -75,7 +77,8 @@ func (f *flooder) fan(n int) (out []*blocklog.Block) {
 
 func rawsOf(blocks []*blocklog.Block) (raws [][]byte, cids []cid.Cid) {
 	for _, b := range blocks {
-		raws, cids = append(raws, b.Raw), append(cids, b.CID)
+		raws = append(raws, b.Raw)
+		cids = append(cids, b.CID)
 	}
 	return raws, cids
 }
@@ -152,10 +155,13 @@ func TestDelayedDeliveryEnds(t *testing.T) {
 	s := c.All()
 	f := newFlooder(t, c, 1, s[0])
 	s[0].SetLimits(1, 1)
-	at, height, yielded := f.root, f.high, 0
+	at := f.root
+	height := f.high
+	yielded := 0
 	_, err := s[0].Receive(context.Background(), []cid.Cid{f.root}, func() ([]byte, error) {
 		b := f.delta(15_000, height, at)
-		at, height = b.CID, height+1
+		at = b.CID
+		height = height + 1
 		yielded += len(b.Raw)
 		if yielded > 64<<20 {
 			return nil, errCut // otherwise, a failing test would never end

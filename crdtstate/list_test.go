@@ -79,7 +79,8 @@ func someOp(rng *rand.Rand) pinset.Op {
 		return crdtstatetest.UnpinOp(p)
 	}
 
-	p.Name, p.Created = someName(rng), time.Unix(int64(rng.Intn(7)-2)*1000, 0)
+	p.Name = someName(rng)
+	p.Created = time.Unix(int64(rng.Intn(7)-2)*1000, 0)
 	if rng.Intn(5) == 0 {
 		p.Created = time.Time{}
 	}
@@ -114,7 +115,8 @@ func someQuery(rng *rand.Rand) pinset.PinQuery {
 	}
 
 	if rng.Intn(4) == 0 {
-		q.Owner, q.Owned = []string{"", "ann", "o"}[rng.Intn(3)], true
+		q.Owner = []string{"", "ann", "o"}[rng.Intn(3)]
+		q.Owned = true
 	}
 	if rng.Intn(3) == 0 {
 		q.Tags = [][]string{{"x"}, {"y"}, {"x", "y"}, {"z"}}[rng.Intn(4)]
@@ -172,7 +174,8 @@ func TestListContinuesDuringChanges(t *testing.T) {
 		stays := map[string]bool{}
 		for i := range 40 {
 			p := crdtstatetest.Pin(100 + i)
-			p.Name, p.Created = someName(rng), time.Unix(int64(rng.Intn(5)), 0)
+			p.Name = someName(rng)
+			p.Created = time.Unix(int64(rng.Intn(5)), 0)
 			p.Normalise()
 			c.Commit(s, crdtstatetest.PinOp(p))
 			stays[p.Key()] = true

@@ -64,7 +64,8 @@ func TestRemovedFiles(t *testing.T) {
 			t.Run(name+"/"+store, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					cfg := later(t, store)
-					path, keep := filepath.Join(cfg.Dir, do.file), filepath.Join(t.TempDir(), "kept")
+					path := filepath.Join(cfg.Dir, do.file)
+					keep := filepath.Join(t.TempDir(), "kept")
 					if err := os.Rename(path, keep); err != nil {
 						t.Fatal(err)
 					}

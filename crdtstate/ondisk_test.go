@@ -14,7 +14,8 @@ var stores = []string{"badger", "pebble"}
 
 func onDisk(b testing.TB, c *crdtstatetest.Cluster, i int, store string) crdtstate.Config {
 	cfg := c.Config(i)
-	cfg.Store, cfg.Dir = store, b.TempDir()
+	cfg.Store = store
+	cfg.Dir = b.TempDir()
 	return cfg
 }
 

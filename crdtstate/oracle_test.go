@@ -31,7 +31,8 @@ func replay(log []*blocklog.Block) (values map[string][]byte, live map[string][]
 		}
 	}
 
-	values, live = map[string][]byte{}, map[string][]cid.Cid{}
+	values = map[string][]byte{}
+	live = map[string][]cid.Cid{}
 	height := map[string]uint64{}
 	for _, b := range log {
 		id := dshelp.MultihashToDsKey(b.CID.Hash()).String()
@@ -42,7 +43,8 @@ func replay(log []*blocklog.Block) (values map[string][]byte, live map[string][]
 			live[e.Key] = append(live[e.Key], b.CID)
 			p := b.Delta.Priority + bonus(e.Key, e.Value)
 			if p > height[e.Key] || p == height[e.Key] && bytes.Compare(e.Value, values[e.Key]) > 0 {
-				height[e.Key], values[e.Key] = p, e.Value
+				height[e.Key] = p
+				values[e.Key] = e.Value
 			}
 		}
 	}
@@ -94,7 +96,8 @@ func checkContent(t testing.TB, s *crdtstate.State) []*blocklog.Block {
 	}
 
 	// Each block comes after its parents, and the heads are the blocks without children.
-	tips, pins := map[cid.Cid]bool{}, uint64(0)
+	tips := map[cid.Cid]bool{}
+	pins := uint64(0)
 	for _, b := range log {
 		for _, p := range b.Parents {
 			if _, there := tips[p]; !there && log[0].Raw == nil {

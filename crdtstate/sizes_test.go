@@ -48,7 +48,8 @@ func TestWhichSizeCounts(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := crdtstatetest.New(t, 4)
-			s, p := c.All(), crdtstatetest.Pin(1)
+			s := c.All()
+			p := crdtstatetest.Pin(1)
 			giveRole(t, c, s[admin], keeper, identity.RoleKeeper)
 			giveRole(t, c, s[admin], observer, identity.RoleObserver)
 			p.Size = tc.inPin
@@ -113,7 +114,8 @@ func TestCompactionKeepsAllClaimedSizes(t *testing.T) {
 
 func TestReportsNeedNotKnowASizeThatReplacesZero(t *testing.T) {
 	c := crdtstatetest.New(t, 1)
-	s, k := c.All()[0], crdtstatetest.CID(1)
+	s := c.All()[0]
+	k := crdtstatetest.CID(1)
 	for _, bytes := range []uint64{0, 7, 8} {
 		c.Commit(s, crdtstate.SizeOp(k, bytes))
 		if _, matters, err := s.SizeChanges(t.Context(), k); matters != (bytes == 8) || err != nil {

@@ -28,7 +28,8 @@ func TestStatesAgreeAfterSplit(t *testing.T) {
 		{"memory", 5, 400, 6}, {"badger", 3, 120, 1}, {"pebble", 3, 120, 1},
 	} {
 		if !tiertest.All(t) {
-			tc.steps, tc.in = tc.steps/2, min(tc.in, 2)
+			tc.steps = tc.steps / 2
+			tc.in = min(tc.in, 2)
 		}
 		for seed := range tc.in {
 			t.Run(fmt.Sprintf("%s/%d", tc.store, seed), func(t *testing.T) {
@@ -48,7 +49,8 @@ func members(t testing.TB, c *crdtstatetest.Cluster, store string) []*crdtstate.
 	states := make([]*crdtstate.State, len(c.Keys))
 	for i := range states {
 		cfg := c.Config(i)
-		cfg.Store, cfg.Dir = store, t.TempDir()
+		cfg.Store = store
+		cfg.Dir = t.TempDir()
 		states[i] = openOnDisk(t, cfg)
 		if i > 0 {
 			c.Pull(states[i], states[0])
@@ -108,7 +110,8 @@ func randomOps(rng *rand.Rand, n int, name string) []pinset.Op {
 	for range n {
 		p := crdtstatetest.Pin(rng.Intn(12))
 		p.Owner = []string{"", "", "ann", "bob"}[rng.Intn(4)]
-		p.Name, p.Mode = name, pinset.Mode(rng.Intn(2))
+		p.Name = name
+		p.Mode = pinset.Mode(rng.Intn(2))
 		if rng.Intn(3) == 0 {
 			ops = append(ops, crdtstatetest.UnpinOp(p))
 		} else {
@@ -223,7 +226,8 @@ func TestExpiryKeepsLongerPins(t *testing.T) {
 	s := c.All()
 	lasting := crdtstatetest.Pin(1)
 	brief := lasting
-	brief.Name, brief.ExpireAt = "brief", lasting.Created.Add(time.Hour)
+	brief.Name = "brief"
+	brief.ExpireAt = lasting.Created.Add(time.Hour)
 	expired := pinset.Op{Key: lasting.Key(), ExpiredAt: brief.ExpireAt.Add(time.Minute)}
 	wantName := func(when, want string) {
 		t.Helper()

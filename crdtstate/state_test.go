@@ -54,7 +54,8 @@ func TestStoresReopen(t *testing.T) {
 			ctx := context.Background()
 			c := crdtstatetest.New(t, 1)
 			cfg := c.Config(0)
-			cfg.Store, cfg.Dir = store, t.TempDir()
+			cfg.Store = store
+			cfg.Dir = t.TempDir()
 			s, err := crdtstate.Open(ctx, cfg)
 			if err != nil {
 				t.Fatal(err)
@@ -104,7 +105,8 @@ func TestFormatFileMissing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := crdtstatetest.New(t, 1)
 			cfg := c.Config(0)
-			cfg.Store, cfg.Dir = "pebble", t.TempDir()
+			cfg.Store = "pebble"
+			cfg.Dir = t.TempDir()
 			dir := filepath.Join(cfg.Dir, "epoch-0")
 			if err := os.MkdirAll(dir, 0o700); err != nil {
 				t.Fatal(err)

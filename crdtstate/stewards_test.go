@@ -171,7 +171,8 @@ func TestNewcomerTrustsItsInviteAndItsSteward(t *testing.T) {
 		c := crdtstatetest.New(t, 3)
 		s := c.Founded()
 		compactAmong(t, c, s)
-		byMember, bySteward := forged(c, s, pinset.PinPrefix, c.Keys[1]), forged(c, s, pinset.PinPrefix, c.Keys[0])
+		byMember := forged(c, s, pinset.PinPrefix, c.Keys[1])
+		bySteward := forged(c, s, pinset.PinPrefix, c.Keys[0])
 		for name, tc := range map[string]struct {
 			offered *crdtstatetest.Forgery
 			named   []byte
@@ -220,7 +221,8 @@ func TestUnsentPinsOfAnEarlierStateAreSignedAgain(t *testing.T) {
 	c := crdtstatetest.New(t, 2)
 	founder := c.Founded()
 	cfg := c.Config(1)
-	cfg.Dir, cfg.Store = t.TempDir(), "pebble"
+	cfg.Dir = t.TempDir()
+	cfg.Store = "pebble"
 	old := c.OpenWith(cfg)
 	c.Pull(old, founder)
 	c.Enter(old, 1)

@@ -32,7 +32,8 @@ func TestReceivedDeltasAfterPowerCut(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := crdtstatetest.New(t, 2)
 			from := c.Founded()
-			cfg, fs := c.Config(1), vfs.NewCrashableMem()
+			cfg := c.Config(1)
+			fs := vfs.NewCrashableMem()
 			s, err := crdtstate.OpenOver(cfg, func() (store.DB, error) { return store.OpenPebble("state", fs) }, nil)
 			if err != nil {
 				t.Fatal(err)

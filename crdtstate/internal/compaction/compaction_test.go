@@ -138,7 +138,8 @@ func TestDecide(t *testing.T) {
 		for _, a := range tc.acks {
 			records.AddAck(a)
 		}
-		tc.view.Self, tc.view.Records = s.ID(0), records
+		tc.view.Self = s.ID(0)
+		tc.view.Records = records
 		if tc.view.Steward == "" {
 			tc.view.Steward = s.ID(0)
 		}
