@@ -181,6 +181,9 @@ func (s *story) run(st step) {
 	case "cluster":
 		s.found(st.words, st.options["later"], st.options["strangers"])
 	case "deliver":
+		if st.option("to") == "" {
+			s.t.Fatal("deliver needs to=NAME")
+		}
 		s.deliverAloud(s.computer(st.word(0)), s.computer(st.option("to")), st.option("only"))
 	case "offer":
 		s.offer(st.words, s.running(st.options["to"]))
@@ -249,12 +252,14 @@ func (s *story) act(c *computer, st step) {
 		checkContent(s.t, c.state)
 	case "every-order":
 		s.everyOrder(c)
-	default:
+	case "copies", "invite", "leave", "take-over", "claim", "role", "admit", "confirm", "evict", "remove", "vote-absent", "declare-absent", "hand-over":
 		elements, err := s.rightsChange(c, st)
 		if err != nil {
 			s.say("%s cannot: %s", c.name, s.explain(err))
 			return
 		}
 		s.commit(c, st, opsOf(elements...)...)
+	default:
+		s.t.Fatalf("unknown step %q", st.verb)
 	}
 }

@@ -75,9 +75,9 @@ func (s *story) write(c *computer, st step) {
 	pin := s.pinOf(item)
 	pin.Name = st.option("name")
 	pin.Number = s.number(cmp.Or(st.option("version"), "0"))
-	if st.option("mode") == "direct" {
-		pin.Mode = pinset.Direct
-	}
+	mode, err := pinset.ParseMode(cmp.Or(st.option("mode"), "recursive"))
+	s.must(err)
+	pin.Mode = mode
 
 	op := crdtstatetest.PinOp(pin)
 	if st.verb == "unpin" {

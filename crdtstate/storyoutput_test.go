@@ -189,6 +189,10 @@ func (s *story) explain(err error) string {
 
 // show prints a view of some computers. Those that see the same share a line.
 func (s *story) show(names []string, view func(*crdtstate.State) string) {
+	if len(s.running(names)) < len(names) {
+		s.t.Fatalf("one of %v has crashed, and shows nothing", names)
+	}
+
 	var texts []string
 	viewers := map[string][]string{}
 	for _, c := range s.running(names) {
