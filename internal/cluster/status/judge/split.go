@@ -64,7 +64,7 @@ func ofParts(s pinset.Summary, size uint64, c Circumstances, fetches Fetches) An
 	it.Missing, noProvider = missingShares(a, size, c, fetches)
 	switch {
 	case !isReadable && len(offline) > 0:
-		slices.SortStableFunc(offline, func(a, b MissingCopy) int { return b.Since.Compare(a.Since) })
+		sortOffline(offline)
 		it.Missing = slices.DeleteFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == CauseOffline })
 		it.State = pinset.StateNoCopyOnline
 		it.Missing = append(offline, it.Missing...)

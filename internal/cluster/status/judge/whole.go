@@ -102,7 +102,7 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 	mayBeOnDisk := waitsForDisk(it.Missing, c.Now) || isNotFound && has(CauseDiskAway)
 	switch {
 	case online == 0 && len(unreachable) > 0:
-		slices.SortStableFunc(unreachable, func(a, b MissingCopy) int { return b.Since.Compare(a.Since) }) // the member that went offline last comes first, because it is the most likely to return soon
+		sortOffline(unreachable)
 		it.State = pinset.StateNoCopyOnline
 		it.Missing = append(unreachable, it.Missing...)
 		return it
@@ -195,6 +195,13 @@ func comesLater(m MissingCopy, now time.Time) bool {
 func waitsForDisk(missing []MissingCopy, now time.Time) bool {
 	isAway := slices.ContainsFunc(missing, func(m MissingCopy) bool { return m.Cause == CauseDiskAway })
 	return isAway && !slices.ContainsFunc(missing, func(m MissingCopy) bool { return comesLater(m, now) })
+}
+
+// sortOffline puts the member first that went offline last, because it is the most likely to return soon.
+// It compares whole seconds, as they are stored. If another member came first after a restart, the
+// problem would count as new, and its alarm would wait for another day.
+func sortOffline(offline []MissingCopy) {
+	slices.SortStableFunc(offline, func(a, b MissingCopy) int { return cmp.Compare(b.Since.Unix(), a.Since.Unix()) })
 }
 
 // sortMissing sorts the missing copies of an item by cause. Users see the first cause.
