@@ -120,7 +120,7 @@ var reasons = [numReasons]reasonInfo{
 		cure: "ask another member to lend more", action: DoConfigSetGive.With("SIZE").Elsewhere()},
 
 	ReasonOffline: {name: "offline", member: "is offline",
-		cure: "switch the computer on, and start pinfold"},
+		cure: "start the computer and pinfold, or check the network"},
 	ReasonUnreported: {name: "unreported", member: "has not confirmed a copy yet"},
 	ReasonDisputed: {name: "disputed", member: "could not send a part of the data when asked for it",
 		cure: "check the copies", action: DoVerify.With()},
