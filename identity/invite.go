@@ -116,17 +116,11 @@ func frameInvite(body []byte) []byte {
 	return append(out, bodySum[:inviteTail]...)
 }
 
-// inviteStart finds an invite in a message. It does not match "pinfold 1.0".
-var inviteStart = regexp.MustCompile(`(?i)` + inviteWord + `[0-9][a-z2-7]{16}`)
-
 // ParseInvite parses the result of Invite.String. It ignores white space, punctuation and
-// the case of letters, because chat programs may change them. It also ignores text before the
+// the case of letters, because chat programs may change them. It also ignores text around the
 // invite, because they copy whole messages. Errors wrap ErrNotInvite, ErrInviteIncomplete,
 // ErrInviteTypo or ErrNewer, and never contain the secret.
 func ParseInvite(text string) (Invite, error) {
-	if at := inviteStart.FindStringIndex(text); at != nil {
-		text = text[at[0]:]
-	}
 	i, body, err := parseInvite(text, inviteWord, ErrNotInvite)
 	if err == nil && len(body.RendezvousKey) != len(i.RendezvousKey) {
 		err = fmt.Errorf("read invite: its rendezvous key has %d bytes, want %d", len(body.RendezvousKey), len(i.RendezvousKey))
@@ -151,19 +145,7 @@ func ParseInvite(text string) (Invite, error) {
 
 // parseInvite decodes the text of an Invite or a LinkInvite. It leaves i.Key and i.RendezvousKey empty.
 func parseInvite(text, prefix string, errWrongPrefix error) (i Invite, body inviteBody, err error) {
-	rest, ok := strings.CutPrefix(cleanInvite(text), prefix)
-	switch {
-	case !ok:
-		return i, body, errWrongPrefix
-	case rest == "":
-		return i, body, ErrInviteIncomplete
-	case rest[0] != inviteVersion && rest[0] >= '0' && rest[0] <= '9':
-		return i, body, fmt.Errorf("%w (version %c)", ErrNewerInvite, rest[0])
-	case rest[0] != inviteVersion:
-		return i, body, errWrongPrefix
-	}
-
-	raw, err := unframeInvite(rest[1:])
+	raw, err := findInvite(text, prefix, errWrongPrefix)
 	if err != nil {
 		return i, body, err
 	}
@@ -182,6 +164,37 @@ func parseInvite(text, prefix string, errWrongPrefix error) (i Invite, body invi
 		err = fmt.Errorf("read invite: %w", err)
 	}
 	return i, body, err
+}
+
+// findInvite returns the body of the first invite in a message.
+func findInvite(text, prefix string, errWrongPrefix error) ([]byte, error) {
+	start := regexp.MustCompile(`(?i)` + prefix + `[0-9][a-z0-9]{16}`)
+	if at := start.FindStringIndex(text); at != nil {
+		return cutInvite(text[at[0]:], prefix, errWrongPrefix)
+	}
+
+	// The text may be an invite whose beginning is broken up, or prose such as "pinfold 1.0 is out".
+	raw, err := cutInvite(text, prefix, errWrongPrefix)
+	if err != nil && !errors.Is(err, ErrInviteIncomplete) {
+		return nil, errWrongPrefix
+	}
+	return raw, err
+}
+
+// cutInvite returns the body of the invite with which a text begins.
+func cutInvite(text, prefix string, errWrongPrefix error) ([]byte, error) {
+	rest, ok := strings.CutPrefix(cleanInvite(text), prefix)
+	switch {
+	case !ok:
+		return nil, errWrongPrefix
+	case rest == "":
+		return nil, ErrInviteIncomplete
+	case rest[0] != inviteVersion && rest[0] >= '0' && rest[0] <= '9':
+		return nil, fmt.Errorf("%w (version %c)", ErrNewerInvite, rest[0])
+	case rest[0] != inviteVersion:
+		return nil, errWrongPrefix
+	}
+	return unframeInvite(rest[1:])
 }
 
 func cleanInvite(text string) string {
@@ -211,10 +224,8 @@ func unframeInvite(digits string) ([]byte, error) {
 	if len(digits) < want {
 		return nil, fmt.Errorf("%w (it has %d of %d characters)", ErrInviteIncomplete, len(digits), want)
 	}
-	if len(digits) > want {
-		return nil, fmt.Errorf("%w: it is %d characters too long. Did you paste something else after it?", ErrInviteTypo, len(digits)-want)
-	}
 
+	digits = digits[:want] // the rest is other text; an extra character inside spoils the checksum
 	raw, err := code.DecodeString(digits)
 
 	// The decoder ignores the unused bits of the last digit, so compare the spelling, too.

@@ -44,6 +44,10 @@ func TestInviteChangedByChatPrograms(t *testing.T) {
 		"in curly quotes":   "“" + text + "”",
 		"zero-width spaces": text[:40] + "\u200b" + text[40:80] + "\u00a0" + text[80:] + "\ufeff",
 		"a whole message":   "Hi! Install pinfold 1.0, and type:\n\npinfold web\n\nKeep this to yourself:\n\n" + text + "\n",
+		"a greeting":        text + " Grüße, Ann 🙂",
+		"wrapped in a mail": "Hi!\n> " + wrapped.String() + "\nsee you",
+		"broken early":      text[:10] + "\n" + text[10:],
+		"twice":             text + text,
 		"a full stop":       text + ".",
 	} {
 		got, err := identity.ParseInvite(s)
@@ -83,8 +87,10 @@ func TestInvalidInvites(t *testing.T) {
 		{"a typo in the body", typo(80), identity.ErrInviteTypo, "copy it again"},
 		{"a typo at the end", typo(len(text) - 3), identity.ErrInviteTypo, "copy it again"},
 		{"a character that cannot occur", text[:50] + "1" + text[51:], identity.ErrInviteTypo, "copy it again"},
-		{"twice", text + text, identity.ErrInviteTypo, "too long"},
-		{"words behind it", text + " see you", identity.ErrInviteTypo, "too long"},
+		{"a character too many", text[:50] + "a" + text[50:], identity.ErrInviteTypo, "copy it again"},
+		{"a typo, in a message", "Hi! " + typo(80) + " see you", identity.ErrInviteTypo, "copy it again"},
+		{"a character missing, in a message", text[:50] + text[51:] + " see you", identity.ErrInviteTypo, "copy it again"},
+		{"prose", "pinfold 1.0 is what we use", identity.ErrNotInvite, "pinfold1"},
 		{"a newer version", "pinfold2" + text[8:], identity.ErrNewer, "newer version"},
 		{"a much newer version", "pinfold8" + text[8:], identity.ErrNewerInvite, "version 8"},
 		{"the program's name", "pinfold join", identity.ErrNotInvite, "not an invite"},

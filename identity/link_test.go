@@ -44,7 +44,7 @@ func TestLinkInvite(t *testing.T) {
 	c := identitytest.New(t, 2)
 	want := identity.LinkInvite{Cluster: c.Founding.ID(), Name: "north", Key: c.Keys[1], Peers: testInvite(t).Peers}
 	text := want.String()
-	got, err := identity.ParseLinkInvite("> " + strings.ToUpper(text[:90]) + "\n> " + text[90:])
+	got, err := identity.ParseLinkInvite("Hi!\n> " + strings.ToUpper(text[:90]) + "\n> " + text[90:] + "\nsee you")
 	if err != nil {
 		t.Fatal(err)
 	}
