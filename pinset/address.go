@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"unicode"
 
 	"github.com/ipfs/go-cid"
 )
@@ -28,13 +29,20 @@ func (a Address) String() string {
 // to a name. But the query of an HTTP address is dropped, because it can contain a key.
 // ParseAddress contacts no host. Its errors have KindInvalid.
 func ParseAddress(text string) (Address, error) {
-	at, name, isURL := withoutHost(strings.TrimSpace(text))
+	return ParseExactAddress(strings.TrimSpace(text))
+}
+
+// ParseExactAddress is like ParseAddress, but keeps spaces at the end of a file name.
+func ParseExactAddress(text string) (Address, error) {
+	at, name, isURL := withoutHost(strings.TrimLeftFunc(text, unicode.IsSpace))
 	if strings.HasPrefix(at, "/ipns/") {
 		return Address{}, Invalid("%s is an IPNS address. It can lead to other content tomorrow, so pinfold cannot keep it as one item", text).WithCause(ErrIPNSAddress)
 	}
 
-	at = strings.TrimPrefix(strings.TrimLeft(at, "/"), "ipfs/")
-	first, below, _ := strings.Cut(at, "/")
+	first, below, _ := strings.Cut(strings.TrimLeft(at, "/"), "/")
+	if first == "ipfs" || first == "ipld" {
+		first, below, _ = strings.Cut(below, "/")
+	}
 	root, err := cid.Decode(first)
 	if err != nil {
 		return Address{}, Invalid("%q is not an address on IPFS", text).
@@ -51,6 +59,28 @@ func ParseAddress(text string) (Address, error) {
 	return a, nil
 }
 
+// ParseRoot reads an address that has no path, and returns its CID.
+func ParseRoot(text string) (cid.Cid, error) {
+	a, err := ParseExactAddress(text)
+	if a.Path != "" {
+		return cid.Undef, Invalid("%q has a path: want only a CID", text)
+	}
+	return a.Root, err
+}
+
+// ContentPath turns a URL such as ipfs://CID or ipns://NAME into /ipfs/CID or /ipns/NAME, with its path.
+// It returns other texts as they are, so it suits callers that also take names or files.
+func ContentPath(text string) string {
+	at, _, _ := withoutHost(text)
+	namespace, _, _ := strings.Cut(strings.TrimPrefix(at, "/"), "/")
+	if strings.HasPrefix(text, "/") || !isNamespace(namespace) {
+		return text
+	}
+	return at
+}
+
+func isNamespace(word string) bool { return word == "ipfs" || word == "ipns" || word == "ipld" }
+
 // withoutHost turns a URL into a path that begins with /ipfs/ or /ipns/, and returns the file name in
 // its query. It returns other texts as they are.
 func withoutHost(text string) (at, name string, isURL bool) {
@@ -62,7 +92,7 @@ func withoutHost(text string) (at, name string, isURL bool) {
 	plain, query, _ := strings.Cut(rest, "?")
 	query, _, _ = strings.Cut(query, "#")
 	values, _ := url.ParseQuery(query) // it skips the pairs that it cannot read
-	if scheme != "ipfs" {
+	if !isNamespace(scheme) {
 		rest = plain
 	}
 
@@ -73,10 +103,10 @@ func withoutHost(text string) (at, name string, isURL bool) {
 	switch {
 	case scheme == "ipfs" && host == "ipfs": // a common mistake in the metadata of NFTs
 		at = "/ipfs" + at
-	case scheme == "ipfs" || scheme == "ipns":
+	case isNamespace(scheme):
 		at = "/" + scheme + "/" + host + at
 	case strings.HasPrefix(at, "/ipfs/") && !isCID(label):
-	case namespace == "ipfs" || namespace == "ipns":
+	case namespace == "ipfs" && isCID(label) || namespace == "ipns":
 		at = "/" + namespace + "/" + label + at
 	}
 
@@ -87,8 +117,12 @@ func withoutHost(text string) (at, name string, isURL bool) {
 	return at, values.Get("filename"), true
 }
 
-// cutScheme splits a URL at "://". It also accepts an address at a gateway that lacks "https://".
+// cutScheme splits a URL at "://". It also accepts ipfs:CID, and an address at a gateway that lacks "https://".
 func cutScheme(text string) (scheme, rest string, isURL bool) {
+	if scheme, rest, ok := strings.Cut(text, ":"); ok && isNamespace(strings.ToLower(scheme)) {
+		return strings.ToLower(scheme), strings.TrimPrefix(rest, "//"), true
+	}
+
 	first, below, _ := strings.Cut(text, "/")
 	scheme, hasScheme := strings.CutSuffix(first, ":")
 	isRelative := first == "" && strings.Contains(below, ".") && strings.Index(below, "/ipfs/") > 0

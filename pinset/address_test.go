@@ -52,3 +52,22 @@ func TestParseAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestContentPathChangesOnlyURLsOfIPFS(t *testing.T) {
+	for text, want := range map[string]string{
+		"ipfs://bafkqaaa/a b ":             "/ipfs/bafkqaaa/a b ",
+		"IPFS:bafkqaaa":                    "/ipfs/bafkqaaa",
+		"ipld://bafkqaaa/a":                "/ipld/bafkqaaa/a",
+		"ipns://docs.ipfs.tech/a":          "/ipns/docs.ipfs.tech/a",
+		"https://ipfs.io/ipns/a.org?key=1": "/ipns/a.org",
+		"https://bafkqaaa.ipfs.dweb.link":  "/ipfs/bafkqaaa",
+		"docs.ipfs.tech":                   "docs.ipfs.tech",
+		"https://example.org/a":            "https://example.org/a",
+		"//a.b/ipfs/file":                  "//a.b/ipfs/file",
+		"bafkqaaa":                         "bafkqaaa",
+	} {
+		if got := ContentPath(text); got != want {
+			t.Errorf("ContentPath(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
