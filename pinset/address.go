@@ -106,8 +106,10 @@ func withoutHost(text string) (at, name string, isURL bool) {
 	case isNamespace(scheme):
 		at = "/" + scheme + "/" + host + at
 	case strings.HasPrefix(at, "/ipfs/") && !isCID(label):
-	case namespace == "ipfs" && isCID(label) || namespace == "ipns":
-		at = "/" + namespace + "/" + label + at
+	case namespace == "ipfs" && isCID(label):
+		at = "/ipfs/" + label + at
+	case namespace == "ipns":
+		at = "/ipns/" + strings.NewReplacer("--", "-", "-", ".").Replace(label) + at // as gateways encode a domain
 	}
 
 	// Directly after the CID, ? and # cannot belong to a name.

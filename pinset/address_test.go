@@ -61,6 +61,7 @@ func TestContentPathChangesOnlyURLsOfIPFS(t *testing.T) {
 		"ipns://docs.ipfs.tech/a":          "/ipns/docs.ipfs.tech/a",
 		"https://ipfs.io/ipns/a.org?key=1": "/ipns/a.org",
 		"https://bafkqaaa.ipfs.dweb.link":  "/ipfs/bafkqaaa",
+		"https://a--b-org.ipns.dweb.link":  "/ipns/a-b.org",
 		"docs.ipfs.tech":                   "docs.ipfs.tech",
 		"https://example.org/a":            "https://example.org/a",
 		"//a.b/ipfs/file":                  "//a.b/ipfs/file",
