@@ -9,8 +9,10 @@ import (
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/takeover"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // CodeOwnPins is the code of the finding that offers to follow the pins of the user's Kubo.
@@ -64,5 +66,15 @@ func (o *ownPins) health() []health.Finding {
 		return nil
 	}
 
-	return []health.Finding{kindOwnPins.Found(health.Args{"pins": english.Plural(int(n), "pin", "")})}
+	return []health.Finding{ownPinsFinding(int(n))}
+}
+
+// ownPinsFinding advises an import if ipfs-cluster may have made the pins. Following the node would
+// lose their names and options.
+func ownPinsFinding(pins int) health.Finding {
+	f := kindOwnPins.Found(health.Args{"pins": english.Plural(pins, "pin", "")})
+	if takeover.HasOldPeer() {
+		f.Todo = pinset.Advise("to move from ipfs-cluster, see docs/guide/move-from-ipfs-cluster.md. Once all members have joined: %s", pinset.DoStateImport.With("FILE"))
+	}
+	return f
 }

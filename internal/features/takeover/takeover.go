@@ -126,13 +126,16 @@ func OldDir() string {
 	return filepath.Join(home, ".ipfs-cluster")
 }
 
+// HasOldPeer reports whether ipfs-cluster was set up in OldDir.
+func HasOldPeer() bool {
+	_, err := os.Stat(filepath.Join(OldDir(), "identity.json"))
+	return err == nil
+}
+
 // Health reminds the user of the pins of an ipfs-cluster on this computer.
 func (t Taker) Health() []health.Finding {
 	n := t.Tracker.UnnamedPins()
-	if n == 0 {
-		return nil
-	}
-	if _, err := os.Stat(filepath.Join(OldDir(), "identity.json")); err != nil {
+	if n == 0 || !HasOldPeer() {
 		return nil
 	}
 	return []health.Finding{kindOldClusterPins.Found(health.Args{"number": n})}
