@@ -60,9 +60,9 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 		return nil
 	}
 
-	notes := plain{W: c.App.ErrWriter}
+	notes := c.App.ErrWriter
 	if c.Bool("quiet") || c.Bool("quieter") || c.Bool("json") {
-		notes.W = io.Discard
+		notes = io.Discard
 	}
 	fmt.Fprintln(notes, "Waiting for the copies. After Ctrl-C, the members still make them.")
 
@@ -88,7 +88,7 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid, end time.Time, notes io.Writer) (pinset.Summary, error) {
 	progress := io.Discard
 	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
-		progress = c.App.ErrWriter
+		progress = raw(c.App.ErrWriter)
 	}
 	defer fmt.Fprint(progress, "\r\033[K") // clears the line
 

@@ -23,7 +23,7 @@ func joinFromEnvironment(c *cli.Context, options daemon.Options) error {
 	if invite == "" {
 		return nil
 	}
-	options.Event = func(text string) { fmt.Fprintln(plain{W: c.App.ErrWriter}, text) }
+	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
 	return daemon.JoinOnce(c.Context, options, invite)
 }
 

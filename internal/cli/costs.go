@@ -79,7 +79,7 @@ func onlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver
 // printCosts says what a change of the steward costs. It refuses nothing, because such a change
 // may be urgent.
 func printCosts(c *cli.Context, running *client.Client, plan members.Outcome) {
-	out := plain{W: c.App.ErrWriter}
+	out := c.App.ErrWriter
 	printNotes(out, plan.Costs)
 	if only, _, _ := onlyCopies(c, running, plan.Leaving); only != "" {
 		printNotes(out, []string{only})

@@ -225,7 +225,7 @@ func askAboutEarlier(c *cli.Context, running *client.Client, r *follow.SourceReq
 		return "", nil
 	}
 
-	out := plain{W: c.App.ErrWriter}
+	out := c.App.ErrWriter
 	fmt.Fprintf(out, "your earlier computer has followed %q\n%s\n", sources[i].Name, earlierOptions(e))
 	fmt.Fprintf(out, "%s gets the files that it lacks, and no file is overwritten\n", oneLine(r.Source))
 	if e.Doubt != "" {

@@ -58,7 +58,7 @@ func (w sentenceWriter) Write(line []byte) (int, error) {
 		text = wrap(text, len(layout)+2)
 	}
 
-	_, err := fmt.Fprintf(plain{W: w.out}, "%s  %s\n", time.Now().Format(layout), text)
+	_, err := fmt.Fprintf(w.out, "%s  %s\n", time.Now().Format(layout), text)
 	return len(line), err
 }
 

@@ -24,7 +24,7 @@ func printJSON(c *cli.Context, v any) error {
 	if err != nil {
 		return err
 	}
-	_, err = raw(c.App.Writer).Write(append(text, '\n'))
+	_, err = fmt.Fprintln(raw(c.App.Writer), escapeBidi(string(text)))
 	return err
 }
 
@@ -108,7 +108,7 @@ func textAsker(c *cli.Context) func(question, suggestion string) string {
 		if c.Context.Err() != nil {
 			return suggestion
 		}
-		fmt.Fprintf(plain{W: c.App.ErrWriter}, "%s [%s]: ", question, suggestion)
+		fmt.Fprintf(c.App.ErrWriter, "%s [%s]: ", question, suggestion)
 		text, _ := readAnswer(c)
 		return cmp.Or(text, suggestion)
 	}
@@ -131,7 +131,7 @@ func readAnswer(c *cli.Context) (string, bool) {
 
 func newProgressBar(c *cli.Context, what string, total int64, visible bool) *progressbar.ProgressBar {
 	return progressbar.NewOptions64(total, progressbar.OptionSetDescription(what), progressbar.OptionSetVisibility(visible),
-		progressbar.OptionSetWriter(c.App.ErrWriter), progressbar.OptionShowBytes(true), progressbar.OptionClearOnFinish(),
+		progressbar.OptionSetWriter(raw(c.App.ErrWriter)), progressbar.OptionShowBytes(true), progressbar.OptionClearOnFinish(),
 		progressbar.OptionSetRenderBlankState(true), progressbar.OptionThrottle(100*time.Millisecond))
 }
 

@@ -38,14 +38,16 @@ func TestSocketOfAKilledDaemonIsIgnored(t *testing.T) {
 // TestControlCharactersAreReplaced checks that names from other members cannot control
 // the terminal, and that data is printed unchanged.
 func TestControlCharactersAreReplaced(t *testing.T) {
-	const name = "a\x1b[31m"
-	for args, want := range map[string]string{"x": "a�[31m\n" + name, "--json x": name + "\n" + name} {
+	const name = "a\x1b[31m\u202e"
+	const want = `a�[31m\u202e a�[31m\u202e ` + name + `"a\u001b[31m\u202e"` + "\n"
+	for _, args := range []string{"x", "--json x"} {
 		var out bytes.Buffer
 		a := app(Streams{Out: &out, Err: &out})
 		a.Commands = section("", &cli.Command{Name: "x", Action: func(c *cli.Context) error {
-			fmt.Fprintln(c.App.Writer, name)
-			_, err := raw(c.App.Writer).Write([]byte(name))
-			return err
+			fmt.Fprint(c.App.Writer, name+" ")
+			fmt.Fprint(c.App.ErrWriter, name+" ")
+			fmt.Fprint(raw(c.App.Writer), name)
+			return printJSON(c, name)
 		}})
 		if err := a.Run(append([]string{"pinfold"}, strings.Fields(args)...)); err != nil || out.String() != want {
 			t.Errorf("%s: %q, %v; want %q", args, out.String(), err, want)

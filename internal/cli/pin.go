@@ -535,7 +535,7 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 		defer cancel()
 
 		watch.Go(func() {
-			defer fmt.Fprint(c.App.ErrWriter, "\r\033[K") // clears the line
+			defer fmt.Fprint(raw(c.App.ErrWriter), "\r\033[K") // clears the line
 			for tick := time.Tick(time.Second); ; {
 				select {
 				case <-tick:
@@ -543,7 +543,7 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 					return
 				}
 				if s, err := running.Status(ctx, id, false); err == nil {
-					fmt.Fprintf(c.App.ErrWriter, "\r%s\033[K", copyProgress(s))
+					fmt.Fprintf(raw(c.App.ErrWriter), "\r%s\033[K", oneLine(copyProgress(s)))
 				}
 			}
 		})

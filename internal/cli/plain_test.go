@@ -12,6 +12,8 @@ func TestPlainReplacesControlCharacters(t *testing.T) {
 		{"a\x1b[31mred", "a�[31mred", "a�[31mred"},
 		{"a\tb\r\x07\x7f\u009bc", "a\tb����c", "a�b����c"},
 		{"no UTF-8: \xff", "no UTF-8: \xff", "no UTF-8: �"},
+		{"a\u202egpj\u2067", `a\u202egpj\u2067`, `a\u202egpj\u2067`},
+		{"שלום سلام 👩\u200d👧", "שלום سلام 👩\u200d👧", "שלום سلام 👩\u200d👧"},
 		{"", "", ""},
 	} {
 		var out bytes.Buffer
@@ -20,6 +22,14 @@ func TestPlainReplacesControlCharacters(t *testing.T) {
 		}
 		if got := oneLine(tc.text); got != tc.line {
 			t.Errorf("%q in a line: %q, want %q", tc.text, got, tc.line)
+		}
+	}
+}
+
+func TestEscapedNamesCanBePasted(t *testing.T) {
+	for arg, want := range map[string]string{`a\u202egpj`: "a\u202egpj", `👩\u200d👧`: "👩\u200d👧", `C:\u2024`: `C:\u2024`} {
+		if got := unescapeArgs([]string{arg})[0]; got != want {
+			t.Errorf("%s is read as %q, want %q", arg, got, want)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func printReplacement(c *cli.Context, plan members.ReplacementPlan) {
 	if c.Bool("json") {
 		return
 	}
-	printList(plain{W: c.App.ErrWriter}, "With your yes:", plan.Effects)
+	printList(c.App.ErrWriter, "With your yes:", plan.Effects)
 	if plan.Loss != "" {
 		printProblem(c.App.ErrWriter, "warning", plan.Loss)
 	}

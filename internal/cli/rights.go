@@ -51,7 +51,7 @@ func changeRights(c *cli.Context, running *client.Client, change members.Change)
 		askAboutRevived(c, &change, plan.Revived)
 	}
 	if !c.Bool("json") {
-		printNotes(plain{W: c.App.ErrWriter}, plan.Costs)
+		printNotes(c.App.ErrWriter, plan.Costs)
 	}
 	if change.Action == members.Evict {
 		if err := confirmEviction(c, plan); err != nil {
@@ -176,10 +176,10 @@ func insist(c *cli.Context, question string) error {
 // askAboutGuests sets Change.Guests to the user's answer. It needs a terminal.
 func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Guest) {
 	for _, g := range guests {
-		fmt.Fprintf(plain{W: c.App.ErrWriter}, "%s came with %s's invite, and no admin has confirmed that.\n", g.Name, g.InvitedBy)
+		fmt.Fprintf(c.App.ErrWriter, "%s came with %s's invite, and no admin has confirmed that.\n", g.Name, g.InvitedBy)
 	}
 
-	fmt.Fprintln(plain{W: c.App.ErrWriter}, "If you do not keep a guest, its copies no longer count, and its share links end.")
+	fmt.Fprintln(c.App.ErrWriter, "If you do not keep a guest, its copies no longer count, and its share links end.")
 	question := "Keep " + guests[0].Name + " as a member?"
 	if len(guests) > 1 {
 		question = "Keep them all as members? If not, `pinfold peers confirm NAME` brings one back."
@@ -198,7 +198,7 @@ func askAboutRevived(c *cli.Context, change *members.Change, revived []string) {
 	if len(revived) == 0 || change.Revive {
 		return
 	}
-	printList(plain{W: c.App.ErrWriter}, "This member was an admin before. These of its changes would count again:", revived)
+	printList(c.App.ErrWriter, "This member was an admin before. These of its changes would count again:", revived)
 	change.Revive = agrees(c, "Go on?")
 }
 

@@ -84,7 +84,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		}
 	}
 
-	err := a.RunContext(ctx, reorderFlags(a, expandHome(runtime.GOOS, args)))
+	err := a.RunContext(ctx, reorderFlags(a, unescapeArgs(expandHome(runtime.GOOS, args))))
 	if err == nil {
 		return 0
 	}
@@ -114,7 +114,7 @@ func printError(a *cli.App, args []string, s Streams, err error) int {
 		problem := api.NewProblem(err, 0)
 		problem.Message = text
 		problem.Hint = layOut(a, pinset.TodoOf(err))
-		_ = json.NewEncoder(s.Err).Encode(problem) // there is no other place to report a failure
+		_ = json.NewEncoder(a.ErrWriter).Encode(problem) // there is no other place to report a failure
 		return pinset.KindOf(err).Info().Exit
 	}
 
@@ -183,7 +183,7 @@ func app(s Streams) *cli.App {
 			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), linkCommand()),
 			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand(), helpCommand()),
 		),
-		Reader: s.In, Writer: s.Out, ErrWriter: s.Err,
+		Reader: s.In, Writer: plain{W: s.Out}, ErrWriter: plain{W: s.Err},
 		EnableBashCompletion:   true,
 		UseShortOptionHandling: true, // allow users to write -Qr instead of -Q -r
 		// do not split values at commas, because a value can be a list of addresses
@@ -202,9 +202,7 @@ func section(title string, commands ...*cli.Command) []*cli.Command {
 	return commands
 }
 
-// prepare makes a command and its subcommands check the number of arguments, and replace
-// control characters in the output. Such characters can come from names that other
-// members have chosen.
+// prepare makes a command and its subcommands check the number of arguments.
 func prepare(cmd *cli.Command) {
 	cmd.OnUsageError = usageError
 	for _, f := range cmd.Flags {
@@ -227,9 +225,6 @@ func prepare(cmd *cli.Command) {
 		noteCluster(c)
 		if err := checkArguments(c); err != nil {
 			return err
-		}
-		if !c.Bool("json") {
-			c.App.Writer = plain{W: c.App.Writer}
 		}
 		return act(c)
 	}

@@ -98,7 +98,7 @@ func stateExport(c *cli.Context) error {
 		if c.Bool("car") {
 			return pinset.Invalid("state export --car cannot write to standard output").WithHint("pinfold state export --car pins.car")
 		}
-		return writeLines(lines, raw(c.App.Writer))
+		return writeLines(lines, exactOutput(c))
 	}
 
 	f, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)

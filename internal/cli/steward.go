@@ -211,7 +211,7 @@ func askAboutClaim(c *cli.Context, running *client.Client, change *members.Chang
 }
 
 func printPlanned(c *cli.Context, running *client.Client, plan members.Outcome) {
-	out := plain{W: c.App.ErrWriter}
+	out := c.App.ErrWriter
 	printList(out, "This would change:", plan.Changes)
 	printNotes(out, plan.Notes)
 	printCosts(c, running, plan)

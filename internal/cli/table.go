@@ -1,13 +1,11 @@
 package cli
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/dustin/go-humanize"
@@ -35,7 +33,7 @@ func tableTo(out io.Writer, titles ...string) *table {
 
 func (t *table) Row(cells ...string) {
 	for i, c := range cells {
-		cells[i] = strings.ReplaceAll(c, "\n", " ") // a cell must be a single line, but errors from libp2p can have several
+		cells[i] = strings.ReplaceAll(escapeBidi(c), "\n", " ") // a cell must be a single line, but errors from libp2p can have several
 	}
 	t.rows = append(t.rows, cells)
 }
@@ -164,42 +162,4 @@ func clock(t, now time.Time) string {
 // count returns text such as "1 pin" or "2 copies".
 func count[N int | uint64](n N, noun string) string {
 	return fmt.Sprintf("%d %s", n, english.PluralWord(int(n), noun, ""))
-}
-
-// plain replaces control characters, so that names cannot control the user's terminal.
-type plain struct{ W io.Writer }
-
-func (p plain) Write(text []byte) (int, error) {
-	if !bytes.ContainsFunc(text, isUnsafe) {
-		return p.W.Write(text)
-	}
-	safe := bytes.Map(func(r rune) rune {
-		if isUnsafe(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text)
-	if _, err := p.W.Write(safe); err != nil {
-		return 0, err
-	}
-	return len(text), nil
-}
-
-func isUnsafe(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }
-
-// raw returns a version of w that does not replace control characters.
-func raw(w io.Writer) io.Writer {
-	if p, plain := w.(plain); plain {
-		return p.W
-	}
-	return w
-}
-
-func oneLine(name string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, name)
 }

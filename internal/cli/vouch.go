@@ -44,7 +44,7 @@ func vouch(c *cli.Context, running *client.Client) error {
 		lines = append(lines, fmt.Sprintf("%s, let in by %s %s: %s", n.Name, n.ConfirmedBy, ago(n.Since), n.ID))
 	}
 
-	printList(plain{W: c.App.ErrWriter}, "New members:", lines)
+	printList(c.App.ErrWriter, "New members:", lines)
 	if err := insist(c, "This computer will delete its copies of data that has moved to them. Do you know who runs each of these computers?"); err != nil {
 		return err
 	}
