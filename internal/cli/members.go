@@ -88,7 +88,12 @@ func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) err
 		t.Row(append(cells, memberNote(p, names, offline, wide))...)
 	}
 
-	t.Flush()
+	if wide && onTerminal(out) { // a script gets one line for each member
+		t.FlushInParts(max(width, terminalWidth(out)))
+	} else {
+		t.Flush()
+	}
+
 	used := uint64(0)
 	for _, n := range usedByNode {
 		used += n

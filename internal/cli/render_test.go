@@ -296,3 +296,18 @@ func TestItemWithARuleIsNamedOnce(t *testing.T) {
 		t.Errorf("name = %q, want h5", got)
 	}
 }
+
+func TestTableInPartsFitsAndLosesNothing(t *testing.T) {
+	var out bytes.Buffer
+	id := strings.Repeat("x", 52)
+	table := tableTo(&out, "NAME", "STATE", "REGION", "PEER ID", "VERSION", "NOTE")
+	table.Row("bob", "offline since 2027-01-30", "", id, "1.0.0", strings.Repeat("word ", 30)+"end")
+	table.FlushInParts(width)
+
+	contains(t, "table", out.String(), "bob   offline since 2027-01-30\n\n", "bob   "+id+"  1.0.0\n", "bob   word", "end\n")
+	for line := range strings.SplitSeq(out.String(), "\n") {
+		if len(line) > width {
+			t.Errorf("%d columns, want at most %d: %s", len(line), width, line)
+		}
+	}
+}

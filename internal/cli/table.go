@@ -97,6 +97,34 @@ func (t *table) Flush() {
 	fmt.Fprint(t.out, b.String())
 }
 
+// FlushInParts prints a wide table as several that fit a terminal. Each repeats the first column.
+func (t *table) FlushInParts(limit int) {
+	widths, last := t.widths()
+	for from := 1; from <= last; {
+		to := from
+		used := widths[0]
+		for ; to <= last; to++ {
+			if widths[to] == 0 {
+				continue
+			}
+			if used > widths[0] && used+2+widths[to] > limit {
+				break
+			}
+			used += 2 + widths[to]
+		}
+
+		part := table{out: t.out, titled: t.titled, Wide: used <= limit} // a column that is too wide by itself gets wrapped
+		for _, row := range t.rows {
+			part.Row(slices.Concat(row[:1], row[from:to])...)
+		}
+		if from > 1 {
+			fmt.Fprintln(t.out)
+		}
+		part.Flush()
+		from = to
+	}
+}
+
 // appendLast appends the last cell to a line of the given width, and wraps the cell if
 // necessary.
 func (t *table) appendLast(line string, used int, cell string) string {
