@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/spelling"
 )
 
@@ -45,6 +47,11 @@ func reorderFlags(a *cli.App, args []string) []string {
 		if len(path) == 0 || (findFlag(command.Flags, word) == nil && shared != nil && shared != cli.HelpFlag) { // each command has its own help
 			owner = a.Flags
 			into = &global
+		}
+
+		followsUnknownCommand := len(positional) > 0 && !runsAlone(command)
+		if followsUnknownCommand && (shared == nil || shared == cli.HelpFlag) { // the error is then about the command
+			into = &positional
 		}
 
 		hasState := len(rest) > 0 && waitState.MatchString(rest[0])
@@ -112,9 +119,27 @@ func similarFlag(flags []cli.Flag, word string) string {
 
 // otherNames maps commands of similar programs, and words that people try, to commands of pinfold.
 var otherNames = map[string]string{
-	"unpin": "pin rm", "rm": "pin rm", "remove": "pin rm", "delete": "pin rm", "undo": "pin restore", "list": "pin ls",
+	"unpin": "pin rm", "rm": "pin rm", "remove": "pin rm", "delete": "pin rm", "undo": "pin restore", "restore": "pin restore", "list": "pin ls",
 	"members": "peers", "nodes": "peers", "start": "up", "run": "up", "daemon": "up", "stop": "down", "upload": "add", "download": "get",
 	"evict": "peers evict", "role": "peers role", "confirm": "peers confirm", "replace": "peers replace", "undrain": "drain --stop",
+}
+
+// retyped returns a command with the arguments that the user has given to one of its otherNames. If it
+// lacks one of the flags, the result asks for its help instead.
+func retyped(a *cli.App, name string, args []string) string {
+	command := &cli.Command{Subcommands: a.Commands}
+	for word := range strings.FieldsSeq(name) {
+		command = cmp.Or(findCommand(command.Subcommands, word), command)
+	}
+
+	line := name
+	for _, arg := range args {
+		if len(arg) > 1 && arg[0] == '-' && findFlag(command.Flags, arg) == nil {
+			return name + " --help"
+		}
+		line += " " + shell.Word(arg)
+	}
+	return line
 }
 
 func similarCommand(commands []*cli.Command, given string) string {

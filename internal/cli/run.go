@@ -278,14 +278,14 @@ func commandMissing(c *cli.Context) error {
 		return cli.ShowSubcommandHelp(c)
 	}
 
+	noteCluster(c)
 	given := c.Args().First()
 	parent := c.Command.HelpName
 	e := pinset.Invalid("unknown command %q", strings.TrimPrefix(parent+" "+given, "pinfold "))
-	near := similarCommand(c.Command.Subcommands, given)
-	if other, ok := strings.CutPrefix("pinfold "+otherNames[given], parent+" "); ok && other != "" {
-		near = other
+	if other := otherNames[given]; other != "" && strings.HasPrefix("pinfold "+other, parent+" ") {
+		return e.WithHint("%s %s", c.App.HelpName, retyped(c.App, other, c.Args().Tail()))
 	}
-	if near != "" {
+	if near := similarCommand(c.Command.Subcommands, given); near != "" {
 		return e.WithHint("%s %s", parent, near)
 	}
 	if parent == c.App.HelpName {

@@ -157,7 +157,9 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"pin remove CID", 2, []string{`unknown command "pin remove"`, "hint: pinfold pin rm"}},
 		{"undrain", 2, []string{"hint: pinfold drain --stop"}}, // the most similar command does the opposite
 		{"unpin CID", 2, []string{`unknown command "unpin"`, "hint: pinfold pin rm"}},
-		{"rm CID", 2, []string{"hint: pinfold pin rm"}},
+		{"rm a;b --force --dir NONE", 2, []string{`hint: pinfold --dir NONE pin rm "a;b" --force`}},
+		{"rm -rf photos", 2, []string{"hint: pinfold pin rm --help"}},
+		{"restore --since 1h photos", 2, []string{"hint: pinfold pin restore --since 1h photos"}},
 		{"peers evcit bob", 2, []string{`unknown command "peers evcit"`, "hint: pinfold peers evict"}},
 		{"--dir NONE status -- explain", 7, []string{"pinfold --dir NONE up"}},
 		{"members", 2, []string{"hint: pinfold peers"}},
