@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -46,7 +44,10 @@ func joinCommand() *cli.Command {
 
 			invite := c.Args().First()
 			if invite == "" || invite == "-" {
-				if invite, err = readInvite(c, func(text string) error { _, err := identity.ParseInvite(text); return err }); err != nil {
+				if err := checkJoin(c, options); err != nil {
+					return err
+				}
+				if invite, err = readInvite(c, identity.ParseInvite); err != nil {
 					return err
 				}
 			}
@@ -81,27 +82,19 @@ func joinOptions(c *cli.Context) (daemon.Options, error) {
 	return options, cfg.Validate()
 }
 
-// readInvite reads an invite from standard input. Chat programs can break it into several
-// lines, so readInvite continues until parse no longer returns ErrInviteIncomplete.
-func readInvite(c *cli.Context, parse func(text string) error) (string, error) {
-	if onTerminal(c.App.Reader) {
-		fmt.Fprintln(c.App.ErrWriter, "Paste the invite and press Enter:")
+// checkJoin returns the errors that no invite would change.
+func checkJoin(c *cli.Context, options daemon.Options) error {
+	switch {
+	case c.String("api") != "":
+		running, err := connect(c)
+		if err == nil {
+			_, err = running.Self(c.Context)
+		}
+		return err
+	case c.Bool("again") && len(options.Dir.LocalClusters()) == 0:
+		return pinset.NotFound("this computer is in no cluster").WithHint("to join one, leave out --again")
 	}
-	text := ""
-	in := bufio.NewReader(c.App.Reader)
-	for {
-		line, err := in.ReadString('\n')
-		text += line
-		if bad := parse(text); bad == nil || strings.TrimSpace(text) != "" && !errors.Is(bad, identity.ErrInviteIncomplete) {
-			return text, nil
-		}
-		if err == io.EOF {
-			return text, nil
-		}
-		if err != nil {
-			return "", pinset.Wrap(pinset.KindInvalid, err, "read the invite")
-		}
-	}
+	return daemon.CheckJoin(c.Context, options, listening(options.Dir.Socket()))
 }
 
 func join(c *cli.Context, options daemon.Options, invite string) error {

@@ -83,17 +83,19 @@ func linkInvite(c *cli.Context, running *client.Client) error {
 }
 
 func linkJoin(c *cli.Context) error {
-	text := c.Args().First()
-	if text == "" || text == "-" {
-		var err error
-		if text, err = readInvite(c, func(text string) error { _, err := identity.ParseLinkInvite(text); return err }); err != nil {
-			return err
-		}
-	}
-
 	options, err := daemonOptions(c)
 	if err != nil {
 		return err
+	}
+
+	text := c.Args().First()
+	if text == "" || text == "-" {
+		if err := daemon.CheckJoinLink(options); err != nil {
+			return err
+		}
+		if text, err = readInvite(c, identity.ParseLinkInvite); err != nil {
+			return err
+		}
 	}
 
 	used, err := daemon.JoinLink(c.Context, options, text)

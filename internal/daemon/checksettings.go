@@ -3,6 +3,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -93,6 +94,29 @@ func (o Options) checkGive(ctx context.Context, before uint64, next config.Confi
 		return nil // lending less always helps the other clusters
 	}
 	return o.sharedDisk(ctx, next).check(give)
+}
+
+// checkGiveFlag refuses a --give that exceeds the disk before the user answers any questions. It
+// passes what depends on the answers, so checkGive must follow.
+func (o Options) checkGiveFlag(ctx context.Context, cfg config.Config) error {
+	if o.Flags["give"] == "" || o.Node != nil {
+		return nil
+	}
+	if before, _ := o.Dir.SavedConfig(); before.Give == cfg.Give { // as in checkChange
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if cfg.IPFS.Node == "auto" {
+		mayChooseKubo := o.Ask != nil
+		o.Ask = func(string) bool { return mayChooseKubo }
+		o.Log = slog.New(slog.DiscardHandler) // the real choice comes later
+		o.chooseNode(ctx, &cfg)
+	}
+
+	_, repo := o.measure(ctx, o.Dir, cfg)
+	return checkLent(cfg.Give.Bytes, repo)
 }
 
 func checkPath(key, path string) error {

@@ -53,6 +53,12 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 		return cfg, err
 	}
 
+	if o.AskText != nil {
+		if err := o.checkGiveFlag(ctx, cfg); err != nil {
+			return cfg, err
+		}
+	}
+
 	asked := map[string]string{}
 	maps.Copy(asked, o.Flags)
 	if name := o.askName(cfg); name != cfg.Name {

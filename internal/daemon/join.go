@@ -45,6 +45,28 @@ func Join(ctx context.Context, o Options, invite string) (api.Joined, error) {
 	return joined, err
 }
 
+// CheckJoin returns an error if this computer cannot join with these options, whatever the invite is.
+func CheckJoin(ctx context.Context, o Options, isRunning bool) error {
+	cfg, err := o.Dir.LoadConfig(o.Flags)
+	if err != nil {
+		return err
+	}
+	if isRunning || len(o.Dir.LocalClusters()) > 0 {
+		return o.checkGiveFlag(ctx, cfg)
+	}
+
+	lock, err := o.lock()
+	if err != nil {
+		return err
+	}
+	defer lock.Unlock()
+
+	if err := o.checkGiveFlag(ctx, cfg); err != nil {
+		return errors.Join(err, disk.WriteFile(o.Dir.JoinFailedFile(), nil)) // as in joinStopped
+	}
+	return nil
+}
+
 // joinStopped joins with the peer in o.Dir, and with no other.
 func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, error) {
 	lock, err := o.lock()

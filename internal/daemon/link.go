@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -194,6 +193,24 @@ func (n *ipfsNode) clustersBelow(ctx context.Context, passed []string) []pinset.
 	return []pinset.TreeCluster{{Cluster: string(n.link.invite.Cluster), Name: n.link.invite.Name, Error: reason}}
 }
 
+// CheckJoinLink returns an error if JoinLink would fail with any invite.
+func CheckJoinLink(o Options) error {
+	lock, err := o.lock()
+	if err != nil {
+		return err
+	}
+	defer lock.Unlock()
+	return o.checkMayLink()
+}
+
+func (o Options) checkMayLink() error {
+	isolated, err := o.isIsolated()
+	if err == nil && isolated {
+		return pinset.Isolated("use another cluster as its IPFS node")
+	}
+	return err
+}
+
 // JoinLink makes a stopped peer use another cluster as its IPFS node. The peer lends the
 // disk space in the flag "give" to its own cluster. Without this flag, it lends all the
 // space that it can use in the other cluster.
@@ -213,8 +230,8 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 	if err != nil {
 		return link.UsedCluster{}, err
 	}
-	if isolated, err := o.isIsolated(); err != nil || isolated {
-		return link.UsedCluster{}, cmp.Or(err, pinset.Isolated("use another cluster as its IPFS node"))
+	if err := o.checkMayLink(); err != nil {
+		return link.UsedCluster{}, err
 	}
 
 	used, err := o.tryLink(ctx, invite, own)
