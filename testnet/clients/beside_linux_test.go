@@ -44,6 +44,12 @@ func TestSameAnswersAsIPFSCluster(t *testing.T) {
 	} {
 		both.do("pin again with "+query, func(s *side) any { return s.pin("/pins/" + s.cids["full0"] + "?" + query) })
 	}
+	both.do("add to pin again", func(s *side) any { return s.add("again", 2, "--allocations", s.ids[1]+","+s.ids[2]) })
+	both.do("a new name leaves a pin where it is", func(s *side) any { return s.holders("again", "name=new&replication=2") })
+	both.do("more preferred members than copies", func(s *side) any {
+		return s.holders("again", "replication=2&user-allocations="+strings.Join(s.ids, ","))
+	})
+	both.do("a large limit", func(s *side) any { return s.ask("GET", s.pinning, "/pins?limit=5000").status })
 	both.do("pin a path", func(s *side) any { return s.pin("/pins/ipld/" + s.cids["full1"] + "?name=c") })
 	both.do("an unknown metric", func(s *side) any { return s.ask("GET", s.rest, "/monitor/metrics/none?_=1").body })
 	both.do("pin rm --wait", func(s *side) any {
@@ -195,6 +201,16 @@ func (s *side) pin(path string) any {
 	p := decodeAll[map[string]any](r)[0]
 	metadata, _ := p["metadata"].(map[string]any)
 	return []any{p["cid"], p["name"], p["mode"], p["replication_factor_min"], p["replication_factor_max"], p["expire_at"], metadata, p["tags"], p["split"]}
+}
+
+// holders pins a file again, and returns the numbers of the members that it is allocated to.
+func (s *side) holders(name, query string) (members []int) {
+	r := s.ask("POST", s.rest, "/pins/"+s.cids[name]+"?"+query)
+	for _, id := range decodeAll[struct{ Allocations []string }](r)[0].Allocations {
+		members = append(members, slices.Index(s.ids, id))
+	}
+	slices.Sort(members)
+	return members
 }
 
 // words returns the sorted statuses in the peer_map of each CID.

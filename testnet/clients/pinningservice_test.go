@@ -351,24 +351,26 @@ func TestPinFiltersAndErrors(t *testing.T) {
 
 	name := "name=" + url.QueryEscape("Ärger")
 	for query, want := range map[string]string{
-		"":                                     "b ÄrgerX ärger Ärger",
-		"status=queued,pinning":                "missing",
-		name:                                   "Ärger",
-		name + "&match=iexact":                 "ärger Ärger",
-		name + "&match=partial":                "ÄrgerX Ärger",
-		name + "&match=ipartial":               "ÄrgerX ärger Ärger",
-		"before=" + second.Results[1].Created:  "ärger Ärger",
-		"after=" + second.Results[1].Created:   "b",
-		anyStatus + "&cid=" + last.Pin.CID:     "missing",
-		anyStatus + `&meta={"app":"x"}`:        "missing",
-		anyStatus + `&meta={"app":"x","v":""}`: "",
+		"":                      "b ÄrgerX ärger Ärger",
+		"status=queued,pinning": "missing",
+		name:                    "Ärger",
+		name + "&limit=1001":    "Ärger",
+		anyStatus + "&cid=ipfs://" + last.Pin.CID: "missing",
+		name + "&match=iexact":                    "ärger Ärger",
+		name + "&match=partial":                   "ÄrgerX Ärger",
+		name + "&match=ipartial":                  "ÄrgerX ärger Ärger",
+		"before=" + second.Results[1].Created:     "ärger Ärger",
+		"after=" + second.Results[1].Created:      "b",
+		anyStatus + "&cid=" + last.Pin.CID:        "missing",
+		anyStatus + `&meta={"app":"x"}`:           "missing",
+		anyStatus + `&meta={"app":"x","v":""}`:    "",
 	} {
 		if got := a.names(query); got != want {
 			t.Errorf("%s: %q, want %q", query, got, want)
 		}
 	}
 
-	for _, query := range []string{"limit=0", "limit=1001", "status=done", "match=like", "cid=x", "before=today", "after=1", "meta=x", "colour=red"} {
+	for _, query := range []string{"limit=0", "limit=many", "status=done", "match=like", "cid=x", "before=today", "after=1", "meta=x", "colour=red"} {
 		filter, _, _ := strings.Cut(query, "=")
 		if got := a.do("GET /pins?"+query, "", 400).Error; !strings.Contains(got.Details, filter) {
 			t.Errorf("%s: error = %+v, want details that name the filter", query, got)

@@ -59,7 +59,7 @@ func (p params) addOptions() pinset.AddOptions {
 	}
 	if text := p.Get("version-of"); text != "" {
 		var err error
-		if o.VersionOf, err = cid.Decode(text); err != nil || o.From == "" || o.Name == "" {
+		if o.VersionOf, err = pinset.ParseRoot(text); err != nil || o.From == "" || o.Name == "" {
 			p.bad("version-of", "the CID of an item, and from and name as well")
 		}
 	}
@@ -110,6 +110,9 @@ func (s *Server) add(c *call) error {
 
 	template, err := c.withOptions(pinset.Pin{})
 	if err != nil {
+		return err
+	}
+	if template.Include, err = c.preferred(template, pinset.Pin{}); err != nil {
 		return err
 	}
 
@@ -201,7 +204,7 @@ func (s *Server) data(c *call) error {
 		c.params.bad("type", "the content type of an image, audio or video, such as image/png")
 	}
 
-	entry, err := cid.Decode(c.params.Get("entry"))
+	entry, err := pinset.ParseRoot(c.params.Get("entry"))
 	if err != nil && c.params.Get("entry") != "" {
 		c.params.bad("entry", "a CID")
 	}

@@ -107,7 +107,8 @@ func TestCSRFMatrix(t *testing.T) {
 				for _, ref := range referers {
 					for _, ua := range agents {
 						onlyAgent := o.header == "" && ref.header == ""
-						badAgent := onlyAgent && !ua.good
+						isProbe := method == "GET" && r.path == "/health" // gets only the status code
+						badAgent := onlyAgent && !ua.good && !isProbe
 						refused := !o.good || !ref.good || badAgent
 						if !refused {
 							continue // other tests cover requests that are allowed

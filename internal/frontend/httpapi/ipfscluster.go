@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"net/url"
 	"regexp"
 	"slices"
@@ -10,6 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -186,12 +191,48 @@ func (c *call) shown(p pinset.Pin) pinset.Pin {
 	return p
 }
 
-// address returns the address in the path of a request. Like ipfs-cluster, it also reads ipld/CID, and resolves ipns/NAME.
-func (c *call) address() (pinset.Address, error) {
-	if !strings.HasPrefix(c.arg, "ipns/") {
-		return parseAddress(strings.TrimPrefix(c.arg, "ipld/"))
+// preferred returns the chosen members of p, which replaces the pin current, if that is not zero. A client of ipfs-cluster
+// may name more members than copies. As there, the present holders win, and then the online members with the most free space.
+func (c *call) preferred(p, current pinset.Pin) ([]peer.ID, error) {
+	copies := p.Replication.Max
+	isNamed := c.params.Get("user-allocations") != ""
+	if isNamed {
+		copies = p.Replication.Or(c.daemon.Replication()).Max
 	}
-	path, err := c.daemon.ResolveName(c.ctx(), "/"+c.arg)
+	if !c.isForeign || copies <= 0 || len(p.Include) <= copies {
+		return p.Include, nil
+	}
+
+	rank := map[peer.ID]uint64{}
+	for _, m := range c.daemon.KnownPeers(c.ctx()) {
+		rank[m.ID] = 0
+		if (m.Self || m.Connected) && m.State == string(identity.Active) {
+			rank[m.ID] = m.Lent - min(m.Lent, m.Used)
+		}
+	}
+	for _, id := range p.Include {
+		if _, isMember := rank[id]; isNamed && !isMember {
+			return nil, pinset.Invalid("query parameter user-allocations: %s is not a member", id).WithHint("%s", pinset.DoPeers)
+		}
+	}
+	if current.CID.Defined() {
+		for _, id := range c.daemon.Allocate(current) {
+			rank[id] = math.MaxUint64
+		}
+	}
+
+	best := slices.Clone(p.Include)
+	slices.SortStableFunc(best, func(a, b peer.ID) int { return cmp.Compare(rank[b], rank[a]) })
+	return slices.Sorted(slices.Values(best[:copies])), nil
+}
+
+// address returns the address in the path of a request. Like ipfs-cluster, it resolves ipns/NAME.
+func (c *call) address() (pinset.Address, error) {
+	name := "/" + strings.TrimPrefix(pinset.ContentPath(c.arg), "/")
+	if !strings.HasPrefix(name, "/ipns/") {
+		return parseAddress(c.arg)
+	}
+	path, err := c.daemon.ResolveName(c.ctx(), name)
 	if pinset.KindOf(err) == pinset.KindNotFound { // a script would take 404 for a pin that is gone
 		return pinset.Address{}, pinset.Errorf(pinset.KindUnavailable, "%v", err)
 	}

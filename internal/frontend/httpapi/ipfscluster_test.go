@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/base64"
 	"io"
 	"net/http"
@@ -8,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/health"
@@ -82,6 +85,8 @@ func TestOnlyAValidTokenLiftsTheChecksOfHostAndAgent(t *testing.T) {
 		{"/id", []string{name, valid, "Origin: http://cluster0:9094"}, 403},
 		{"/id", []string{valid, "Sec-Fetch-Site: cross-site"}, 403},
 		{"/health", []string{name, wrong, "Accept: */*"}, 204},
+		{"/health", []string{browser, "Accept: */*"}, 204},
+		{"/health", []string{browser, "Sec-Fetch-Site: cross-site"}, 403},
 		{"/health", []string{name, "Origin: https://evil.example"}, 403},
 	} {
 		got, header, _ := ask(t, http.DefaultClient, "GET", s.tcp+tc.path, tc.header...)
@@ -144,6 +149,65 @@ func TestPathsOfIPFSClusterHaveRoutes(t *testing.T) {
 		r, ok := routes[path]
 		if !ok || slices.ContainsFunc(slices.Concat(plain[:]...), func(name string) bool { return !slices.Contains(r.query, name) }) {
 			t.Errorf("%s has no route, or one that lacks some of %q", path, plain)
+		}
+	}
+}
+
+func TestPinningAgainKeepsTheChosenMembers(t *testing.T) {
+	s := serve(t, Config{})
+	old := pinset.Pin{CID: testCID("x"), Name: "old", Include: []peer.ID{testPeer("bob")}}
+	s.pins[old.Key()] = old
+
+	code, _, _ := ask(t, http.DefaultClient, "POST", s.tcp+"/pins/"+old.CID.String()+"?name=new&user-allocations=", "Authorization: Bearer admin")
+	if got := s.pins[old.Key()].Include; code != 200 || !slices.Equal(got, old.Include) {
+		t.Errorf("status = %d and members = %v, want 200 and %v", code, got, old.Include)
+	}
+}
+
+// unequalMembers is a cluster in which the chosen members are the holders.
+type unequalMembers struct{ *fake }
+
+func (unequalMembers) Allocate(p pinset.Pin) []peer.ID { return p.Include }
+
+func (unequalMembers) KnownPeers(context.Context) []pinset.Peer {
+	return []pinset.Peer{
+		{ID: "away", State: "active", Lent: 9},
+		{ID: "draining", State: "draining", Lent: 9, Connected: true},
+		{ID: "full", State: "active", Lent: 9, Used: 10, Connected: true},
+		{ID: "small", State: "active", Lent: 1, Connected: true},
+		{ID: "vast", State: "active", Lent: 5, Self: true},
+	}
+}
+
+func TestMorePreferredMembersThanCopies(t *testing.T) {
+	type ids = []peer.ID
+	all := ids{"away", "draining", "full", "small", "vast"}
+	c := &call{isForeign: true, daemon: unequalMembers{}, r: httptest.NewRequest("POST", "/add", nil), params: params{query(t, "user-allocations=some")}}
+	for _, tc := range []struct {
+		name                 string
+		copies               int
+		named, holders, want ids
+	}{
+		{"free space decides", 1, all, nil, ids{"vast"}},
+		{"a holder stays", 2, all, ids{"full"}, ids{"full", "vast"}},
+		{"the default number of copies", 0, all, nil, ids{"away", "small", "vast"}},
+		{"everywhere", pinset.Everywhere, all, nil, all},
+		{"an unknown member is an error", 1, ids{"typo", "vast"}, nil, nil},
+	} {
+		p := pinset.Pin{Include: tc.named, Replication: pinset.Replication{Min: tc.copies, Max: tc.copies}}
+		got, err := c.preferred(p, pinset.Pin{CID: testCID("x"), Include: tc.holders})
+		if !slices.Equal(got, tc.want) || (err != nil) != (tc.want == nil) {
+			t.Errorf("%s: members = %#v (%v), want %#v", tc.name, got, err, tc.want)
+		}
+	}
+}
+
+func TestALimitThatIsTooLargeIsCut(t *testing.T) {
+	s := serve(t, Config{})
+	for _, limit := range []string{"1001", "99999999999999999999"} {
+		code, _, _ := ask(t, http.DefaultClient, "GET", s.tcp+"/items?limit="+limit, "Authorization: Bearer admin")
+		if code != 200 || s.itemQuery.Limit != 1000 {
+			t.Errorf("limit=%s: status = %d and limit = %d, want 200 and 1000", limit, code, s.itemQuery.Limit)
 		}
 	}
 }

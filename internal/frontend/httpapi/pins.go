@@ -60,8 +60,12 @@ func (s *Server) pin(c *call) error {
 			}
 		} else if c.isForeign && exists { // the client does not know these options, so it does not mean to clear them
 			old = pinset.Pin{Tags: current.Tags, Priority: current.Priority, Gateway: current.Gateway}
+			old.Include = current.Include // ipfs-cluster leaves a pin where it is
 		}
 		if p, err = c.withOptions(old); err != nil {
+			return p, err
+		}
+		if p.Include, err = c.preferred(p, current); err != nil {
 			return p, err
 		}
 
@@ -186,7 +190,7 @@ func (p params) change() (ch change) {
 	ch.separate, ch.lookup = p.flag("separate"), p.flag("lookup")
 	if v := p.Get("pin-update"); v != "" {
 		var err error
-		if ch.from, err = parseCID(v); err != nil {
+		if ch.from, err = pinset.ParseRoot(v); err != nil {
 			p.bad("pin-update", "the CID of an item")
 		}
 	}

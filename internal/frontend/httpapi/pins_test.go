@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -195,7 +194,7 @@ func TestQueueThroughTheClient(t *testing.T) {
 	if diff := cmp.Diff(own, got, same); err != nil || diff != "" {
 		t.Errorf("alice's: %v\n%s", err, diff)
 	}
-	if _, err := admin.Queue(t.Context(), 10_000+1); pinset.KindOf(err) != pinset.KindInvalid {
-		t.Errorf("limit %s: %v", fmt.Sprint(10_000+1), err)
+	if _, err := admin.Queue(t.Context(), 10_000+1); err != nil || most != 10_000 {
+		t.Errorf("limit = %d (%v), want it cut to 10000", most, err)
 	}
 }

@@ -81,6 +81,7 @@ func (p params) flagOr(name string, defaultValue bool) bool {
 	return on
 }
 
+// integer reads a whole number. It cuts a limit that is too large, because a list may always be shorter.
 func (p params) integer(name string, defaultValue, lowest, highest int) int {
 	v := p.Get(name)
 	if v == "" {
@@ -90,6 +91,8 @@ func (p params) integer(name string, defaultValue, lowest, highest int) int {
 	n, err := strconv.Atoi(v)
 	switch {
 	case err == nil && lowest <= n && n <= highest:
+	case name == "limit" && n >= highest: // after an overflow, n is the largest int
+		return highest
 	case highest == math.MaxInt32:
 		p.bad(name, fmt.Sprintf("a whole number of at least %d", lowest))
 	default:
@@ -150,7 +153,7 @@ func (p params) words(name string) []string {
 
 func (p params) cids(name string) (out []cid.Cid) {
 	for _, s := range p.words(name) {
-		c, err := parseCID(s)
+		c, err := pinset.ParseRoot(s)
 		if err != nil {
 			p.bad(name, "CIDs separated by commas; "+strconv.Quote(s)+" is not a CID")
 		}
@@ -159,26 +162,10 @@ func (p params) cids(name string) (out []cid.Cid) {
 	return out
 }
 
-// parseAddress is like pinset.ParseAddress, but keeps spaces at the end of a file name.
+// parseAddress reads the variable in the path of a request. Its errors name that variable.
 func parseAddress(s string) (pinset.Address, error) {
-	a, err := pinset.ParseAddress(s + "/")
-	if err != nil {
-		if !strings.Contains(s, "://") { // name only the part that is wrong
-			s, _, _ = strings.Cut(strings.TrimPrefix(s, "ipfs/"), "/")
-		}
-		_, cause := cid.Decode(s)
-		return a, pinset.Invalid("cid %q: %v", s, cause).WithHint("a CID looks like bafybei… or Qm…")
-	}
-	return a, nil
-}
-
-// parseCID reads an address that has no path.
-func parseCID(s string) (cid.Cid, error) {
-	a, err := parseAddress(s)
-	if err == nil && a.Path != "" {
-		return cid.Undef, pinset.Invalid("cid %q: want a CID without a path", s)
-	}
-	return a.Root, err
+	a, err := pinset.ParseExactAddress(s)
+	return a, pinset.Wrap(pinset.KindInvalid, err, "cid")
 }
 
 // waitGoal is the condition that must be met before the server responds to a pin request.
@@ -238,7 +225,7 @@ func (c *call) pinFilter() (q pinFilter) {
 	}
 
 	if text := p.Get("address"); text != "" {
-		at, err := parseAddress(text)
+		at, err := pinset.ParseExactAddress(text)
 		if err != nil || at.Path == "" {
 			p.bad("address", "an address with a path, such as CID/1.png")
 		}

@@ -310,9 +310,9 @@ func (s *Server) anonymous(guard httpserver.Rules, r *http.Request) (_ httpserve
 
 // cid returns the CID in the URL's path.
 func (c *call) cid() cid.Cid {
-	id, err := parseCID(c.arg)
+	id, err := pinset.ParseRoot(c.arg)
 	if err != nil {
-		c.params.fail(err)
+		c.params.fail(pinset.Wrap(pinset.KindInvalid, err, "cid"))
 	}
 	return id
 }

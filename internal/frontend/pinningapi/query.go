@@ -73,6 +73,9 @@ func parseRequest(body io.Reader) (r request, err error) {
 	}
 
 	r.CID = p.CID
+	if _, err := cid.Decode(r.CID); err != nil { // members read only a plain CID in the record
+		r.CID = r.cid.String()
+	}
 	r.Name = p.Name
 	r.Origins = bestAddresses(p.Origins, maxAddresses)
 	r.Meta = p.Meta
@@ -80,9 +83,9 @@ func parseRequest(body io.Reader) (r request, err error) {
 }
 
 func parseCID(text string) (cid.Cid, error) {
-	k, err := cid.Decode(text)
+	k, err := pinset.ParseRoot(text)
 	if err != nil {
-		return k, pinset.Invalid("cid %.100q: %w", text, err)
+		return k, pinset.Invalid("cid %.100q: want a CID without a path", text)
 	}
 	return k, nil
 }
@@ -144,9 +147,11 @@ func (q *query) set(key, value string) (err error) {
 	case "after":
 		q.after, err = parseTime(key, value)
 	case "limit":
-		if q.limit, err = strconv.Atoi(value); err != nil || q.limit < 1 || q.limit > maxLimit {
+		n, _ := strconv.Atoi(value) // 0 for a word, and the largest int after an overflow
+		if n < 1 {
 			return pinset.Invalid("limit %q: want a number from 1 to %d", value, maxLimit)
 		}
+		q.limit = min(n, maxLimit)
 	case "meta":
 		if err := json.Unmarshal([]byte(value), &q.meta); err != nil || q.meta == nil {
 			return pinset.Invalid(`meta %.100q: want a JSON object of strings, such as {"app":"photos"}`, value)

@@ -136,7 +136,7 @@ func (s *Service) find(ctx context.Context, owner, id string) (request, error) {
 
 // requestsFor returns an owner's requests for a CID, the newest first. It returns none if the text is no CID.
 func (s *Service) requestsFor(ctx context.Context, owner, text string) ([]request, error) {
-	k, err := cid.Decode(text)
+	k, err := pinset.ParseRoot(text)
 	if err != nil {
 		return nil, nil
 	}

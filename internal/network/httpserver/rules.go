@@ -56,12 +56,11 @@ func (g Rules) CheckHost(r *http.Request, authorise Authorise) error {
 		WithHint("send a valid token or password, or use the IP address of the computer, or localhost")
 }
 
-// IsProbe reports whether a request asks for /health under an unknown name, and names no foreign page. It may learn the
-// HTTP status even if Check refuses it, because a load balancer can know this machine under any name.
+// IsProbe reports whether a request asks for /health, and names no foreign page. It may learn the
+// HTTP status even if Check refuses it, because a monitor can use any host name, and call itself a browser.
 func (g Rules) IsProbe(r *http.Request) bool {
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
-	isOtherName := !g.Socket && !g.isOwnHost(r.Host)
-	return isRead && r.URL.Path == "/health" && isOtherName && g.checkOrigin(r, false) == nil
+	return isRead && r.URL.Path == "/health" && !g.Socket && g.checkOrigin(r, false) == nil
 }
 
 // checkOrigin refuses requests from foreign pages. With mustName, the request must also say where it is from.
