@@ -256,7 +256,7 @@ func (c *call) findProviders() error {
 	if c.number("num-providers", 1) < 1 {
 		return errors.New("number of providers must be greater than 0")
 	}
-	k, err := cid.Parse(c.args[0])
+	k, err := pinset.ParseRoot(c.args[0])
 	if err != nil {
 		return err
 	}

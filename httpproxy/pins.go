@@ -113,7 +113,7 @@ func (c *call) pinArgs(level waitLevel, report func(waitProgress) error) (m kubo
 func addressOf(arg, inside string) string {
 	_, path, _ := parsePath(arg) // the argument has been resolved
 	path = strings.TrimSuffix(path, "/"+strings.Trim(inside, "/"))
-	at, err := pinset.ParseAddress(path + "/")
+	at, err := pinset.ParseExactAddress(path)
 	if err != nil || at.Path == "" || len(at.String()) > pinset.MaxAddress {
 		return ""
 	}

@@ -58,7 +58,7 @@ func (c *call) chooseSource(query url.Values) error {
 		return nil // the question is about the node itself
 	}
 
-	args := slices.Concat(c.args, c.peekStdin())
+	args := slices.Concat(c.args, c.cmd.withPaths(c.peekStdin()))
 	for i, arg := range args {
 		if !strings.HasPrefix(arg, "/ipns/") {
 			continue

@@ -20,7 +20,7 @@ import (
 
 func (c *call) parse(pathArgs []string) error {
 	query := c.request.URL.Query()
-	c.args = append(pathArgs, query["arg"]...)
+	c.args = c.cmd.withPaths(append(pathArgs, query["arg"]...))
 	if err := c.chooseSource(query); err != nil || c.cmd.forwarded {
 		return err
 	}
@@ -49,12 +49,34 @@ func (c *call) parse(pathArgs []string) error {
 		if err != nil {
 			return err
 		}
-		c.args = append(c.args, more...)
+		c.args = append(c.args, c.cmd.withPaths(more)...)
 	}
 	if len(c.args) < len(c.cmd.args) {
 		return badRequest("argument %q is required", c.cmd.args[len(c.args)])
 	}
 	return nil
+}
+
+// withPaths replaces the URLs among a command's addresses, such as ipfs://CID, by paths.
+// So all checks see the path that the node will read.
+func (cmd *command) withPaths(args []string) []string {
+	for i, arg := range args {
+		if cmd.takesAddress(i) {
+			args[i] = pinset.ContentPath(arg)
+		}
+	}
+	return args
+}
+
+// takesAddress reports whether an argument, counted from 0, can be an address on IPFS.
+func (cmd *command) takesAddress(arg int) bool {
+	switch cmd.name {
+	case "files/stat", "files/cp":
+		return arg == 0
+	case "pin/add", "pin/rm", "pin/ls", "pin/update", "block/rm", "resolve", "name/resolve":
+		return true
+	}
+	return readsData(cmd.name)
 }
 
 const maxStdin = 4 << 20 // maximum size of the arguments in the request body, in bytes

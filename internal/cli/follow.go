@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
@@ -269,7 +268,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
 	case prefix == follow.KindNode:
 		r.Auth = secretOption(c, "auth", "PINFOLD_NODE_AUTH")
-	case strings.HasPrefix(r.Source, "/ipns/"), strings.HasPrefix(r.Source, "mfs:"), strings.HasPrefix(r.Source, "list:"), r.Source == "":
+	case isIPNS(r.Source), strings.HasPrefix(r.Source, "mfs:"), strings.HasPrefix(r.Source, "list:"), r.Source == "":
 	default:
 		if r.Source, err = filepath.Abs(r.Source); err != nil {
 			return r, err
@@ -277,7 +276,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	}
 
 	if c.IsSet("from") {
-		if r.From, err = cid.Decode(c.String("from")); err != nil {
+		if r.From, err = pinset.ParseRoot(c.String("from")); err != nil {
 			return r, pinset.Invalid("--from %q: want the CID of a version", c.String("from"))
 		}
 	}

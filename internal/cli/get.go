@@ -93,7 +93,7 @@ func get(c *cli.Context) error {
 
 // isForeign reports whether an IPFS path leads into data that no member has added itself.
 func isForeign(c *cli.Context, running *client.Client, path string) bool {
-	at, err := parseAddress(path)
+	at, err := pinset.ParseExactAddress(path)
 	if err != nil {
 		return true
 	}

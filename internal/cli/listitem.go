@@ -20,7 +20,7 @@ import (
 func findInList(c *cli.Context, running *client.Client, arg string) (string, error) {
 	arg = strings.TrimRight(arg, "/")
 	list, isExplicit := listfolder.ListOf(arg)
-	if _, err := parseAddress(arg); err == nil || list.Validate() != nil || c.IsSet("version") {
+	if _, err := pinset.ParseExactAddress(arg); err == nil || list.Validate() != nil || c.IsSet("version") {
 		return "", nil
 	}
 

@@ -111,7 +111,7 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 	for _, arg := range c.Args().Slice() {
 		if kind.find(ctx, here, arg) != "" {
 			line = slices.DeleteFunc(slices.Clone(line), func(word string) bool { return word == arg }) // another cluster may have another item of this name
-		} else if _, err := parseAddress(arg); err != nil {
+		} else if _, err := pinset.ParseExactAddress(arg); err != nil {
 			missing = append(missing, arg)
 		}
 	}

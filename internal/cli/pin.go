@@ -224,7 +224,7 @@ func findPinned(c *cli.Context, running *client.Client, arg string) (cid.Cid, []
 
 // pinsAt returns the pins that were made of an address with a path, and none for other arguments.
 func pinsAt(c *cli.Context, running *client.Client, arg string) (pins []pinset.Pin, err error) {
-	if at, err := parseAddress(arg); err != nil || at.Path == "" {
+	if at, err := pinset.ParseExactAddress(arg); err != nil || at.Path == "" {
 		return nil, nil
 	}
 	_, err = forEach(running.QueryPins(c.Context, url.Values{"address": {arg}}, nil), func(p pinset.Pin) error {
@@ -234,23 +234,18 @@ func pinsAt(c *cli.Context, running *client.Client, arg string) (pins []pinset.P
 	return pins, err
 }
 
-// parseAddress is like pinset.ParseAddress, but keeps spaces at the end of a file name.
-func parseAddress(arg string) (pinset.Address, error) {
-	return pinset.ParseAddress(arg + "/")
-}
-
 // parseCID returns the CID of an address without a path, and cid.Undef for everything else.
 func parseCID(arg string) cid.Cid {
-	a, err := parseAddress(arg)
-	if err != nil || a.Path != "" {
-		return cid.Undef
-	}
-	return a.Root
+	id, _ := pinset.ParseRoot(arg)
+	return id
 }
+
+// isIPNS reports whether an argument is the address of an IPNS name.
+func isIPNS(arg string) bool { return strings.HasPrefix(pinset.ContentPath(arg), "/ipns/") }
 
 // baseName returns the name under which the data of an argument is saved.
 func baseName(arg string) string {
-	if a, err := parseAddress(arg); err == nil && strings.Contains(arg, "://") {
+	if a, err := pinset.ParseExactAddress(arg); err == nil && strings.Contains(arg, "://") {
 		name := a.String()
 		if readings := a.Readings(); gopath.Ext(readings[len(readings)-1].Path) != "" { // as in 1.png#top, but not in W#5.png
 			name = readings[len(readings)-1].Path
@@ -274,10 +269,10 @@ func findPath(c *cli.Context, running *client.Client, arg string) (string, error
 // the name stands for: the one in the option --version, or else all, the oldest first. The path
 // then begins with the CID of the last one.
 func findVersions(c *cli.Context, running *client.Client, arg string) (string, []pinset.Pin, error) {
-	if strings.HasPrefix(arg, "/ipns/") {
+	if isIPNS(arg) {
 		return "", nil, pinset.Invalid("%s is an IPNS name, and this command needs a CID", arg).WithHint("to see what the name points to now: ipfs resolve %s", arg)
 	}
-	if a, err := parseAddress(arg); err == nil {
+	if a, err := pinset.ParseExactAddress(arg); err == nil {
 		if c.IsSet("version") {
 			return "", nil, pinset.Invalid("--version needs the name of an item, because a CID already stands for one version")
 		}

@@ -322,7 +322,7 @@ func unknownRemovedName(c *cli.Context, running *client.Client, name string) err
 
 // removedAt is like pinsAt, but returns the keys of removed pins.
 func removedAt(c *cli.Context, running *client.Client, arg string) (keys []string, err error) {
-	at, err := parseAddress(arg)
+	at, err := pinset.ParseExactAddress(arg)
 	if err != nil {
 		return nil, nil
 	}

@@ -155,7 +155,7 @@ func download(c *cli.Context, action func(running *client.Client, path string) e
 
 // checkResolved returns an error if a path begins with the CID of an alias that leads to no data.
 func checkResolved(c *cli.Context, running *client.Client, path string) error {
-	at, err := parseAddress(path)
+	at, err := pinset.ParseExactAddress(path)
 	if err != nil || !pinset.IsAliasCID(at.Root) {
 		return nil
 	}

@@ -187,7 +187,7 @@ func stateImport(c *cli.Context) error {
 // isPublished reports whether an argument names a published state, and not a file.
 func isPublished(arg string) bool {
 	_, missing := os.Stat(arg)
-	return missing != nil && (parseCID(arg).Defined() || strings.HasPrefix(arg, "/ipns/"))
+	return missing != nil && (parseCID(arg).Defined() || isIPNS(arg))
 }
 
 // fetchPublished saves a published state in a new file, so that the check and the import read
@@ -196,10 +196,6 @@ func fetchPublished(c *cli.Context, path, file string) (*os.File, error) {
 	running, err := connect(c)
 	if err != nil {
 		return nil, err
-	}
-
-	if root := parseCID(path); root.Defined() {
-		path = root.String()
 	}
 
 	f, err := os.Create(file)

@@ -36,7 +36,7 @@ func volunteerCommand() *cli.Command {
 
 // withVolunteerOptions returns s with what the command line says.
 func withVolunteerOptions(c *cli.Context, s volunteer.Settings) volunteer.Settings {
-	s.Address = c.Args().First()
+	s.Address = pinset.ContentPath(c.Args().First())
 	if c.IsSet("only") {
 		s.Only = slices.DeleteFunc(c.StringSlice("only"), func(pattern string) bool { return pattern == "" })
 	}

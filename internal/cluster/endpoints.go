@@ -207,7 +207,7 @@ func FolderRoutes(s folderService) []api.Route {
 			return s.RestoreFile(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
 		}),
 		api.Handle(RestoreVersion, func(ctx context.Context, q RestoreQuery) (api.NewVersion, error) {
-			over, err := cid.Decode(q.Over)
+			over, err := pinset.ParseRoot(q.Over)
 			if err != nil {
 				return api.NewVersion{}, pinset.Wrap(pinset.KindInvalid, err, "over")
 			}

@@ -45,7 +45,7 @@ func (c *Cluster) Resolve(ctx context.Context, path string) (cid.Cid, error) {
 }
 
 func resolve(ctx context.Context, dag ipld.DAGService, path string) (cid.Cid, error) {
-	at, err := pinset.ParseAddress(gopath.Clean(path) + "/")
+	at, err := pinset.ParseExactAddress(gopath.Clean(path))
 	if err != nil {
 		return cid.Undef, err
 	}

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"iter"
-	"strings"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -92,7 +91,7 @@ func (c *Cluster) RemoteReader(ctx context.Context, path string) ipld.DAGService
 // isPinnedAddress reports whether a path begins with the address of a pin. This peer can have the
 // folders on such a path without having the file.
 func (c *Cluster) isPinnedAddress(ctx context.Context, path string) bool {
-	at, _ := pinset.ParseAddress(path + "/") // after an error, the path is empty
+	at, _ := pinset.ParseExactAddress(path) // after an error, the path is empty
 	if at.Path == "" {
 		return false
 	}
@@ -124,7 +123,6 @@ func (c *Cluster) holds(ctx context.Context, root cid.Cid) bool {
 
 // rootOf returns the CID with which a path begins, or cid.Undef.
 func rootOf(path string) cid.Cid {
-	root, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(path, "/ipfs"), "/"), "/")
-	k, _ := cid.Decode(root) // the result is cid.Undef after an error
-	return k
+	at, _ := pinset.ParseExactAddress(path) // the root is cid.Undef after an error
+	return at.Root
 }

@@ -471,6 +471,12 @@ func blocksAndPaths() []comparison {
 		}
 	}
 
+	for _, command := range strings.Fields("resolve dag/get dag/resolve block/stat cat refs files/stat pin/add pin/ls pin/rm") {
+		for _, address := range []string{"ipfs://" + childOfD, "IPFS:" + rootOfD + "/a.txt", "ipfs://bogus"} {
+			all = append(all, get(command+"?arg="+address))
+		}
+	}
+
 	for _, format := range []string{"v0", "protobuf", "cbor", "raw", "dag-pb", "nothing", "v0&mhtype=sha2-512", "raw&cid-codec=dag-cbor"} {
 		all = append(all, with("block/put?format="+format, file{"b", "\x0a\x04\x08\x02\x18\x00", false}))
 	}

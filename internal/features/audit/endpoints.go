@@ -92,7 +92,7 @@ func (h handlers) report(ctx context.Context, q ReportQuery) (SignedReceipt, err
 	if q.CID == "" {
 		return h.Report(ctx, cid.Undef)
 	}
-	k, err := pinset.ParseCID(q.CID)
+	k, err := pinset.ParseRoot(q.CID)
 	if err != nil {
 		return SignedReceipt{}, pinset.Wrap(pinset.KindInvalid, err, "read the parameter cid")
 	}

@@ -208,9 +208,9 @@ func shortHash(text string, bytes int) string {
 // that stays on this computer, and a name for the source. self is the name of this member.
 func parseSource(text, self string) (source string, l location, name string, err error) {
 	prefix, rest, _ := strings.Cut(text, ":")
-	switch {
-	case strings.HasPrefix(text, "/ipns/"):
-		source = path.Clean(text)
+	switch at := pinset.ContentPath(text); {
+	case strings.HasPrefix(at, "/ipns/"):
+		source = path.Clean(at)
 		root, _, _ := strings.Cut(strings.TrimPrefix(source, "/ipns/"), "/")
 		if _, err := ipns.NameFromString(root); err == nil {
 			return source, l, "ipns-" + root[len(root)-min(8, len(root)):], nil

@@ -310,8 +310,9 @@ func (pb *Publisher) describe(admin peer.ID, version pinset.Pin, publishers []pe
 // ReadPublished yields the lines of the export at /ipns/NAME, /ipfs/CID or a CID. It does not
 // check the export's signatures; an import does.
 func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[json.RawMessage, error] {
-	if !strings.HasPrefix(path, "/") {
-		path = "/ipfs/" + path
+	path = pinset.ContentPath(path)
+	if at, err := pinset.ParseAddress(path); err == nil {
+		path = "/ipfs/" + at.String()
 	}
 	if strings.HasPrefix(path, "/ipns/") && pb.members.Authority().Policy().Isolated {
 		return api.Failed[json.RawMessage](pinset.Isolated("look up a name"))

@@ -181,7 +181,7 @@ func (g *Gateway) describe(ctx context.Context, q ShareRequest) (cid.Cid, record
 
 // parseSharedPath parses ShareRequest.Path.
 func parseSharedPath(text string) (path.ImmutablePath, error) {
-	p, err := parsePath("/ipfs/" + strings.TrimPrefix(text, "/ipfs/"))
+	p, err := parsePath("/ipfs/" + strings.TrimPrefix(pinset.ContentPath(text), "/ipfs/"))
 	if err != nil {
 		return p, pinset.Invalid("path %q: want CID or CID/PATH", text)
 	}

@@ -57,17 +57,9 @@ func (s *Server) followName(r *http.Request) (*notice, error) {
 
 // parseName returns what follows /ipns/ in a name, a path, or the address of a page.
 func parseName(text string) string {
-	text = strings.TrimSpace(text)
-	if u, err := url.Parse(text); err == nil && u.Host != "" {
-		label, domain, _ := strings.Cut(u.Hostname(), ".")
-		switch {
-		case strings.HasPrefix(u.Path, "/ipns/"):
-			text = u.Path
-		case strings.HasPrefix(domain, "ipns."):
-			text = strings.NewReplacer("--", "-", "-", ".").Replace(label) + u.Path // as gateways encode a domain
-		default:
-			text = u.Hostname() + u.Path
-		}
+	text = pinset.ContentPath(strings.TrimSpace(text))
+	if u, err := url.Parse(text); err == nil && u.Host != "" { // a site whose domain has a DNSLink
+		return u.Hostname() + u.Path
 	}
 	return strings.TrimPrefix(text, "/ipns/")
 }

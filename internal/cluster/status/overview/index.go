@@ -311,7 +311,7 @@ func cidPrefix(text string) func(cid string) bool {
 	if a, err := pinset.ParseAddress(text); err == nil && a.Path == "" {
 		text = a.Root.String()
 	}
-	text = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(text), "ipfs://"), "/ipfs/")
+	text = strings.TrimPrefix(pinset.ContentPath(strings.TrimSpace(text)), "/ipfs/")
 	first, last := text, text // smallest and largest CID that begin with the text
 	if n := len(text); n >= minCIDPrefix && n < 46 && strings.HasPrefix(text, "Qm") {
 		first, last = text+strings.Repeat("1", 46-n), text+strings.Repeat("z", 46-n)
