@@ -96,3 +96,36 @@ func TestPinAddedNoticesMissingBlocks(t *testing.T) {
 		})
 	}
 }
+
+// The root block arrives just when Pin gives up its first request, and Kubo completes that request.
+func TestPinKnowsThePinOfItsAbandonedRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var pinned atomic.Bool
+		block := merkledag.NewRawNode([]byte("x"))
+		c, _ := served(t, Config{PinPrefix: "mark:"}, kubo(func(w http.ResponseWriter, r *http.Request) {
+			switch strings.TrimPrefix(r.URL.Path, "/api/v0/") {
+			case "block/stat":
+				message(500, "block was not found locally (offline)")(w, r)
+			case "block/get":
+				time.Sleep(time.Millisecond)
+				says(200, "text/plain", "x")(w, r)
+			case "pin/ls":
+				if !pinned.Load() {
+					nothingPinned(w, r)
+					return
+				}
+				fmt.Fprintf(w, `{"Cid":%q,"Type":"recursive","Name":"mark:ours"}`+"\n", block.Cid())
+			case "pin/add":
+				if !pinned.Swap(true) {
+					<-r.Context().Done()
+					return
+				}
+				fmt.Fprintf(w, `{"Pins":[%q]}`+"\n", block.Cid())
+			}
+		}))
+
+		if err := c.fetchAndPin(t.Context(), block.Cid(), pinset.PinOptions{Name: "mark:ours"}); err != nil {
+			t.Error(err)
+		}
+	})
+}
