@@ -34,7 +34,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/sim"
 )
 
-// The tests in this file read what released versions have written: see testdata/formats/README.md.
+// The tests in this file read the recorded formats: see testdata/formats/README.md.
 // If one of them fails, change the program, never the files.
 
 // fixtureFiles returns the data of the pins in a fixture, by the pins' names.

@@ -43,7 +43,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/sim"
 )
 
-var recordFixture = flag.String("record-fixture", "", "record a new fixture for this version, such as 1.1.0")
+var recordFixture = flag.String("record-fixture", "", "record a new fixture with this name, such as format-3")
 
 // message is a request of bob, and the first frame of alice's answer.
 type message struct {

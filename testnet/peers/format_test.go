@@ -120,7 +120,7 @@ func TestMarkOfTheFormat(t *testing.T) {
 	daemontest.NoError(t, os.Remove(formatFile(o.Dir)))
 	daemontest.NoError(t, daemon.SaveSettings(ctx, o))
 	if formatOf(o.Dir) != fmt.Sprint(datadir.LatestFormat()) {
-		t.Errorf("a directory from before the first release has got the format %q", formatOf(o.Dir))
+		t.Errorf("a directory without a format file has got the format %q", formatOf(o.Dir))
 	}
 
 	daemontest.NoError(t, os.WriteFile(formatFile(o.Dir), []byte("1\n"), 0o600))

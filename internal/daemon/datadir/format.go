@@ -40,7 +40,7 @@ type dirFormat struct {
 	marked     bool // false if the file does not exist
 }
 
-// readFormat returns the format of the directory. Directories from before the first release
+// readFormat returns the format of the directory. The oldest directories
 // have no mark, and the layout of format 1. If the format is above latest, the error wraps
 // identity.ErrNewer.
 func (d Dir) readFormat(latest int) (dirFormat, error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cbor"
 )
 
-// These are messages of version 1.0 for a list of ten units. If this fails, change the code.
+// These are messages of format 1 for a list of ten units. If this fails, change the code.
 func TestCheckInKeepsItsFormat(t *testing.T) {
 	request, _ := hex.DecodeString("a5646c61636b4463610000646e616d656349646164726f6f7444015500006474696d650765636c61696d4463650200")
 	answer, _ := hex.DecodeString("a1666e65656465644463640400")

@@ -7,7 +7,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// Volunteers of version 1.0 must be able to read later lists. If this fails, change the code.
+// Volunteers that know only format 1 must be able to read later lists. If this fails, change the code.
 func TestPublishedListKeepsItsFormat(t *testing.T) {
 	steward, err := peer.Decode("12D3KooWAw5Bais7f4MRZ8rQiPmzLD2DveHU1ZgtPf4kRk8T9NmZ")
 	if err != nil {
