@@ -20,7 +20,6 @@ var notRun = map[string]string{
 	"sha256sum ":                          "it needs the files of a release",
 	"docker ":                             "it needs Docker; a script in testdata/scripts runs what the container runs",
 	"git pull":                            "it needs the Internet",
-	"pinfold volunteer ":                  "it needs a public archive; a script in testdata/scripts runs it",
 	"ssh ":                                "it needs a second computer",
 	"mkdir -p ~/pinfold && rclone mount ": "it needs FUSE",
 	"age ":                                "it is another program, and asks for a passphrase",

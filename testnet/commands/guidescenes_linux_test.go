@@ -17,23 +17,19 @@ import (
 var scenes = map[string]func(*reader){
 	"README": func(r *reader) {
 		r.alice.env = slices.DeleteFunc(r.alice.env, func(v string) bool { return v == "PINFOLD_NAME=alice" }) // it would name all peers of the testnet
+		r.bob.run("export PINFOLD_NETWORK_HEARTBEAT=3s")                                                       // so that his death is noticed soon
+		r.alice.run("export PINFOLD_NETWORK_HEARTBEAT=3s")
 		r.before("pinfold join")
 		r.at = r.bob
 		r.through("pinfold up")
 		r.bob.await("pinfold status holiday")
-		r.before("pinfold up")
+		r.before("pinfold invite --replace")
+		r.replaceBob()
 		r.withKubo()
 		r.withSecret()
 		r.alice.run("pinfold config set name alice")
 		r.bob.await("pinfold peers | grep alice")
 		r.at = r.bob
-		r.through("pinfold mirror ls")
-		r.before("pinfold add -r --raid")
-		stop := r.alice.start("pinfold testnet --peers 6 --keep $HOME/six", "adding sample files")
-		r.let("pinfold add -r --raid", "pinfold --dir "+r.alice.home+"/six/p2 add -r --raid")
-		r.next()
-		stop()
-		r.bob.run("echo film," + r.bob.add("film.mkv") + " > tokens.csv")
 	},
 	"shared-secret":     (*reader).replaceHosts,
 	"computer-has-died": (*reader).replaceComputers,
@@ -198,6 +194,22 @@ var scenes = map[string]func(*reader){
 		r.alice.up()
 		r.alice.add("holiday")
 	},
+}
+
+// replaceBob runs the README's commands for a computer that has died.
+func (r *reader) replaceBob() {
+	r.alice.await(`pinfold --json status Photos | grep '"copies":2'`)
+	r.bob.stopPeer()
+	r.alice.await("pinfold health | grep 'bob is offline'")
+
+	r.bob = r.anotherComputer("second", "")
+	r.bob.run("rm -r Photos")
+	r.bob.up()
+	r.at = r.alice
+	r.through("pinfold invite --replace")
+	r.at = r.bob
+	r.through("pinfold follow add")
+	r.bob.run("diff -r Photos ../bob/Photos")
 }
 
 // withKubo runs the README's commands for a computer that has a Kubo with a pin. Alice's peer has
