@@ -87,6 +87,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 
 	d.closers = append(d.closers, d.api.Close)
 	d.parts = append(d.parts, part{name: "clients of ipfs-cluster", health: d.api.Health})
+	d.parts = append(d.parts, part{name: "wrong passwords", health: d.guesses.check})
 	return nil
 }
 
@@ -207,6 +208,7 @@ func (d *Daemon) authorise(_ context.Context, text string) (httpserver.Grant, er
 
 	t, err := d.tokens.Authorise(text, time.Now())
 	if err != nil {
+		d.guesses.add(text)
 		return httpserver.Grant{}, pinset.Wrap(pinset.KindUnauthorised, err, "check token")
 	}
 	g := httpserver.Grant{User: t.Note, Owner: t.Owner, NamePrefix: t.NamePrefix, Quota: t.Quota}

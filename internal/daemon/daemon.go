@@ -169,6 +169,7 @@ type Daemon struct {
 
 	metrics  *metrics.Metrics
 	password apiPassword
+	guesses  guesses
 	tokens   *identity.TokenStore
 	api      *httpapi.Server
 	web      *web.Server

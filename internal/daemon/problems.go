@@ -27,6 +27,13 @@ var (
 		Cure:   pinset.Advise("if you have changed the name or the seed, change it back. If the key is older than the seed, save it on another disk: %s", pinset.DoKeySave.With("FILE")),
 	})
 
+	kindWrongSecrets = health.Declare(health.Kind{
+		Code: "wrong-passwords", Severity: health.Note,
+		Title:  "somebody may be guessing a password or token of this computer",
+		Detail: "it has refused at least {count} different ones within a day",
+		Cure:   pinset.Advise("tokens that pinfold has made cannot be guessed. If you have chosen a password or token yourself, replace it by a random one"),
+	})
+
 	kindKuboUnchecked = health.Declare(health.Kind{
 		Code: codeKuboUnchecked, Severity: health.Unknown, For: health.TenMinutes,
 		HiddenBy: []string{"ipfs-offline"},

@@ -5,6 +5,7 @@ package clients
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -225,4 +226,19 @@ func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 		t.Errorf("without a prefix: %d %s", r.status, r.body)
 	}
 	mustHold(t, p, rootOfCar)
+}
+
+func TestWrongTokensRaiseANote(t *testing.T) {
+	p := startPeer(t, nil)
+	for i := range 20 {
+		ask(t, p.api, request{path: "pin/ls", header: map[string]string{"Authorization": fmt.Sprint("Bearer guess", i)}})
+	}
+
+	_, findings, err := client.New(p.dir.Socket(), "").Health(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(findings, func(f api.Finding) bool { return f.Code == "wrong-passwords" }) {
+		t.Errorf("findings = %v, want wrong-passwords", findings)
+	}
 }
