@@ -4,7 +4,7 @@
 // Each peer is a process with its own directory and IPFS node. The peers listen on
 // loopback, or each is at home behind a router in a simulated Internet.
 //
-// Story is what `pinfold testnet` shows: a partition, its healing and the death of a peer.
+// Story is what `pinfold testnet` shows: a partition, its healing, and the replacement of a lost copy.
 //
 // Other modules must not rely on this package. It can change with any version.
 package testnet

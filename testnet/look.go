@@ -1,6 +1,7 @@
 package testnet
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -9,18 +10,43 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // View is what one peer says about itself. If the peer does not answer, it has only a name.
 type View struct {
 	Name   string
 	Side   int    // peers that reach each other have the same number, beginning with 1
-	Items  int    // number of items in its pinset
-	Copies int    // number of copies on its IPFS node, without the trash
+	Items  Names  // the items in its pinset
+	Copies Names  // the items on its IPFS node, without the trash
 	Digest string // of its pinset, in hex
 
 	connected []string // names of members
+	unsafe    int      // number of items that are not safe
 }
+
+// Names describes a set of items.
+type Names struct {
+	Newest []string // names of at most maxNames items, the newest first
+	Total  int
+}
+
+// maxNames is about as many names as fit on a line.
+const maxNames = 10
+
+func namesOf(page overview.ItemPage) Names {
+	names := Names{Total: page.Total}
+	for _, it := range page.Items {
+		if it.List != nil {
+			names.Newest = append(names.Newest, it.List.Name)
+		} else {
+			names.Newest = append(names.Newest, cmp.Or(it.Pin.Name, it.Pin.CID.String()))
+		}
+	}
+	return names
+}
+
+func (v View) holds(name string) bool { return slices.Contains(v.Copies.Newest, name) }
 
 // Answers reports whether the peer has answered.
 func (v View) Answers() bool { return v.Digest != "" }
@@ -66,13 +92,20 @@ func (p *Peer) look(ctx context.Context) (View, error) {
 		}
 	}
 
-	o, err := client.Get(ctx, p.Client, overview.Get)
+	all, err := client.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames})
 	if err != nil {
 		return v, err
 	}
+	v.Items = namesOf(all)
+	v.unsafe = all.Total - all.Counts[pinset.StateSafe]
+
+	here, err := client.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames, Here: true})
+	if err != nil {
+		return v, err
+	}
+	v.Copies = namesOf(here)
+
 	agreement, err := client.Get(ctx, p.Client, members.GetAgreement)
-	v.Items = o.Items
-	v.Copies = o.Here
 	v.Digest = agreement.Digest
 	return v, err
 }

@@ -7,9 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/url"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -23,69 +24,84 @@ import (
 type Step struct {
 	Sentence string
 
-	act   func(context.Context) error // can be nil
-	sides [][]*Peer                   // who reaches whom after the step; other peers are dead
-	items [][]string                  // the names of the items on each side after the step
+	act    func(context.Context) error // can be nil
+	sides  [][]*Peer                   // who reaches whom after the step; other peers are dead
+	items  [][]string                  // the names of the items on each side after the step
+	isSafe bool                        // whether every peer reaches all copies of each item after the step
 }
 
-// Story shows the idea of pinfold on a new network of three peers: both sides of a partition
-// go on, and agree when it has healed.
+// StoryPeers is the number of peers in the story.
+const StoryPeers = 4
+
+// storyCopies is the number of copies of each file in the story.
+const storyCopies = 2
+
+// Story shows the idea of pinfold on a new network: both sides of a partition go on, and agree when it
+// has healed. Then a peer dies, and its copy is replaced.
 type Story struct {
 	Steps []Step
 
-	net   *Network
-	added map[string]cid.Cid
+	net     *Network
+	holders map[string][]*Peer // who gets the copies of each file; the first one adds it
+	added   map[string]cid.Cid
 }
 
-// NewStory returns the story of a network, which must have three peers and no items.
+// NewStory returns the story of a network, which must have StoryPeers peers and no items.
 func NewStory(n *Network) *Story {
 	s := &Story{net: n, added: map[string]cid.Cid{}}
-	p1, p2, p3 := n.Peers[0], n.Peers[1], n.Peers[2]
-	together := [][]*Peer{{p1, p2, p3}}
-	apart := [][]*Peer{{p1, p2}, {p3}}
-	survivors := [][]*Peer{{p1, p2}}
-	first := []string{"diary", "letter", "map"}
-	merged := []string{"diary", "film", "photo", "song"}
+	p1, p2, p3, p4 := n.Peers[0], n.Peers[1], n.Peers[2], n.Peers[3]
+
+	// The story chooses the holders, because with random keys one of so few peers could get all files or
+	// none. The cluster chooses who replaces p4. Each survivor then still lacks a file.
+	s.holders = map[string][]*Peer{
+		"diary": {p1, p3}, "film": {p2, p4}, "letter": {p2, p3}, "map": {p1, p4},
+		"photo": {p2, p1}, "song": {p3, p4},
+	}
+
+	together := [][]*Peer{{p1, p2, p3, p4}}
+	apart := [][]*Peer{{p1, p2}, {p3, p4}}
+	survivors := [][]*Peer{{p1, p2, p3}}
+	first := []string{"diary", "film", "letter", "map"}
+	onA := []string{"diary", "film", "letter", "photo"}
+	onB := []string{"diary", "letter", "map", "song"}
+	merged := []string{"diary", "letter", "photo", "song"}
 
 	s.Steps = []Step{{
-		Sentence: "Three members have started, and form a cluster. None of them is the leader.",
+		Sentence: "Four members have started, and form a cluster. None of them is the leader.",
 		sides:    together, items: [][]string{nil},
 	}, {
-		Sentence: "p1 adds a diary, a letter and a map. The others fetch their copies.",
-		act:      func(ctx context.Context) error { return s.add(ctx, p1, first...) },
-		sides:    together, items: [][]string{first},
+		Sentence: "They add four files, with two copies of each. Nobody holds everything.",
+		act:      func(ctx context.Context) error { return s.add(ctx, first...) },
+		sides:    together, items: [][]string{first}, isSafe: true,
 	}, {
-		Sentence: "The network is cut: p1 and p2 can no longer reach p3.",
-		act:      func(ctx context.Context) error { return n.Cut(ctx, "p1,p2", "p3") },
+		Sentence: "The network is cut: p1 and p2 can no longer reach p3 and p4.",
+		act:      func(ctx context.Context) error { return n.Cut(ctx, "p1,p2", "p3,p4") },
 		sides:    apart, items: [][]string{first, first},
 	}, {
-		Sentence: "On side A, p2 adds a photo and removes the map.",
-		act:      func(ctx context.Context) error { return errors.Join(s.add(ctx, p2, "photo"), s.remove(ctx, p2, "map")) },
-		sides:    apart, items: [][]string{{"diary", "letter", "photo"}, first},
+		Sentence: "On side A, p2 removes the map and adds a photo.",
+		act:      func(ctx context.Context) error { return errors.Join(s.remove(ctx, p2, "map"), s.add(ctx, "photo")) },
+		sides:    apart, items: [][]string{onA, first},
 	}, {
-		Sentence: "On side B, p3 adds a song and a film, and removes the letter.",
-		act: func(ctx context.Context) error {
-			return errors.Join(s.add(ctx, p3, "song", "film"), s.remove(ctx, p3, "letter"))
-		},
-		sides: apart, items: [][]string{{"diary", "letter", "photo"}, {"diary", "film", "map", "song"}},
+		Sentence: "On side B, p3 removes the film and adds a song.",
+		act:      func(ctx context.Context) error { return errors.Join(s.remove(ctx, p3, "film"), s.add(ctx, "song")) },
+		sides:    apart, items: [][]string{onA, onB},
 	}, {
-		Sentence: "The network heals. The changes of both sides merge, and the digests agree.",
+		Sentence: "The network heals, and the changes of both sides merge.",
 		act:      n.Heal,
-		sides:    together, items: [][]string{merged},
+		sides:    together, items: [][]string{merged}, isSafe: true,
 	}, {
-		Sentence: "p3 dies without warning.",
-		act:      func(context.Context) error { return p3.Kill() },
+		Sentence: "p4 dies without warning. Its copy of the song is lost.",
+		act:      func(context.Context) error { return p4.Kill() },
 		sides:    survivors, items: [][]string{merged},
 	}, {
-		Sentence: "Its song and its film are read from p1 and p2, and compared byte by byte.",
-		act: func(ctx context.Context) error {
-			return errors.Join(s.read(ctx, p1, "song"), s.read(ctx, p2, "film"))
-		},
-		sides: survivors, items: [][]string{merged},
+		Sentence: "The song survives: it is read from p3, and compared byte by byte.",
+		act:      func(ctx context.Context) error { return s.read(ctx, p3, "song") },
+		sides:    survivors, items: [][]string{merged},
 	}, {
-		Sentence: "p3 starts again.",
-		act:      p3.Start,
-		sides:    together, items: [][]string{merged},
+		Sentence: "The members would wait three days for p4. To save time, p1 evicts it now.\n" +
+			"They replace the lost copy, and the song has two again.",
+		act:   func(ctx context.Context) error { return p1.Client.RemovePeer(ctx, p4.id.ID) },
+		sides: survivors, items: [][]string{merged}, isSafe: true,
 	}}
 	return s
 }
@@ -118,7 +134,7 @@ func (s *Story) Play(ctx context.Context, step Step) error {
 	}
 }
 
-// check returns an error unless each side has its items, all their copies, and a digest of its own.
+// check returns an error unless the peers of each side have their items, their copies, and the same digest.
 func (s *Story) check(ctx context.Context, step Step) error {
 	views := s.net.Look(ctx)
 	digests := map[int]string{}
@@ -133,31 +149,39 @@ func (s *Story) check(ctx context.Context, step Step) error {
 		}
 
 		want := step.items[side]
-		names, err := itemNames(ctx, p)
+		names := slices.Sorted(slices.Values(v.Items.Newest))
 		switch other, hasOther := digests[side]; {
-		case err != nil:
-			return err
 		case !slices.Equal(names, want):
 			return fmt.Errorf("%s has the items %q, and should have %q", p.Name, names, want)
-		case v.Items != len(want) || v.Copies != len(want):
-			return fmt.Errorf("%s counts %d items and %d copies, and should have %d of each", p.Name, v.Items, v.Copies, len(want))
 		case hasOther && other != v.Digest:
 			return fmt.Errorf("%s has another digest than the rest of its side", p.Name)
 		}
 		digests[side] = v.Digest
+
+		for _, name := range want {
+			if slices.Contains(s.holders[name], p) && !v.holds(name) {
+				return fmt.Errorf("%s has no copy of the %s", p.Name, name)
+			}
+			if step.isSafe && countHolders(views, name) < storyCopies {
+				return fmt.Errorf("the %s has too few copies", name)
+			}
+		}
+
+		// A peer that is cut off before it has heard of a copy makes a further one.
+		if step.isSafe && v.unsafe > 0 {
+			return fmt.Errorf("%s says that %d items are not safe", p.Name, v.unsafe)
+		}
 	}
 	return nil
 }
 
-func itemNames(ctx context.Context, p *Peer) ([]string, error) {
-	names := map[string]bool{}
-	for pin, err := range p.Client.Pins(ctx) {
-		if err != nil {
-			return nil, err
+func countHolders(views []View, name string) (n int) {
+	for _, v := range views {
+		if v.holds(name) {
+			n++
 		}
-		names[pin.Name] = true
 	}
-	return slices.Sorted(maps.Keys(names)), nil
+	return n
 }
 
 // contentOf returns the content of a file in the story. It has several blocks.
@@ -165,10 +189,17 @@ func contentOf(name string) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "This is the %s.\n", name), 50_000)
 }
 
-func (s *Story) add(ctx context.Context, p *Peer, names ...string) error {
+func (s *Story) add(ctx context.Context, names ...string) error {
 	for _, name := range names {
+		var ids []string
+		for _, holder := range s.holders[name] {
+			ids = append(ids, holder.id.ID.String())
+		}
+		options := url.Values{"name": {name}, "replication": {strconv.Itoa(storyCopies)}, "user-allocations": {strings.Join(ids, ",")}}
+
+		p := s.holders[name][0]
 		file := files.NewMapDirectory(map[string]files.Node{name: files.NewBytesFile(contentOf(name))})
-		for added, err := range p.Client.Add(ctx, file, url.Values{"name": {name}}) {
+		for added, err := range p.Client.Add(ctx, file, options) {
 			if err == nil && added.CID != nil {
 				s.added[name], err = cid.Decode(*added.CID)
 			}

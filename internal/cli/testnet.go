@@ -22,7 +22,8 @@ func testnetCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "testnet",
 		Usage: "try pinfold with several members on this computer",
-		Description: "Three members get files, are partitioned, go on, and merge again. Then one dies.\n" +
+		Description: "Four members get files, are partitioned, go on, and merge again. Then one dies,\n" +
+			"and the others replace its copy.\n" +
 			"With --peers, --keep, --homes or --topology, the members only get sample files.\n" +
 			"Ctrl-C stops them and deletes their data. Until then, in another terminal:\n" +
 			"  pinfold --dir DIR/p2 status     talk to the second member\n" +
@@ -38,7 +39,7 @@ func testnetCommand() *cli.Command {
 			"  cylinder              one cluster uses another\n" +
 			"  inverse-multi-ring    two clusters use the same third one",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "peers", Value: 3, Usage: "start `N` members"},
+			&cli.IntFlag{Name: "peers", Value: testnet.StoryPeers, Usage: "start `N` members"},
 			&cli.IntFlag{Name: "homes", Usage: "start `N` members, each behind a router of its own"},
 			&cli.StringFlag{Name: "nat", Value: "port-restricted", Usage: "`KIND` of the routers: " + strings.Join(testnet.Places, ", ") + "; with a list, the first router is of the first kind, and so on"},
 			&cli.StringFlag{Name: "topology", Usage: "start several clusters, connected as a `TOPOLOGY`: " + strings.Join(testnet.Topologies, ", ")},

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 
@@ -62,6 +63,9 @@ func (b *board) update(ctx context.Context) {
 	b.looking.Lock()
 	defer b.looking.Unlock()
 	lines := boardLines(b.net.Look(ctx), b.isLive && os.Getenv("NO_COLOR") == "")
+	if b.isLive { // eraser counts lines, so a narrow terminal must not wrap them
+		lines = "\033[?7l" + lines + "\033[?7h"
+	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -90,7 +94,7 @@ func (b *board) eraser() string {
 	return fmt.Sprintf("\r\033[%dA\033[J", strings.Count(b.lines, "\n"))
 }
 
-// boardLines returns the table of the peers. With colours, equal digests have the same one.
+// boardLines returns the table of the peers. With colours, the items of peers with equal digests have the same one.
 func boardLines(views []testnet.View, withColours bool) string {
 	const green, yellow, magenta, cyan, red = 32, 33, 35, 36, 31
 	paint := func(colour int, text string) string {
@@ -100,7 +104,7 @@ func boardLines(views []testnet.View, withColours bool) string {
 		return fmt.Sprintf("\033[%dm%s\033[m", colour, text)
 	}
 
-	text := "\n   NAME  SIDE  ITEMS  COPIES  DIGEST\n"
+	text := fmt.Sprintf("\n   NAME  SIDE  %-*s  HOLDS A COPY OF\n", namesWidth, "KNOWS OF")
 	var digests []string
 	for _, v := range views {
 		if !v.Answers() {
@@ -112,10 +116,34 @@ func boardLines(views []testnet.View, withColours bool) string {
 		}
 
 		colours := []int{green, yellow, magenta, cyan}
-		digest := paint(colours[slices.Index(digests, v.Digest)%len(colours)], pinset.ShortDigest(v.Digest))
-		text += fmt.Sprintf("   %-4s  %-4s  %5d  %6d  %s\n", v.Name, sideName(v.Side), v.Items, v.Copies, digest)
+		known := nameList(v.Items)
+		gap := strings.Repeat(" ", namesWidth-utf8.RuneCountInString(known))
+		known = paint(colours[slices.Index(digests, v.Digest)%len(colours)], known)
+		text += fmt.Sprintf("   %-4s  %-4s  %s  %s\n", v.Name, sideName(v.Side), known+gap, nameList(v.Copies))
 	}
 	return text + "\n"
+}
+
+// namesWidth is the width of a column of names. With two of them, the board fits into 80 columns.
+const namesWidth = 31
+
+// nameList returns the newest names that fit into a column, in alphabetical order, and the number of the others.
+func nameList(names testnet.Names) string {
+	text := "-"
+	var shown []string
+	for _, name := range names.Newest {
+		shown = append(shown, clip(oneLine(name), namesWidth/2))
+		slices.Sort(shown)
+
+		longer := strings.Join(shown, ", ")
+		if others := names.Total - len(shown); others > 0 {
+			longer += fmt.Sprintf(" +%d", others)
+		}
+		if utf8.RuneCountInString(longer) <= namesWidth {
+			text = longer
+		}
+	}
+	return text
 }
 
 // sideName returns A for the first side, B for the second, and so on.
@@ -127,7 +155,7 @@ func sideName(side int) string {
 }
 
 // readingTime is how long a terminal shows the result of a step before the next one begins.
-const readingTime = 2500 * time.Millisecond
+const readingTime = 4 * time.Second
 
 // tell plays the story, with a sentence for each step.
 func (b *board) tell(ctx context.Context, story *testnet.Story) error {
@@ -136,7 +164,7 @@ func (b *board) tell(ctx context.Context, story *testnet.Story) error {
 	}
 
 	for i, step := range story.Steps {
-		b.say(fmt.Sprintf("%d. %s", i+1, step.Sentence))
+		b.say(fmt.Sprintf("%d. %s", i+1, strings.ReplaceAll(step.Sentence, "\n", "\n   ")))
 		err := story.Play(ctx, step)
 		if ctx.Err() != nil {
 			return ctx.Err()
