@@ -146,6 +146,8 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	b.press("Keep the files of both")
 	b.sees("now has the files of both")
 	b.press("Version 1")
+	b.sees("Restore folder")
+	b.press("Show the whole item")
 	b.sees("Make this the newest version")
 	b.await("!document.querySelector('#add-here, [data-item]')")
 }
@@ -185,4 +187,20 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 
 	a.change(func() { a.items[0].Pin.Split, a.members[0].Role = false, "observer" })
 	b.await("!document.body.innerText.includes('kept in parts') && !document.querySelector('#add-here, [data-item], [action*=remove-file]')")
+}
+
+func TestActionsOnTheWholeItemAreOnlyAtItsTop(t *testing.T) {
+	a, root := withAlbum(2)
+	a.newVersion(root, root+"/2019/July/IMG_0001.jpg")
+	get := getter(t, a)
+	actions := []string{`data-open="remove"`, `data-open="change"`, `"version-remove"`, `"version-restore"`, `/web/download?cid=` + root + `"`}
+
+	for file, want := range map[string]bool{"": true, "2019": false, "2019/July/IMG_0001.jpg": false, "missing": false} {
+		_, page := get("/web/items/" + root + "?file=" + file)
+		for _, action := range actions {
+			if got := strings.Contains(page, action); got != want {
+				t.Errorf("page of %q has %s = %t, want %t", file, action, got, want)
+			}
+		}
+	}
 }

@@ -37,6 +37,7 @@ type itemData struct {
 	Members  []itemMember
 	Want     []copiesChoice // nil if an erasure code takes the place of copies
 	File     *preview
+	IsInside bool // whether a file or folder in the item is open; actions on the whole item then appear only at its top
 
 	Coverage *coverage // nil unless the item is kept in parts
 	Reported reportedCopies
@@ -90,6 +91,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.File = s.preview(r, &it)
+	d.IsInside = cleanPath(r.URL.Query().Get("file")) != ""
 	versions, err := s.comparedVersions(r, &it.Pin, d.File.Folder)
 	if err != nil {
 		return "", err

@@ -23,8 +23,8 @@ const previewTime = 2 * time.Second // maximum time to wait for data that anothe
 // preview shows a file of an item, the folder that contains it, or both.
 type preview struct {
 	fileview.Content
-	Path string // path of the file in the form CID/name/name; empty if no file is open
-	Top  string // address of the item's page, if the path of this page leads nowhere
+	Path      string // path of the file in the form CID/name/name; empty if no file is open
+	IsMissing bool   // whether the path of this page leads nowhere
 
 	Folder *folderData // nil if the item is a single file
 	Viewer *viewerData // nil unless a file in a folder is open
@@ -47,9 +47,7 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 	l, err := s.API.Stat(ctx, path.Join(root, file))
 	if err != nil {
 		d.Away = pinset.KindOf(err) != pinset.KindInvalid
-		if file != "" {
-			d.Top = fileAddress(refOf(&it.Pin), "")
-		}
+		d.IsMissing = file != ""
 		return d
 	}
 	if id, err := cid.Decode(l.CID); err == nil {

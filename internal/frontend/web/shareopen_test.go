@@ -15,7 +15,7 @@ func TestShareButtonSharesTheOpenFolder(t *testing.T) {
 	a, root := withAlbum(0)
 	a.files[root+"/ odd #1 /a.txt"] = "a"
 	b := open(t, a, "/web/items/"+root+"?file=+odd+%231+", desktop)
-	b.press("Share")
+	b.press("Share folder")
 	b.sees("The share link opens only this folder")
 	b.press("Make link")
 	b.sees("Made the share link")
