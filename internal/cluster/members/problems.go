@@ -14,20 +14,20 @@ var (
 	kindAlone = health.Declare(health.Kind{
 		Code: "alone", Severity: health.Note,
 		Title: "this computer cannot find any other member",
-		Cure:  pinset.Advise("no action is needed if they will be back"),
+		Cure:  pinset.Advise("no action is needed if they will be back. If pinfold runs there, check the network"),
 	})
 
 	kindMemberOffline = health.Declare(health.Kind{
 		Code: "members-offline", Severity: health.Note, InOverview: true,
 		Title: "{member} is offline",
-		Cure:  pinset.Advise("no action is needed if they will be back"),
+		Cure:  pinset.Advise("no action is needed if they will be back. If pinfold runs there, check the network"),
 	})
 
 	kindMembersOffline = health.Declare(health.Kind{
 		Code: "members-offline", Severity: health.Note, InOverview: true,
 		Title:  "{number} of {all} members are offline",
 		Detail: "offline: {members}",
-		Cure:   pinset.Advise("no action is needed if they will be back. To see all members: %s", pinset.DoPeers),
+		Cure:   pinset.Advise("no action is needed if they will be back. If pinfold runs there, check the network. To see all members: %s", pinset.DoPeers),
 	})
 
 	kindNoPublicNetwork = health.Declare(health.Kind{
@@ -106,7 +106,7 @@ var (
 		Code: "member-absent", Severity: health.Note,
 		Title:  "{member} has been offline for a long time",
 		Detail: "{votes} of {all} members have voted to remove them; if more than half do, the member is removed, and others replace their copies",
-		Cure:   pinset.Advise("start pinfold on this member's computer if they should stay a member"),
+		Cure:   pinset.Advise("if they should stay a member, start pinfold on their computer, or check the network"),
 	})
 
 	kindMemberRemoved = health.Declare(health.Kind{

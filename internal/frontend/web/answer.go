@@ -305,7 +305,7 @@ func whyLost(o *overview.Overview, now time.Time) string {
 	for _, b := range o.Obstacles {
 		switch b.Cause {
 		case judge.CauseOffline:
-			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask them to switch their computer on.", b.Name, offline(b.MissingCopy, now))
+			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask them to switch their computer on, or check the network.", b.Name, offline(b.MissingCopy, now))
 		case judge.CauseDiskAway:
 			return reasonAndCure(b.MissingCopy)
 		case judge.CauseNoProvider:
@@ -359,7 +359,7 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 			help = "ask " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, "
 		}
 		if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == judge.CauseOffline }); i >= 0 {
-			help = "ask " + isolate(o.Obstacles[i].Name) + " to switch their computer on, " + help
+			help = "ask " + isolate(o.Obstacles[i].Name) + " to switch their computer on, check the network, " + help
 		}
 		if help != "" {
 			help += "or "

@@ -61,7 +61,7 @@ func TestItems(t *testing.T) {
 	b.sees("No other member has 14.2 GB free.")
 	b.sees("Waits for City Library, Harbour Street branch, reading room, who has no disk space left.")
 	b.sees("bilal-nas has paused fetching")
-	b.sees("Nobody who is online has it. Ask the person who shared it to switch on their computer.")
+	b.sees("Nobody who is online has it. Ask the person who shared it to switch on their computer, or check the network.")
 	b.sees("3 copies")
 	b.sees("Only members that are offline have it. attic is offline since")
 	b.press("Select Lake house, summer 2019 🌊")

@@ -142,7 +142,7 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		if it.State == pinset.StateNotFound {
 			r.Icon = "clock"
 			r.Class = "busy"
-			r.Text = "Nobody who is online has it. Ask the person who shared it to switch on their computer."
+			r.Text = "Nobody who is online has it. Ask the person who shared it to switch on their computer, or check the network."
 			if isInList(&it.Pin) || it.Pin.IsAlias() {
 				r.Text = "The members keep searching."
 			}
