@@ -27,11 +27,15 @@ type Step struct {
 	act    func(context.Context) error // can be nil
 	sides  [][]*Peer                   // who reaches whom after the step; other peers are dead
 	items  [][]string                  // the names of the items on each side after the step
-	isSafe bool                        // whether every peer reaches all copies of each item after the step
+	isSafe bool                        // whether each item has exactly storyCopies copies after the step, and every peer calls it safe
 }
 
 // StoryPeers is the number of peers in the story.
 const StoryPeers = 4
+
+// StoryEnv is the setting that the story needs in Options.Env. While a network heals, peers can make
+// temporary copies. The story waits until these are gone.
+const StoryEnv = "PINFOLD_TRACKER_GRACE=1s"
 
 // storyCopies is the number of copies of each file in the story.
 const storyCopies = 2
@@ -162,8 +166,8 @@ func (s *Story) check(ctx context.Context, step Step) error {
 			if slices.Contains(s.holders[name], p) && !v.holds(name) {
 				return fmt.Errorf("%s has no copy of the %s", p.Name, name)
 			}
-			if step.isSafe && countHolders(views, name) < storyCopies {
-				return fmt.Errorf("the %s has too few copies", name)
+			if n := countHolders(views, name); step.isSafe && n != storyCopies {
+				return fmt.Errorf("the %s has %d copies, and should have %d", name, n, storyCopies)
 			}
 		}
 

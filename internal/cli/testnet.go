@@ -116,6 +116,10 @@ func runTestnet(c *cli.Context) error {
 	if c.Bool("kubo") {
 		opts.Kubos = opts.Peers
 	}
+	isStory := !slices.ContainsFunc([]string{"peers", "homes", "keep", "topology"}, c.IsSet)
+	if isStory {
+		opts.Env = []string{testnet.StoryEnv}
+	}
 
 	clusters, err := testnet.StartLinked(c.Context, c.String("topology"), opts)
 	for _, n := range clusters {
@@ -127,10 +131,10 @@ func runTestnet(c *cli.Context) error {
 
 	net := clusters[len(clusters)-1] // the cluster that gets the files
 	b := newBoard(out, net)
-	if slices.ContainsFunc([]string{"peers", "homes", "keep", "topology"}, c.IsSet) {
-		err = spreadSample(c, net, clusters)
-	} else {
+	if isStory {
 		err = b.tell(c.Context, testnet.NewStory(net))
+	} else {
+		err = spreadSample(c, net, clusters)
 	}
 	if c.Context.Err() != nil && !c.Bool("once") { // Ctrl-C is the normal way to stop
 		return nil
