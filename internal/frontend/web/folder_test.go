@@ -146,8 +146,6 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	b.press("Keep the files of both")
 	b.sees("now has the files of both")
 	b.press("Version 1")
-	b.sees("Restore folder")
-	b.press("Show the whole item")
 	b.sees("Make this the newest version")
 	b.await("!document.querySelector('#add-here, [data-item]')")
 }
