@@ -14,8 +14,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// maxMessage is how many bytes readInvite searches.
-const maxMessage = 64 << 10
+// These limit the text that readInvite searches.
+const (
+	maxMessage      = 64 << 10 // bytes
+	maxMessageLines = 500
+)
 
 // readInvite reads standard input up to the end of an invite, which may be in the middle of a message
 // and have several lines. The caller explains a text without a valid invite.
@@ -26,7 +29,7 @@ func readInvite[T any](c *cli.Context, parse func(string) (T, error)) (text stri
 	}
 
 	in := bufio.NewReader(io.LimitReader(c.App.Reader, maxMessage))
-	for err == nil {
+	for lines := 0; err == nil && lines < maxMessageLines; lines++ {
 		_, problem := parse(text)
 		if !needsMoreText(problem) {
 			break

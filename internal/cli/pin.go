@@ -281,9 +281,9 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 
 	path := strings.Trim(strings.TrimPrefix(arg, "/ipfs/"), "/")
 	for name, below := path, ""; ; { // a name can contain slashes, so try the whole path first, and then shorter beginnings of it
-		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {name}}, nil))
+		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {namePattern(name)}}, nil))
 		if plain, ok := strings.CutSuffix(name, pinset.UnfinishedSuffix); ok && pinset.KindOf(err) == pinset.KindNotFound {
-			versions, err = findName(c, name, running.QueryPins(c.Context, url.Values{"name": {plain}}, nil))
+			versions, err = findName(c, name, running.QueryPins(c.Context, url.Values{"name": {namePattern(plain)}}, nil))
 		}
 		if err == nil {
 			versions, err = withRenamedVersions(c, running, versions)
@@ -333,11 +333,11 @@ func unknownName(c *cli.Context, running *client.Client, arg string) error {
 
 // findName returns the versions of the item with the given name, the oldest first. It prefers the
 // owner in the option --owner. It returns an error if there is no such item, or if there are
-// several whose newest versions have different CIDs.
+// several whose newest versions have different CIDs. Names that are printed alike count as the same.
 func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([]pinset.Pin, error) {
 	var named []pinset.Pin
 	_, err := forEach(pins, func(p pinset.Pin) error {
-		if p.Title() == name { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
+		if unescape(p.Title()) == unescape(name) { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
 			named = append(named, p)
 		}
 		return nil

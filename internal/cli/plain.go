@@ -74,18 +74,38 @@ func isBidi(r rune) bool { return unicode.Is(unicode.Bidi_Control, r) }
 
 var escapedRune = regexp.MustCompile(`\\u[0-9a-f]{4}`)
 
-// unescapeArgs undoes escapeBidi, so that people can paste the names that pinfold has printed. Hints
-// also escape the joiners in emoji and in Persian. The name of an existing file stays as it is.
+// unescape undoes escapeBidi. Hints also escape the joiners in emoji and in Persian.
+func unescape(text string) string {
+	return escapedRune.ReplaceAllStringFunc(text, func(escape string) string {
+		r, _, _, _ := strconv.UnquoteChar(escape, 0) // 0 after an error
+		if !isEscaped(r) {
+			return escape
+		}
+		return string(r)
+	})
+}
+
+func isEscaped(r rune) bool { return unicode.In(r, unicode.Bidi_Control, unicode.Join_Control) }
+
+// unescapeArgs lets people paste the names that pinfold has printed. The name of an existing file stays as it is.
 func unescapeArgs(args []string) []string {
 	args = slices.Clone(args)
 	for i, arg := range args {
-		args[i] = escapedRune.ReplaceAllStringFunc(arg, func(escape string) string {
-			r, _, _, _ := strconv.UnquoteChar(escape, 0) // 0 after an error
-			if _, err := os.Lstat(arg); err == nil || !unicode.In(r, unicode.Bidi_Control, unicode.Join_Control) {
-				return escape
-			}
-			return string(r)
-		})
+		if unescape(arg) == arg {
+			continue
+		}
+		if _, err := os.Lstat(arg); err != nil {
+			args[i] = unescape(arg)
+		}
 	}
 	return args
+}
+
+// namePattern returns a filter for the API that finds all names that are printed like this one.
+func namePattern(name string) string {
+	name = unescape(name)
+	if i := strings.IndexFunc(name, isEscaped); i >= 0 {
+		return name[:i] + "*"
+	}
+	return name
 }
