@@ -256,3 +256,16 @@ func TestRefusedAddKeepsItsReasonBesideTheTrash(t *testing.T) {
 		}
 	}
 }
+
+func TestAddingAgainKeepsTheChosenMembers(t *testing.T) {
+	r := clustertest.New(t, 2)
+	chosen := []peer.ID{r.Peers[1].ID()}
+	for _, template := range []pinset.Pin{{Include: chosen}, {}} {
+		added, err := clustertest.AddFiles(t, r.Peers[0], clustertest.Dir("a"), pinset.AddOptions{}, template)
+		memberstest.Must(t, 0, err)
+		p, err := r.Peers[0].PinOf(t.Context(), added[0].CID, "")
+		if err != nil || !slices.Equal(p.Include, chosen) {
+			t.Errorf("Include = %v (%v), want %v", p.Include, err, chosen)
+		}
+	}
+}
