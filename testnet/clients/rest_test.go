@@ -189,6 +189,7 @@ func TestRESTAnswersHaveTheShapeOfIPFSCluster(t *testing.T) {
 		{"GET /pins/" + dir + "?local=true", "", 200, extend(statusShape, object{"name": "n", "metadata": object{"k": "v"}})},
 		{"POST /pins/" + missing + "/recover", "", 200, statusShape},
 		{"POST /pins/recover", "", 200, statusShape},
+		{"DELETE /pins/ipfs/" + dir + "/%2312.png", "", 404, errorShape},
 		{"DELETE /pins/ipfs/" + dir + "/f.txt", "", 200, pinShape},
 		{"DELETE /pins/" + missing, "", 200, pinShape},
 		{"GET /pins/" + missing, "", 200, statusShape},

@@ -192,7 +192,7 @@ func (c *call) shown(p pinset.Pin) pinset.Pin {
 }
 
 // preferred returns the chosen members of p, which replaces the pin current, if that is not zero. A client of ipfs-cluster
-// may name more members than copies. As there, the present holders win, and then the online members with the most free space.
+// may name more members than copies. As there, online members win: first those that have the data, then those with the most free space.
 func (c *call) preferred(p, current pinset.Pin) ([]peer.ID, error) {
 	copies := p.Replication.Max
 	isNamed := c.params.Get("user-allocations") != ""
@@ -215,9 +215,15 @@ func (c *call) preferred(p, current pinset.Pin) ([]peer.ID, error) {
 			return nil, pinset.Invalid("query parameter user-allocations: %s is not a member", id).WithHint("%s", pinset.DoPeers)
 		}
 	}
-	if current.CID.Defined() {
-		for _, id := range c.daemon.Allocate(current) {
-			rank[id] = math.MaxUint64
+	if current.CID.Defined() && !current.Expired(c.s.now()) {
+		status, err := c.daemon.Status(c.ctx(), current.CID, false)
+		if err != nil {
+			return nil, err
+		}
+		for _, h := range status.Holdings {
+			if h.Answers() && h.Status == pinset.StatusPinned {
+				rank[h.Peer] = math.MaxUint64
+			}
 		}
 	}
 

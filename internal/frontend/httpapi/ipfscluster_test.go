@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
@@ -164,10 +166,18 @@ func TestPinningAgainKeepsTheChosenMembers(t *testing.T) {
 	}
 }
 
-// unequalMembers is a cluster in which the chosen members are the holders.
-type unequalMembers struct{ *fake }
+// unequalMembers is a cluster whose members differ in space and in state.
+type unequalMembers struct {
+	*fake
+	holders []peer.ID
+}
 
-func (unequalMembers) Allocate(p pinset.Pin) []peer.ID { return p.Include }
+func (u unequalMembers) Status(context.Context, cid.Cid, bool) (s pinset.Summary, _ error) {
+	for _, id := range u.holders {
+		s.Holdings = append(s.Holdings, pinset.Holding{Peer: id, Offline: id == "away", Local: pinset.Local{Status: pinset.StatusPinned}})
+	}
+	return s, nil
+}
 
 func (unequalMembers) KnownPeers(context.Context) []pinset.Peer {
 	return []pinset.Peer{
@@ -182,7 +192,7 @@ func (unequalMembers) KnownPeers(context.Context) []pinset.Peer {
 func TestMorePreferredMembersThanCopies(t *testing.T) {
 	type ids = []peer.ID
 	all := ids{"away", "draining", "full", "small", "vast"}
-	c := &call{isForeign: true, daemon: unequalMembers{}, r: httptest.NewRequest("POST", "/add", nil), params: params{query(t, "user-allocations=some")}}
+	c := &call{isForeign: true, s: &Server{now: time.Now}, r: httptest.NewRequest("POST", "/add", nil), params: params{query(t, "user-allocations=some")}}
 	for _, tc := range []struct {
 		name                 string
 		copies               int
@@ -190,12 +200,14 @@ func TestMorePreferredMembersThanCopies(t *testing.T) {
 	}{
 		{"free space decides", 1, all, nil, ids{"vast"}},
 		{"a holder stays", 2, all, ids{"full"}, ids{"full", "vast"}},
+		{"an offline holder gives way", 1, all, ids{"away", "small"}, ids{"small"}},
 		{"the default number of copies", 0, all, nil, ids{"away", "small", "vast"}},
 		{"everywhere", pinset.Everywhere, all, nil, all},
 		{"an unknown member is an error", 1, ids{"typo", "vast"}, nil, nil},
 	} {
 		p := pinset.Pin{Include: tc.named, Replication: pinset.Replication{Min: tc.copies, Max: tc.copies}}
-		got, err := c.preferred(p, pinset.Pin{CID: testCID("x"), Include: tc.holders})
+		c.daemon = unequalMembers{holders: tc.holders}
+		got, err := c.preferred(p, pinset.Pin{CID: testCID("x"), Include: all})
 		if !slices.Equal(got, tc.want) || (err != nil) != (tc.want == nil) {
 			t.Errorf("%s: members = %#v (%v), want %#v", tc.name, got, err, tc.want)
 		}

@@ -353,7 +353,16 @@ func (c *call) resolve() (cid.Cid, error) {
 	if err != nil || at.Path == "" {
 		return at.Root, err
 	}
-	return c.daemon.Resolve(c.ctx(), "/ipfs/"+at.String())
+	path := "/ipfs/" + at.String()
+	k, err := c.daemon.Resolve(c.ctx(), path)
+
+	// Resolve takes a missing name such as "#12.png" for a fragment. Its removal must not hit the folder.
+	if i := strings.IndexAny(path, "?#"); err == nil && i > 0 && path[i-1] == '/' {
+		if folder, err := c.daemon.Resolve(c.ctx(), path[:i]); err != nil || folder == k {
+			return cid.Undef, cmp.Or[error](err, pinset.NotFound("path %s: %q does not exist", path, path[i:]))
+		}
+	}
+	return k, err
 }
 
 func (s *Server) allocations(c *call) error {
