@@ -92,10 +92,21 @@ func asker(c *cli.Context) func(question string) bool {
 	if c.Bool("json") || !onTerminal(c.App.Reader) || !onTerminal(c.App.ErrWriter) {
 		return nil
 	}
-	return func(question string) bool {
+	return func(question string) bool { return askYesOrNo(c, question) }
+}
+
+// askYesOrNo takes an empty line for yes, and asks again after an answer that it does not know.
+func askYesOrNo(c *cli.Context, question string) bool {
+	for {
 		fmt.Fprintf(c.App.ErrWriter, "%s [Y/n] ", question)
 		text, ok := readAnswer(c)
-		return ok && !strings.HasPrefix(strings.ToLower(text), "n")
+		switch strings.ToLower(text) {
+		case "", "y", "yes":
+			return ok
+		case "n", "no":
+			return false
+		}
+		question = "Type yes or no."
 	}
 }
 
@@ -114,16 +125,18 @@ func textAsker(c *cli.Context) func(question, suggestion string) string {
 	}
 }
 
-// readAnswer reads a line from the terminal. It returns false if the user presses Ctrl-C.
+// readAnswer reads a line from the terminal. It returns false if the user presses Ctrl-C or Ctrl-D.
 func readAnswer(c *cli.Context) (string, bool) {
 	answer := make(chan string, 1)
 	go func() {
-		line, _ := bufio.NewReader(c.App.Reader).ReadString('\n')
-		answer <- strings.TrimSpace(line)
+		defer close(answer)
+		if line, err := bufio.NewReader(c.App.Reader).ReadString('\n'); err == nil {
+			answer <- strings.TrimSpace(line)
+		}
 	}()
 	select {
-	case text := <-answer:
-		return text, true
+	case text, ok := <-answer:
+		return text, ok
 	case <-c.Context.Done():
 		return "", false
 	}

@@ -3,10 +3,12 @@ package cli
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/urfave/cli/v2"
 
@@ -51,6 +53,16 @@ func TestControlCharactersAreReplaced(t *testing.T) {
 		}})
 		if err := a.Run(append([]string{"pinfold"}, strings.Fields(args)...)); err != nil || out.String() != want {
 			t.Errorf("%s: %q, %v; want %q", args, out.String(), err, want)
+		}
+	}
+}
+
+func TestOnlyYesOrEnterMeansYes(t *testing.T) {
+	for typed, want := range map[string]bool{"\n": true, "Yes\n": true, "q\ny\n": true, "n\n": false, "cancel\nno\n": false, "q\n": false, "": false} {
+		keys := iotest.OneByteReader(strings.NewReader(typed))
+		c := cli.NewContext(&cli.App{Reader: keys, ErrWriter: io.Discard}, nil, nil)
+		if got := askYesOrNo(c, "Delete it?"); got != want {
+			t.Errorf("answer to %q = %v, want %v", typed, got, want)
 		}
 	}
 }

@@ -100,13 +100,15 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if ask := asker(c); ask != nil && !c.Bool("yes") {
+	if asker(c) != nil && !c.Bool("yes") {
 		n, err := forEach(trashed(c, running, q), func(history.Removed) error { return nil })
 		if err != nil {
 			return err
 		}
-		if n > 0 && !ask(fmt.Sprintf("Delete the data of %s for good?", count(n, "removed item"))) {
-			return nil
+		if n > 0 {
+			if err := insist(c, fmt.Sprintf("Delete the data of %s for good?", count(n, "removed item"))); err != nil {
+				return err
+			}
 		}
 	}
 
