@@ -134,7 +134,7 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		text = alreadyMember(c, options, dir, joined.Name)
 	}
 	if joined.Replaced != "" {
-		text += "\nthis computer will replace your old one. Once pinfold runs, this brings back a folder:\n  " + dir.Do(pinset.DoFollowAdd, "FOLDER").String()
+		text += "\nthis computer will replace your old one. While pinfold runs, this brings back a folder:\n  " + dir.Do(pinset.DoFollowAdd, "FOLDER").String()
 	}
 	if joined.ServesStrangers {
 		cure := "To give them to members only, type this before you start pinfold: " + dir.Do(pinset.DoConfigSet, "ipfs.node", "embedded").String()

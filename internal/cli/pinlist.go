@@ -309,6 +309,12 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 // unknownRemovedName is like unknownName for removed pins.
 func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
 	hint := pinset.Advise("list removed items with: pinfold pin ls --removed")
+	if item, _, isPath := strings.Cut(name, "/"); isPath {
+		if _, versions, _ := findVersions(c, running, item); len(versions) > 1 { // an error only costs the better hint
+			hint = pinset.Advise("to save the files that were deleted from %q: %s", item, pinset.DoPinDeleted.With(pinset.Name(item), "--restore", "FOLDER"))
+		}
+	}
+
 	list, _ := pinset.PurposeList.NameOf(name)
 	owner := pinset.ListOwner + list
 	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {

@@ -163,7 +163,7 @@ func TestMembersOnThisComputerAreNoFaultOfItsConnection(t *testing.T) {
 		}
 
 		r.Peers[0].Net.Connection = pinset.Connectivity{NoRoute: true}
-		if found := r.Peers[0].Health(t.Context()); len(found) != 2 || !strings.Contains(found[1].Advice, "start them again") {
+		if found := r.Peers[0].Health(t.Context()); len(found) != 2 || !strings.Contains(found[1].Advice, "start their pinfold again") {
 			t.Errorf("findings = %+v, want two, the second with the advice to start them again", found)
 		}
 	})

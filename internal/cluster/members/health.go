@@ -77,7 +77,7 @@ func (ms *Members) checkOffline() []health.Finding {
 	names := membership.Names(ms.state.Authority(), a.Offline)
 	var advice pinset.Todo
 	if areHere {
-		advice = pinset.Advise("they have run on this computer: start them again, or check the network")
+		advice = pinset.Advise("start their pinfold again on this computer, or check the network")
 	} else if a.Online == 1 && ms.Now().Sub(last) > time.Duration(health.ThreeDays) { // before that, they may be asleep
 		advice = freshInviteAdvice
 	}
