@@ -204,7 +204,6 @@ func (r *reader) replaceBob() {
 
 	r.bob = r.anotherComputer("second", "")
 	r.bob.run("rm -r Photos")
-	r.bob.up()
 	r.at = r.alice
 	r.through("pinfold invite --replace")
 	r.at = r.bob
