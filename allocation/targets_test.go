@@ -55,7 +55,7 @@ func TestVectorsOnOtherTargets(t *testing.T) {
 		t.Run(tg.name, func(t *testing.T) {
 			run := tg.command(t)
 			bin := filepath.Join(t.TempDir(), "vectors.test")
-			build := exec.Command("go", "test", "-tags", "secondtier", "-c", "-o", bin, ".")
+			build := exec.Command("go", "test", "-tags", "secondtier,release", "-c", "-o", bin, ".") // the tags set the size of TestSum
 			build.Env = append(append(os.Environ(), "CGO_ENABLED=0"), tg.env...)
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("build: %v\n%s", err, out)
