@@ -170,6 +170,7 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 	a, root := withAlbum(1)
 	b := open(t, a, "/web/items/"+root+"?file=2020/boat+%231%3F.jpg", desktop)
 	b.await("document.querySelector('[action*=remove-file]') !== null")
+	get := getter(t, a)
 	for _, row := range []struct {
 		change func()
 		says   string
@@ -180,7 +181,12 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 		a.change(row.change)
 		b.sees(row.says)
 		b.await("!document.querySelector('#add-here, [data-item], [action*=remove-file]')")
-		b.await(fmt.Sprintf("!document.querySelector('[data-open=change]') === %t", a.items[0].Pin.Owner != ""))
+
+		_, top := get("/web/items/" + root)
+		want := a.items[0].Pin.Owner == ""
+		if got := strings.Contains(top, `data-open="change"`); got != want {
+			t.Errorf("%s: the item offers Change: %t, want %t", row.says, got, want)
+		}
 	}
 
 	a.change(func() { a.items[0].Pin.Split, a.members[0].Role = false, "observer" })
