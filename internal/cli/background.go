@@ -60,6 +60,18 @@ func down(c *cli.Context) error {
 
 // stopProgram asks the program that runs in dir to stop, and waits until it has.
 func stopProgram(ctx context.Context, dir datadir.Dir) error {
+	err := askToStop(ctx, dir)
+	if pinset.KindOf(err) == pinset.KindUnavailable { // a peer that restarts drops its requests
+		err = askToStop(ctx, dir)
+	}
+	if err != nil {
+		return err
+	}
+	return poll(ctx, func() bool { return !dir.IsUp() })
+}
+
+// askToStop sends the request as soon as a peer listens, unless the program ends first.
+func askToStop(ctx context.Context, dir datadir.Dir) error {
 	var running *client.Client
 	answersOrEnded := func() bool {
 		running = anyPeer(dir)
@@ -68,11 +80,7 @@ func stopProgram(ctx context.Context, dir datadir.Dir) error {
 	if err := poll(ctx, answersOrEnded); err != nil || running == nil {
 		return err
 	}
-
-	if err := client.Do(ctx, running, api.StopProgram, api.None{}); err != nil {
-		return err
-	}
-	return poll(ctx, func() bool { return !dir.IsUp() })
+	return client.Do(ctx, running, api.StopProgram, api.None{})
 }
 
 // poll returns once done reports true, or ctx has ended.
