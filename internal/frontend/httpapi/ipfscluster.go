@@ -192,7 +192,7 @@ func (c *call) shown(p pinset.Pin) pinset.Pin {
 }
 
 // preferred returns the chosen members of p, which replaces the pin current, if that is not zero. A client of ipfs-cluster
-// may name more members than copies. As there, online members win: first those that have the data, then those with the most free space.
+// may name more members than copies. As there, online members win: first the present holders, then those with the most free space.
 func (c *call) preferred(p, current pinset.Pin) ([]peer.ID, error) {
 	copies := p.Replication.Max
 	isNamed := c.params.Get("user-allocations") != ""
@@ -221,8 +221,12 @@ func (c *call) preferred(p, current pinset.Pin) ([]peer.ID, error) {
 			return nil, err
 		}
 		for _, h := range status.Holdings {
-			if h.Answers() && h.Status == pinset.StatusPinned {
+			switch {
+			case !h.Assigned: // such as the copy of the member that has uploaded it
+			case h.Answers() && h.Status == pinset.StatusPinned:
 				rank[h.Peer] = math.MaxUint64
+			case rank[h.Peer] > 0: // it is online and has room, so its copy is on the way
+				rank[h.Peer] = math.MaxUint64 - 1
 			}
 		}
 	}

@@ -173,8 +173,13 @@ type unequalMembers struct {
 }
 
 func (u unequalMembers) Status(context.Context, cid.Cid, bool) (s pinset.Summary, _ error) {
+	s.Holdings = []pinset.Holding{{Peer: "vast", Local: pinset.Local{Status: pinset.StatusPinned}}} // it has uploaded the data
 	for _, id := range u.holders {
-		s.Holdings = append(s.Holdings, pinset.Holding{Peer: id, Offline: id == "away", Local: pinset.Local{Status: pinset.StatusPinned}})
+		h := pinset.Holding{Peer: id, Assigned: true, Offline: id == "away", Local: pinset.Local{Status: pinset.StatusPinned}}
+		if id == "small" {
+			h.Status = pinset.StatusPinning
+		}
+		s.Holdings = append(s.Holdings, h)
 	}
 	return s, nil
 }
@@ -200,7 +205,7 @@ func TestMorePreferredMembersThanCopies(t *testing.T) {
 	}{
 		{"free space decides", 1, all, nil, ids{"vast"}},
 		{"a holder stays", 2, all, ids{"full"}, ids{"full", "vast"}},
-		{"an offline holder gives way", 1, all, ids{"away", "small"}, ids{"small"}},
+		{"an offline holder gives way to one that fetches", 1, all, ids{"away", "small"}, ids{"small"}},
 		{"the default number of copies", 0, all, nil, ids{"away", "small", "vast"}},
 		{"everywhere", pinset.Everywhere, all, nil, all},
 		{"an unknown member is an error", 1, ids{"typo", "vast"}, nil, nil},
