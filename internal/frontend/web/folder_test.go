@@ -168,9 +168,10 @@ func TestRestoreOneFile(t *testing.T) {
 
 func TestFoldersThatCannotBeChanged(t *testing.T) {
 	a, root := withAlbum(1)
-	b := open(t, a, "/web/items/"+root+"?file=2020/boat+%231%3F.jpg", desktop)
+	top := "/web/items/" + root
+	file := top + "?file=2020/boat+%231%3F.jpg"
+	b := open(t, a, file, desktop)
 	b.await("document.querySelector('[action*=remove-file]') !== null")
-	get := getter(t, a)
 	for _, row := range []struct {
 		change func()
 		says   string
@@ -182,11 +183,9 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 		b.sees(row.says)
 		b.await("!document.querySelector('#add-here, [data-item], [action*=remove-file]')")
 
-		_, top := get("/web/items/" + root)
-		want := a.items[0].Pin.Owner == ""
-		if got := strings.Contains(top, `data-open="change"`); got != want {
-			t.Errorf("%s: the item offers Change: %t, want %t", row.says, got, want)
-		}
+		b.do(chromedp.Navigate(b.address + top))
+		b.await(fmt.Sprintf("!document.querySelector('[data-open=change]') === %t", a.items[0].Pin.Owner != ""))
+		b.do(chromedp.Navigate(b.address + file))
 	}
 
 	a.change(func() { a.items[0].Pin.Split, a.members[0].Role = false, "observer" })
