@@ -101,11 +101,12 @@ type crossing struct {
 	author *computer
 	lent   uint64 // what an ordinary member lends, in bytes
 
-	living  []*computer // the members that run; the first is the steward
-	dead    []*computer // members that have stopped for good, but whose last reports still count
-	leaving *computer   // a member whose copies do not count, because it drains
-	mirror  *computer
-	areFull bool // no member has space left
+	living     []*computer // the members that run; the first is the steward
+	dead       []*computer // members that have stopped for good, but whose last reports still count
+	authorDied time.Time   // when the author has stopped without an eviction, or zero
+	leaving    *computer   // a member whose copies do not count, because it drains
+	mirror     *computer
+	areFull    bool // no member has space left
 
 	wanted []blocks.Block // the blocks that must have their copies; nil once the data is gone
 	lacks  bool           // some blocks of the data are not among them
@@ -388,7 +389,13 @@ func (x *crossing) stop(c *computer) {
 }
 
 // loseHolder ends a member without telling the others, who wait for less than the usual three days.
-func (x *crossing) loseHolder() { x.awaitRemoval(x.fullestHolder()) }
+func (x *crossing) loseHolder() {
+	c := x.fullestHolder()
+	if c == x.author {
+		x.authorDied = time.Now()
+	}
+	x.awaitRemoval(c)
+}
 
 func (x *crossing) awaitRemoval(c *computer) {
 	x.setPolicy("absent", "5m")

@@ -123,8 +123,10 @@ func (x *crossing) truthFor(c *computer) truth {
 	}
 	isPending := x.diskIsFull && c == x.steward() // its owner has a day to mend it
 	isInDanger := states["lost"] > 0 || states["no_copy_online"] > 0 && x.isLong
-	t.lacksSource = x.data.Way.Name == "followed" && x.wanted != nil && !slices.Contains(slices.Concat(x.living, x.asleep), x.author)
-	hasNote := isDropped || x.cannotSave != nil || len(x.asleep) > 0
+	isAuthorGone := x.data.Way.Name == "followed" && x.wanted != nil && !slices.Contains(slices.Concat(x.living, x.asleep), x.author)
+	mayBeHoliday := time.Since(x.authorDied) < 14*24*time.Hour
+	t.lacksSource = isAuthorGone && !mayBeHoliday
+	hasNote := isDropped || x.cannotSave != nil || len(x.asleep) > 0 || isAuthorGone
 	t.verdicts = verdictsFor(states, isInDanger, mustAct || t.lacksSource, isPending, hasNote)
 	t.isSpaceShort = x.isSpaceShort
 	t.mustNotify = mustAct || isInDanger
