@@ -159,15 +159,17 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	out := c.newStream()
 	silent := c.flag("silent", false)
 	roots := 0
+	mustCount := level != waitOne
 	var incomplete []cid.Cid // CIDs of new pins that could still lack copies
 	for e, err := range httpserver.AfterUpload(c.request, c.s.deps.Cluster.Add(c.ctx, uploaded, opts, pinset.Pin{Owner: c.grant.Owner, Name: opts.Name, Split: c.flag(splitOption, false)})) {
 		if err != nil {
 			return out.end(plain(err))
 		}
 		if e.Handover != nil {
-			continue // Kubo has no such message
+			mustCount = true // parts count only when their holders have reported them
+			continue         // Kubo has no such message
 		}
-		if level != waitOne && opts.IsRoot(e) {
+		if mustCount && opts.IsRoot(e) {
 			incomplete = append(incomplete, e.CID)
 		}
 		if !silent {

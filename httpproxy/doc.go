@@ -9,8 +9,10 @@
 // The package guarantees:
 //
 //   - Results are true for the cluster. pin/add returns when enough members hold the
-//     data (see waitLevel), pin/ls lists only pins with enough copies, and repo/stat
+//     data (see waitLevel), pin/ls lists only pins with a copy, and repo/stat
 //     shows the space that the cluster can really use.
+//   - No request waits for a member that is offline, unless the client asks for that or is
+//     another cluster, or only that member has the data or can take a part.
 //   - Responses have Kubo's format. Only an unknown command or path has status 404, because
 //     Kubo's clients take it to mean that.
 //   - A token needs scope admin for commands that are not in the table of commands.

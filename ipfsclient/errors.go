@@ -237,7 +237,7 @@ func nodePin(m kuborpc.Pin) (pinset.NodePin, error) {
 	if err != nil {
 		return pinset.NodePin{}, fmt.Errorf("pin %s of type %q", c, firstLine([]byte(m.Type)))
 	}
-	return pinset.NodePin{CID: c, Mode: mode, Name: m.Name, Incomplete: m.Incomplete}, nil
+	return pinset.NodePin{CID: c, Mode: mode, Name: m.Name, Incomplete: m.Incomplete, Via: pinset.Via(m.Via)}, nil
 }
 
 func addedOf(m kuborpc.Added) (pinset.Added, error) {

@@ -43,13 +43,15 @@ func (p Pin) WithOmitted(n int) Pin {
 	return p
 }
 
-// extraInPlaceOf returns the unknown fields of old. If p has omittedField, its value replaces that of
-// old.
+// extraInPlaceOf returns the unknown fields of old, with p's values of those that this version knows.
 func (p Pin) extraInPlaceOf(old Pin) cbor.Extra {
-	if raw, exists := p.extra[omittedField]; exists {
-		return withField(old.extra, omittedField, raw)
+	extra := old.extra
+	for _, name := range []string{omittedField, viaField} {
+		if raw, exists := p.extra[name]; exists {
+			extra = withField(extra, name, raw)
+		}
 	}
-	return old.extra
+	return extra
 }
 
 // withField does not change its argument, because copies of a pin share it.

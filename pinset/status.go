@@ -173,16 +173,6 @@ func (s *Summary) Existing() Summary {
 	return out
 }
 
-// Stored reports whether the CID has enough copies, or one on each assigned member.
-func (s *Summary) Stored() bool {
-	need := s.Want.Min
-	able := len(s.Allocation)
-	if need < 0 || need > able {
-		need = able
-	}
-	return s.Copies >= max(1, need)
-}
-
 // ChangeID identifies a change of the replicated state.
 type ChangeID struct {
 	Author peer.ID

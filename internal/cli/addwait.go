@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -123,18 +122,7 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 
 // awaited names the members whose copies of an item are missing.
 func awaited(s pinset.Summary) string {
-	var names []string
-	for _, h := range s.Holdings {
-		switch {
-		case !h.Assigned || h.Status == pinset.StatusPinned:
-		case h.Offline || h.Silent:
-			names = append(names, h.Name+" (offline)")
-		default:
-			names = append(names, h.Name)
-		}
-	}
-
-	slices.Sort(names)
+	names := s.WaitsFor()
 	if len(names) == 0 && s.Split != nil {
 		return "the members that hold its parts"
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"iter"
 	"net/url"
 	gopath "path"
@@ -19,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -521,29 +523,41 @@ func isStillPinned(c *cli.Context, running *client.Client, p pinset.Pin) bool {
 	return slices.ContainsFunc(s.Pins, func(other pinset.Pin) bool { return other.Owner == p.Owner })
 }
 
-// pinWatched shows the progress on the terminal while the API waits for copies.
+// pinWatched shows what happens while the API waits for copies.
 func pinWatched(c *cli.Context, running *client.Client, path string, options url.Values) (api.Pin, error) {
-	if id, err := cid.Decode(path); err == nil && onTerminal(c.App.ErrWriter) && !c.Bool("json") {
+	if id, err := cid.Decode(path); err == nil && !c.Bool("json") {
 		ctx, cancel := context.WithCancel(c.Context)
 		var watch sync.WaitGroup
 		defer watch.Wait()
 		defer cancel()
-
-		watch.Go(func() {
-			defer fmt.Fprint(raw(c.App.ErrWriter), "\r\033[K") // clears the line
-			for tick := time.Tick(time.Second); ; {
-				select {
-				case <-tick:
-				case <-ctx.Done():
-					return
-				}
-				if s, err := running.Status(ctx, id, false); err == nil {
-					fmt.Fprintf(raw(c.App.ErrWriter), "\r%s\033[K", oneLine(copyProgress(s)))
-				}
-			}
-		})
+		watch.Go(func() { showCopies(ctx, c, running, id) })
 	}
 	return running.PinWith(c.Context, path, options)
+}
+
+// showCopies shows the progress of a CID on a terminal until ctx ends. If a holder is offline, it says
+// once for whom the command waits, also in a pipe.
+func showCopies(ctx context.Context, c *cli.Context, running *client.Client, id cid.Cid) {
+	progress := io.Discard
+	if onTerminal(c.App.ErrWriter) {
+		progress = raw(c.App.ErrWriter)
+	}
+	defer fmt.Fprint(progress, "\r\033[K") // clears the line
+
+	isMissed := func(h pinset.Holding) bool { return h.Offline && h.Status != pinset.StatusPinned }
+	for told := false; wait.Sleep(ctx, time.Second) == nil; {
+		s, err := running.Status(ctx, id, false)
+		if err != nil {
+			continue
+		}
+
+		if !told && slices.ContainsFunc(s.Holdings, isMissed) {
+			fmt.Fprint(progress, "\r\033[K")
+			fmt.Fprintf(c.App.ErrWriter, "waiting for %s\n", oneLine(awaited(s)))
+			told = true
+		}
+		fmt.Fprintf(progress, "\r%s\033[K", oneLine(copyProgress(s)))
+	}
 }
 
 func pinRemove(c *cli.Context, running *client.Client) error {

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -267,8 +268,14 @@ func (r *reading) timeout(k cid.Cid) <-chan time.Time {
 
 func (ft *Fetcher) errMissing(k cid.Cid) error {
 	err := pinset.NotFound("%w: no member that is online has block %s", pinset.ErrMissing, k)
-	if len(ft.members.Offline()) == 0 {
+	offline := ft.members.Offline()
+	if len(offline) == 0 {
 		return err.WithHint("all members are online. If you have a copy of the data, add it. Otherwise try again later")
 	}
-	return err.WithHint("try again when more members are online; to see who is: %s", pinset.DoPeers)
+
+	names := ft.members.NameOf(offline[0])
+	if len(offline) > 1 {
+		names += fmt.Sprintf(" and %d more", len(offline)-1)
+	}
+	return err.WithHint("try again when more members are online (offline: %s); to see who is: %s", names, pinset.DoPeers)
 }

@@ -44,6 +44,7 @@ func (h Handed) Into(p, unfinished pinset.Pin) pinset.Pin {
 type handover struct {
 	*Splitter
 	parent pinset.Pin
+	name   string // of the item, for people
 	report func(pinset.Handover)
 	fail   context.CancelCauseFunc
 	cutter *parts.Cutter
@@ -54,8 +55,8 @@ type handover struct {
 	progress pinset.Handover
 }
 
-// HandOver cuts the DAG that feed passes to the Cutter, and returns when each part has its
-// minimum of copies, except those with Listing.Unread. The parts belong to unfinished, which must be in the pinset with its Scale.
+// HandOver cuts the DAG that feed passes to the Cutter, and returns when each part has
+// arrived (see hasArrived), except those with Listing.Unread. The parts belong to unfinished, which must be in the pinset with its Scale.
 // Parts that have their copies already are not sent again, and the pins that other versions have of
 // them are not written again. report can be nil; its calls do not overlap. The error is KindRefused
 // if the members have no space.
@@ -70,7 +71,7 @@ func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report f
 	defer fail(nil)
 	g, ctx := errgroup.WithContext(outer)
 	g.SetLimit(maxWaiting + 1)
-	h := &handover{Splitter: s, parent: unfinished, report: report, fail: fail}
+	h := &handover{Splitter: s, parent: unfinished, name: name, report: report, fail: fail}
 	h.cutter = parts.NewCutter(unfinished, func(unit []parts.Part) error { return h.put(ctx, g, unit) })
 	if err := h.findVersions(ctx); err != nil {
 		return out, err
@@ -146,7 +147,8 @@ func (h *handover) keep(ctx context.Context, unit []parts.Listing) bool {
 	return spare >= 0
 }
 
-// isOnline reports whether members who are online have reported the minimum of copies of a part.
+// isOnline reports whether members who are online have reported the minimum of copies of a part,
+// or this peer has.
 func (h *handover) isOnline(ctx context.Context, k cid.Cid) bool {
 	s, err := h.cfg.Status.ReportedCopies(ctx, k)
 	offline := h.members.Offline()
@@ -155,7 +157,7 @@ func (h *handover) isOnline(ctx context.Context, k cid.Cid) bool {
 			s.Copies--
 		}
 	}
-	return err == nil && len(s.Pins) > 0 && s.Stored()
+	return err == nil && len(s.Pins) > 0 && (s.Stored() || h.isHeldHere(s))
 }
 
 // put pins a part or the shards of a stripe, and keeps them in the spool until they have arrived.
@@ -360,18 +362,36 @@ func awaitedHolders(s pinset.Summary) []pinset.Holding {
 	})
 }
 
-// hasArrived reports whether a part has its minimum of copies. A mirror can have all shards of a
+// hasArrived reports whether a part can leave the spool, because further holders can fetch it from a member.
+func (h *handover) hasArrived(s pinset.Summary) bool {
+	if s.Pins[0].Shard > 0 {
+		return hasShardArrived(s)
+	}
+	return s.Stored() || h.isHeldHere(s) || s.HasSloppyQuorum() && !h.members.RestsOnGuests(s)
+}
+
+// isHeldHere reports whether this peer's node pins a part other than a shard. The shards of a stripe must
+// not gather on one member.
+func (h *handover) isHeldHere(s pinset.Summary) bool {
+	return s.Pins[0].Shard == 0 && slices.ContainsFunc(s.Holdings, func(m pinset.Holding) bool {
+		return m.Peer == h.members.ID() && m.Status == pinset.StatusPinned
+	})
+}
+
+// hasShardArrived reports whether a shard has its copy. A mirror can have all shards of a
 // stripe, so a shard also waits for its own holder, as long as that one can take it.
-func hasArrived(s pinset.Summary) bool {
+func hasShardArrived(s pinset.Summary) bool {
 	isComing := func(m pinset.Holding) bool {
 		return !m.Offline && m.Status != pinset.StatusRefused && m.Status != pinset.StatusPinError
 	}
-	return s.Stored() && (s.Pins[0].Shard == 0 || !slices.ContainsFunc(awaitedHolders(s), isComing))
+	return s.Stored() && !slices.ContainsFunc(awaitedHolders(s), isComing)
 }
 
-// awaitPart waits until a part has its minimum of copies. If maySkip is set, it returns false
+// awaitPart waits until a part has arrived. If maySkip is set, it returns false
 // instead of waiting for holders who are offline.
 func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arrived bool, err error) {
+	defer h.waits.end(k)
+
 	fullSince := time.Now()
 	refusals := 0
 	var fetched uint64 // the most bytes of the part that a holder has had
@@ -381,7 +401,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 			return false, err
 		case len(s.Pins) == 0:
 			return false, pinset.NotFound("the item was removed while it was being split")
-		case hasArrived(s):
+		case h.hasArrived(s):
 			return true, nil
 		}
 
@@ -414,16 +434,8 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 				WithHint("lend more disk space with %q, or invite somebody; parts that have arrived are not sent again", pinset.DoConfigSetGive.With("SIZE"))
 		}
 
-		h.update(func(p *pinset.Handover) {
-			p.WaitsFor = nil
-			for _, m := range awaited {
-				name := m.Name
-				if m.Status == pinset.StatusRefused {
-					name += " (" + m.Error + ")"
-				}
-				p.WaitsFor = append(p.WaitsFor, name)
-			}
-		})
+		h.waits.note(h.name, s)
+		h.update(func(p *pinset.Handover) { p.WaitsFor = s.WaitsFor() })
 	}
 	return false, context.Cause(ctx)
 }

@@ -28,7 +28,7 @@ func TestHandoverWaitsOnlyForNamedAndDrawnHolders(t *testing.T) {
 				{Peer: "mirror", Assigned: true, Local: pinset.Local{Status: tc.mirror}},
 			},
 		}
-		if got := hasArrived(s); got != tc.want {
+		if got := new(handover).hasArrived(s); got != tc.want {
 			t.Errorf("%s: arrived is %t", name, got)
 		}
 	}

@@ -13,6 +13,11 @@ var (
 		Cure:  pinset.Advise("see which members are offline or have a problem: %s", pinset.DoPeers),
 	})
 
+	kindPartWaits = health.Declare(health.Kind{
+		Code: "part-waits", Severity: health.Info,
+		Title: "a part of {item} waits for a member that is offline",
+	})
+
 	kindSplitFailed = health.Declare(health.Kind{
 		Code: "split-failed", Severity: health.Warning, For: health.TenMinutes,
 		Title: "cannot keep {item} in parts",

@@ -82,6 +82,7 @@ type Splitter struct {
 	wake    chan struct{} // makes maintain run
 
 	handovers  stall.Watch
+	waits      partWaits
 	partBlocks partBlocks
 	turnedUp   sync.Map // maps the CIDv1 of each hole that is large enough to be cut to its size in bytes
 
@@ -153,7 +154,7 @@ func (s *Splitter) noteResult(p pinset.Pin, err error) {
 
 // Health reports the pins whose parts this peer cannot make or hand over.
 func (s *Splitter) Health() []health.Finding {
-	out := s.handovers.Findings()
+	out := append(s.handovers.Findings(), s.waits.findings()...)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range s.failures {

@@ -181,6 +181,7 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 		return nil, template, err
 	}
 
+	cluster := string(s.members.Authority().Founding().ID())
 	listed = map[string]pinset.NodePin{}
 	for p, err := range node.Pins(ctx) {
 		stall.Progress(ctx)
@@ -188,7 +189,7 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 			return nil, template, fmt.Errorf("list the pins of the IPFS node: %w", err)
 		}
 		// A new Kubo has pinned the empty directory by itself.
-		if !IsOwnersPin(p) {
+		if !IsOwnersPin(p) || p.Via.IsLoopFor(cluster) {
 			continue
 		}
 		key := pinset.Key(p.CID, s.owner()) // the same for both versions of a CID

@@ -55,7 +55,7 @@ func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin
 		p.Name = cmp.Or(shorten(found.Name, pinset.MaxName), p.Name)
 		p.Mode = min(found.Mode, p.Mode) // a recursive pin cannot become direct
 		p.ExpireAt = time.Time{}
-		next[i] = p
+		next[i] = p.WithVia(found.Via)
 		if m.Excused[p.Key()] || r.Accepts && !facts.hasArrived(p) {
 			excused[p.Key()] = true
 		}
@@ -78,7 +78,7 @@ func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin
 		p.Mode = found.Mode
 		p.Name = shorten(found.Name, pinset.MaxName)
 		p.Created = r.Now
-		changed = append(changed, p)
+		changed = append(changed, p.WithVia(found.Via))
 	}
 	return changed
 }

@@ -282,7 +282,7 @@ func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error 
 // isSame reports whether two states of a pin agree in all that a pass changes.
 func isSame(a, b pinset.Pin) bool {
 	hasSameTimes := a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt)
-	hasSameNotes := a.Noted().Equal(b.Noted()) && a.Omitted() == b.Omitted()
+	hasSameNotes := a.Noted().Equal(b.Noted()) && a.Omitted() == b.Omitted() && a.Via() == b.Via()
 	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && hasSameNotes && maps.Equal(a.Metadata, b.Metadata)
 }
 

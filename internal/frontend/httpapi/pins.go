@@ -26,7 +26,7 @@ func (s *Server) pin(c *call) error {
 	goal := c.params.waitGoal()
 	ch := c.params.change()
 	if ch.unpin && goal.pinned == 0 {
-		goal.pinned = -1
+		goal.pinned = sloppyQuorum // the old pin stays until the new one has the strict one
 	}
 	if ch.adopt && !c.grant.Has(pinset.ScopeAdmin) {
 		return pinset.Forbidden("%s may not use adopt=true: this needs scope %s", c.grant.Name(), pinset.ScopeAdmin)
@@ -294,16 +294,17 @@ func (c *call) waitSeen(ctx context.Context, r pinset.ChangeID, want int) (state
 		select {
 		case <-time.After(backoff.Next()):
 		case <-ctx.Done():
-			return fmt.Sprintf("seen by %d of %d members", n, want), ctx.Err()
+			return fmt.Sprintf("seen by %d of %d members", n, want) + waitingFor(c.offlineMembers()), ctx.Err()
 		}
 	}
 	return "", nil
 }
 
-// waitPinned waits until the given number of members hold a CID, or as many as the pin
-// requires if the number is -1. It then returns "". If ctx ends before that, it returns a
+// waitPinned waits until the given number of members hold a CID, or until it has the
+// given quorum. It then returns "". If ctx ends before that, it returns a
 // text such as "pinned at 1 of 3 members" with the error.
 func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state string, err error) {
+	began := time.Now()
 	for st, err := range c.daemon.Watch(ctx, id) {
 		if err != nil {
 			return state, err
@@ -316,16 +317,37 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 		if want < 0 {
 			want = api.EnoughCopies(st)
 		}
-		if st.Copies >= want {
+		if st.Copies >= want || copies == sloppyQuorum && st.HasSloppyQuorum() {
 			return "", nil
+		}
+		if copies == sloppyQuorum && st.NeedsOfflineMember() && time.Since(began) > pinset.ConnectTime {
+			return state, st.ErrNeedsOfflineMember()
 		}
 
 		state = fmt.Sprintf("pinned at %d of %d members", st.Copies, want)
 		if a := st.Split; a != nil {
 			state = fmt.Sprintf("partly stored (%s; %s)", a.Layout(st.SplitSize()), a.Coverage())
 		}
+		state += waitingFor(st.WaitsFor())
 	}
 	return state, ctx.Err()
+}
+
+// waitingFor returns the end of a sentence that names members, or "" if there are none.
+func waitingFor(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return ", and waits for " + strings.Join(names, ", ")
+}
+
+func (c *call) offlineMembers() (names []string) {
+	for _, p := range c.daemon.KnownPeers(c.ctx()) {
+		if !p.Self && !p.Connected {
+			names = append(names, p.Name+" (offline)")
+		}
+	}
+	return names
 }
 
 func (s *Server) unpin(c *call) error {

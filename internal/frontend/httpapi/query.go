@@ -171,9 +171,15 @@ func parseAddress(s string) (pinset.Address, error) {
 // waitGoal is the condition that must be met before the server responds to a pin request.
 type waitGoal struct {
 	seen   int // number of members that must know the new pin
-	pinned int // number of copies that must exist; -1 means the pin's minimum number of copies
+	pinned int // number of copies that must exist, or one of the quorums
 	limit  time.Duration
 }
+
+// Values of waitGoal.pinned.
+const (
+	strictQuorum = -1 // the pin's minimum number of copies
+	sloppyQuorum = -2 // see pinset.Summary.HasSloppyQuorum
+)
 
 const waitLimit = 2 * time.Minute
 
@@ -186,7 +192,7 @@ func (p params) waitGoal() waitGoal {
 		switch {
 		case what == "accepted" && !counted:
 		case what == "pinned" && !counted:
-			w.pinned = -1
+			w.pinned = strictQuorum
 		case what == "pinned" && err == nil && n > 0 && n <= pinset.MaxCopies:
 			w.pinned = n
 		case what == "seen" && err == nil && n > 0 && n <= pinset.MaxCopies:

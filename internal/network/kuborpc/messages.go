@@ -16,8 +16,12 @@ type Pin struct {
 	Name string `json:",omitempty"`
 	Type string
 
-	Incomplete bool `json:",omitempty"` // whether data of the pin is missing; only in the responses of a pinfold cluster to another one
+	Incomplete bool   `json:",omitempty"` // whether data of the pin is missing; only in the responses of a pinfold cluster to another one
+	Via        string `json:",omitempty"` // see pinset.Via; only in a pinfold cluster's list for UserAgent
 }
+
+// UserAgent is the header User-Agent in pinfold's requests.
+const UserAgent = "pinfold"
 
 // PinAdd is a line of the response to pin/add. Only the last line lists the pinned CIDs.
 type PinAdd struct {

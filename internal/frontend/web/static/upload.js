@@ -105,12 +105,12 @@ function send(upload) {
 	showWaits(upload, request)
 }
 
-// showWaits says for what an upload waits if this computer is full. The response comes only at the end,
+// showWaits says for what an upload waits if this computer is full, or a holder is offline. The response comes only at the end,
 // so it asks for the health.
 function showWaits(upload, request) {
 	const timer = setInterval(async () => {
 		const health = await fetch(prefix + '/health').then((response) => response.json()).catch(() => ({}))
-		const wait = health.entries?.find((finding) => finding.code === 'add-waits')
+		const wait = health.entries?.find((finding) => ['add-waits', 'part-waits'].includes(finding.code))
 		if (!wait || request.readyState === XMLHttpRequest.DONE || request.readyState === XMLHttpRequest.UNSENT) return
 		show(upload, 'Paused: ' + wait.detail, upload.row.querySelector('progress').value)
 	}, 3000)
