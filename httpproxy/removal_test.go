@@ -41,3 +41,5 @@ func TestFirstRemovalNamesSizeOfWholeRequest(t *testing.T) {
 		t.Errorf("batches %v, want %v: %s", *r.batches, want, w.Body)
 	}
 }
+
+func (removals) PinsOf(context.Context, cid.Cid) ([]pinset.Pin, error) { return nil, nil }

@@ -60,9 +60,11 @@ func (p *peer) followProxy(other *peer) {
 func TestProxyListsFollowedPinsWithoutEchoingThem(t *testing.T) {
 	t.Parallel()
 	ring := []*peer{startPeer(t, nil), startPeer(t, nil), startPeer(t, nil)}
-	var own []string
+	own := make([]string, len(ring))
 	for i, p := range ring {
-		own = append(own, bring(t, p, fmt.Sprint("pinned in cluster ", i)))
+		for _, other := range ring { // private clusters give each other no blocks
+			own[i] = bring(t, other, fmt.Sprint("pinned in cluster ", i))
+		}
 		p.rpc("pin/add?arg=" + own[i])
 	}
 	a, b, c := ring[0], ring[1], ring[2]
