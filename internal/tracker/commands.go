@@ -70,6 +70,13 @@ func (t *Tracker) Adopt(ctx context.Context, c cid.Cid) error {
 	return t.importer.Adopt(ctx, c)
 }
 
+// AddFallback makes sure that a CID of the pinset stays on the node when the node's owner removes their
+// pin of it. That pin then counts as a copy even if this peer is no holder. AddFallback does nothing if
+// the owner has not pinned all that the pinset needs, and never fails for want of lent space.
+func (t *Tracker) AddFallback(ctx context.Context, c cid.Cid) error {
+	return t.importer.AddFallback(ctx, c)
+}
+
 // TakeOver turns a pin that ipfs-cluster has made on the IPFS node into a pin by pinfold. Call it
 // only at the request of the node's owner, for a CID that ipfs-cluster has allocated to this node.
 // It leaves the pin alone unless the pin has no name, has the given mode, and is in the pinset.

@@ -36,6 +36,7 @@
 //     action. That gap includes the queue at Kubo's pin lock. In a stream of 50 pins a second,
 //     pinfold took 18 of 403 pins that the owner made of the same files within 1.5 seconds.
 //     Only the owner can hand a pin over (Adopt and TakeOver).
+//   - After AddFallback, a copy survives the removal of the owner's pin, even beyond the disk quota.
 //   - It keeps a copy that is no longer assigned here until enough other members have
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
 //     copy only if they confirm theirs.
@@ -45,7 +46,7 @@
 //     missing without a removal stays.
 //   - It pins what exists of data with holes, as a remnant.
 //   - When space is short, it gives up extra copies for those that a pin needs.
-//   - It never exceeds the disk quota. The quota is checked before and during each fetch.
+//   - It stores nothing beyond the disk quota. The quota is checked before and during each fetch.
 //   - It reports a pin as pinned only after the node has confirmed it.
 //   - Slow fetches do not delay other fetches. CIDs without a provider wait in a queue of
 //     their own. Owners with many pins do not delay owners with few.

@@ -38,7 +38,7 @@ func (s *PinSum) count(k cid.Cid, e ledger.Entry, n int) {
 	if e.IsGarbage() && e.Held() == ledger.Nothing && s.listGarbage(k, n) {
 		return
 	}
-	hasOtherPin := e.Wrapped || e.External > ledger.Nothing
+	hasOtherPin := e.Wrapped || e.External > ledger.Nothing || e.Fallback > ledger.Nothing
 	if hasOtherPin || e.HasGarbage() || e.InTrash() {
 		s.Special += n
 	}

@@ -64,6 +64,10 @@ func (n *Node) FindPin(ctx context.Context, k cid.Cid, e ledger.Entry) (p pinset
 			break
 		}
 	}
+
+	if k.Type() == cid.Raw && e.Fallback > ledger.Nothing { // both modes have the same wrapper
+		p.Mode = max(e.Fallback, e.Actual).Mode()
+	}
 	return p, err
 }
 

@@ -26,6 +26,7 @@ type facts struct {
 	sharedPin       bool         // pinfold made the pin on the node for a cluster that this peer has left
 	heldElsewhere   bool         // a cluster that this peer has left still needs the copy
 	pinnedByOthers  bool         // this peer has no wrapper, but the node has another pin of the CID
+	onlyFallback    bool         // the node has a fallback, and no pin of the CID itself
 	importing       bool         // the DAG was just imported, and its pin is not in the pinset yet
 	neededByParent  bool         // the DAG is the largest remnant of a DAG that this peer is fetching
 	covered         bool         // this peer can remove data that is not assigned to it, because enough other members hold it
@@ -274,7 +275,8 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 	// ledger was restored, or a crash has lost that record. So keep it, unless it is larger than expected.
 	unrecorded := due && e.Actual == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
 	fresh := f.fetched && (due || e.Actual < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
-	if fresh && !f.sharedPin && f.space.Over(e.Size) {
+	mustStay := f.sharedPin || e.Fallback >= f.node.depth
+	if fresh && !mustStay && f.space.Over(e.Size) {
 		e.Expected = max(e.Expected, e.Size)
 		e.Partial = max(e.Partial, e.Size)
 		e.MaxPartial = 0
@@ -426,6 +428,9 @@ func fetchMissing(now time.Time, f *facts, target ledger.Depth) action {
 		// create a pin with this name.
 		e.Name = f.assigned.Name
 		e.V0 = f.assigned.V0
+	}
+	if f.broken && f.onlyFallback { // to pin the fallback again, Kubo would first remove it
+		e.Wrapped = false
 	}
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
 }

@@ -17,7 +17,8 @@
 //   - "the owner says so": the person at this computer has emptied the trash, or has deleted unlisted
 //     data (also DeleteUnlistedPin).
 //   - "not a copy": the data was provisional, such as an import whose pin never came. Or it has just
-//     arrived, and does not fit into the quota (useOurPin, unpinOversized, protect).
+//     arrived, and does not fit into the quota (useOurPin, unpinOversized, protect). Or the pin is a
+//     fallback, and another pin holds its data (unpinFallback).
 //
 // A peer that leaves the cluster asks for the same verdicts in leaveVerdict.
 package reconciler

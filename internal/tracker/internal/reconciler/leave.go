@@ -184,6 +184,10 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 		}
 
 		for _, it := range batch {
+			if it.Entry.Fallback > ledger.Nothing && it.Entry.Actual == ledger.Nothing { // nobody will watch the owner's pin any more
+				it.Entry = it.Entry.OnFallback()
+			}
+
 			list := required[it.CID]
 			ownerDecides := how == trustReports && consent
 			goes := d.rc.holders.IsCovered(ctx, list) && (ownerDecides || d.rc.holders.IsConfirmed(ctx, list, got[it.CID]))

@@ -32,6 +32,9 @@ func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unliste
 			return nil, err
 		}
 		listed = append(listed, hashOf(it.CID, it.Entry.Name))
+		if it.Entry.Wrapped || it.Entry.Fallback > ledger.Nothing { // the wrapper of a direct pin links to a raw block
+			listed = append(listed, hashOf(cid.NewCidV1(cid.Raw, it.CID.Hash()), it.Entry.Name))
+		}
 	}
 	slices.Sort(listed)
 
