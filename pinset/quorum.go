@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
 )
 
 // A request waits for one of two quorums. Whoever deletes something because of the answer needs the
@@ -20,9 +22,13 @@ func (s *Summary) Stored() bool {
 }
 
 // HasSloppyQuorum reports whether the CID is Stored, or has a copy online and no member that is
-// online will make another.
-func (s *Summary) HasSloppyQuorum() bool {
-	return s.Stored() || s.HasCopyOnline() && !s.isCopyComing()
+// online will make another. A pin by the owner of an IPFS node can go at any time, so it is enough
+// only on self, which pins a fallback beside it.
+func (s *Summary) HasSloppyQuorum(self peer.ID) bool {
+	isFirm := s.Split != nil || slices.ContainsFunc(s.Holdings, func(h Holding) bool {
+		return h.Status == StatusPinned && (!h.External || h.Peer == self)
+	})
+	return s.Stored() || isFirm && s.HasCopyOnline() && !s.isCopyComing()
 }
 
 // HasCopyOnline reports whether the members that are not offline have all data of the CID.
@@ -58,8 +64,8 @@ func (s *Summary) NeedsOfflineMember() bool {
 	return isAnyOffline && !slices.ContainsFunc(awaited, func(h Holding) bool { return !h.isOut() })
 }
 
-// ConnectTime is how long a request waits before it believes NeedsOfflineMember. A peer that has just
-// started takes all others for offline.
+// ConnectTime is how long the members get to connect before a request does without them. A peer that
+// has just started takes all others for offline.
 const ConnectTime = 10 * time.Second
 
 // ErrNeedsOfflineMember returns the error of a request that ends because of NeedsOfflineMember.

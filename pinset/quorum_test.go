@@ -13,6 +13,8 @@ func TestSloppyQuorum(t *testing.T) {
 	off := Holding{Name: "off", Assigned: true, Offline: true}
 	offWithCopy := Holding{Name: "off", Assigned: true, Offline: true, Local: has.Local}
 	slow := Holding{Name: "slow", Assigned: true, Late: true}
+	ownersHere := Holding{Peer: "self", Assigned: true, Local: Local{Status: StatusPinned, External: true}}
+	ownersThere := Holding{Assigned: true, Local: ownersHere.Local}
 	standIn := Holding{Name: "next", Peer: "next"}
 
 	for name, tc := range map[string]struct {
@@ -25,6 +27,8 @@ func TestSloppyQuorum(t *testing.T) {
 		"the other holder is slow":      {[]Holding{has, slow}, false, false, ""},
 		"the other holder is full":      {[]Holding{has, full}, true, false, "full: no space"},
 		"the other holder is offline":   {[]Holding{has, off}, true, true, "off: offline"},
+		"the owner's pin here":          {[]Holding{ownersHere, off}, true, true, "off: offline"},
+		"the owner's pin elsewhere":     {[]Holding{ownersThere, off}, false, true, "off: offline"},
 		"a stand-in makes a copy":       {[]Holding{has, off, standIn}, false, false, "off: offline"},
 		"the only copy is offline":      {[]Holding{offWithCopy, full}, false, false, "full: no space"},
 		"nobody who is online has room": {[]Holding{full, off}, false, true, "full: no space; off: offline"},
@@ -40,7 +44,7 @@ func TestSloppyQuorum(t *testing.T) {
 				}
 			}
 
-			if got := s.HasSloppyQuorum(); got != tc.reached {
+			if got := s.HasSloppyQuorum("self"); got != tc.reached {
 				t.Errorf("HasSloppyQuorum() = %t", got)
 			}
 			if got := s.NeedsOfflineMember(); got != tc.needsOffline {

@@ -85,7 +85,9 @@ func followSync(c *cli.Context, running *client.Client) error {
 	q.Renews = int(renews)
 
 	running.Notify = nil // reading a folder can take long
+	stop := reportPartWaits(c, running)
 	s, err := client.Call(c.Context, running, follow.Sync, q)
+	stop()
 	if err != nil {
 		return err
 	}
@@ -161,7 +163,9 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		doing = "bringing the files back"
 	}
 	running.Notify = func() { fmt.Fprintf(c.App.ErrWriter, "still %s (Ctrl-C cancels)\n", doing) }
+	stop := reportPartWaits(c, running)
 	s, err := client.Call(c.Context, running, follow.Add, api.BodyOf(r))
+	stop()
 	if err != nil {
 		return err
 	}

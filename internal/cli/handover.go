@@ -1,13 +1,18 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/split"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,5 +49,29 @@ func (p *handoverProgress) update(h pinset.Handover) {
 		_ = p.bar.Clear()
 		fmt.Fprintf(p.c.App.ErrWriter, "waiting for %s\n", oneLine(strings.Join(h.WaitsFor, ", ")))
 		p.told = true
+	}
+}
+
+// reportPartWaits says for whom the parts of a followed folder wait, until stop is called. The request
+// that scans the folder has no place for that.
+func reportPartWaits(c *cli.Context, running *client.Client) (stop func()) {
+	ctx, cancel := context.WithCancel(c.Context)
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		told := map[string]bool{}
+		for wait.Sleep(ctx, handoverTimeout) == nil {
+			_, findings, _ := running.Health(ctx) // the command itself reports a peer that fails
+			for _, f := range findings {
+				if f.Code == split.PartWaitsCode && !told[f.Title] {
+					fmt.Fprintln(c.App.ErrWriter, oneLine(f.Title+": "+f.Detail))
+					told[f.Title] = true
+				}
+			}
+		}
+	})
+
+	return func() {
+		cancel()
+		watch.Wait()
 	}
 }

@@ -510,7 +510,7 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n", cids[1], cids[0])
 	case isStillPinned(c, running, replaced):
 		_, err = fmt.Fprintf(c.App.Writer, "accepted %s\nkept %s\n%s\n", cids[1], cids[0],
-			wrap("It goes by itself when the new data has its copies. Those of guests count only after an admin has confirmed them.", 0))
+			wrap("It goes by itself when the new data has its copies. That can wait for members who are offline, or for an admin to confirm a guest.", 0))
 	default:
 		_, err = fmt.Fprintf(c.App.Writer, "replaced %s\nby %s\n", cids[0], cids[1])
 		mentionTrash(c, cids[0].String())
@@ -536,7 +536,7 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 }
 
 // showCopies shows the progress of a CID on a terminal until ctx ends. If a holder is offline, it says
-// once for whom the command waits, also in a pipe.
+// for whom the command waits, also in a pipe.
 func showCopies(ctx context.Context, c *cli.Context, running *client.Client, id cid.Cid) {
 	progress := io.Discard
 	if onTerminal(c.App.ErrWriter) {
@@ -545,16 +545,16 @@ func showCopies(ctx context.Context, c *cli.Context, running *client.Client, id 
 	defer fmt.Fprint(progress, "\r\033[K") // clears the line
 
 	isMissed := func(h pinset.Holding) bool { return h.Offline && h.Status != pinset.StatusPinned }
-	for told := false; wait.Sleep(ctx, time.Second) == nil; {
+	for told := ""; wait.Sleep(ctx, time.Second) == nil; {
 		s, err := running.Status(ctx, id, false)
 		if err != nil {
 			continue
 		}
 
-		if !told && slices.ContainsFunc(s.Holdings, isMissed) {
+		if whom := awaited(s); whom != told && slices.ContainsFunc(s.Holdings, isMissed) {
 			fmt.Fprint(progress, "\r\033[K")
-			fmt.Fprintf(c.App.ErrWriter, "waiting for %s\n", oneLine(awaited(s)))
-			told = true
+			fmt.Fprintf(c.App.ErrWriter, "the pin is saved; waiting for %s\n", oneLine(whom))
+			told = whom
 		}
 		fmt.Fprintf(progress, "\r%s\033[K", oneLine(copyProgress(s)))
 	}

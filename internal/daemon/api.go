@@ -119,6 +119,10 @@ func (a apiDaemon) StateInfo() (pinset.StateInfo, error)          { return a.d.s
 func (a apiDaemon) Compact()                                      { a.d.state.Compact() }
 func (a apiDaemon) AdoptPin(ctx context.Context, c cid.Cid) error { return a.d.tracker.Adopt(ctx, c) }
 
+func (a apiDaemon) WithFallback(ctx context.Context, c cid.Cid, wait func() error) error {
+	return a.d.tracker.WithFallback(ctx, c, wait)
+}
+
 // Join replaces this peer's cluster with the cluster of the invite. It stops the daemon
 // with ErrRestart, and the next start opens the new cluster. If this peer's cluster is in
 // use, Join starts a further peer instead.

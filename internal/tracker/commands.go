@@ -77,6 +77,28 @@ func (t *Tracker) AddFallback(ctx context.Context, c cid.Cid) error {
 	return t.importer.AddFallback(ctx, c)
 }
 
+// WithFallback calls a function that waits for the copies of a CID. If both succeed, the node's owner
+// can remove their own pin of it; see AddFallback.
+func (t *Tracker) WithFallback(ctx context.Context, c cid.Cid, wait func() error) error {
+	// On a peer that is no holder, only this makes the owner's pin count. An error does not
+	// matter yet, because other members can make the copies.
+	_ = t.AddFallback(ctx, c)
+	if err := wait(); err != nil {
+		return err
+	}
+
+	// The owner's pin can also have appeared during the wait.
+	local, err := t.Local(ctx, c)
+	if err != nil || !local.External || local.Status != pinset.StatusPinned {
+		return err
+	}
+	if err := t.AddFallback(ctx, c); err != nil {
+		return pinset.Errorf(pinset.KindUnavailable, "pin %s: saved, but this computer's copy still depends on your own pin on the IPFS node: %w", c, err).
+			WithHint("keep that pin until pinning the CID here succeeds")
+	}
+	return nil
+}
+
 // TakeOver turns a pin that ipfs-cluster has made on the IPFS node into a pin by pinfold. Call it
 // only at the request of the node's owner, for a CID that ipfs-cluster has allocated to this node.
 // It leaves the pin alone unless the pin has no name, has the given mode, and is in the pinset.

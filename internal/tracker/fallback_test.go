@@ -314,3 +314,20 @@ func TestFallbackSurvivesKillsAtEachStep(t *testing.T) {
 		}
 	}
 }
+
+func TestFallbackNoticesThatTheOwnersPinHasGone(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newFallbackRig(t, pinAt(ownersCID, "x", self), pinset.Recursive, tooLittle)
+		r.wantPins("owner")
+		if err := r.node.Unpin(t.Context(), ownersCID, pinset.Recursive); err != nil {
+			t.Fatal(err)
+		}
+
+		if r.AddFallback(t.Context(), ownersCID) == nil {
+			t.Error("AddFallback succeeds, although nothing pins the data")
+		}
+		if l, _ := r.Local(t.Context(), ownersCID); l.Status == pinset.StatusPinned {
+			t.Errorf("the copy still counts: %+v", l)
+		}
+	})
+}

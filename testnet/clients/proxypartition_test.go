@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -96,14 +97,15 @@ func TestProxyWhileTheOnlyHolderIsOffline(t *testing.T) {
 	p, holder := peers[0], peers[1]
 	kept, removed := bring(t, holder, "kept"), bring(t, holder, "removed")
 	p.rpc("pin/add?arg=" + kept + "&arg=" + removed)
+	created := time.Now().Unix() // pins have whole seconds
 	kubotest.Eventually(t, testTimeout, "the sizes are published", func() error {
-		if out := p.succeeds("pin", "ls"); !strings.Contains(out, "4 B") || !strings.Contains(out, "7 B") {
+		if out := p.succeeds("pin", "ls"); !strings.Contains(out, "4 B") || !strings.Contains(out, "7 B") || time.Now().Unix() == created {
 			return errors.New(out)
 		}
 		return nil
 	})
 	p.rpc("pin/rm?arg=" + removed)
-	p.succeeds("status") // fetches the holder's report
+	p.succeeds("pin", "add", world, "--wait=seen:2") // the holder is heard once more
 	holder.stop()
 
 	p.rpcFails("pin/add?arg="+hello, "no member that is online can take the data (p2: offline)")
@@ -133,5 +135,10 @@ func TestUpdateKeepsTheOldPinWhileAHolderIsOffline(t *testing.T) {
 		if len(statusOf(t, p, k).Pins) == 0 {
 			t.Errorf("%s is gone, although the new pin has one copy", k)
 		}
+	}
+
+	ask(t, p.api, request{path: "block/put?pin=true", files: []file{{"f", "first", false}}})
+	if !p.lists(first) {
+		t.Error("data that was added again is still about to be replaced")
 	}
 }

@@ -2,7 +2,6 @@ package fetch
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -273,9 +273,6 @@ func (ft *Fetcher) errMissing(k cid.Cid) error {
 		return err.WithHint("all members are online. If you have a copy of the data, add it. Otherwise try again later")
 	}
 
-	names := ft.members.NameOf(offline[0])
-	if len(offline) > 1 {
-		names += fmt.Sprintf(" and %d more", len(offline)-1)
-	}
+	names := membership.Names(ft.members.Authority(), offline)
 	return err.WithHint("try again when more members are online (offline: %s); to see who is: %s", names, pinset.DoPeers)
 }

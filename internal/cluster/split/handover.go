@@ -367,7 +367,7 @@ func (h *handover) hasArrived(s pinset.Summary) bool {
 	if s.Pins[0].Shard > 0 {
 		return hasShardArrived(s)
 	}
-	return s.Stored() || h.isHeldHere(s) || s.HasSloppyQuorum() && !h.members.RestsOnGuests(s)
+	return s.Stored() || h.isHeldHere(s) || s.HasSloppyQuorum(h.members.ID()) && !h.members.RestsOnGuests(s)
 }
 
 // isHeldHere reports whether this peer's node pins a part other than a shard. The shards of a stripe must

@@ -5,6 +5,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// PartWaitsCode is the code of the finding that says for whom a handover waits.
+const PartWaitsCode = "part-waits"
+
 // The problems that this package reports; see docs/problems.md.
 var (
 	kindSplitStalled = health.Declare(health.Kind{
@@ -14,7 +17,7 @@ var (
 	})
 
 	kindPartWaits = health.Declare(health.Kind{
-		Code: "part-waits", Severity: health.Info,
+		Code: PartWaitsCode, Severity: health.Info,
 		Title: "a part of {item} waits for a member that is offline",
 	})
 

@@ -27,9 +27,12 @@ func (rp *Reporter) IsKeptOffline(ctx context.Context, s pinset.Summary) bool {
 		return false
 	}
 
-	pins, _ := rp.state.PinsOf(ctx, s.CID) // those in s can have the size of data that was deleted long ago
+	pins := slices.Clone(s.Pins)
+	if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Mode == pinset.Recursive }) {
+		pins = slices.DeleteFunc(pins, func(p pinset.Pin) bool { return p.Mode == pinset.Direct })
+	}
 	return slices.ContainsFunc(pins, func(p pinset.Pin) bool {
-		return slices.ContainsFunc(unreachable, func(id peer.ID) bool { return rp.mayHave(id, p) })
+		return slices.ContainsFunc(unreachable, func(id peer.ID) bool { return rp.mayHave(ctx, id, p) })
 	})
 }
 
@@ -50,17 +53,16 @@ func (rp *Reporter) unreachableHolders(s pinset.Summary) (ids []peer.ID) {
 	return slices.DeleteFunc(ids, func(id peer.ID) bool { return answering[id] })
 }
 
-// mayHave reports whether a holder's last report leaves it open that the holder has the data of a pin.
-func (rp *Reporter) mayHave(id peer.ID, p pinset.Pin) bool {
+// mayHave reports whether a holder has been there since a pin was made, and has not said that it lacks the data.
+func (rp *Reporter) mayHave(ctx context.Context, id peer.ID, p pinset.Pin) bool {
 	report := rp.reports.Latest(id)
-	hash := copies.ItemHash(p.CID)
 	switch {
-	case report == nil, report.Except.Refuses(hash), report.Except.Has(hash, copies.NotFound):
+	case report == nil, report.Except.Lacks(copies.ItemHash(p.CID)):
 		return false
 	case p.IsSplit() && p.Manifest == "":
 		return slices.Contains(rp.reports.Temporary(p.CID), id)
-	case p.IsMeasured(): // its author has brought the data, and can have gone before anybody reported it
-		return true
 	}
-	return !report.At.Before(p.Created) && !report.Except.Lacks(hash)
+
+	heard := max(report.At.Unix(), rp.members.LastSeen(id).Unix())
+	return heard > p.Created.Unix() || rp.reports.Knows(ctx, report, p.Key())
 }

@@ -111,6 +111,8 @@ func (f *fake) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	return f.previewLeave(ctx)
 }
 
+func (f *fake) WithFallback(_ context.Context, _ cid.Cid, wait func() error) error { return wait() }
+
 func (f *fake) AdoptPin(ctx context.Context, c cid.Cid) error { return f.adopt(ctx, c) }
 
 func (f *fake) UsedCluster(context.Context) *link.UsedCluster {

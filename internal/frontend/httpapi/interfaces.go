@@ -32,6 +32,8 @@ type Daemon interface {
 	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	AdoptPin(ctx context.Context, c cid.Cid) error
+	// WithFallback waits for copies so that the owner of the IPFS node can remove their pin afterwards.
+	WithFallback(ctx context.Context, c cid.Cid, wait func() error) error
 	Seen(ctx context.Context, r pinset.ChangeID) (members int, err error)
 	Export(ctx context.Context, begin func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error)
 	Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine, error], o pinset.ImportOptions) (pinset.Import, error)

@@ -97,11 +97,18 @@ func (s *Server) pin(c *call) error {
 	if err != nil {
 		return err
 	}
-	if goal.seen > 0 || goal.pinned != 0 {
-		if err := c.waitFor(c.ctx(), done, change, goal); err != nil {
-			return err
-		}
+
+	await := func() error { return c.waitFor(c.ctx(), done, change, goal) }
+	switch {
+	case goal.pinned == sloppyQuorum:
+		err = c.daemon.WithFallback(c.ctx(), done.CID, await)
+	case goal.seen > 0 || goal.pinned != 0:
+		err = await()
 	}
+	if err != nil {
+		return err
+	}
+
 	if ch.unpin { // this does not count towards the limit on mass removal, because the new pin replaces the old one
 		removal := pinset.Removal{CID: ch.from, Owner: owner, Force: true, ReplacedBy: done.CID, Replaced: change}
 		if _, _, err := c.daemon.Unpin(c.ctx(), removal); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
@@ -317,7 +324,7 @@ func (c *call) waitPinned(ctx context.Context, id cid.Cid, copies int) (state st
 		if want < 0 {
 			want = api.EnoughCopies(st)
 		}
-		if st.Copies >= want || copies == sloppyQuorum && st.HasSloppyQuorum() {
+		if st.Copies >= want || copies == sloppyQuorum && st.HasSloppyQuorum(c.daemon.Self(ctx).ID) {
 			return "", nil
 		}
 		if copies == sloppyQuorum && st.NeedsOfflineMember() && time.Since(began) > pinset.ConnectTime {

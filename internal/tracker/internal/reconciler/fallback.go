@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -44,8 +45,12 @@ func (im *Importer) AddFallback(ctx context.Context, c cid.Cid) error {
 	// Look before taking the lease, which a fetch can hold for hours.
 	pins, stateErr := im.rc.holders.Pins(ctx, k)
 	pin, err := im.rc.lookUp(ctx, c)
-	if err := errors.Join(stateErr, err); err != nil || !im.rc.needsFallback(pin, pins) {
+	if err := errors.Join(stateErr, err); err != nil {
 		return err
+	}
+	isOutdated := e.State == pinset.StatusPinned && e.External > pin.depth
+	if !isOutdated && !im.rc.needsFallback(pin, pins) {
+		return nil
 	}
 
 	defer im.rc.scheduler.CheckUnassigned(k) // only a worker reports a handoff replica
@@ -75,6 +80,8 @@ func (rc *Reconciler) needsFallback(p nodePin, pins []pinset.Pin) bool {
 	return isOwners && len(pins) > 0 && p.depth >= ledger.PinnedDepth(pins)
 }
 
+var errOwnersPinGone = errors.New("that pin has been removed")
+
 func (g *inspection) addFallback(ctx context.Context) error {
 	if err := g.readPins(ctx); err != nil {
 		return err
@@ -86,8 +93,17 @@ func (g *inspection) addFallback(ctx context.Context) error {
 	if e.Name == "" {
 		e.Name = g.assigned.Name
 	}
-	if err := g.inspectNode(ctx); err != nil || !g.rc.needsFallback(g.node, g.pins) {
+	if err := g.inspectNode(ctx); err != nil {
 		return err
+	}
+
+	if e.External > g.node.depth { // the next resync would notice that too late
+		e.External = ledger.Nothing
+		e.SetState(pinset.StatusQueued, time.Now())
+		return cmp.Or(g.lease.Write(ctx, *e), errOwnersPinGone)
+	}
+	if !g.rc.needsFallback(g.node, g.pins) {
+		return nil
 	}
 
 	e.Fallback = max(e.Fallback, ledger.PinnedDepth(g.pins))
