@@ -29,12 +29,6 @@ const LastIncarnation = math.MaxUint64
 // ErrEvicted means that an admin removed a member permanently.
 var ErrEvicted = errors.New("an admin removed this key permanently")
 
-// OwnLevel is the highest feature level that this version supports.
-const OwnLevel = RegionLevel
-
-// RegionLevel is the feature level for policies that ask for a copy in each region.
-const RegionLevel = 2
-
 const (
 	maxWords     = 32 // maximum number of domains, of tags and of mirrors in a record
 	maxWord      = 64 // maximum length of a domain, tag or mirror, in bytes

@@ -117,12 +117,7 @@ func (ms *Members) raiseLevel(ctx context.Context, level uint64) error {
 				WithHint("update pinfold on that computer and start it, then try again")
 		}
 	}
-
-	value, err := identity.EncodeFormat(level)
-	if err == nil {
-		_, err = ms.state.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: value})
-	}
-	return err
+	return ms.commit(ctx, identity.LevelChange(level))
 }
 
 // SetRole changes a member's role. Only the steward can change who is an admin.

@@ -41,7 +41,7 @@ func (ms *Members) doDuties(ctx context.Context) error {
 	}
 
 	wait.Signal(ms.looked)
-	return errors.Join(noted, ms.beginTerm(ctx), ms.keepSecrets(ctx), ms.confirmOwnGuests(ctx), ms.dismissDeparted(ctx))
+	return errors.Join(noted, ms.beginTerm(ctx), ms.writeDueLevel(ctx), ms.keepSecrets(ctx), ms.confirmOwnGuests(ctx), ms.dismissDeparted(ctx))
 }
 
 // beginTerm writes the first charter of this peer, if the steward has handed over to it.
@@ -63,6 +63,20 @@ func (ms *Members) beginTerm(ctx context.Context) error {
 	}
 	ms.cfg.Log.Info("the steward has handed over to this computer", "peer", a.Steward())
 	return ms.commit(ctx, e)
+}
+
+// writeDueLevel raises the feature level as soon as this peer may.
+func (ms *Members) writeDueLevel(ctx context.Context) error {
+	ms.changing.Lock()
+	defer ms.changing.Unlock()
+	a := ms.state.Authority()
+	level := a.DueLevel()
+	if level == 0 || !a.IsAdmin(ms.self) {
+		return nil
+	}
+
+	ms.cfg.Log.Info("raising the feature level of the cluster", "level", level)
+	return ms.commit(ctx, identity.LevelChange(level))
 }
 
 // confirmOwnGuests confirms the newcomers that this admin has invited. It leaves those of other

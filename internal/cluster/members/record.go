@@ -102,6 +102,10 @@ func (rc *Record) write(ctx context.Context, r identity.Record) error {
 // new invite.
 func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Record, bool) {
 	a := rc.cfg.State.Authority()
+	if a.Level() > identity.OwnLevel { // a peer that is too old can write nothing, but must still start and serve its data
+		return identity.Record{}, false
+	}
+
 	id := rc.cfg.Key.ID()
 	have, member := a.Member(id)
 	if a.MayReturn(id) { // an absence ends nothing that the user has asked for
@@ -126,7 +130,7 @@ func (rc *Record) wantedRecord(ctx context.Context, joining bool) (identity.Reco
 
 	r.Seq = a.NextSeq(id)
 	if member {
-		return r, !have.Same(r) && a.Level() <= identity.OwnLevel // a peer that is too old can write nothing, but must still start and serve its data
+		return r, !have.Same(r)
 	}
 
 	r.Incarnation = a.NextIncarnation(id)
@@ -148,12 +152,20 @@ func (rc *Record) Sync(ctx context.Context, peers []pinset.PeerState) error {
 	defer rc.setSynced() // deferred until the record is written; otherwise a new member's tracker evaluates all pins once more
 
 	joining := rc.cfg.Peer.Joining()
+	founds := rc.founding.Founder() == rc.cfg.Key.ID() && !rc.cfg.State.Authority().EverMember(rc.cfg.Key.ID())
 	if r, write := rc.wantedRecord(ctx, joining); write {
 		if err := rc.write(ctx, r); err != nil {
 			return err
 		}
 		rc.cfg.Log.Info("member record written", "seq", r.Seq)
 	}
+	if founds { // before anybody can join
+		e := identity.LevelChange(identity.ConvergeLevel)
+		if _, err := rc.cfg.State.Commit(ctx, pinset.Op{Key: e.Key, Value: e.Value}); err != nil {
+			return err
+		}
+	}
+
 	if !joining || !rc.cfg.State.Authority().IsMember(rc.cfg.Key.ID()) {
 		return nil
 	}
