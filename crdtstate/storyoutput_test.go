@@ -85,6 +85,10 @@ func (s *story) describeEntry(e *pb.Element) string {
 	switch {
 	case e.Key == identity.PolicyKey:
 		return "policy"
+	case e.Key == identity.FormatKey:
+		return "feature level"
+	case e.Key == identity.RendezvousHashKey:
+		return "rendezvous key"
 	case strings.HasPrefix(e.Key, identity.InvitePrefix):
 		return "invite"
 	}
