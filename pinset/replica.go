@@ -216,9 +216,9 @@ type StateInfo struct {
 
 // NextEpoch shows which members are ready for the next epoch.
 type NextEpoch struct {
-	Proposed     []NamedPeer `json:"proposed"`          // members that are ready for the epoch
-	Acknowledged []NamedPeer `json:"acknowledged"`      // members that have computed the same snapshot as this peer
-	Waiting      []NamedPeer `json:"waiting"`           // members that are not ready for the epoch yet, or have not computed the snapshot yet
+	Proposed     []NamedPeer `json:"proposed"`          // members that have asked for the epoch, or repeated the steward's proposal
+	Acknowledged []NamedPeer `json:"acknowledged"`      // members that have computed the snapshot, except for the steward
+	Waiting      []NamedPeer `json:"waiting"`           // members that the steward waits for, or else the steward
 	Problem      string      `json:"problem,omitempty"` // reason why this peer is not ready for the epoch, or ""
 }
 
@@ -226,6 +226,8 @@ type NextEpoch struct {
 type AutoCompaction struct {
 	Auto bool `json:"auto"` // whether this peer proposes a new epoch when the history is long; set by state.compact in the configuration
 	Long bool `json:"long"` // whether the history is long enough to begin a new epoch
+
+	NeedsUpdate bool `json:"needs_update,omitempty"` // whether the feature level of the cluster is too low for any compaction
 }
 
 // NamedPeer is a member with its display name.

@@ -65,14 +65,21 @@ func (c *Cluster) Founded() *crdtstate.State {
 }
 
 // Enter makes the i-th peer a member, by adding its member record to the given state.
-// The founder also admits all other keys.
+// The founder also admits all other keys, and sets the feature level.
 func (c *Cluster) Enter(s *crdtstate.State, i int) {
 	c.T.Helper()
 	ops := []pinset.Op{{Key: identity.MemberKey(c.ID(i)), Value: c.Seal(i, c.Record(i))}}
 	if i == 0 {
 		ops = append(ops, c.AdmissionOps()...)
+		ops = append(ops, LevelOp())
 	}
 	c.Commit(s, ops...)
+}
+
+// LevelOp returns the change with which a founder sets the feature level.
+func LevelOp() pinset.Op {
+	e := identity.LevelChange(identity.ConvergeLevel)
+	return pinset.Op{Key: e.Key, Value: e.Value}
 }
 
 // AdmissionOps returns the changes with which the founder lets all other keys join.

@@ -230,6 +230,7 @@ func TestNextCompaction(t *testing.T) {
 		want string
 	}{
 		{pinset.AutoCompaction{Long: true}, "only when you run `pinfold state compact`"},
+		{pinset.AutoCompaction{Auto: true, Long: true, NeedsUpdate: true}, "not until all members have updated"},
 		{pinset.AutoCompaction{Auto: true}, "automatic, once the history is much longer than the list of items"},
 		{pinset.AutoCompaction{Auto: true, Long: true}, "due; pinfold is starting it"},
 	} {
@@ -243,7 +244,7 @@ func TestStateShowsWhoDelaysACompaction(t *testing.T) {
 	info := pinset.StateInfo{Epoch: 1, Next: &pinset.NextEpoch{Proposed: []pinset.NamedPeer{{Name: "alice"}}, Waiting: []pinset.NamedPeer{{ID: peer.ID("b").String(), Name: "bob"}}}}
 	var out strings.Builder
 	printState(&out, info, members.Steward{ID: "a"})
-	contains(t, "state", out.String(), "1 of 2 members have reported", "waiting for  bob\n")
+	contains(t, "state", out.String(), "started; confirmed by 0 members", "waiting for  bob\n")
 
 	steward := members.Steward{ID: "b", Name: "bob"}
 	printState(&out, info, steward)

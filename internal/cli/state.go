@@ -365,12 +365,7 @@ func printState(out io.Writer, info pinset.StateInfo, steward members.Steward) {
 		return
 	}
 
-	progress := fmt.Sprintf("started; %d of %d members have reported their history", len(info.Next.Proposed), len(info.Next.Proposed)+len(info.Next.Waiting))
-	if len(info.Next.Acknowledged) > 0 {
-		progress = fmt.Sprintf("started; %d of %d members have the complete history", len(info.Next.Acknowledged), len(info.Next.Proposed))
-	}
-
-	t.Row("compaction", progress)
+	t.Row("compaction", "started; confirmed by "+count(len(info.Next.Acknowledged), "member"))
 	var waiting []string
 	for _, m := range info.Next.Waiting {
 		name := cmp.Or(m.Name, m.ID)
@@ -391,6 +386,8 @@ func printState(out io.Writer, info pinset.StateInfo, steward members.Steward) {
 
 func nextCompaction(c pinset.AutoCompaction) string {
 	switch {
+	case c.NeedsUpdate:
+		return "not until all members have updated pinfold; see `pinfold health`"
 	case !c.Auto:
 		return "only when you run `pinfold state compact`, because state.compact is false"
 	case !c.Long:

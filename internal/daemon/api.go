@@ -116,7 +116,7 @@ func (a apiDaemon) ResolveName(ctx context.Context, path string) (string, error)
 func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }
 
 func (a apiDaemon) StateInfo() (pinset.StateInfo, error)          { return a.d.state.Info() }
-func (a apiDaemon) Compact()                                      { a.d.state.Compact() }
+func (a apiDaemon) Compact() error                                { return a.d.state.Compact() }
 func (a apiDaemon) AdoptPin(ctx context.Context, c cid.Cid) error { return a.d.tracker.Adopt(ctx, c) }
 
 func (a apiDaemon) WithFallback(ctx context.Context, c cid.Cid, wait func() error) error {

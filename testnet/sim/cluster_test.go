@@ -248,7 +248,12 @@ func (p *Peer) announce(ctx context.Context, state *crdtstate.State, n *gossip.N
 func (p *Peer) joinCluster(ctx context.Context, s *crdtstate.State, record []byte) {
 	for !s.Authority().IsMember(p.Key.ID()) {
 		if s.Summary().Blocks > 0 || p.Number == 0 {
-			_, err := s.Commit(ctx, append(p.firstInvites(), pinset.Op{Key: identity.MemberKey(p.Key.ID()), Value: record})...)
+			ops := append(p.firstInvites(), pinset.Op{Key: identity.MemberKey(p.Key.ID()), Value: record})
+			if p.Number == 0 && s.Authority().Level() < identity.ConvergeLevel {
+				ops = append(ops, crdtstatetest.LevelOp())
+			}
+
+			_, err := s.Commit(ctx, ops...)
 			if err == nil {
 				return
 			}

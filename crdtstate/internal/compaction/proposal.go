@@ -2,7 +2,6 @@ package compaction
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,8 +32,8 @@ type Proposal struct {
 	Author  peer.ID
 	Epoch   uint64    // number of the epoch that begins after the compaction
 	Seq     uint64    // sequence number, counted from 1 for each author and epoch; only the highest one is valid
-	Members [32]byte  // MembersDigest of the current members
-	Heads   []cid.Cid // heads of the author's state, at most MaxHeads
+	Members [32]byte  // zero; before feature level 3, a hash of the members
+	Heads   []cid.Cid // at most MaxHeads
 	Version uint64    // latest snapshot format that the author supports; not used yet
 	Raw     []byte
 }
@@ -62,18 +61,9 @@ type ackRecord struct {
 	Root     []byte `cbor:"root"`
 }
 
-// MembersDigest returns a hash that identifies a set of members.
-func MembersDigest(members []peer.ID) [32]byte {
-	ids := slices.Clone(members)
-	slices.Sort(ids)
-	h := sha256.New()
-	h.Write([]byte("pinfold/seal-members/1"))
-	for _, id := range ids {
-		h.Write([]byte{byte(len(id))})
-		h.Write([]byte(id))
-	}
-	return [32]byte(h.Sum(nil))
-}
+// isCurrent reports whether p exists, and was signed at feature level 3 or later. An older proposal
+// was one part of a frontier, so this version cannot compute the snapshot that its author has acknowledged.
+func (p *Proposal) isCurrent() bool { return p != nil && p.Members == [32]byte{} }
 
 // Sign returns a signed copy of the proposal, with its encoding in Raw.
 func (p Proposal) Sign(k identity.Key, c identity.ClusterID) (*Proposal, error) {

@@ -12,7 +12,7 @@ import (
 // Admin manages the peer itself. Package daemon implements and documents the methods.
 type Admin interface {
 	StateInfo() (pinset.StateInfo, error)
-	Compact()
+	Compact() error
 	Join(ctx context.Context, in api.Join) (api.Joined, error)
 	JoinAgain(ctx context.Context, invite string) (api.Joined, error)
 	PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
@@ -35,7 +35,7 @@ func AdminRoutes(a Admin, web Web) []api.Route {
 	h := adminHandlers{a, web}
 	return []api.Route{
 		api.Answer(api.GetState, func(context.Context) (pinset.StateInfo, error) { return a.StateInfo() }),
-		api.Act(api.Compact, func(context.Context, api.None) error { a.Compact(); return nil }),
+		api.Act(api.Compact, func(context.Context, api.None) error { return a.Compact() }),
 		api.Handle(api.JoinCluster, func(ctx context.Context, in api.Body[api.Join]) (api.Joined, error) {
 			if in.Value.Again && in.Value.Key != "" {
 				return api.Joined{}, pinset.Invalid("a member that joins again keeps its key")

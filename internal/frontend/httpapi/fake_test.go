@@ -579,7 +579,10 @@ func (f *fake) Capacity() pinset.Capacity {
 
 func (f *fake) StateInfo() (pinset.StateInfo, error) { return pinset.StateInfo{}, f.err }
 
-func (f *fake) Compact() { f.changed() }
+func (f *fake) Compact() error {
+	f.changed()
+	return nil
+}
 
 func (f *fake) Leave(_ context.Context, byOwner bool) error {
 	f.byOwner.Store(byOwner)
