@@ -236,6 +236,17 @@ func (n *Network) Peers() (out []pinset.PeerState) {
 	return out
 }
 
+// Absentees is like Peers, for those that were removed for absence. Their heartbeats arrive before
+// their new records, which can wait behind a claim.
+func (n *Network) Absentees() (out []pinset.PeerState) {
+	for _, m := range n.deps.Authority().Absentees() {
+		if m.Peer != n.ID() {
+			out = append(out, n.state(m.Peer))
+		}
+	}
+	return out
+}
+
 // Connected returns the IDs of all peers that Peers lists as connected.
 func (n *Network) Connected() []peer.ID {
 	return slices.DeleteFunc(n.others(), func(p peer.ID) bool { return n.host.Network().Connectedness(p) != network.Connected })

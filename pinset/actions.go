@@ -119,6 +119,7 @@ const (
 var actionFlags = map[ActionKind]map[string]bool{
 	DoAdd:             {"-r": false},
 	DoAuditReport:     {"--html": false},
+	DoStewardClaim:    {"--old": true},
 	DoClusterNew:      {"--isolated": false},
 	DoFollowAdd:       {"--name": true},
 	DoFollowSyncForce: {"--renews": true},

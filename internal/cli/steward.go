@@ -119,7 +119,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	change := withAnswers(c, members.Change{Action: members.ClaimSteward})
+	change := withAnswers(c, members.Change{Action: members.ClaimSteward, Alone: c.Bool("yes")})
 	if change.Role, err = roleOfOldSteward(c, old); err != nil {
 		return err
 	}
@@ -135,6 +135,9 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 	done, err := commitChange(c, running, change)
 	if err != nil {
 		return err
+	}
+	if len(done.Unreached) > 0 {
+		done.Notes = append(done.Notes, done.WhyNotAlone())
 	}
 	if len(guests) > 0 {
 		done.Notes = append(done.Notes, "as an admin, this computer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
@@ -207,6 +210,12 @@ func askAboutClaim(c *cli.Context, running *client.Client, change *members.Chang
 	}
 
 	printPlanned(c, running, plan)
+	if len(plan.Unreached) > 0 {
+		if err := insist(c, "It is better to wait, because "+plan.WhyNotAlone()+". Go on alone?"); err != nil {
+			return err
+		}
+		change.Alone = true
+	}
 	return insist(c, fmt.Sprintf("Replace %s (%s) as the steward? Each other member must then accept that.", old.Name, stewardState(old)))
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // The steward is gone, all other members have accepted a claim, and nobody looks after the keeper.
@@ -30,6 +31,43 @@ func TestUnattendedPeerNeverFollowsAClaim(t *testing.T) {
 			if got := keeper.Daemon.State().Authority().Steward(); got != want {
 				t.Fatalf("after %v, the steward is %s, want %s", passed, got, want)
 			}
+		}
+	})
+}
+
+// The claimer was removed for absence, and claims while the only other survivor is off.
+func TestClaimOfAnAbsentMemberIsHeard(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
+		alice, bob, carol := r.Peers[0], r.Peers[1], r.Peers[2]
+		claimer := bob.ID(t)
+		r.SetPolicy("absent", "1m")
+		time.Sleep(time.Minute)
+		r.End(bob)
+		r.PinAt(alice, 1, carol.ID(t))
+		time.Sleep(5 * time.Minute)
+		if carol.Daemon.Members().IsMember(claimer) {
+			t.Fatal("bob is still a member")
+		}
+
+		r.End(alice)
+		r.End(carol)
+		r.Run(bob)
+		claim := members.Change{Action: members.ClaimSteward}
+		if _, err := bob.Daemon.Members().Change(t.Context(), claim); pinset.KindOf(err) != pinset.KindConflict {
+			t.Fatalf("a claim that has reached nobody does not ask: %v", err)
+		}
+		claim.Alone = true
+		changeAt(t, bob, claim)
+
+		r.Run(carol)
+		time.Sleep(time.Minute)
+		changeAt(t, carol, members.Change{Action: members.AcceptSteward, Member: claimer})
+		time.Sleep(time.Minute)
+		here, there := bob.Daemon.State().Summary(), carol.Daemon.State().Summary()
+		if here.Digest != there.Digest || here.Count != 1 || !carol.Daemon.Members().IsMember(claimer) {
+			t.Errorf("bob has %+v, and carol %+v", here, there)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package peers_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/url"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -175,6 +177,41 @@ func TestMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
 		}
 		if _, err := p.PinWith(ctx, daemontest.SimulatedCID(1).String(), nil); err == nil || !strings.Contains(err.Error(), "update pinfold") {
 			t.Errorf("pin: %v", err)
+		}
+	})
+}
+
+// The cluster has begun to use a new feature while a member with an older version was absent.
+func TestAbsentMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		admin, absent := r.Peers[0], r.Peers[1]
+		id := absent.ID(t)
+		r.End(admin)
+		r.End(absent)
+
+		key := daemontest.Must(identity.LoadKey(string(admin.Dir) + "/identity.key"))
+		s := daemontest.Must(openState(t.Context(), admin.Dir))
+		record, _ := s.Authority().Member(key.ID())
+		record.Seq++
+		record.Level = identity.OwnLevel + 1
+		for _, e := range []identity.Element{
+			daemontest.Must(s.Authority().LastingAbsence(id, key.ID())),
+			{Key: identity.MemberKey(key.ID()), Value: daemontest.Must(record.Seal(key, s.Authority().Founding().ID()))},
+			identity.LevelChange(record.Level),
+		} {
+			daemontest.Must(s.Commit(t.Context(), pinset.Op{Key: e.Key, Value: e.Value}))
+		}
+
+		own := daemontest.Must(openState(t.Context(), absent.Dir))
+		daemontest.Must(crdtstatetest.Deliver(t.Context(), own, s))
+		daemontest.NoError(t, errors.Join(s.Close(), own.Close()))
+
+		r.Run(absent)
+		time.Sleep(time.Minute)
+		if !reportsAt(t, absent, "state-version") {
+			t.Error("want the finding state-version")
 		}
 	})
 }

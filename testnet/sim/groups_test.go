@@ -129,7 +129,7 @@ func handover(to *computer) members.Change {
 }
 
 // takeover is a claim that evicts the old steward.
-func takeover() members.Change { return members.Change{Action: members.ClaimSteward} }
+func takeover() members.Change { return members.Change{Action: members.ClaimSteward, Alone: true} }
 
 func acceptance(of *computer) members.Change {
 	return members.Change{Action: members.AcceptSteward, Member: of.id}

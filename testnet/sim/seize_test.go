@@ -48,7 +48,7 @@ func (s *stage) puppets(of *computer, n int) []*computer {
 func (s *stage) seize(boss *computer) {
 	_, _ = boss.tries(role(boss, "admin"))
 	s.harm(boss)
-	_, _ = boss.tries(members.Change{Action: members.ClaimSteward, Guests: members.KeepGuests})
+	_, _ = boss.tries(members.Change{Action: members.ClaimSteward, Alone: true, Guests: members.KeepGuests})
 	time.Sleep(15 * time.Second)
 	for _, helper := range s.bad {
 		_, _ = helper.tries(acceptance(boss))

@@ -102,7 +102,7 @@ func TestNobodyFollowsAClaimUnasked(t *testing.T) {
 			inCircles(t, circleSizes(t, 3), func(c *circle) {
 				prepare(c)
 				c.founder.shutDown()
-				c.mallory.does(members.Change{Action: members.ClaimSteward, Role: "writer"})
+				c.mallory.does(members.Change{Action: members.ClaimSteward, Alone: true, Role: "writer"})
 				honest := []*computer{c.founder}
 				if len(c.friends) > 0 {
 					honest = append(honest, c.friends[0])

@@ -39,7 +39,7 @@ func TestGroupRecoversFromATheft(t *testing.T) {
 		w.awaitAdmins([]*computer{c}, puppet, thief)
 		c.mustAdd()
 
-		invite := b.does(members.Change{Action: members.ClaimSteward, Since: time.Since(stolen) + time.Minute}).Invite
+		invite := b.does(members.Change{Action: members.ClaimSteward, Alone: true, Since: time.Since(stolen) + time.Minute}).Invite
 		w.divide(thief, puppet)
 		c.awaitFinding("steward-rival")
 		alarm := healthtest.Await(w.t, "steward-rival", c.problems)

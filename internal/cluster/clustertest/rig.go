@@ -129,6 +129,8 @@ func (n *connectedNetwork) Refusals() map[peer.ID]identity.Exclusion { return ni
 
 func (n *connectedNetwork) StewardName(peer.ID) string { return "" }
 
+func (n *connectedNetwork) Absentees() []pinset.PeerState { return nil }
+
 func (n *connectedNetwork) Connectivity() pinset.Connectivity {
 	return pinset.Connectivity{Online: true}
 }

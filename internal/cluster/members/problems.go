@@ -250,6 +250,13 @@ var (
 		Cure:   pinset.Advise("ask their owners to update pinfold"),
 	})
 
+	kindLevelWaits = health.Declare(health.Kind{
+		Code: "level-waits", Severity: health.Info,
+		Title:  "the cluster waits for a current pinfold on {members}",
+		Detail: "until then, its history is not compacted, and hosts that join with a shared secret need an admin",
+		Cure:   pinset.Advise("ask the owners to update pinfold and start it. If a computer is gone for good, an admin runs: %s", pinset.DoPeersEvict.With("{member}")),
+	})
+
 	kindUpdate = health.Declare(health.Kind{
 		Code: "update", Severity: health.Info,
 		Title:  "{members} should update to pinfold {version}",

@@ -135,7 +135,7 @@ func (ms *Members) isSigned(line identity.Line) bool {
 		return true // this peer has accepted it
 	}
 
-	for id, s := range ms.States() {
+	for id, s := range ms.statesWithClaimers() {
 		theirs := s.Stewards
 		signed := s.StewardsSigned
 		if theirs == nil {
@@ -200,10 +200,22 @@ func (ms *Members) yetToAccept(a *identity.Authority) (ids []peer.ID) {
 	return ids
 }
 
+// statesWithClaimers is like States, and adds the absent members that obey a steward whom this peer does not.
+func (ms *Members) statesWithClaimers() map[peer.ID]pinset.PeerState {
+	states := ms.States()
+	own := ms.state.Authority().Line()
+	for _, s := range ms.network.Absentees() {
+		if !own.BeginsWith(s.Stewards) {
+			states[s.ID] = s
+		}
+	}
+	return states
+}
+
 // linesOf returns the stewards that each other member has accepted, as far as this peer knows.
 func (ms *Members) linesOf() map[peer.ID]identity.Line {
 	lines := map[peer.ID]identity.Line{}
-	for id, s := range ms.States() {
+	for id, s := range ms.statesWithClaimers() {
 		line := identity.Line(s.Stewards)
 		if line == nil {
 			line = ms.presence.of(id).stewards
@@ -317,9 +329,13 @@ var claimInvite = InviteOptions{Uses: 1, ExpireIn: 30 * 24 * time.Hour, Role: "o
 
 // claim makes this peer the steward. The others obey it only after they have accepted that.
 func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
+	began := time.Now()
 	caughtUp := ms.catchUp(ctx)
 	c.Revive = true // the user's own changes
-	out, err := ms.change(ctx, c)
+	out, err := ms.commitPlan(ctx, c, func(p *plan) error {
+		p.unreached = ms.unreachedSince(began)
+		return p.add(ms, c)
+	})
 	if !caughtUp {
 		out.Notes = append(out.Notes, "this computer could not fetch all changes of the members that are online")
 	}
@@ -335,6 +351,23 @@ func (ms *Members) claim(ctx context.Context, c Change) (Outcome, error) {
 		out.Invite = &invite
 	}
 	return out, nil
+}
+
+// unreachedSince returns the names of the other members except the steward, if no member has been
+// heard since the given time. They can have a snapshot that this peer has missed.
+func (ms *Members) unreachedSince(since time.Time) (names []string) {
+	if slices.ContainsFunc(ms.network.Peers(), func(s pinset.PeerState) bool { return !s.LastSeen.Before(since) }) {
+		return nil
+	}
+
+	a := ms.state.Authority()
+	for _, m := range a.Members() {
+		if m.Peer != ms.self && m.Peer != a.Steward() {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // catchUp fetches the changes of the connected members, and reports whether it has them all.
@@ -497,7 +530,7 @@ func (ms *Members) follow(line identity.Line) error {
 		return err
 	}
 	ms.cfg.Log.Info("accepted a new steward", "peer", line.Steward())
-	for id := range ms.Connected() {
+	for id := range ms.statesWithClaimers() {
 		ms.network.Refresh(id)
 	}
 	return nil

@@ -83,6 +83,7 @@ func (s *Server) checkLoss(r *http.Request, c members.Change, leaving []members.
 func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcome, error) {
 	c.Guests = r.PostForm.Get("guests")
 	c.Revive = r.PostForm.Has("revive") || c.Action == members.ClaimSteward
+	c.Alone = r.PostForm.Has("alone")
 	plan, err := s.dryRun(r, c)
 	if err != nil {
 		return plan, err

@@ -60,6 +60,8 @@ func (n *Network) Refusals() map[peer.ID]identity.Exclusion { return nil }
 
 func (n *Network) StewardName(peer.ID) string { return "" }
 
+func (n *Network) Absentees() []pinset.PeerState { return nil }
+
 func (n *Network) Peers() []pinset.PeerState {
 	var out []pinset.PeerState
 	for i := range n.rig.Peers {
