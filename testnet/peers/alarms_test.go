@@ -85,7 +85,8 @@ func newLife(t *testing.T, seed uint64, members int) *life {
 	l := &life{Rig: daemontest.New(t, 0, nil), t: t, dice: rand.New(rand.NewPCG(seed, 0)), isHealthy: true}
 	l.World.SimulatedDAG = nil
 	for i := range members {
-		p := &person{Peer: l.Join(map[string]string{"network.heartbeat": "60s", "state.store": "pebble"}), name: fmt.Sprint("p", i+1), hasNode: true, weekend: 7}
+		store := []string{"badger", "pebble"}[(seed+uint64(i))%2]
+		p := &person{Peer: l.Join(map[string]string{"network.heartbeat": "60s", "state.store": store}), name: fmt.Sprint("p", i+1), hasNode: true, weekend: 7}
 		p.node = p.Node.(*ipfsclienttest.Fake)
 		p.isOn = [3]bool{true, l.oneIn(3), l.oneIn(2)}
 		l.people = append(l.people, p)

@@ -212,7 +212,7 @@ func (w *world) prepare(lent uint64) *computer {
 	w.must(os.MkdirAll(c.dir, 0o700))
 	dir := datadir.Dir(c.dir)
 	settings := map[string]string{
-		"name": m.name, "give": fmt.Sprint(lent, "B"), "tracker.grace": "10s", "ipfs.gc": "true", "state.store": "pebble",
+		"name": m.name, "give": fmt.Sprint(lent, "B"), "tracker.grace": "10s", "ipfs.gc": "true", "state.store": w.store(),
 		"network.listen": "/ip4/127.0.0.1/tcp/0", "network.mdns": "false", "network.bootstrap": "", "network.port_map": "false",
 		"network.relay": "false", "network.heartbeat": "10s", "gateway.listen": "", "api.listen": "", "proxy.listen": "",
 	}
@@ -224,6 +224,11 @@ func (w *world) prepare(lent uint64) *computer {
 	w.giveKey(dir)
 	w.members = append(w.members, m)
 	return c
+}
+
+// store returns the database of the next member. Neighbours differ, so each cluster has both.
+func (w *world) store() string {
+	return []string{"badger", "pebble"}[(w.seed+*dataKeys+uint64(len(w.members)))%2]
 }
 
 // giveKey stores the key of the next member. The keys decide who holds what, so they come from the
