@@ -83,12 +83,13 @@ type Options struct {
 
 	Program Program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 
-	// Tests use these fields to replace the network and the listener of the API.
+	// Tests use these fields to replace the network and the listeners.
 	Network func(*gossip.Config)
 	API     interface {
 		net.Listener
 		Dial(ctx context.Context, network, addr string) (net.Conn, error)
 	}
+	Proxy, Gateway net.Listener
 
 	// KeepTrying makes Join try until a writer is online, instead of giving up after joinTimeout.
 	KeepTrying bool

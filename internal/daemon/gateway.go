@@ -66,7 +66,7 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 		IsLeaf:   d.node.IsLeaf,
 		IsPublic: func(ctx context.Context, k cid.Cid) bool { return d.servesStrangers(ctx) && d.pinned.Has(ctx, k) },
 		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: d.cfg.LocalIP, InContainer: d.cfg.LacksLocalIP(), SharePort: d.sharePortConfig(),
-		HiddenPorts: config.HasOwnContainer() && config.ContainerIP() != "",
+		HiddenPorts: config.HasOwnContainer() && config.ContainerIP() != "", Local: d.opts.Gateway,
 	})
 	if err != nil {
 		return err

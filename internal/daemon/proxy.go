@@ -42,7 +42,7 @@ func (c proxyCluster) JudgeAll(ctx context.Context) iter.Seq2[pinset.Summary, er
 
 func (d *Daemon) openProxy(context.Context) (err error) {
 	at := d.cfg.Proxy
-	if at.Listen == "" && at.Socket == "" && !at.Members {
+	if at.Listen == "" && at.Socket == "" && !at.Members && d.opts.Proxy == nil {
 		return nil
 	}
 
@@ -97,6 +97,9 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	d.proxy, err = httpproxy.New(cfg, deps)
 	if err != nil {
 		return err
+	}
+	if d.opts.Proxy != nil {
+		d.proxy.Listeners = append(d.proxy.Listeners, httpserver.Listener{Listener: d.opts.Proxy, Rules: httpserver.Rules{Socket: true}})
 	}
 
 	d.closers = append(d.closers, d.proxy.Close)

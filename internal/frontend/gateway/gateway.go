@@ -43,6 +43,7 @@ type Config struct {
 	HasProxy bool // whether a reverse proxy leads to this peer's other ports, so that it may lead to this one, too
 
 	SharePort SharePortConfig
+	Local     net.Listener // replaces the port of Listen in tests; may be nil
 
 	State   State
 	Members Members
@@ -108,6 +109,9 @@ func New(cfg Config) (*Gateway, error) {
 	}
 	if err := g.prepare(); err != nil {
 		return nil, err
+	}
+	if cfg.Local != nil {
+		g.listeners = httpserver.Listeners{{Listener: cfg.Local, Rules: httpserver.Rules{Socket: true}}}
 	}
 	g.open()
 	return g, nil
