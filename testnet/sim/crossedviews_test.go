@@ -202,8 +202,8 @@ type shownPage struct {
 	verdict, heading string
 }
 
-// page opens the overview. These peers have no address for a login link, so it makes the cookie itself.
-func (c *computer) page() shownPage {
+// logIn returns the path of the web page, and its cookie. These peers have no address for a login link, so it makes the cookie itself.
+func (c *computer) logIn() (string, *http.Cookie) {
 	if c.session == "" {
 		made, err := c.api.AddToken(c.w.t.Context(), api.Token{Note: "browser", Scopes: []string{string(pinset.ScopeAdmin)}}, "")
 		c.w.must(err)
@@ -212,8 +212,12 @@ func (c *computer) page() shownPage {
 	_, token, _ := strings.Cut(c.session, ".")
 	prefix := sha256.Sum256([]byte("pinfold web prefix\x00" + token))
 	name := sha256.Sum256([]byte(c.dir))
+	return fmt.Sprintf("/session/%x/", prefix[:16]), &http.Cookie{Name: fmt.Sprintf("pinfold-%x", name[:4]), Value: c.session}
+}
 
-	status, markup := c.get(fmt.Sprintf("/session/%x/", prefix[:16]), &http.Cookie{Name: fmt.Sprintf("pinfold-%x", name[:4]), Value: c.session})
+// page opens the overview.
+func (c *computer) page() shownPage {
+	status, markup := c.get(c.logIn())
 	body := pageBody.FindSubmatch(markup)
 	heading := pageHeading.FindSubmatch(markup)
 	if status != http.StatusOK || body == nil || heading == nil {

@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe, TestSplitPinsAreSafe and TestCountsAreTrueWhenDisksFail")
-	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; default 1, and up to 7 before a release")
+	dataFrom  = flag.Uint64("data.from", 1, "first seed of TestDataIsSafe and the other generated lives of whole daemons")
+	dataSeeds = flag.Uint64("data.seeds", 0, "number of seeds of these tests; each has its own default")
 	dataKeys  = flag.Uint64("data.keys", 0, "number that gives the members other keys, and so the data other holders")
 	dataLog   = flag.Bool("data.log", false, "show the logs of the peers in the tests of the data")
 )

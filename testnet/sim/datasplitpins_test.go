@@ -50,10 +50,10 @@ func (w *world) newFolder(contents ...[]byte) *file {
 	return f
 }
 
-// putOn stores a split pin on a node that belongs to no member.
+// putOn stores a file on a node that belongs to no member.
 func (f *file) putOn(w *world, node *ipfsclienttest.Fake) {
 	var root pinset.Added
-	for a, err := range node.Add(w.t.Context(), f.folder(nil), pinset.AddOptions{CIDVersion: 1}, "") {
+	for a, err := range node.Add(w.t.Context(), f.upload(), pinset.AddOptions{CIDVersion: 1}, "") {
 		w.must(err)
 		root = a
 	}

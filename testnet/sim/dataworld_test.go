@@ -52,6 +52,8 @@ type world struct {
 	settings map[string]string // of members that join, besides the usual ones
 	diskSize uint64            // of each node, in bytes; 0 if it has no limit
 
+	adjust func(*computer, *daemon.Options) // changes the options of each start; may be nil
+
 	skipsFetchChecks   bool // for scenarios with many pins, because each check reads all that a node stores
 	anyPinMayHaveHoles bool // see withProgress
 
@@ -69,6 +71,7 @@ type world struct {
 type file struct {
 	cid    cid.Cid
 	name   string
+	data   []byte // nil for folders and parts
 	size   uint64 // of all blocks
 	adding bool   // the node has the data, but the peer may still refuse it
 
@@ -115,9 +118,10 @@ type computer struct {
 	// they belong to the node's owner: pinfold never removes them, and they use nothing that is lent.
 	unknown map[cid.Cid]bool
 
-	api  *client.Client                                                    // nil while the peer is stopped
-	dial func(ctx context.Context, network, addr string) (net.Conn, error) // connects to the API
-	stop func() error
+	api           *client.Client // nil while the peer is stopped
+	signingPaused func() error
+	dial          func(ctx context.Context, network, addr string) (net.Conn, error) // connects to the API
+	stop          func() error
 }
 
 // simulate starts a member for each size in lent, runs the scenario, and makes the final checks.
@@ -272,6 +276,9 @@ func (c *computer) options(api *pipeListener) daemon.Options {
 		cfg.Listen = []ma.Multiaddr{c.host.Listen}
 		cfg.NewHost = c.host.NewHost
 	}}
+	if c.w.adjust != nil {
+		c.w.adjust(c, &o)
+	}
 	if *dataLog {
 		o.Log = slog.New(slog.NewTextHandler(c.w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", c.String())
 	}
@@ -302,6 +309,7 @@ func (c *computer) start() {
 	c.api = client.NewWithDialer("http://pinfold", api.Dial)
 	c.stop = func() error { cancel(); return <-done }
 	c.dial = api.Dial
+	c.signingPaused = d.State().SigningPaused
 	c.w.noteLocked("%s starts", c)
 	c.w.mu.Unlock()
 	go func() { done <- d.Run(ctx) }()
@@ -363,25 +371,39 @@ func (w *world) allFiles() []*file {
 	return slices.Clone(w.order)
 }
 
-// add adds a new file, and returns nil if the peer refuses it.
-func (c *computer) add(size, low, high int, on ...*member) *file {
-	w := c.w
-	data := make([]byte, size)
-	_, _ = rand.NewChaCha8([32]byte{byte(len(w.added)), byte(len(w.added) >> 8)}).Read(data)
-	f := &file{name: fmt.Sprint("f", len(w.added)), adding: true}
-	dir := func() files.Directory {
-		return files.NewMapDirectory(map[string]files.Node{f.name: files.NewBytesFile(data)})
-	}
-	for a, err := range c.node.Add(w.t.Context(), dir(), pinset.AddOptions{CIDVersion: 1, OnlyHash: true}, "") {
+// newFile makes a file that no node has yet.
+func (w *world) newFile(size int) *file {
+	f := &file{name: fmt.Sprint("f", len(w.added)), data: make([]byte, size)}
+	_, _ = rand.NewChaCha8([32]byte{byte(len(w.added)), byte(len(w.added) >> 8)}).Read(f.data)
+	for a, err := range new(ipfsclienttest.World).Node().Add(w.t.Context(), f.upload(), pinset.AddOptions{CIDVersion: 1, OnlyHash: true}, "") {
 		w.must(err)
 		f.cid = a.CID
 		f.size = a.Size
 	}
 
-	f.blocks, w.added = map[string]uint64{string(f.cid.Hash()): f.size}, append(w.added, f) // no other file has one of its blocks
+	f.blocks = map[string]uint64{string(f.cid.Hash()): f.size} // no other file has one of its blocks
+	w.added = append(w.added, f)
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.files[f.cid] = f
 	w.order = append(w.order, f)
+	return f
+}
+
+// upload returns the input of an add.
+func (f *file) upload() files.Directory {
+	if f.splitPin != nil {
+		return f.folder(nil)
+	}
+	return files.NewMapDirectory(map[string]files.Node{f.name: files.NewBytesFile(f.data)})
+}
+
+// add adds a new file, and returns nil if the peer refuses it.
+func (c *computer) add(size, low, high int, on ...*member) *file {
+	w := c.w
+	f := w.newFile(size)
+	w.mu.Lock()
+	f.adding = true
 	c.had[f.cid] = time.Now()
 	w.mu.Unlock()
 	q := url.Values{"cid-version": {"1"}, "replication-min": {strconv.Itoa(low)}, "replication-max": {strconv.Itoa(high)}}
@@ -392,7 +414,7 @@ func (c *computer) add(size, low, high int, on ...*member) *file {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Minute)
 	defer cancel()
 	var refused error
-	for _, err := range c.api.Add(ctx, dir(), q) {
+	for _, err := range c.api.Add(ctx, f.upload(), q) {
 		refused = errors.Join(refused, err)
 	}
 

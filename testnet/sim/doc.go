@@ -2,7 +2,7 @@
 // run pinfold's real code. A test injects faults, and an oracle works out for itself what must be
 // true afterwards.
 //
-// The package itself is only [MemoryNetwork], which the tests of other packages use, too. The three
+// The package itself is only [MemoryNetwork], which the tests of other packages use, too. The four
 // simulations are in its test files, which this text names without "_test.go".
 //
 // # Do the peers agree?
@@ -35,6 +35,17 @@
 //   - readable: if a split item is said to have its copies, all its blocks exist (datasplitchecks).
 //   - remnant: a peer gives up a block of an item with holes only if enough others keep it (dataremnants).
 //   - truth: each count is compared with the result of losing every set of members (datatruth).
+//
+// The members use badger and pebble in turn, and the seed chooses who begins.
+//
+// # Does work go on during a fault?
+//
+// TestWorkGoesOnWhileFaultsLast (liveness) stops such a life at a random step, adds a partition or
+// stops a member, and heals nothing. Through each front end (livenessfrontends), each running member
+// must then add, pin, list, read and remove, with a minute for each request. Each side must make as
+// many copies as it has space for, up to the minimum. A member that is full, may not sign, or has no
+// working disk or node may refuse, but must say why. Shards, and requests for the minimum of copies,
+// may wait, but must say for whom.
 //
 // # Do the features work together?
 //
