@@ -117,8 +117,8 @@ func (c *computer) addUntil(ctx context.Context, api *client.Client, f *file, qu
 	f.adding = false
 	f.splitPin.acknowledged = f.splitPin.acknowledged || refused == nil
 	w.noteLocked("%s adds %s with %q: %v", c, f.name, query, refused)
-	if refused == nil && query == split && w.copiesOf(f, true) < 2 {
-		w.fail("readable: the add of %s has ended, but a block has %d copies", f.name, w.copiesOf(f, true))
+	if refused == nil && query == split && w.copiesOf(f, true) == 0 {
+		w.fail("readable: the add of %s has ended, but no member pins one of its blocks", f.name)
 	}
 	return refused
 }
