@@ -138,10 +138,15 @@ func (s *sets) setRefusals(c cid.Cid, ids ...peer.ID) {
 	s.gone = make(chan struct{})
 }
 
-func (s *sets) Unable() map[peer.ID]bool {
+func (s *sets) Unable() map[peer.ID]time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.unable
+
+	since := map[peer.ID]time.Time{}
+	for id := range s.unable {
+		since[id] = time.Now().Add(time.Hour) // so that no pin is new
+	}
+	return since
 }
 
 func (s *sets) Asleep() map[peer.ID]time.Time { return nil }

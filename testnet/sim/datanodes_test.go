@@ -141,6 +141,25 @@ func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 	})
 }
 
+func TestNewDataDoesNotWaitForANodeThatDoesNotWork(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	for _, how := range nodeFaults {
+		t.Run(string(how), func(t *testing.T) {
+			simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 3), func(w *world) {
+				a, b, c := w.computers[0], w.computers[1], w.computers[2]
+				comeBack := b.failNode(how)
+				defer comeBack()
+
+				f := a.add(1000, 2, 2, a.member, b.member)
+				time.Sleep(reportTime)
+				if !c.node.Holds(f.cid) {
+					w.t.Error("C has made no temporary copy")
+				}
+			})
+		})
+	}
+}
+
 func TestNewDataDoesNotWaitForASleeper(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 4), func(w *world) {

@@ -131,7 +131,8 @@ func (h *Holders) ableHolders(ctx context.Context, p pinset.Pin, holders []peer.
 // members are offline or refuse to hold the pin.
 func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it allocation.Item, p pinset.Pin) bool {
 	away, uncounted, _ := h.cfg.Absence.Away()
-	away = h.withSleepers(away, p)
+	away = withRecent(away, h.cfg.Absence.Asleep(), p.Created.Add(newPinTime))
+	away = withRecent(away, h.cfg.Absence.Unable(), p.Created.Add(outageReportTime))
 	full := h.cfg.Coverage.Declined(p.CID) // members that refuse to hold the pin; usually there are none
 	if len(away)+len(full) == 0 || away[h.cfg.Self] {
 		return false
@@ -173,13 +174,16 @@ func (h *Holders) holdsHandoff(ctx context.Context, view *allocation.View, it al
 // newPinTime is how long before a member's last message a pin can have been made, and still be new to it.
 const newPinTime = 10 * time.Minute
 
-// withSleepers returns away, plus the members that have gone offline so recently that they are not in
-// it yet. It adds a member only if it may have missed the pin; see newPinTime. So new pins get
+// outageReportTime is how long a member can take to report that its IPFS node or its disk has failed.
+const outageReportTime = 2 * time.Minute
+
+// withRecent returns away, plus the members that have dropped out so recently that they are not in
+// it yet. It adds only those that did so by the given time, and so may have missed a pin. So new pins get
 // handoff replicas at once, while older ones wait for the member to return.
-func (h *Holders) withSleepers(away map[peer.ID]bool, p pinset.Pin) map[peer.ID]bool {
+func withRecent(away map[peer.ID]bool, recent map[peer.ID]time.Time, by time.Time) map[peer.ID]bool {
 	all := away
-	for id, lastSeen := range h.cfg.Absence.Asleep() {
-		if lastSeen.Sub(p.Created) > newPinTime {
+	for id, since := range recent {
+		if since.After(by) {
 			continue
 		}
 		if len(all) == len(away) { // away must not change

@@ -79,9 +79,9 @@ type Absence interface {
 	// Absent returns the uncounted members that have been offline for days. Use only these to justify a
 	// deletion. Anybody can make an offline member uncounted, by joining with its name.
 	Absent() map[peer.ID]bool
-	// Unable returns the members that report that they cannot serve their copies. The caller must not
+	// Unable returns the members that report that they cannot serve their copies, and since when. The caller must not
 	// modify the map. The channel of Away closes when it changes.
-	Unable() map[peer.ID]bool
+	Unable() map[peer.ID]time.Time
 	// Asleep is like Unable for the members that are offline, but not yet away. It has the times of
 	// their last messages.
 	Asleep() map[peer.ID]time.Time

@@ -96,7 +96,7 @@ func (c *Cluster) Away() (away, uncounted map[peer.ID]bool, changed <-chan struc
 	return nil, nil, nil
 }
 
-func (c *Cluster) Unable() map[peer.ID]bool { return nil }
+func (c *Cluster) Unable() map[peer.ID]time.Time { return nil }
 
 func (c *Cluster) Asleep() map[peer.ID]time.Time { return nil }
 
