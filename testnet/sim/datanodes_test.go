@@ -119,14 +119,14 @@ func TestCountsAreTrueWhenNodesFail(t *testing.T) {
 
 func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 	tiertest.Second(t, "it simulates more than half an hour")
-	simulate(t, 0, []uint64{4 * mb, 4 * mb}, func(w *world) {
+	simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 3), func(w *world) {
 		a := w.computers[0]
 		f := w.newFolder()
 		comeBack := w.computers[1].failNode(nodeStops)
 		ended := make(chan error)
 		go func() {
 			var failed error
-			for _, err := range a.api.Add(w.t.Context(), f.folder(nil), options("cid-version=1&"+split)) {
+			for _, err := range a.api.Add(w.t.Context(), f.folder(nil), options("cid-version=1&"+coded)) { // only shards wait for B
 				failed = errors.Join(failed, err)
 			}
 			ended <- failed
