@@ -119,14 +119,14 @@ func TestCountsAreTrueWhenNodesFail(t *testing.T) {
 
 func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 	tiertest.Second(t, "it simulates more than half an hour")
-	simulate(t, 0, []uint64{4 * mb, 4 * mb}, func(w *world) {
+	simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 3), func(w *world) {
 		a := w.computers[0]
 		f := w.newFolder()
 		comeBack := w.computers[1].failNode(nodeStops)
 		ended := make(chan error)
 		go func() {
 			var failed error
-			for _, err := range a.api.Add(w.t.Context(), f.folder(nil), options("cid-version=1&"+split)) {
+			for _, err := range a.api.Add(w.t.Context(), f.folder(nil), options("cid-version=1&"+coded)) { // only shards wait for B
 				failed = errors.Join(failed, err)
 			}
 			ended <- failed
@@ -139,6 +139,25 @@ func TestHandoverThatWaitsInVainIsAFinding(t *testing.T) {
 		w.must(<-ended)
 		alarm.AwaitEnd(a.problems)
 	})
+}
+
+func TestNewDataDoesNotWaitForANodeThatDoesNotWork(t *testing.T) {
+	tiertest.Second(t, "many peers run for a long virtual time")
+	for _, how := range nodeFaults {
+		t.Run(string(how), func(t *testing.T) {
+			simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 3), func(w *world) {
+				a, b, c := w.computers[0], w.computers[1], w.computers[2]
+				comeBack := b.failNode(how)
+				defer comeBack()
+
+				f := a.add(1000, 2, 2, a.member, b.member)
+				time.Sleep(reportTime)
+				if !c.node.Holds(f.cid) {
+					w.t.Error("C has made no temporary copy")
+				}
+			})
+		})
+	}
 }
 
 func TestNewDataDoesNotWaitForASleeper(t *testing.T) {
