@@ -14,6 +14,8 @@
 //     term. Otherwise, it waits with its descendants. So no log contains two rivals.
 //   - Peers with the same deltas have the same state. They can compare their states by a
 //     digest of 32 bytes.
+//   - A snapshot forgets values, but never a delta. So a delta is valid in every epoch, or in none.
+//   - A writer that gives up its history signs the pins again that only this history had.
 //   - Nothing is lost when the network splits. Both sides continue to write, and merge later.
 //     If one side removes a pin and the other side adds it again, the pin stays. If both
 //     sides change a pin, a recursive pin wins against a direct one, and a later version

@@ -141,7 +141,7 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 	return nil
 }
 
-// keepUnsent takes this peer's unsent pins from the states in Config.Earlier. s.write must be held.
+// keepUnsent takes the pins that the cluster has never had from the states in Config.Earlier. s.write must be held.
 func (s *State) keepUnsent() error {
 	for ; len(s.cfg.Earlier) > 0; s.cfg.Earlier = s.cfg.Earlier[1:] {
 		dir := s.cfg.Earlier[0]

@@ -82,8 +82,8 @@ func (r *Reader) KeptBlocks() uint64 {
 	return r.snapshot.Len()
 }
 
-// Covers reports whether the snapshot includes an author's changes up to a sequence
-// number.
+// Covers reports whether the snapshot replaces a block of an author with this sequence number,
+// or a higher one. A restored author can have signed another block with the same number.
 func (r *Reader) Covers(author peer.ID, seq uint64) bool {
 	return r.snapshot != nil && seq <= r.snapshot.seqs[author]
 }
@@ -92,32 +92,38 @@ func (r *Reader) Covers(author peer.ID, seq uint64) bool {
 // height, and the log positions of its ancestors that change members, roles or the
 // policy.
 func (r *Reader) Tombstone(c cid.Cid) (height uint64, control []uint64, found bool, err error) {
+	t, found, err := r.findTombstone(c)
+	if !found {
+		return 0, nil, false, err
+	}
+	return uint64(t.Height), r.snapshot.ControlSets().At(int(t.Set)), true, nil
+}
+
+// IsDropped reports whether a compaction has dropped a block.
+func (r *Reader) IsDropped(c cid.Cid) (bool, error) {
+	_, found, err := r.findTombstone(c)
+	return found, err
+}
+
+func (r *Reader) findTombstone(c cid.Cid) (first compaction.Tombstone, found bool, err error) {
 	h := c.Hash()
 	if r.snapshot == nil || len(h) != 34 {
-		return 0, nil, false, nil
+		return first, false, nil
 	}
 
 	s := r.snapshot
 	b, err := r.db.Get(pieceKey(len(s.Counts) + compaction.Bucket(h[2:], s.Bits)))
 	if err == nil {
 		err = compaction.FindTombstones(b, h[2:], func(t compaction.Tombstone) bool {
-			if found = int(t.Set) < len(s.ControlSets()); found {
-				height = uint64(t.Height)
-				control = s.ControlSets()[t.Set]
-			}
+			first = t
+			found = uint64(t.Set) < uint64(len(s.ControlSets()))
 			return false
 		})
 	}
 	if err != nil {
-		return 0, nil, false, fmt.Errorf("look up dropped block %s: %w", c, err)
+		return first, false, fmt.Errorf("look up dropped block %s: %w", c, err)
 	}
-	return height, control, found, nil
-}
-
-// IsDropped reports whether a compaction has dropped a block.
-func (r *Reader) IsDropped(c cid.Cid) (bool, error) {
-	_, _, found, err := r.Tombstone(c)
-	return found, err
+	return first, found, nil
 }
 
 func pieceKey(n int) []byte { return binary.BigEndian.AppendUint32([]byte{piecePrefix}, uint32(n)) }

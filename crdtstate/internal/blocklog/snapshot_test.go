@@ -24,7 +24,7 @@ func withSnapshot(t *testing.T, n int) (store.DB, []Meta) {
 	t.Helper()
 	db := storetest.NewMemory()
 	f := KeptIndexWriter{}
-	root := compaction.Root{Epoch: 1, Heads: []uint64{0}, Sets: compaction.PackSets([][]uint64{{0}})}
+	root := compaction.Root{Epoch: 1, Heads: []uint64{0}, Sets: compaction.PackSets(compaction.NewSet(0))}
 	root.Authors = []compaction.Author{{Peer: []byte(identitytest.Key(t, 0).ID()), Seq: 1000}}
 	chunker := compaction.Chunker{Emit: func([]byte) error { return nil }}
 	want := []Meta{}

@@ -2,12 +2,9 @@ package compaction
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"sort"
 
 	"github.com/ipfs/go-cid"
@@ -81,7 +78,7 @@ type Root struct {
 type Snapshot struct {
 	Root
 	Raw   []byte
-	sets  [][]uint64
+	sets  SetList
 	first []uint64 // index of each chunk's first block in the list of kept blocks
 }
 
@@ -195,7 +192,7 @@ func (s *Snapshot) FirstOf(chunk int) uint64 { return s.first[chunk] }
 // ControlSets returns the control sets to which KeptBlock.Set refers. Each one lists
 // blocks that change members, roles or the policy, as indexes in the list of all kept
 // blocks.
-func (s *Snapshot) ControlSets() [][]uint64 { return s.sets }
+func (s *Snapshot) ControlSets() SetList { return s.sets }
 
 // AuthorSeqs returns each author's highest sequence number among the replaced blocks.
 func (s *Snapshot) AuthorSeqs() map[peer.ID]uint64 {
@@ -296,99 +293,4 @@ func (c *Chunker) End(r *Root) error {
 	r.Chunks = c.chunks
 	r.Counts = c.counts
 	return nil
-}
-
-// SortSets sorts control sets by their number of blocks, then by content. The block
-// numbers in each set must already be in ascending order.
-func SortSets(sets [][]uint64) {
-	slices.SortFunc(sets, func(a, b []uint64) int {
-		return cmp.Or(cmp.Compare(len(a), len(b)), slices.Compare(a, b))
-	})
-}
-
-// PackSets encodes Root.Sets. It stores each set as the difference from the set before
-// it.
-func PackSets(sets [][]uint64) []byte {
-	out := binary.AppendUvarint(nil, uint64(len(sets)))
-	var before []uint64
-	for _, s := range sets {
-		d := difference(before, s)
-		out = binary.AppendUvarint(out, uint64(len(d)))
-		last := uint64(0)
-		for _, v := range d {
-			out, last = binary.AppendUvarint(out, v-last), v
-		}
-		before = s
-	}
-	return out
-}
-
-// maxMembers is the maximum total number of elements in all sets of control blocks.
-const maxMembers = 1 << 22
-
-func unpackSets(b []byte, limit uint64) ([][]uint64, error) {
-	damaged := errors.New("the lists of blocks that change members, roles or the policy are damaged")
-	next := func() uint64 {
-		v, n := binary.Uvarint(b)
-		if n <= 0 {
-			b = nil
-			return 1 << 63
-		}
-		b = b[n:]
-		return v
-	}
-
-	count := next()
-	if count > limit+1 && count > uint64(len(b)) {
-		return nil, damaged
-	}
-
-	var out [][]uint64
-	var before []uint64
-	total := 0
-	for range count {
-		n := next()
-		if n > limit {
-			return nil, damaged
-		}
-
-		d := make([]uint64, 0, min(n, uint64(len(b))))
-		last := uint64(0)
-		for range n {
-			v := next()
-			last += v
-			if v > limit || last >= limit || len(d) > 0 && v == 0 {
-				return nil, damaged
-			}
-			d = append(d, last)
-		}
-
-		before = difference(before, d)
-		total += len(before)
-		if total > maxMembers {
-			return nil, damaged
-		}
-		out = append(out, before)
-	}
-
-	if len(b) != 0 {
-		return nil, damaged
-	}
-	return out, nil
-}
-
-// difference returns the numbers that are in exactly one of two sorted lists.
-func difference(a, b []uint64) []uint64 {
-	out := make([]uint64, 0, len(b))
-	for len(a) > 0 || len(b) > 0 {
-		switch {
-		case len(a) == 0 || len(b) > 0 && b[0] < a[0]:
-			out, b = append(out, b[0]), b[1:]
-		case len(b) == 0 || a[0] < b[0]:
-			out, a = append(out, a[0]), a[1:]
-		default:
-			a, b = a[1:], b[1:]
-		}
-	}
-	return out
 }

@@ -22,7 +22,7 @@ func snapshotOf(t *testing.T, blocks ...KeptBlock) (_ *Snapshot, pieces [][]byte
 		}
 	}
 
-	root := Root{Epoch: 2, Prev: sum(0), Heads: []uint64{0}, Authors: []Author{{Peer: []byte("a")}, {Peer: []byte("b")}}, Sets: PackSets([][]uint64{{0}})}
+	root := Root{Epoch: 2, Prev: sum(0), Heads: []uint64{0}, Authors: []Author{{Peer: []byte("a")}, {Peer: []byte("b")}}, Sets: PackSets(NewSet(0))}
 	if err := errors.Join(chunker.End(&root), PackTombstones(nil, &root, emit)); err != nil {
 		t.Fatal(err)
 	}
@@ -113,8 +113,8 @@ func TestInconsistentRootsAreRefused(t *testing.T) {
 		"a head after the last block":  func(r *Root) { r.Heads = []uint64{501} },
 		"a head twice":                 func(r *Root) { r.Heads = []uint64{1, 1} },
 		"an author twice":              func(r *Root) { r.Authors = slices.Repeat(r.Authors[:1], 2) },
-		"a set with an unknown block":  func(r *Root) { r.Sets = PackSets([][]uint64{{501}}) },
-		"a set with a block twice":     func(r *Root) { r.Sets = PackSets([][]uint64{{1, 1}}) },
+		"a set with an unknown block":  func(r *Root) { r.Sets = PackSets(NewSet(501)) },
+		"a set with a block twice":     func(r *Root) { r.Sets = []byte{1, 2, 1, 0} },
 		"a set whose numbers overflow": func(r *Root) { r.Sets = binary.AppendUvarint([]byte{1, 2, 1}, math.MaxUint64) },
 		"sets that are cut off":        func(r *Root) { r.Sets = r.Sets[:2] },
 		"a byte after the sets":        func(r *Root) { r.Sets = slices.Concat(r.Sets, []byte{0}) },
@@ -139,7 +139,7 @@ func TestFirstBitsOfAHashSelectItsBucket(t *testing.T) {
 // Concurrent control blocks can be combined in many ways.
 func TestSnapshotCanHaveMoreControlSetsThanBlocks(t *testing.T) {
 	s, _ := snapshotOf(t, make([]KeptBlock, 4)...)
-	s.Sets = PackSets([][]uint64{{0}, {0, 1}, {0, 2}, {0, 3}, {0, 1, 2}, {0, 1, 3}})
+	s.Sets = PackSets(NewSet(0), NewSet(0, 1), NewSet(0, 2), NewSet(0, 3), NewSet(0, 1, 2), NewSet(0, 1, 3))
 	if _, err := s.Encode(); err != nil {
 		t.Error(err)
 	}

@@ -27,7 +27,7 @@ func TestTombstonesAreFound(t *testing.T) {
 			want[s.Hash] = s
 		}
 
-		root := Root{Epoch: 1, Heads: []uint64{0}, Sets: PackSets([][]uint64{{0}}), Chunks: make([]byte, 32), Counts: []uint64{1}}
+		root := Root{Epoch: 1, Heads: []uint64{0}, Sets: PackSets(NewSet(0)), Chunks: make([]byte, 32), Counts: []uint64{1}}
 		var buckets [][]byte
 		size := 0
 		if err := PackTombstones(tombstones, &root, func(raw []byte) error {

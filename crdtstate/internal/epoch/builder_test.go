@@ -73,7 +73,12 @@ func (b bench) compact(heads []cid.Cid, also ...compaction.Tombstone) *epoch.Epo
 	b.t.Helper()
 	var chunks, buckets [][]byte
 	source := func(f func(*epoch.Epoch) error) error { return f(b.old) }
-	g, _, err := epoch.BuildSnapshot(b.t.Context(), source, 1, heads, func(chunk bool, raw []byte) error {
+	number := uint64(1)
+	if s := b.old.Reader().Snapshot(); s != nil {
+		number += s.Epoch
+	}
+
+	g, err := epoch.BuildSnapshot(b.t.Context(), source, number, heads, func(chunk bool, raw []byte) error {
 		if chunk {
 			chunks = append(chunks, raw)
 		} else {
@@ -217,7 +222,7 @@ func TestSnapshotMustProveItsControlEntries(t *testing.T) {
 		{"under another author", signed(0), func(_ *compaction.KeptBlock, r *compaction.Root) { r.Authors[0].Peer = []byte(c.ID(1)) }, false},
 	} {
 		kept := compaction.KeptBlock{Hash: tc.block.CID.Hash()[2:], Seq: 1, Height: 1, Entries: []compaction.Entry{}, Raw: tc.block.Raw}
-		root := compaction.Root{Epoch: 1, Heads: []uint64{0}, Authors: []compaction.Author{{Peer: []byte(c.ID(0)), Seq: 1}}, Sets: compaction.PackSets([][]uint64{{0}})}
+		root := compaction.Root{Epoch: 1, Heads: []uint64{0}, Authors: []compaction.Author{{Peer: []byte(c.ID(0)), Seq: 1}}, Sets: compaction.PackSets(compaction.NewSet(0))}
 		tc.spoil(&kept, &root)
 		installer, err := epoch.NewInstaller(storetest.NewMemory(), c.Founding.ID())
 		if err != nil {

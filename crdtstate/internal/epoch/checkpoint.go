@@ -18,7 +18,7 @@ const (
 	checkpointKey = 'c'
 	hashKey       = 'd' // number of the last commit, and the hash of all current keys and values; written by SaveHash
 	controlKey    = 'a' // sets of control blocks (blocks that change members, roles or the policy), indexed by SetID; a set contains the positions of its blocks
-	unsignedKey   = 'q' // deltas that this peer must sign again after a compaction, indexed by number
+	unsignedKey   = 'q' // deltas that this peer must sign again (see KeepUnsent), indexed by number
 	downloadKey   = 'w' // see Epoch.LastDownload
 
 	// Do not use the prefix 'j'. Older versions have stored other data under it.
