@@ -15,5 +15,5 @@
 //
 // A peer always has a cluster. If nobody could be asked at the first start, firststart.go marks the
 // cluster that it creates, and the web page's answer replaces it. A peer that was misled cannot mend
-// its state, so again.go moves the state away, and signs the peer's unsent pins again.
+// its state, so again.go moves the state away, and signs the pins again that only it had.
 package daemon
