@@ -304,6 +304,12 @@ func (a *Authority) MayReturn(id peer.ID) bool {
 	return max(a.peers[id].leftBelow, a.evictedBelow[id]) < a.minIncarnation(id)
 }
 
+// AcceptsHeadsOf reports whether a peer's deltas are accepted without a member's delta on top. That includes
+// absent members, because two sides of a partition can have removed each other.
+func (a *Authority) AcceptsHeadsOf(id peer.ID) bool {
+	return a.IsMember(id) || a.level >= ConvergeLevel && a.MayReturn(id)
+}
+
 // HasLeft reports whether a peer has left the cluster, and has not joined again.
 func (a *Authority) HasLeft(id peer.ID) bool {
 	return a.EverMember(id) && a.peers[id].record.value.Incarnation < a.peers[id].leftBelow
@@ -321,7 +327,7 @@ func (a *Authority) Absentees() (out []Record) {
 }
 
 // IsOutvoted reports whether only the votes on its absence keep a peer from being a member. It is a
-// member again if these votes lose their majority, unless an admin has confirmed the removal with
+// member again if these votes lose their majority, unless the removal was confirmed with
 // LastingAbsence.
 func (a *Authority) IsOutvoted(id peer.ID) bool { return a.outvoted[id] && a.hasValidRecord(id) }
 

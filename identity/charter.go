@@ -172,7 +172,7 @@ func (a *Authority) Admins() []peer.ID {
 
 // NewCharter returns the change with which the last steward of a line lists the admins. next is the
 // admin who shall begin the following term, or "". Changes by admins who are not listed stay in
-// effect if they are in effect now, except their invites.
+// effect if they are in effect now, except their invites. An open secret goes on giving its rights.
 //
 // An admin who is left out needs a Confirmation in the same block, to stay a member.
 func (a *Authority) NewCharter(signed SignedLine, admins []peer.ID, next peer.ID) (Element, error) {
@@ -185,6 +185,11 @@ func (a *Authority) NewCharter(signed SignedLine, admins []peer.ID, next peer.ID
 	for _, e := range highestByAuthor(a.counting) {
 		if !c.hasAdmin(e.Author) {
 			c.Keep = append(c.Keep, e.id[:])
+		}
+	}
+	for _, i := range a.adminSecrets() {
+		if !c.hasAdmin(i.Maker) {
+			c.Keep = append(c.Keep, a.invites[i.Key].entry.id[:])
 		}
 	}
 

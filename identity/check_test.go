@@ -327,12 +327,12 @@ func TestCheck(t *testing.T) {
 		}, want: "permanently"},
 
 		{name: "the level rises to what all announce", author: 0, before: allAnnounce(2), elems: some(format(2))},
-		{name: "the level rises above what one announces", author: 0, elems: some(format(3)), want: "supports only 2"},
+		{name: "the level rises above what one announces", author: 0, elems: some(format(identity.OwnLevel + 1)), want: "supports only"},
 		{name: "the level stays", author: 0, elems: some(format(1)), want: "more than 1"},
 		{name: "a member raises the level", author: 1, before: allAnnounce(2), elems: some(format(2)), want: "not an admin"},
 		{name: "above this peer's own level everything is parked", author: 1, before: func(g *ground) {
-			allAnnounce(3)(g)
-			g.add(0, format(3))
+			allAnnounce(identity.OwnLevel + 1)(g)
+			g.add(0, format(identity.OwnLevel+1))
 		}, elems: some(pin()), want: "newer"},
 		{name: "a copy in each region, which old versions do not know", author: 0, elems: some(policyElement(perRegion())), want: "update pinfold"},
 		{name: "a copy in each region", author: 0, before: func(g *ground) { g.add(0, format(2)) }, elems: some(policyElement(perRegion()))},
