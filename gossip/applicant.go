@@ -154,7 +154,7 @@ func (ap *applicant) askHosts(ctx context.Context) (*identity.Invite, []Obstacle
 	emptyRounds := ap.emptyRounds
 	ap.emptyRounds = 0
 
-	answers := ap.askAll(ctx, lookAtHosts(ctx, ap.cfg.Hosts))
+	answers := ap.askAll(ctx, lookAtHosts(ctx, ap.cfg))
 	markSelf(answers, ap.dialer.ID(), ap.listener.ID(), ap.recentRequests())
 	ap.first.Store(new(firstHost(answers)))
 

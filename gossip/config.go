@@ -65,6 +65,9 @@ type Config struct {
 	// NewHost creates the libp2p host. Simulations replace the default.
 	NewHost func(...libp2p.Option) (host.Host, error)
 
+	// IdentifyHost returns the peer that listens at IP:PORT. Simulations replace the default.
+	IdentifyHost func(ctx context.Context, addr string) (peer.AddrInfo, error)
+
 	Log *slog.Logger
 }
 
@@ -79,6 +82,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now
+	}
+	if c.IdentifyHost == nil {
+		c.IdentifyHost = identifyHost
 	}
 	if c.Relayed == nil {
 		c.Relayed = func(context.Context, uint64) bool { return true }

@@ -426,13 +426,17 @@ func runMDNS(ctx context.Context, cfg Config, h host.Host, service string, found
 	<-ctx.Done()
 }
 
-// foundAt makes this peer dial a member soon, also at the given addresses. It ignores strangers.
+// foundAt makes this peer dial a present or absent member soon, also at the given addresses. It ignores strangers.
 func (n *Network) foundAt(p peer.AddrInfo) {
-	if p.ID == n.ID() || n.gater.Status(p.ID) != memberPeer {
-		return
+	switch {
+	case p.ID == n.ID():
+	case n.gater.Status(p.ID) == memberPeer:
+		n.host.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
+		n.peers.update(p.ID, func(info *peerInfo) { info.nextDial = time.Time{} })
+	case n.deps.Authority().MayReturn(p.ID):
+		n.host.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
+		n.enqueue(&n.absentDials, p.ID)
 	}
-	n.host.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
-	n.peers.update(p.ID, func(info *peerInfo) { info.nextDial = time.Time{} })
 }
 
 type peerFoundFunc func(peer.AddrInfo)

@@ -18,7 +18,7 @@ type peerStatus uint8
 
 const (
 	unknownPeer peerStatus = iota // the peer may only ask to join
-	joiningPeer                   // the peer has shown a valid member record; it may fetch the state and announce changes
+	joiningPeer                   // the peer has shown a valid member record, or is an absent member; it may fetch the state and announce changes
 	memberPeer
 )
 
@@ -35,7 +35,7 @@ type gater struct {
 	authority  func() *identity.Authority
 	clock      func() time.Time
 	configured map[peer.ID]bool // peers named in the invite or the configuration
-	joining    sync.Map         // the keys are the IDs of connected peers that have shown a valid member record, but are not members yet
+	joining    sync.Map         // the keys are the IDs of connected peers that are joining or returning
 
 	avoidsStrangers bool     // true if this peer stays out of the public network
 	relays          sync.Map // the keys are the IDs of further peers through which it may then dial

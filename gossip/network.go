@@ -51,6 +51,7 @@ type Network struct {
 	asks sync.Map // maps each member to a channel that limits how many requests this peer sends to it at a time
 
 	exchanges, transfers queue
+	absentDials          queue
 	failedTransfers      atomic.Int64 // number of transfers that have failed since the last successful one
 
 	visited atomic.Int32 // number of protocols that strangers can use; see ServeVisits
@@ -104,6 +105,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	}
 
 	n.exchanges, n.transfers = newQueue(maxExchanges, n.exchangeAndJoin), newQueue(1, n.fetchWanted)
+	n.absentDials = newQueue(maxDials, n.reachAbsent)
 	n.public = newPublicNetwork(cfg.Public)
 
 	n.gater = newGater(deps.Authority, cfg.Bootstrap)

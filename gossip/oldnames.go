@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/identity"
 )
 
@@ -45,32 +43,10 @@ func (n *Network) findSleepers(ctx context.Context, lookup int) {
 				n.log.Debug("no member has published addresses under an old rendezvous key", "err", err)
 			}
 			n.storeAddrs(false, addrs...)
-			n.dialAbsent(ctx, addrs)
+			n.dialAbsent(addrs)
 		})
 	}
 	reads.Wait()
-}
-
-// dialAbsent dials those peers in signed peer records that were removed for their absence. They
-// then ask to join again.
-func (n *Network) dialAbsent(ctx context.Context, addrs [][]byte) {
-	dialed := map[peer.ID]bool{n.ID(): true}
-	for _, raw := range addrs {
-		r, _, err := openPeerRecord(raw)
-		if err != nil || dialed[r.PeerID] || !n.deps.Authority().MayReturn(r.PeerID) {
-			continue
-		}
-
-		dialed[r.PeerID] = true
-		n.storeAddrs(true, raw)
-		n.spawn(func() {
-			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-			defer cancel()
-			if err := n.dial(ctx, r.PeerID); err != nil {
-				n.log.Debug("cannot reach a member that was removed for its absence", "peer", r.PeerID, "err", err)
-			}
-		})
-	}
 }
 
 // addrsToPublish returns the signed peer records for the name of a rendezvous key, under which the given

@@ -185,6 +185,8 @@ func (n *Network) exchangePublicAddrs(ctx context.Context, publish bool, own pub
 	defer cancel()
 	addrs, seq, err := readPublishedAddrs(ctx, n.public, own.rendezvous)
 	n.storeAddrs(false, addrs...)
+	n.dialAbsent(addrs)
+
 	found = seq >= uint64(own.periodStart.Unix()) && isPublished(addrs, n.signedAddrs(n.ID()))
 	if found || !publish {
 		return found, err
