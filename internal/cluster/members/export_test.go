@@ -35,3 +35,8 @@ func (ms *Members) AskedToDrain(ctx context.Context, by peer.ID) error {
 	_, err := ms.answerChange(ctx, by, recordChange{Command: "drain"})
 	return err
 }
+
+func (ms *Members) CommitChange(ctx context.Context, c Change) error {
+	_, err := ms.change(ctx, c)
+	return err
+}

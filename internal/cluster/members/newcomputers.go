@@ -59,6 +59,16 @@ func (ms *Members) newComputers() (out []NewComputer) {
 	return out
 }
 
+// questions returns the newComputers that health reports. It leaves out a confirmed host that only has the
+// name of a removed one, because no yes is needed there.
+func (ms *Members) questions() []NewComputer {
+	a := ms.state.Authority()
+	return slices.DeleteFunc(ms.newComputers(), func(n NewComputer) bool {
+		isNewHost := !n.hasAsked && a.CameWithSecret(n.ID) && a.IsConfirmed(n.ID)
+		return isNewHost && isHost(a, n.Old) && !a.IsMember(n.Old)
+	})
+}
+
 // isSamePerson reports whether a member should get the role of another one, and not only its data. A
 // member that has got only the data also has Record.Replaces, but is confirmed.
 func isSamePerson(a *identity.Authority, old, id peer.ID) bool {
@@ -98,7 +108,7 @@ func (ms *Members) isRunning(id peer.ID) bool {
 // isInQuestion reports whether a peer is the old or the new computer of a request. Other advice about
 // it would compete with the question.
 func (ms *Members) isInQuestion(id peer.ID) bool {
-	return slices.ContainsFunc(ms.newComputers(), func(n NewComputer) bool { return n.ID == id || n.Old == id })
+	return slices.ContainsFunc(ms.questions(), func(n NewComputer) bool { return n.ID == id || n.Old == id })
 }
 
 // isAskedAbout reports whether a claim to the steward's role comes from the steward's new computer,
@@ -106,7 +116,7 @@ func (ms *Members) isInQuestion(id peer.ID) bool {
 func (ms *Members) isAskedAbout(c Claim) bool {
 	steward := ms.state.Authority().Steward()
 	isClaimer := func(n NewComputer) bool { return n.ID == c.ID && n.Old == steward && n.MayAnswer }
-	return c.isDirect() && slices.ContainsFunc(ms.newComputers(), isClaimer)
+	return c.isDirect() && slices.ContainsFunc(ms.questions(), isClaimer)
 }
 
 // isOwnNewComputer reports whether a claim to this peer's role comes from a peer with its name. An old
@@ -173,7 +183,7 @@ func (r *Replacer) NewComputers(context.Context) ([]NewComputer, error) {
 // Health asks about new computers, and reports the decisions of this peer that have missed one.
 func (r *Replacer) Health() (out []health.Finding) {
 	a := r.ms.state.Authority()
-	for _, n := range r.ms.newComputers() {
+	for _, n := range r.ms.questions() {
 		out = append(out, r.question(a, n))
 	}
 	return append(out, r.ms.checkMissedDecisions(a)...)

@@ -317,7 +317,7 @@ var (
 	kindStewardInDoubt = health.Declare(health.Kind{
 		Code: "steward-in-doubt", Severity: health.Warning,
 		Title:  "the steward, {steward}, is offline, and a new member has taken that name",
-		Detail: "without the steward, newcomers stay guests, and the history is not compacted",
+		Detail: "without the steward, nobody can appoint an admin, and the history is not compacted",
 		Cure: pinset.Advise("anybody can take a name, so check that the disk is really lost. If its key was saved: stop that host once all items are safe, empty its data directory, run %q, and start it. "+
 			"Otherwise, run this on one member, which closes the shared secret: %s", pinset.DoKeyRestore.With("FILE").Elsewhere(), pinset.DoStewardClaim),
 	})

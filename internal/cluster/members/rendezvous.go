@@ -87,7 +87,10 @@ func (ms *Members) followRendezvousKey(ctx context.Context) error {
 	a := ms.state.Authority()
 	isUndone := a.RendezvousHash() == nil && !a.IsCurrentRendezvousKey(ms.cfg.RendezvousKeys.Newest()) // its author is no admin now
 	if a.IsAdmin(ms.self) && (a.RendezvousExposed() || isUndone || ms.lostKey() != nil) {
-		return ms.commitWithNewKey(ctx)
+		p := newPlan(a)
+		p.newKey = true
+		p.ratify(ms.self)
+		return ms.commitWithNewKey(ctx, p.elems...)
 	}
 	return nil
 }
