@@ -15,8 +15,16 @@ func (c *testCluster) startApart(tune func(*Config)) (peers [2]*testPeer) {
 	for i := range peers {
 		removal := identity.Element{Key: identity.RemovalKey(c.keys[1-i].ID(), 0, admin), Value: cause}
 		a := c.Authority().After(admin, identity.LevelChange(identity.ConvergeLevel), removal)
+		record, _ := a.LastRecord(c.keys[i].ID())
+		record.Seq++
+		record.Incarnation++
+		sealed, err := record.Seal(c.keys[i], c.founding.ID())
+		if err != nil {
+			c.t.Fatal(err)
+		}
+
 		peers[i] = c.start(c.keys[i], func(cfg *Config, deps *Deps) {
-			cfg.Record = c.joinRecord(c.keys[i])
+			cfg.Record = sealed
 			deps.Authority = func() *identity.Authority { return a }
 			tune(cfg)
 		})
