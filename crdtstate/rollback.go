@@ -151,9 +151,7 @@ func (s *State) keepUnsent() error {
 			continue
 		}
 
-		s.unsigned = true
-		err = errors.Join(s.epoch.KeepUnsent(old, s.self), s.epoch.RaiseSeq(s.self, old.Seq(s.self)), s.epoch.Sync(), old.Close())
-		if err != nil {
+		if err := s.takeUnsent(old); err != nil {
 			return fmt.Errorf("take the unsent items from %s: %w", dir, err)
 		}
 		if err := os.RemoveAll(dir); err != nil {
@@ -161,6 +159,12 @@ func (s *State) keepUnsent() error {
 		}
 	}
 	return nil
+}
+
+// takeUnsent takes the unsent pins from one earlier state, and closes it. s.write must be held.
+func (s *State) takeUnsent(old *epoch.Epoch) error {
+	s.unsigned = true
+	return errors.Join(s.epoch.KeepUnsent(old, s.self), s.epoch.RaiseSeq(s.self, old.Seq(s.self)), s.epoch.Sync(), old.Close())
 }
 
 func (s *State) openEarlier(root string) (*epoch.Epoch, error) {

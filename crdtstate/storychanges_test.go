@@ -88,14 +88,17 @@ func (s *story) write(c *computer, st step) {
 		return
 	}
 
+	signed := s.deltas[len(s.deltas)-1]
 	if s.promised[item] == nil {
-		s.promised[item] = map[string]bool{}
+		s.promised[item] = map[string]namedDelta{}
 	}
 	for _, name := range seen {
 		delete(s.promised[item], name)
+		s.removed[item+" "+name] = signed
 	}
 	if st.verb == "pin" {
-		s.promised[item][pin.Name] = true
+		s.promised[item][pin.Name] = signed
+		delete(s.removed, item+" "+pin.Name)
 	}
 }
 
@@ -136,6 +139,14 @@ func (s *story) rightsChange(c *computer, st step) ([]identity.Element, error) {
 		return one(identity.Element{Key: identity.PolicyKey, Value: value}, err)
 	case "invite":
 		return one(identity.Terms{Uses: 1}.Element(s.inviteOf(c).Key.ID()))
+	case "open-secret":
+		key := identity.RendezvousKey{1}
+		terms := valueOf(identity.Terms{Rendezvous: string(key.Hash())}.Element(s.secret().Key.ID()))
+		change, err := a.RendezvousChange(key)
+		return []identity.Element{terms, change}, err
+	case "close-secret":
+		closing := identity.CloseInvite(s.secret().Key.ID())
+		return append(a.Ratify(c.id, a.After(c.id, closing)), closing), nil
 	case "leave":
 		return one(a.Departure(c.id))
 	case "take-over":
@@ -200,9 +211,9 @@ func (s *story) forgeSnapshot(c *computer, st step) {
 	}
 }
 
-// randomWrite returns a step that pins or unpins one of ten items. Each write needs a number of its own.
+// randomWrite returns a step that pins or unpins one of four items. Each write needs a number of its own.
 func randomWrite(rng *rand.Rand, who string, number int) string {
-	item := rng.Intn(10)
+	item := rng.Intn(4)
 	if rng.Intn(100) < 40 {
 		return fmt.Sprintf("%s: unpin item%d", who, item)
 	}

@@ -12,8 +12,8 @@ import (
 // This file has the steps that fail a story, whatever output its file expects.
 
 // verify checks that each state matches a naive replay of its log, that all are equal, and that they
-// have exactly the promised values. A removed value may return if somebody has signed old changes again.
-func (s *story) verify(computers []*computer, removedMayReturn bool) {
+// have exactly the promised values.
+func (s *story) verify(computers []*computer) {
 	if s.badSnapshot != nil {
 		s.t.Fatalf("a snapshot was refused: %s", s.explain(s.badSnapshot))
 	}
@@ -30,7 +30,7 @@ func (s *story) verify(computers []*computer, removedMayReturn bool) {
 		if slices.ContainsFunc(want, func(name string) bool { return !slices.Contains(got, name) }) {
 			s.t.Fatalf("a value is lost: %s has the names %q, want %q", item, got, want)
 		}
-		if !removedMayReturn && !slices.Equal(got, want) {
+		if !slices.Equal(got, want) {
 			s.t.Fatalf("a removed value is back: %s has the names %q, want %q", item, got, want)
 		}
 	}

@@ -39,6 +39,7 @@ func (s *story) report(c *computer) {
 
 	if epoch := c.state.Epoch(); epoch != c.epoch {
 		c.epoch = epoch
+		s.histories.noteSnapshot(c)
 		s.say("%s begins epoch %d", c.name, epoch)
 	}
 
@@ -57,6 +58,9 @@ func (s *story) reportDelta(c *computer, verb string, b *blocklog.Block) {
 	var changes []string
 	for _, e := range b.Delta.Elements {
 		changes = append(changes, s.describeEntry(e))
+		if line := identity.CharterLine(identity.Entry{Author: b.Author, Key: e.Key, Value: e.Value}); line != nil {
+			s.histories.lines = append(s.histories.lines, line)
+		}
 	}
 	for _, e := range b.Delta.Tombstones {
 		changes = append(changes, fmt.Sprintf("-%s of %s", s.itemOf(e.Key), s.deltaNames(valueOf(blocklog.RemovedBlock(e)))))
