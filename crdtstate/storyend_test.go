@@ -13,42 +13,53 @@ import (
 // histories notes the causes of rival histories, which only people can end. It never looks at whether
 // the computers agree, so that it excuses no other fault.
 type histories struct {
-	lines              []identity.Line // of all charters
-	snapshots          []seenSnapshot
-	claims             []seenClaim
+	snapshots []seenSnapshot
+	terms     []seenTerm
+
+	isDisputed         bool // true after a claim, or if a steward has withdrawn a handover
 	hasRestoredSteward bool
 }
 
 type seenSnapshot struct {
-	term, epoch uint64 // at the computer that has installed it first
-	hash        string
+	line  identity.Line // of the computer that has installed it first
+	epoch uint64
+	hash  string
 }
 
-// seenClaim has the term that a claim begins, and the epoch of the claimer at that time.
-type seenClaim struct{ term, epoch uint64 }
+// seenTerm has the epoch of a steward at the beginning of its term.
+type seenTerm struct {
+	line  identity.Line
+	epoch uint64
+}
+
+func (h *histories) noteCharter(author *computer, line identity.Line) {
+	if !slices.ContainsFunc(h.terms, func(seen seenTerm) bool { return slices.Equal(seen.line, line) }) {
+		h.terms = append(h.terms, seenTerm{line, author.epoch})
+	}
+}
 
 func (h *histories) noteSnapshot(c *computer) {
 	hash := string(valueOf(c.state.SnapshotHash()))
 	if !slices.ContainsFunc(h.snapshots, func(seen seenSnapshot) bool { return seen.hash == hash }) {
-		h.snapshots = append(h.snapshots, seenSnapshot{uint64(len(c.state.Stewards()) - 1), c.epoch, hash})
+		h.snapshots = append(h.snapshots, seenSnapshot{c.state.Stewards(), c.epoch, hash})
 	}
 }
 
 // rivalry returns why there are two histories, or "".
 func (h *histories) rivalry() string {
-	if len(h.claims) == 0 && !h.hasRestoredSteward {
+	if !h.isDisputed && !h.hasRestoredSteward {
 		return ""
 	}
 
-	for _, line := range h.lines {
-		if slices.ContainsFunc(h.lines, func(other identity.Line) bool { return !line.BeginsWith(other) && !other.BeginsWith(line) }) {
+	for _, t := range h.terms {
+		if slices.ContainsFunc(h.terms, func(u seenTerm) bool { return !t.line.BeginsWith(u.line) && !u.line.BeginsWith(t.line) }) {
 			return "one term has two stewards"
 		}
 	}
 
 	for i, seen := range h.snapshots {
-		if slices.ContainsFunc(h.claims, func(c seenClaim) bool { return seen.term < c.term && seen.epoch > c.epoch }) {
-			return "a claim has missed a snapshot"
+		if slices.ContainsFunc(h.terms, func(t seenTerm) bool { return len(seen.line) < len(t.line) && seen.epoch > t.epoch }) {
+			return "a new steward has missed a snapshot"
 		}
 		if h.hasRestoredSteward && slices.ContainsFunc(h.snapshots[:i], func(other seenSnapshot) bool { return other.epoch == seen.epoch }) {
 			return "a restored steward has compacted one epoch twice"
@@ -81,6 +92,7 @@ func (s *story) converge() {
 	if why := s.histories.rivalry(); why != "" {
 		s.say("rival histories: %s", why)
 		s.endRivalry(steward)
+		steward = s.livingSteward() // a handover can have waited for that
 	}
 
 	s.checkCompaction(steward)
@@ -149,7 +161,15 @@ func (s *story) checkAgreement() {
 // checkCompaction lets the steward remove the dead. One request must then give exactly one new epoch.
 func (s *story) checkCompaction(steward *computer) {
 	for _, c := range s.computers {
-		if c.state == nil && steward.state.Authority().IsMember(c.id) {
+		if c.state != nil {
+			continue
+		}
+
+		a := steward.state.Authority()
+		if a.NextSteward() == c.id {
+			s.do(steward, "role", c.name, "writer")
+		}
+		if a.IsVoter(c.id) || a.IsMember(c.id) {
 			s.do(steward, "declare-absent", c.name)
 		}
 	}

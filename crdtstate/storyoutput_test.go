@@ -59,7 +59,7 @@ func (s *story) reportDelta(c *computer, verb string, b *blocklog.Block) {
 	for _, e := range b.Delta.Elements {
 		changes = append(changes, s.describeEntry(e))
 		if line := identity.CharterLine(identity.Entry{Author: b.Author, Key: e.Key, Value: e.Value}); line != nil {
-			s.histories.lines = append(s.histories.lines, line)
+			s.histories.noteCharter(c, line)
 		}
 	}
 	for _, e := range b.Delta.Tombstones {
