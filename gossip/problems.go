@@ -38,6 +38,6 @@ var (
 		Code: "snapshot-not-signed", Severity: health.Warning,
 		Title:  "{member} offers a list of items that the steward has not signed",
 		Detail: "this computer ignores it, and gets no changes from {member}",
-		Cure:   pinset.Advise("ask {member} why. The computer whose list differs from that of {steward}, the steward, must join again"),
+		Cure:   pinset.Advise("ask {member} why. The computer whose list differs from that of {steward}, the steward, gets an invite from them, and runs: %s", pinset.DoJoinAgain.Elsewhere()),
 	})
 )

@@ -48,6 +48,28 @@ func TestDisagreementEndsWhenTheChangesArrive(t *testing.T) {
 	})
 }
 
+// After a restored steward has compacted one epoch twice, each side can take the other for absent.
+func TestRivalSnapshotOfAnAbsentMemberNamesTheCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 2)
+		p := r.Peers[0]
+		p.State.Compactions = 1
+		absence := memberstest.Value(p.State.Authority().LastingAbsence(r.IDs.ID(1), r.IDs.ID(0)))
+		memberstest.Value(p.State.Commit(t.Context(), pinset.Op{Key: absence.Key, Value: absence.Value}))
+
+		p.Net.Hears(1, &pinset.PeerState{Connected: true, LastSeen: time.Now().Add(time.Hour), Epoch: 1})
+		defer r.RunCore(t, 0)()
+		time.Sleep(12 * time.Minute)
+		alarm := healthtest.Raised(t, "disagreement", p.Health(t.Context()))
+		if !strings.Contains(alarm.Advice, string(pinset.DoJoinAgain)) {
+			t.Errorf("the advice does not name the command: %s", alarm.Advice)
+		}
+
+		p.Net.Hears(1, nil)
+		alarm.Ended(p.Health(t.Context()))
+	})
+}
+
 func TestMissingProofsEndWhenTheyArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)

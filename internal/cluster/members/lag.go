@@ -59,8 +59,24 @@ func (ls *lags) since(id peer.ID) time.Time {
 	return slices.MinFunc([]time.Time{l.here.moved, l.there.moved, cmp.Or(l.sameHeads, l.here.moved)}, time.Time.Compare)
 }
 
-// measureLags is a step of Monitor. differing are the members that are online, and have another digest.
-func (ms *Members) measureLags(differing []peer.ID, states map[peer.ID]pinset.PeerState) {
+// differing returns the members that are online, and have another digest. It includes the absent ones,
+// because a member with a rival history cannot return.
+func (ms *Members) differing(count pinset.Agreement) (out []pinset.PeerState) {
+	for _, s := range ms.peerStates() {
+		if slices.Contains(count.Behind, s.ID) {
+			out = append(out, s)
+		}
+	}
+	for _, s := range ms.network.Absentees() {
+		if ms.isOnline(s, s.Connected) && s.Digest != ms.state.Summary().Digest {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+// measureLags is a step of Monitor.
+func (ms *Members) measureLags(differing []pinset.PeerState) {
 	ms.lags.mu.Lock()
 	before := ms.lags.members
 	ms.lags.mu.Unlock()
@@ -69,8 +85,8 @@ func (ms *Members) measureLags(differing []peer.ID, states map[peer.ID]pinset.Pe
 	now := ms.Now()
 	own := ms.state.Summary()
 	next := map[peer.ID]lag{}
-	for _, id := range differing {
-		s := states[id]
+	for _, s := range differing {
+		id := s.ID
 		l := before[id]
 		if epochs := [2]uint64{ms.state.Epoch(), s.Epoch}; epochs != l.epochs || ms.lags.since(id).Before(awake) {
 			l = lag{epochs: epochs}

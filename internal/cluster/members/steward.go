@@ -296,6 +296,11 @@ func waitUntil(ctx context.Context, limit time.Duration, condition func() bool) 
 
 // handOver names the next steward, and waits until its peer has begun the term.
 func (ms *Members) handOver(ctx context.Context, c Change) (Outcome, error) {
+	if ms.Connected()[c.Member] && ms.lacksSnapshot(c.Member) { // its last heartbeat can be older than the snapshot
+		ms.network.Refresh(c.Member)
+		waitUntil(ctx, stewardTime, func() bool { return !ms.lacksSnapshot(c.Member) })
+	}
+
 	out, err := ms.change(ctx, c)
 	if err != nil {
 		return out, err
@@ -320,9 +325,18 @@ func (p *plan) handOver(ms *Members, to peer.ID) error {
 		return pinset.Errorf(pinset.KindUnavailable, "%s must be online to get the role, but is offline", ms.NameOf(to)).
 			WithHint("try again when they are online. To see who is: %s", pinset.DoPeers)
 	}
+	if ms.lacksSnapshot(to) {
+		return pinset.Errorf(pinset.KindUnavailable, "%s has not caught up with this computer yet", ms.NameOf(to)).
+			WithHint("try again in a few minutes. If that does not help: %s", pinset.DoHealth)
+	}
+
 	p.promoted = to
 	return p.setAdmins(ms, append(p.now.AllAdmins(), to), to)
 }
+
+// lacksSnapshot reports whether a member is in an earlier epoch. As the steward, it could not catch
+// up, because it would trust only its own acknowledgement.
+func (ms *Members) lacksSnapshot(id peer.ID) bool { return ms.States()[id].Epoch < ms.state.Epoch() }
 
 // claimInvite describes the invite for `pinfold join --again`. Members do not use it up.
 var claimInvite = InviteOptions{Uses: 1, ExpireIn: 30 * 24 * time.Hour, Role: "observer", Note: "for members that join again"}

@@ -60,7 +60,10 @@ func (n *Network) Refusals() map[peer.ID]identity.Exclusion { return nil }
 
 func (n *Network) StewardName(peer.ID) string { return "" }
 
-func (n *Network) Absentees() []pinset.PeerState { return nil }
+func (n *Network) Absentees() []pinset.PeerState {
+	a := n.rig.Peers[n.self].State.Authority()
+	return slices.DeleteFunc(n.Peers(), func(s pinset.PeerState) bool { return !a.MayReturn(s.ID) })
+}
 
 func (n *Network) Peers() []pinset.PeerState {
 	var out []pinset.PeerState

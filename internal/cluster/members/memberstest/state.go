@@ -103,6 +103,8 @@ type State struct {
 	self    peer.ID
 	Changes *ChangeLog // nil if the test needs no history
 	Paused  error      // the result of SigningPaused
+
+	Compactions uint64 // the result of Epoch
 }
 
 func (s *State) Commit(_ context.Context, ops ...pinset.Op) (pinset.ChangeID, error) {
@@ -380,4 +382,4 @@ func (s *State) IfAccepted(identity.Line) (*identity.Authority, bool) { return s
 
 func (s *State) SnapshotHash() ([]byte, error) { return nil, nil }
 
-func (s *State) Epoch() uint64 { return 0 }
+func (s *State) Epoch() uint64 { return s.Compactions }
