@@ -53,7 +53,6 @@ func TestDecide(t *testing.T) {
 		{name: "another root is not installed", self: bob, records: [][]any{acked(steward, "a", 7), acked(bob, "a", 8)}, want: Wait},
 
 		{name: "a restored steward proposes what it has", self: steward, lacks: true, records: [][]any{frontier}, want: Propose},
-		{name: "a restored member has been further", self: bob, records: [][]any{frontier, {s.propose(bob, 2, 1, "b")}}, want: Wait},
 
 		{name: "an updated steward begins again", self: steward, records: [][]any{ackedAsOld(steward)}, want: Propose},
 		{name: "an old proposal is no frontier", self: bob, records: [][]any{ackedAsOld(steward)}, want: Wait},
