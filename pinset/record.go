@@ -10,10 +10,6 @@ import (
 // consists of lower-case letters, and ID is in base32 (lower case, no padding).
 const RecordPrefix = "/r/"
 
-// ShareKind is the kind of the records for share links. Such a record belongs to the member who
-// has signed it, so no peer signs one for another.
-const ShareKind = "share"
-
 // MaxRecordID is the maximum length of a record's ID, in bytes.
 const MaxRecordID = 200
 

@@ -20,7 +20,7 @@ import (
 )
 
 // records contains one record for each shared file or folder, and each member who shares it; see ownID.
-const records = pinset.RecordKind[record](pinset.ShareKind)
+const records = pinset.RecordKind[record]("share")
 
 // maxShareName is the maximum length of a share's name, in bytes.
 const maxShareName = 1024
