@@ -249,7 +249,8 @@ func TestNewerFeatureLevel(t *testing.T) {
 func TestProgramAtTheFeatureLevelIsNotTooOld(t *testing.T) {
 	behindBy := func(levels uint64) []health.Finding {
 		c := crdtstatetest.New(t, 1)
-		s := c.Founded()
+		s := c.Open(0)
+		c.Commit(s, opsOf(c.Element(0))...)
 		r := nextRecord(c)
 		r.Level = identity.OwnLevel + levels
 		c.Commit(s, pinset.Op{Key: identityKey(c), Value: c.Seal(0, r)})

@@ -227,5 +227,13 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 		if a := daemontest.Must(client.Get(t.Context(), carol, members.GetAgreement)); a.Count != 6 {
 			t.Errorf("agreement: %+v", a)
 		}
+
+		kubotest.Eventually(t, time.Minute, "the cluster has raised its feature level", func() error {
+			if level := r.Peers[0].Daemon.State().Authority().Level(); level < identity.ConvergeLevel {
+				return fmt.Errorf("level = %d", level)
+			}
+			return nil
+		})
+		compactAll(r)
 	})
 }

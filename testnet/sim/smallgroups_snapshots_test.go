@@ -373,7 +373,7 @@ func (g *snapshotGroup) compact(at []*computer) {
 	g.awaitEpoch(at, epoch+1)
 }
 
-// compactTwice makes the running computers forget all that a sleeper has built on.
+// compactTwice makes a sleeper miss a whole epoch.
 func (g *snapshotGroup) compactTwice(writer *computer) {
 	g.compact(g.running())
 	writer.mustAdd()
