@@ -130,6 +130,7 @@ type Job struct {
 	Lacking   uint8         // 1 + the number of members that lacked the CID when their reports were last read, or 0
 	Cached    any           // data about the CID that its next worker can use; nil for most jobs, to save memory
 
+	NextCheck       int64 // end of the pause after the last of the Checks, in Unix milliseconds
 	LatePinDeadline int64 // a cancelled or failed request can still create a pin until this time, in Unix milliseconds
 }
 

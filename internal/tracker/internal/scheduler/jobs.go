@@ -123,14 +123,21 @@ func nextStep(o Outcome) (l queue.Lane, due time.Time, done bool) {
 }
 
 // nextRecheck returns when to inspect the CID again. The pauses between inspections
-// become longer.
+// become longer. One that comes early, as after a change of the members, does not delay the next.
 func nextRecheck(j *queue.Job, o Outcome, now time.Time, recheck time.Duration) time.Time {
 	if o.Entry.Held() <= o.Entry.Desired && !o.Entry.SizeUnknown() {
 		j.Checks = 0
 		return o.At
 	}
+
 	at := now.Add(queue.Backoff(j.CID, uint64(j.Checks), recheck, 32*recheck))
-	j.Checks = min(j.Checks+1, 100)
+	if planned := time.UnixMilli(j.NextCheck); now.Before(planned) && planned.Before(at) {
+		at = planned
+	} else {
+		j.Checks = min(j.Checks+1, 100)
+		j.NextCheck = at.UnixMilli()
+	}
+
 	if o.At.IsZero() || at.Before(o.At) {
 		return at
 	}
