@@ -14,7 +14,7 @@ type Op struct {
 	Key       string
 	Value     []byte
 	ExpiredAt time.Time // if set, remove the pin only if it had expired by this time
-	Before    cid.Cid   // if set, remove the pin only if it is older than this delta
+	Before    cid.Cid   // if set, remove or overwrite only the values that are older than this delta
 
 	IfReplaced bool // if set, remove the pin only if it still has Notes.ReplacedBy
 }

@@ -48,12 +48,7 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 		}
 	}
 	if r.ReplacedBy.Defined() && (p.IsSplit() || !c.mayReplace(ctx, r.ReplacedBy)) {
-		return c.ChangePin(ctx, p.CID, p.Owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
-			if !exists {
-				return p, pinset.NotFound("%s is not pinned", r.CID)
-			}
-			return p.WithNotes(func(n *pinset.Notes) { n.ReplacedBy = r.ReplacedBy.String() }), nil
-		})
+		return c.markReplaced(ctx, p, r)
 	}
 
 	ops, err := removalOps(ctx, c.state, p, r.Replaced.Head)

@@ -496,6 +496,38 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 	})
 }
 
+// The update ends before the new version has its minimum, so the old one is only marked.
+func TestPinThatIsMadeAgainOutlastsALateReplacement(t *testing.T) {
+	tiertest.Second(t, "a further scenario with whole peers")
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
+		ann, bob, carol := r.Peers[0], r.Peers[1], r.Peers[2]
+		old, next := daemontest.PinNumber(1), daemontest.PinNumber(2)
+		r.SetPolicy("replication", "3")
+		daemontest.Must(clienttest.Pin(t.Context(), ann, old, "pinned"))
+		r.End(bob)
+		r.End(carol)
+
+		updated := make(chan error, 1)
+		go func() {
+			_, err := ann.PinWith(t.Context(), next.CID.String(), url.Values{
+				"pin-update": {old.CID.String()}, "unpin": {"true"}, "wait": {"pinned:2"}, "wait-timeout": {"1h"},
+			})
+			updated <- err
+		}()
+		time.Sleep(time.Minute)
+		daemontest.Must(clienttest.Pin(t.Context(), ann, old, ""))
+		r.Run(bob)
+		daemontest.NoError(t, <-updated)
+
+		r.Run(carol)
+		time.Sleep(5 * time.Minute)
+		if p, err := ann.Daemon.State().Pin(t.Context(), old.CID, ""); err != nil || p.ReplacedBy() != "" {
+			t.Errorf("the old version: %+v, %v", p, err)
+		}
+	})
+}
+
 // While a pin update waits for copies of the new version, somebody pins the old version
 // again. The update must not remove it.
 func TestPinUpdateKeepsOldVersionIfPinnedAgain(t *testing.T) {
@@ -514,7 +546,7 @@ func TestPinUpdateKeepsOldVersionIfPinnedAgain(t *testing.T) {
 		updated := make(chan error, 1)
 		go func() {
 			_, err := ann.PinWith(t.Context(), next.CID.String(), url.Values{
-				"pin-update": {old.CID.String()}, "unpin": {"true"}, "wait-timeout": {"1h"},
+				"pin-update": {old.CID.String()}, "unpin": {"true"}, "wait": {"pinned"}, "wait-timeout": {"1h"},
 			})
 			updated <- err
 		}()
