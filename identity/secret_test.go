@@ -69,7 +69,7 @@ func TestSecretEndsWithItsRendezvousKey(t *testing.T) {
 	admission := must1(open.Admit(c.ID(3), ticket, identitytest.Start()))
 	record := identity.Element{Key: identity.MemberKey(c.ID(3)), Value: c.Seal(3, c.Record(3))}
 	for want, a := range []*identity.Authority{open, rotated} {
-		if got := a.After(writer, admission).After(c.ID(3), record).GuestsOfClosedSecrets(); len(got) != want {
+		if got := a.After(writer, admission).After(c.ID(3), record).Latecomers(steward, func(identity.EntryID) int64 { return 0 }); len(got) != want {
 			t.Errorf("guests of closed secrets: %v, want %d", got, want)
 		}
 	}

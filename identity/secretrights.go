@@ -34,12 +34,22 @@ func (a *Authority) deriveSecret() {
 		return
 	}
 
+	roles := map[peer.ID]Role{}
 	for _, i := range a.adminSecrets() {
-		for _, id := range i.Joined {
-			a.hasSecret[id] = true
-			if a.confirmed[id] == nil {
-				a.confirmed[id] = &grant{what: confirmation(i.Role)}
-			}
+		roles[i.Key] = i.Role
+	}
+
+	// A host's own admission comes before those that it writes. If `--since` undoes it, they go, too.
+	for _, g := range a.grants {
+		j, _ := g.what.(admission)
+		role, isOpen := roles[j.Invite]
+		if !isOpen || !a.HasPlace(g.Author) {
+			continue
+		}
+
+		a.hasSecret[g.target] = true
+		if a.confirmed[g.target] == nil {
+			a.confirmed[g.target] = &grant{what: confirmation(role)}
 		}
 	}
 

@@ -198,3 +198,63 @@ func TestFloodOfHostsCannotBlockAnEviction(t *testing.T) {
 	}
 	l.sign(&l.now, l.steward, block...)
 }
+
+func TestUndoneHostTakesItsOwnHostsWithIt(t *testing.T) {
+	l := newLife(t, 0)
+	l.raiseLevel()
+	secret := l.openSecret(l.steward, identity.RendezvousKey{1})
+	thief := l.joinWith(&l.now, secret, l.steward)
+	second := l.joinWith(&l.now, secret, l.joinWith(&l.now, secret, thief))
+
+	undone := l.now.Without(func(_ identity.EntryID, author peer.ID) bool { return author == thief })
+	eviction := identity.Eviction(thief, l.steward)
+	l.sign(&l.now, l.steward, append(undone.Ratify(l.steward, l.now.After(l.steward, eviction)), eviction)...)
+	if l.now.HasPlace(second) {
+		t.Error("the thief's second key stays")
+	}
+}
+
+func TestEvictedFounderCannotCloseALaterSecret(t *testing.T) {
+	l := newLife(t, 0)
+	l.raiseLevel()
+	founder := l.steward
+	heir := l.joinWith(&l.now, l.openSecret(founder, identity.RendezvousKey{1}), founder)
+	old := l.now
+	l.deposeSteward(heir)
+	l.openSecret(heir, identity.RendezvousKey{2}, identity.Eviction(founder, heir))
+
+	if !l.now.with(entry(founder, 1000, must1(old.RendezvousChange(identity.RendezvousKey{3})))).HasOpenSecret() {
+		t.Error("a change that was dated back has closed the secret")
+	}
+}
+
+func TestHostOfAnAdminWhoMissedTheClosingIsALatecomer(t *testing.T) {
+	l := newLife(t, 0)
+	l.raiseLevel()
+	secret := l.openSecret(l.steward, identity.RendezvousKey{1})
+	admin := l.joinWith(&l.now, secret, l.steward)
+	l.sign(&l.now, l.steward, identitytest.RoleChange(t, l.now.Authority, admin, identity.RoleAdmin)...)
+	old := l.now
+	l.sign(&l.now, l.steward, identity.CloseInvite(secret.Key.ID()))
+	known := l.now.Grants()
+	arrival := func(id identity.EntryID) int64 {
+		if slices.Contains(known, id) {
+			return 1
+		}
+		return 2
+	}
+
+	branch := old
+	late := l.joinWith(&branch, secret, admin)
+	l.sign(&branch, admin, branch.Confirm(late))
+	l.sign(&branch, admin, must1(branch.LastingAbsence(late, admin))) // absence must not hide it
+	l.now = l.now.with(branch.since(old)...)
+	if got := l.now.Latecomers(l.steward, arrival); !slices.Equal(got, []peer.ID{late}) {
+		t.Errorf("latecomers = %v, want %s", got, late)
+	}
+
+	l.sign(&l.now, l.steward, l.now.Confirm(late))
+	if got := l.now.Latecomers(l.steward, arrival); len(got) > 0 {
+		t.Errorf("after a confirmation, latecomers = %v", got)
+	}
+}
