@@ -1,6 +1,7 @@
 package identitytest
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"fmt"
@@ -40,6 +41,7 @@ type Cluster struct {
 	Founding      *identity.Founding
 	RendezvousKey identity.RendezvousKey
 	Keys          []identity.Key
+	Level         uint64 // the feature level in the members' records; 0 stands for identity.OwnLevel
 }
 
 // New returns a cluster with n keys and the default policy.
@@ -67,7 +69,7 @@ func (c *Cluster) ID(i int) peer.ID { return c.Keys[i].ID() }
 func (c *Cluster) Record(i int) identity.Record {
 	return identity.Record{
 		Peer: c.ID(i), Name: fmt.Sprintf("peer%d", i),
-		Lent: 1e12, State: identity.Active, Seq: 1, Level: identity.OwnLevel,
+		Lent: 1e12, State: identity.Active, Seq: 1, Level: cmp.Or(c.Level, identity.OwnLevel),
 	}
 }
 

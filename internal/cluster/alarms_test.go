@@ -82,6 +82,7 @@ func TestMissingProofsEndWhenTheyArrive(t *testing.T) {
 
 		time.Sleep(12 * time.Minute)
 		late := healthtest.Raised(t, "report-late", p.Health(t.Context()))
+		p.Says() // it has raised the feature level since its last report
 		r.Peers[1].Says()
 		late.Ended(p.Health(t.Context()))
 	})

@@ -403,7 +403,9 @@ func (c *computer) forge(omit ...string) {
 	w.must(err)
 	key, err := dir.LoadKey()
 	w.must(err)
-	cfg := crdtstate.Config{Dir: dir.Path("state"), Store: "pebble", Founding: founding, Key: key, PauseSigning: true}
+	settings, err := dir.LoadConfig(nil)
+	w.must(err)
+	cfg := crdtstate.Config{Dir: dir.Path("state"), Store: settings.State.Store, Founding: founding, Key: key, PauseSigning: true}
 
 	honest, err := crdtstate.Open(ctx, cfg)
 	w.must(err)

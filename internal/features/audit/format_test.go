@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
@@ -24,6 +25,7 @@ var update = flag.Bool("update", false, "rewrite the golden file")
 func sampleReceipt(t testing.TB) (*identitytest.Cluster, Receipt) {
 	t.Helper()
 	c := identitytest.New(t, 2)
+	c.Level = identity.RegionLevel // as when the golden files were made
 	a := c.Authority(2)
 	view := allocation.NewView(membership.AllocationInput(a))
 	at := identitytest.Start()
