@@ -254,7 +254,7 @@ var (
 		Code: "level-waits", Severity: health.Info,
 		Title:  "the cluster waits for a current pinfold on {members}",
 		Detail: "until then, its history is not compacted, and hosts that join with a shared secret need an admin",
-		Cure:   pinset.Advise("ask the owners to update pinfold and start it. If a computer is gone for good, an admin runs: %s", pinset.DoPeersEvict.With("{member}")),
+		Cure:   pinset.Advise("ask the owners to update pinfold and start it. If a computer is gone for good, an admin evicts it, which closes a shared secret: %s", pinset.DoPeersEvict.With("NAME")),
 	})
 
 	kindUpdate = health.Declare(health.Kind{
@@ -319,7 +319,7 @@ var (
 		Title:  "the steward, {steward}, is offline, and a new member has taken that name",
 		Detail: "without the steward, nobody can appoint an admin, and the history is not compacted",
 		Cure: pinset.Advise("anybody can take a name, so check that the disk is really lost. If its key was saved: stop that host once all items are safe, empty its data directory, run %q, and start it. "+
-			"Otherwise, run this on one member, which closes the shared secret: %s", pinset.DoKeyRestore.With("FILE").Elsewhere(), pinset.DoStewardClaim),
+			"Otherwise, run this on one member, which leaves the shared secret open: %s", pinset.DoKeyRestore.With("FILE").Elsewhere(), claimAsHost),
 	})
 
 	kindStewardAway = health.Declare(health.Kind{

@@ -123,9 +123,12 @@ func (ms *Members) checkStewardAway(s Steward) []health.Finding {
 		return nil
 	}
 
-	f := kindStewardAway.Found(health.Args{"steward": s.Name}).From(s.LastSeen)
+	f := kindStewardAway.Found(health.Args{"steward": ms.LastNameOf(s.ID)}).From(s.LastSeen)
+	if ms.IsServer(s.ID) {
+		f.Todo = pinset.Advise("hosts can still join and be replaced. If that host is gone for good, run this on one member: %s", claimAsHost)
+	}
 	if len(s.Admins) == 0 {
-		f.Detail = "without an admin, nobody can change roles or the policy, or remove a member"
+		f.Detail = "without an admin, nobody can change roles or the policy, or evict a member"
 	}
 	return []health.Finding{f}
 }

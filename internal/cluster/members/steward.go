@@ -245,6 +245,9 @@ func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)
 }
 
+// claimAsHost is the claim that leaves a shared secret open.
+var claimAsHost = pinset.DoStewardClaim.With("--old", "writer")
+
 var claimAdvice = pinset.Advise("if that computer is lost, a member can become the steward: %s", pinset.DoStewardClaim)
 
 // leadToClaim changes the hint of a KindForbidden error if all admins have been away for long. The

@@ -88,9 +88,9 @@ func (ms *Members) checkLevel(a *identity.Authority) []health.Finding {
 	}
 	slices.Sort(names)
 
-	f := kindLevelWaits.Found(health.Args{"members": strings.Join(names, ", "), "member": ms.NameOf(missing[0])})
-	if !hasAdmin {
-		f.Todo = pinset.Advise("%s\nNo admin has been seen for a long time. If they are gone for good, first run: %s", f.Todo, pinset.DoStewardClaim.With("--old", "writer"))
+	f := kindLevelWaits.Found(health.Args{"members": strings.Join(names, ", ")})
+	if !hasAdmin && !ms.stewardOf().HasConfirmedClaim() {
+		f.Todo = pinset.Advise("%s\nNo admin has been seen for a long time. If they are gone for good, first run: %s", f.Todo, claimAsHost)
 	}
 	return []health.Finding{f}
 }
