@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
@@ -20,6 +21,7 @@ func TestLostStateUnpinsNothing(t *testing.T) {
 		self := bob.ID(t)
 		r.PinAt(alice, 1, self)
 		r.Holders(1, self)
+		time.Sleep(5 * time.Second) // without bob's report, alice makes a temporary copy as soon as he is offline
 		r.End(bob)
 		r.End(alice)
 		states, err := filepath.Glob(filepath.Join(string(bob.Dir), "clusters", "*", "state"))

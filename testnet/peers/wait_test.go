@@ -51,6 +51,12 @@ func TestClientWaitsForHolderThatReturns(t *testing.T) {
 				}
 
 				holder.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(fetch, ipfsclienttest.OpPin)})
+				never := func(ctx context.Context, _ ipfsclienttest.Call) error { // alice would make a temporary copy
+					<-ctx.Done()
+					return ctx.Err()
+				}
+				alice.Node.(*ipfsclienttest.Fake).Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(never, ipfsclienttest.OpPin)})
+
 				answered := make(chan error, 1)
 				go func() {
 					_, err := clienttest.Pin(t.Context(), alice, daemontest.PinnedAt(2, id), "pinned:1")
