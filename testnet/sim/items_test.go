@@ -3,6 +3,7 @@
 package sim_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -26,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -144,11 +146,18 @@ func (f *family) saveFolder() {
 	daemontest.NoError(f.t, f.sync())
 }
 
-// interruptPass restarts the first member while a pass waits for the other one. The new file is gone
+// interruptPass restarts the first member while a pass waits for its node. The new file is gone
 // by then, so the placeholder stays until the folder changes again.
 func (f *family) interruptPass() {
 	f.t.Log("a restart interrupts a pass")
 	f.divide()
+	hang := func(ctx context.Context, _ ipfsclienttest.Call) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	node := f.Peers[0].Node.(*ipfsclienttest.Fake)
+	node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(hang, ipfsclienttest.OpPin)})
+
 	name := f.writeFile()
 	ended := make(chan error)
 	go func() { ended <- f.sync() }()
@@ -159,6 +168,7 @@ func (f *family) interruptPass() {
 		f.t.Fatal("the pass has ended before the restart")
 	}
 	daemontest.NoError(f.t, os.Remove(filepath.Join(f.folder, name)))
+	node.Break(ipfsclienttest.Faults{})
 	f.Run(f.Peers[0])
 	f.heal()
 }
