@@ -133,7 +133,7 @@ func newHostRigWith(t *testing.T, set map[string]string) (*hostRig, []*daemontes
 	for _, p := range hosts {
 		r.await("it may admit others", func() bool { return daemontest.Finding(t, p, "returning") == nil })
 		for _, other := range hosts {
-			r.await("all are confirmed", func() bool { return p.Daemon.State().Authority().IsConfirmed(other.ID(t)) })
+			r.await("all are confirmed", func() bool { return p.Daemon.State().Authority().IsConfirmedByAdmin(other.ID(t)) })
 		}
 	}
 	return r, hosts
@@ -203,7 +203,7 @@ func TestEvictedHostGainsNothingFromAnEmptySteward(t *testing.T) {
 	second := r.emptyHost(4, "her second key")
 	r.Start(second)
 	secondID := second.ID(t)
-	r.await("her second key is confirmed", func() bool { return evicted.Daemon.State().Authority().IsConfirmed(secondID) })
+	r.await("her second key is confirmed", func() bool { return evicted.Daemon.State().Authority().IsConfirmedByAdmin(secondID) })
 	r.End(evicted)
 	r.End(second)
 	daemontest.NoError(t, hosts[0].RemovePeer(t.Context(), secondID))
