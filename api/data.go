@@ -27,13 +27,14 @@ type Added struct {
 	Waiting     string           `json:"waiting,omitempty"`     // for what the add waits; only with report-waits=true, in a line without a CID
 	Allocations []peer.ID        `json:"allocations,omitempty"` // members that are assigned to the new pin; empty for files below a pinned directory
 
-	Warning     string `json:"warning,omitempty"`      // for a new version, names the files that other members have added and that it lacks
-	OtherBlocks int    `json:"other_blocks,omitempty"` // for the item with the blocks of CAR files that no root reaches, their number; only with merge=true
+	ExpireAt    time.Time `json:"expire_at,omitzero"`     // when the new pin expires
+	Warning     string    `json:"warning,omitempty"`      // for a new version, names the files that other members have added and that it lacks
+	OtherBlocks int       `json:"other_blocks,omitempty"` // for the item with the blocks of CAR files that no root reaches, their number; only with merge=true
 }
 
 // NewAdded returns the JSON object of an added file.
 func NewAdded(a pinset.Added) Added {
-	o := Added{Name: a.Path, Bytes: a.Bytes, Size: a.Size, Handover: a.Handover, Waiting: a.Waiting, Warning: a.Warning, OtherBlocks: a.OtherBlocks}
+	o := Added{Name: a.Path, Bytes: a.Bytes, Size: a.Size, Handover: a.Handover, Waiting: a.Waiting, ExpireAt: a.ExpireAt, Warning: a.Warning, OtherBlocks: a.OtherBlocks}
 	if a.CID.Defined() {
 		s := a.CID.String()
 		o.CID = &s

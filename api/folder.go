@@ -1,6 +1,10 @@
 package api
 
-import "github.com/ipfs/go-cid"
+import (
+	"time"
+
+	"github.com/ipfs/go-cid"
+)
 
 // FolderPage is a part of a folder, or of the results of a search in it.
 type FolderPage struct {
@@ -19,9 +23,10 @@ type FolderChange struct {
 
 // NewVersion is the result of a change to a folder.
 type NewVersion struct {
-	CID         string   `json:"cid"`                    // the newest version; the same as before if nothing had to change
-	Before      string   `json:"before"`                 // the version that was the newest until now
-	Owner       string   `json:"owner,omitempty"`        // owner of the newest version's pin
-	BeforeOwner string   `json:"before_owner,omitempty"` // the same for the version before
-	Renamed     []string `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
+	CID         string    `json:"cid"`                    // the newest version; the same as before if nothing had to change
+	Before      string    `json:"before"`                 // the version that was the newest until now
+	Owner       string    `json:"owner,omitempty"`        // owner of the newest version's pin
+	BeforeOwner string    `json:"before_owner,omitempty"` // the same for the version before
+	ExpireAt    time.Time `json:"expire_at,omitzero"`     // when the newest version expires
+	Renamed     []string  `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,6 +58,24 @@ func SetOptions(p *pinset.Pin, q url.Values) error {
 		}
 	}
 	return nil
+}
+
+// CopyOptions gives p those options of another pin that are not zero, or whose parameters are in named.
+func CopyOptions(p *pinset.Pin, from pinset.Pin, named []string) {
+	switch hasMin, hasMax := slices.Contains(named, "replication-min"), slices.Contains(named, "replication-max"); {
+	case hasMin && !hasMax:
+		p.Replication = pinset.Replication{Min: from.Replication.Min}.Complete(p.Replication.Or(from.Replication))
+	case hasMax && !hasMin:
+		p.Replication = pinset.Replication{Max: from.Replication.Max}.Complete(p.Replication.Or(from.Replication))
+	case slices.Contains(named, "replication") || !from.Replication.IsDefault():
+		p.Replication = from.Replication
+	}
+
+	for _, o := range options {
+		if v := reflect.ValueOf(from).Field(o.index); !v.IsZero() || slices.Contains(named, o.name) {
+			reflect.ValueOf(p).Elem().Field(o.index).Set(v)
+		}
+	}
 }
 
 // ChangedOptions returns the names of the options in which two normalised pins differ.

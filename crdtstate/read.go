@@ -38,9 +38,9 @@ func (s *State) Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, e
 	case err != nil:
 		return pinset.Pin{}, err
 	case state.Value == nil && owner == "":
-		return pinset.Pin{}, pinset.NotFound("%s is not pinned", c)
+		return pinset.Pin{}, pinset.NotFound("%s is not pinned", c).WithCause(pinset.ErrNotPinned)
 	case state.Value == nil:
-		return pinset.Pin{}, pinset.NotFound("%s is not pinned by %s", c, owner)
+		return pinset.Pin{}, pinset.NotFound("%s is not pinned by %s", c, owner).WithCause(pinset.ErrNotPinned)
 	}
 	return pinset.Check(key, state.Value)
 }

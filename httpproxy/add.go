@@ -155,7 +155,7 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 		return err
 	}
 
-	uploaded := httpserver.NewUpload(dir, &opts)
+	uploaded := httpserver.NewUpload(c.request, dir, &opts)
 	out := c.newStream()
 	silent := c.flag("silent", false)
 	roots := 0

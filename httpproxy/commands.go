@@ -130,6 +130,12 @@ func kuboCommands() []command {
 	return out
 }
 
+// ownerCommands declare no argument, and still show no data of other owners; see call.checkOwner.
+var ownerCommands = strings.Fields(`
+	bootstrap bootstrap/list cid/bases cid/codecs cid/hashes commands diag/healthy id key/verify log/ls multibase/list
+	name/inspect object/diff pin/ls pin/verify ping repo/stat repo/version routing/get routing/provide stats/bw stats/repo
+	swarm/addrs swarm/addrs/listen swarm/addrs/local swarm/peers version version/deps`)
+
 // adminCommands contains the names of the other commands in Kubo's RPC API.
 var adminCommands = strings.Fields(`
 	bitswap/reprovide bootstrap/add bootstrap/rm bootstrap/rm/all config config/profile/apply config/replace config/show

@@ -165,7 +165,7 @@ const partOfForm = "--b\r\nContent-Disposition: form-data; name=\"file\"; filena
 
 // begin sends the header of a request with a chunked body.
 func (l *line) begin(call string) error {
-	_, err := fmt.Fprintf(l, "POST /api/v0/%s HTTP/1.1\r\nHost: localhost:9095\r\nTransfer-Encoding: chunked\r\nContent-Type: multipart/form-data; boundary=b\r\n\r\n", call)
+	_, err := fmt.Fprintf(l, "POST /api/v0/%s HTTP/1.1\r\nHost: localhost:9095\r\nTE: trailers\r\nTransfer-Encoding: chunked\r\nContent-Type: multipart/form-data; boundary=b\r\n\r\n", call)
 	return err
 }
 

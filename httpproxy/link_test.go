@@ -124,6 +124,7 @@ func send(s *Server, path string, body io.Reader, contentType string) *httptest.
 	r := httptest.NewRequest("POST", "http://localhost/api/v0/"+path, body)
 	r.RemoteAddr = "12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"
 	r.Header.Set("Content-Type", contentType)
+	r.Header.Set("User-Agent", "pinfold")
 	w := httptest.NewRecorder()
 	handler{s, httpserver.Rules{Peers: true, Remote: true, Port: "none"}}.ServeHTTP(w, r)
 	return w

@@ -22,7 +22,13 @@ var (
 		"inline", "latency", "local-only", "long", "names", "nocache", "nocopy", "number", "numeric", "offline", "only-hash", "parents", "pin", "pin-roots",
 		"pinfold-split", "pinfold-tree", "poll", "prefix", "preserve-mode", "preserve-mtime", "progress", "quiet", "raw-leaves", "recursive", "repo", "resolve-type", "silent", "size", "size-only",
 		"stats", "stream", "stream-errors", "streams", "supported", "trickle", "truncate", "unique", "unpin", "upgrade-cidv0-in-output", "verbose", "with-local", "wrap-with-directory"}
-	numberOptions = []string{"cid-version", "compression-level", "count", "inline-limit", "length", "max-depth", "max-directory-links", "max-file-links", "max-hamt-fanout", "mhlen", "mtime", "num-providers", "offset"}
+	numberOptions   = []string{"cid-version", "compression-level", "count", "inline-limit", "length", "max-depth", "max-directory-links", "max-file-links", "max-hamt-fanout", "mhlen", "mtime", "num-providers", "offset"}
+	unsignedOptions = []string{"dht-record-count", "mode", "mtime-nsecs"}
+	textOptions     = []string{"b", "chunker", "cid-base", "cid-codec", "dht-timeout", "encoding", "f", "format", "hash", "input-codec", "interval", "mc", "mhtype", "name",
+		"output-codec", "peer", "pin-name", "pinfold-wait", "proto", "store-codec", "timeout", "to-files", "type", "v"}
+
+	// readOptions are all that pinfold reads. It checks no others, of which some can be repeated.
+	readOptions = slices.Concat(boolOptions, numberOptions, unsignedOptions, textOptions)
 )
 
 // shortNames maps the short names of options to the long ones. If a short name has another
@@ -48,7 +54,7 @@ func parseOptions(command string, query url.Values) (options, error) {
 		if name == "arg" {
 			continue
 		}
-		if len(values) > 1 {
+		if len(values) > 1 && slices.Contains(readOptions, name) {
 			return nil, badRequest("expected key %s to have only a single value, received %v", name, values)
 		}
 
@@ -60,7 +66,7 @@ func parseOptions(command string, query url.Values) (options, error) {
 		} else if slices.Contains(numberOptions, name) {
 			kind = "int"
 			_, err = strconv.ParseInt(values[0], 0, 64)
-		} else if name == "mode" || name == "mtime-nsecs" || name == "dht-record-count" {
+		} else if slices.Contains(unsignedOptions, name) {
 			kind = "uint"
 			_, err = strconv.ParseUint(values[0], 0, 32)
 		}

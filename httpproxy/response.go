@@ -65,22 +65,32 @@ func (c *call) writeError(err error) {
 	}
 
 	c.begin(status, "application/json")
-	_, _ = c.w.Write(encodeJSON(struct {
+	_, _ = c.w.Write(errorLine(errorText(err), code))
+}
+
+func errorLine(message string, code int) []byte {
+	return encodeJSON(struct {
 		Message string
 		Code    int
 		Type    string
-	}{errorText(err), code, "error"}))
+	}{message, code, "error"})
 }
 
-// abort reports an error that occurred after the response had begun, in a trailer. The client
-// of ipfs-cluster ignores trailers, so abort closes its connection instead.
+// abort reports an error that occurred after the response had begun; see httpserver.ReadsTrailers.
 func (c *call) abort(message string) {
 	c.suspect()
-	if strings.HasPrefix(c.request.UserAgent(), "Go-http-client") {
-		c.s.log.Debug("response aborted", "path", c.request.URL.Path, "err", message)
-		panic(http.ErrAbortHandler)
+	h := c.header()
+	if httpserver.ReadsTrailers(c.request) {
+		h.Set(errorTrailer, strings.NewReplacer("\n", " ", "\r", " ").Replace(message))
+		return
 	}
-	c.header().Set(errorTrailer, strings.NewReplacer("\n", " ", "\r", " ").Replace(message))
+
+	c.s.log.Debug("response aborted", "path", c.request.URL.Path, "err", message)
+	var line []byte
+	if h.Get("X-Chunked-Output") != "" && strings.HasPrefix(h.Get("Content-Type"), "application/json") {
+		line = errorLine(message, 0)
+	}
+	httpserver.BreakOff(c.w, c.request, line)
 }
 
 // suspect requests a check of the copies that a failed command has read, because the node may have

@@ -93,6 +93,7 @@ func OpenTokens(path string) (*TokenStore, error) {
 
 	for _, t := range file.Tokens {
 		if t.Hash != "" { // nobody can use a token without a secret
+			t.Token = t.withinLimits()
 			s.tokens[t.Hash] = t
 		}
 	}

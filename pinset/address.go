@@ -1,6 +1,7 @@
 package pinset
 
 import (
+	"errors"
 	"net/url"
 	"path"
 	"strings"
@@ -14,6 +15,8 @@ type Address struct {
 	Root cid.Cid
 	Path string // below Root, as it was given, but without slashes at its ends; "" means Root itself
 	Name string // the file name in a gateway's address, or else the end of Path; can be ""
+
+	IsURL bool // whether it was given as a URL with a path, in which #, ? and % can have their meaning for the web
 }
 
 // String returns "CID" or "CID/PATH".
@@ -22,6 +25,46 @@ func (a Address) String() string {
 		return a.Root.String()
 	}
 	return a.Root.String() + "/" + a.Path
+}
+
+// Meanings returns what the address in a request can mean. A path means only that path, and a URL
+// has all its Readings.
+func (a Address) Meanings() []Address {
+	if a.IsURL {
+		return a.Readings()
+	}
+	return []Address{a}
+}
+
+// InRequest returns a text from which ParseExactAddress gets an address with the same Meanings.
+func (a Address) InRequest() string {
+	if len(a.Meanings()) > 1 {
+		return "ipfs:" + a.String()
+	}
+	return "/ipfs/" + a.String()
+}
+
+// ForAlias returns the address to store while nobody knows where it leads. A stored address has all
+// its Readings, so a plain path is encoded as in a URL.
+func (a Address) ForAlias() Address {
+	if !a.IsURL && len(a.Readings()) > 1 {
+		a.Path = strings.NewReplacer("%", "%25", "#", "%23", "?", "%3F").Replace(a.Path)
+	}
+	return a
+}
+
+// Existing returns the first of the Meanings whose names exist, or else the address. stat gets /ipfs/CID/PATH.
+func (a Address) Existing(stat func(path string) error) Address {
+	meanings := a.Meanings()
+	if len(meanings) == 1 {
+		return a
+	}
+	for _, m := range meanings {
+		if err := stat("/ipfs/" + m.String()); KindOf(err) != KindNotFound || errors.Is(err, ErrMissing) {
+			return m
+		}
+	}
+	return a
 }
 
 // ParseAddress reads a CID, /ipfs/CID, ipfs://CID, or the address of a CID at a gateway, each with or
@@ -50,6 +93,7 @@ func ParseExactAddress(text string) (Address, error) {
 	}
 
 	a := Address{Root: root, Path: strings.Trim(below, "/"), Name: name}
+	a.IsURL = isURL && a.Path != ""
 	if a.Name == "" && a.Path != "" {
 		a.Name = path.Base(a.Path)
 		if isURL {

@@ -20,9 +20,10 @@ type timeUnit struct {
 	short []string
 }
 
-// timeUnits begins with two units that are only read, so that 30 days are written as "30 days".
+// timeUnits begins with three units that are only read, so that 30 days are written as "30 days".
 var timeUnits = []timeUnit{
 	{365 * day, "year", []string{"y"}},
+	{30 * day, "month", []string{"mo"}},
 	{7 * day, "week", []string{"w"}},
 	{day, "day", []string{"d"}},
 	{time.Hour, "hour", []string{"h"}},
@@ -36,7 +37,7 @@ var timeUnits = []timeUnit{
 func FormatDuration(d time.Duration) string {
 	var words []string
 	left := d.Abs()
-	for _, u := range timeUnits[2:] {
+	for _, u := range timeUnits[3:] {
 		if n := left / u.size; n > 0 {
 			words = append(words, english.Plural(int(n), u.name, ""))
 			left %= u.size
@@ -70,8 +71,8 @@ func FormatRoughly(d time.Duration) string {
 
 var durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?) *([a-z]+) *`)
 
-// ParseDuration reads a duration such as 7d, 1d12h, 2w or "3 days", and everything that
-// time.ParseDuration reads. A day has 24 hours and a year 365 days. The result can be
+// ParseDuration reads a duration such as 7d, 1d12h, 6months or "3 days", and everything that
+// time.ParseDuration reads. A day has 24 hours, a month 30 days and a year 365. The result can be
 // negative. The error is of KindInvalid.
 func ParseDuration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil { // in Go's format

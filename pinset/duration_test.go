@@ -38,7 +38,7 @@ func TestParseDuration(t *testing.T) {
 		}
 	}
 
-	for _, text := range []string{"", "7", "d", "-7d", "7d3", "1M", "1 month", "a day", "999999d", "100y100y100y"} {
+	for _, text := range []string{"", "7", "d", "-7d", "7d3", "1M", "1 moon", "a day", "999999d", "100y100y100y"} {
 		if got, err := ParseDuration(text); KindOf(err) != KindInvalid {
 			t.Errorf("ParseDuration(%q) = %v, %v; want an error", text, got, err)
 		}

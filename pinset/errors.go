@@ -92,6 +92,7 @@ type Cause string
 
 const (
 	ErrNoSuchPath  Cause = "no-such-path" // a folder has no entry of this name
+	ErrNotPinned   Cause = "not-pinned"   // the owner has no pin of this CID
 	ErrOtherData   Cause = "other-data"   // the data is neither a file nor a directory
 	ErrIPNSAddress Cause = "ipns-address" // an IPNS address stands where a CID must
 	ErrJoinLater   Cause = "join-later"   // no member who can let a newcomer in is online

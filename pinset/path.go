@@ -77,6 +77,29 @@ func (p Pin) HasAddress(address string) bool {
 	return slices.ContainsFunc(p.Addresses(), func(a Address) bool { return slices.Contains(a.V1().Readings(), want) })
 }
 
+// WasAskedAs is like HasAddress, but cuts no address at ? or #.
+func (p Pin) WasAskedAs(address string) bool {
+	want := splitAddress(address).V1()
+	return slices.ContainsFunc(p.Addresses(), func(a Address) bool { return a.spells(want) })
+}
+
+// IsAt reports whether a pin has exactly an address, or keeps the data there. Without a target, that is
+// the same as WasAskedAs.
+func (p Pin) IsAt(ctx context.Context, state RecordReader, address string) bool {
+	want := splitAddress(address).V1()
+	return slices.ContainsFunc(p.Addresses(), func(a Address) bool {
+		r, _ := ResolutionOf(ctx, state, a.Alias()) // has no target after an error
+		if r.Target == "" {
+			return a.spells(want)
+		}
+		return a.V1() == want || slices.Index(a.V1().Readings(), want) == int(r.Reading)
+	})
+}
+
+func (a Address) spells(want Address) bool {
+	return V1(a.Root) == want.Root && (a.Path == want.Path || percentDecoded(a.Path) == want.Path)
+}
+
 // validateAddress returns an error unless each address has the form ROOT/PATH, and an alias has the CID of its address.
 func (p Pin) validateAddress() error {
 	if p.IsAlias() && (p.Address == "" || p.CID != p.At().Alias() || len(p.AlsoAt) > 0) {
@@ -111,7 +134,7 @@ func (a Address) V1() Address {
 	return Address{Root: V1(a.Root), Path: a.Path}
 }
 
-// Readings returns the ways to interpret an address: with its path taken literally, then
+// Readings returns the ways to interpret a URL or a stored address: with its path taken literally, then
 // percent-decoded, and then also without a URL's query and fragment. Callers use the first one that
 // exists.
 func (a Address) Readings() []Address {

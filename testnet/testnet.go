@@ -146,7 +146,10 @@ func (n *Network) startPeer(ctx context.Context, p *Peer, i int, link string) (e
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(p.Dir, "clusters")); err != nil { // the peer has no cluster from an earlier run with Options.Keep
-		join := []string{"init", "--cluster", n.opts.Cluster}
+		join := []string{"init"}
+		if n.opts.Cluster != "" {
+			join = append(join, "--cluster", n.opts.Cluster)
+		}
 		if i > 0 {
 			invite, err := client.Call(ctx, n.Peers[0].Client, members.Invite, members.DefaultInvite())
 			if err != nil {

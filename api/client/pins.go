@@ -16,11 +16,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// PinWith pins a path of the form CID/name/name. The options are the query parameters of POST
+// PinWith pins a path of the form CID/name/name, or the URL ipfs:CID/name. The options are the query parameters of POST
 // /pins/{path} in docs/openapi.json.
 func (c *Client) PinWith(ctx context.Context, path string, options url.Values) (api.Pin, error) {
 	path = escapePath(path)
-	if strings.Contains(path, "/") {
+	if strings.Contains(path, "/") && !strings.HasPrefix(path, "ipfs:") {
 		path = "ipfs/" + path
 	}
 	return post[api.Pin](ctx, c, "/pins/"+path, options)

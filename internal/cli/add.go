@@ -163,6 +163,8 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 			printProblem(c.App.ErrWriter, "warning", a.Warning)
 		}
 
+		defer printEnd(c, cmp.Or(a.Name, "the item"), a.ExpireAt)
+
 		last = a
 		delete(read, a.Name)
 		switch {

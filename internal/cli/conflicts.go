@@ -123,7 +123,7 @@ func confirmRemoval(c *cli.Context, running *client.Client, r pinset.Removal) er
 	if err != nil || warning == "" {
 		return err
 	}
-	if ask := asker(c); ask != nil && ask(fmt.Sprintf("%s: %s. Remove this version?", r.CID, warning)) {
+	if agrees(c, fmt.Sprintf("%s: %s. Remove this version?", r.CID, warning)) {
 		return nil
 	}
 	return pinset.Errorf(pinset.KindConflict, "%s stays: %s", r.CID, warning).WithHint("to remove it anyway, add --force")

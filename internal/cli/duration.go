@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -43,4 +44,19 @@ func readableValue(value string) string {
 		return pinset.FormatDuration(d)
 	}
 	return value
+}
+
+// endText returns the time of an end, and how far away it is. That shows a wrong unit, such as 6m for months.
+func endText(end time.Time) string {
+	if end.IsZero() {
+		return "never"
+	}
+	return end.Local().Format("2006-01-02 15:04") + ", in " + pinset.FormatRoughly(time.Until(end))
+}
+
+// printEnd says on standard error when something expires, unless it never does.
+func printEnd(c *cli.Context, what string, end time.Time) {
+	if !end.IsZero() && !c.Bool("json") {
+		fmt.Fprintf(c.App.ErrWriter, "%s expires on %s\n", oneLine(what), endText(end))
+	}
 }

@@ -177,6 +177,9 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
+	if c.IsSet("hold") {
+		has += "\nwhat it no longer keeps goes after " + pinset.FormatDuration(c.Duration("hold"))
+	}
 	if s.OnRequest && !r.Once {
 		has += "\nit looks again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(shell.Quote(s.Name)))
 	}
@@ -355,7 +358,7 @@ func schedule(c *cli.Context) (s follow.Schedule, err error) {
 	return s, nil
 }
 
-var withinSyntax = regexp.MustCompile(`^(?:(\d{1,5})y)?(?:(\d{1,5})m)?(?:(\d{1,5})d)?(?:(\d{1,5})h)?$`)
+var withinSyntax = regexp.MustCompile(`^(?:(\d{1,5})y(?:ears?)?)?(?:(\d{1,5})m(?:onths?)?)?(?:(\d{1,5})d(?:ays?)?)?(?:(\d{1,5})h(?:ours?)?)?$`)
 
 // parseWithin returns the seconds in one of restic's durations, in which "m" stands for months.
 // Months and years count as long ones, so that no version goes earlier than with restic.

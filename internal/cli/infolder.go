@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
@@ -189,6 +190,7 @@ func printVersion(c *cli.Context, made api.NewVersion, text string) error {
 		text = made.CID
 	}
 	_, err := fmt.Fprintln(c.App.Writer, text)
+	printEnd(c, "the new version", made.ExpireAt)
 	return err
 }
 
@@ -287,6 +289,7 @@ func removeFromFolders(c *cli.Context, running *client.Client) error {
 		if err := printVersion(c, made, text); err != nil {
 			return err
 		}
+		warnOfShares(c, running, gateway.RemovedData{CID: at.CID, Path: at.Path})
 	}
 	return nil
 }

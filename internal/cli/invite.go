@@ -27,7 +27,7 @@ func inviteCommand() *cli.Command {
 			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` members join; 0 means any number"},
 			&cli.StringFlag{Name: "expire-in", Value: lasts, DefaultText: lasts, Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
-			&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"},
+			emptiable{&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"}},
 			&cli.StringFlag{Name: "replace", Usage: "invite the new computer of the member `NAME`"},
 			yesFlag("with --replace: do not ask"),
 		},

@@ -83,6 +83,9 @@ type pinTarget struct {
 
 func findPinTarget(c *cli.Context, running *client.Client, arg string) (pinTarget, error) {
 	path, versions, err := findVersions(c, running, arg)
+	if at, _ := pinset.ParseExactAddress(arg); at.IsURL {
+		path = at.InRequest()
+	}
 	if err != nil || len(versions) == 0 {
 		return pinTarget{path: path}, err
 	}

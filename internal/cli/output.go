@@ -87,7 +87,8 @@ func newTable(c *cli.Context, titles ...string) *table {
 	return t
 }
 
-// asker returns a function that asks a yes-or-no question, or nil without a terminal.
+// asker returns a function that asks a yes-or-no question, or nil without a terminal. Enter means
+// yes, so a question about a removal or a publication needs agrees or insist.
 func asker(c *cli.Context) func(question string) bool {
 	if c.Bool("json") || !onTerminal(c.App.Reader) || !onTerminal(c.App.ErrWriter) {
 		return nil

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -78,33 +79,33 @@ func pinCommand() *cli.Command {
 }
 
 func ownerFlag() cli.Flag {
-	return &cli.StringFlag{Name: "owner", Usage: "`OWNER` of the item; each owner's items are independent"}
+	return emptiable{&cli.StringFlag{Name: "owner", Usage: "`OWNER` of the item; each owner's items are independent"}}
 }
 
 // fromFlag sets the API's query parameter gateway.
 func fromFlag() cli.Flag {
-	return &cli.StringFlag{Name: "from", Usage: "also fetch the data from the HTTPS gateway at this `URL`"}
+	return emptiable{&cli.StringFlag{Name: "from", Usage: "also fetch the data from the HTTPS gateway at this `URL`"}}
 }
 
 // originsFlag sets the API's query parameter of the same name.
 func originsFlag() cli.Flag {
-	return &cli.StringFlag{Name: "origins", Usage: "also ask the IPFS nodes at these `MULTIADDRS`, separated by commas"}
+	return emptiable{&cli.StringFlag{Name: "origins", Usage: "also ask the IPFS nodes at these `MULTIADDRS`, separated by commas"}}
 }
 
 // Each of the pinFlags sets the API's query parameter of the same name.
 func pinFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "name", Usage: "name the item `NAME`"},
+		emptiable{&cli.StringFlag{Name: "name", Usage: "name the item `NAME`"}},
 		&cli.StringFlag{Name: "replication", Aliases: []string{"r-factor"}, Usage: "number of `COPIES`, as in 3, 2..3 or all; 0 for the default", DefaultText: "the cluster's"},
 		&cli.IntFlag{Name: "replication-min", Usage: "report a problem if there are fewer than `N` copies", DefaultText: "the cluster's"},
 		&cli.IntFlag{Name: "replication-max", Usage: "make up to `N` copies", DefaultText: "the cluster's"},
-		&cli.StringFlag{Name: "tags", Usage: "keep copies only on members with all these `TAGS`"},
-		&cli.StringFlag{Name: "on", Usage: "always keep copies on these `MEMBERS` (names or peer IDs)"},
+		emptiable{&cli.StringFlag{Name: "tags", Usage: "keep copies only on members with all these `TAGS`"}},
+		emptiable{&cli.StringFlag{Name: "on", Usage: "always keep copies on these `MEMBERS` (names or peer IDs)"}},
 		&cli.StringSliceFlag{Name: "meta", Usage: "store `KEY=VALUE` with the item; can be repeated"},
-		&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"},
+		emptiable{&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"}},
 		optionalDurationFlag("expire-in", "never", "unpin after this `TIME`, as in 12h or 30d"),
 		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
-		&cli.StringFlag{Name: "raid", Usage: "use an erasure `CODE` instead of copies: 4+2 needs six members and survives the loss of two"},
+		emptiable{&cli.StringFlag{Name: "raid", Usage: "use an erasure `CODE` instead of copies: 4+2 needs six members and survives the loss of two"}},
 		ownerFlag(),
 	}
 }
@@ -260,11 +261,24 @@ func baseName(arg string) string {
 	return gopath.Base(name)
 }
 
-// findPath replaces the name of a pin at the beginning of a path by its CID.
+// findPath replaces the name of a pin at the beginning of a path by its CID. Of a URL or a pinned
+// address, it returns the reading that exists.
 func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
 	path, versions, err := findVersions(c, running, arg)
 	warnOfConflicts(c, running, itemOf(versions))
-	return path, err
+	at, _ := pinset.ParseExactAddress(arg) // a name has no further readings
+	if err != nil || len(at.Readings()) == 1 {
+		return path, err
+	}
+
+	pins, err := pinsAt(c, running, arg)
+	isStored := func(p pinset.Pin) bool { return p.At().V1() == at.V1() }
+	at.IsURL = at.IsURL || slices.ContainsFunc(pins, isStored)
+	at = at.Existing(func(path string) error {
+		_, err := running.Stat(c.Context, path)
+		return err
+	})
+	return at.String(), err
 }
 
 // findVersions is like findPath. If the path begins with a name, it also returns the versions that
@@ -339,7 +353,7 @@ func unknownName(c *cli.Context, running *client.Client, arg string) error {
 func findName(c *cli.Context, name string, pins iter.Seq2[pinset.Pin, error]) ([]pinset.Pin, error) {
 	var named []pinset.Pin
 	_, err := forEach(pins, func(p pinset.Pin) error {
-		if unescape(p.Title()) == unescape(name) { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
+		if name != "" && unescape(p.Title()) == unescape(name) { // the API treats a * at the end of the name as a wildcard, so it can also return pins with other names
 			named = append(named, p)
 		}
 		return nil
@@ -455,6 +469,10 @@ func printPinned(c *cli.Context, p api.Pin) error {
 		note += "the members look for the folders on its path\n"
 	}
 
+	if !p.ExpireAt.IsZero() {
+		note += "it expires on " + endText(p.ExpireAt) + "\n"
+	}
+
 	what := shownAddress(p.Pin)
 	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%s%s\n", state, what, note, advise(c, "next: %s", pinset.DoStatus.With(what)))
 	return err
@@ -502,6 +520,8 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+
+	defer printEnd(c, "the new version", p.ExpireAt)
 
 	switch {
 	case c.Bool("json"):
@@ -586,6 +606,9 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		}
 	}
 
+	var gone []gateway.RemovedData
+	defer func() { warnOfShares(c, running, gone...) }()
+
 	var address string // of the last removal
 	for i, r := range removals {
 		r.Force = c.Bool("force")
@@ -602,6 +625,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 			return err
 		}
 
+		gone = append(gone, gateway.RemovedData{CID: r.CID})
 		address = r.CID.String() // as the user has spelled it
 		if removed.IsAlias() {
 			address = shownAddress(removed.Pin)

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -225,6 +226,7 @@ func restore(c *cli.Context, running *client.Client) error {
 		if r.Missing {
 			missing++
 		}
+		defer warnOfShares(c, running, gateway.RemovedData{CID: r.Pin.Pin.CID})
 		return printRestored(c, r)
 	})
 	if err == nil && missing > 0 {
@@ -333,7 +335,7 @@ func removedAt(c *cli.Context, running *client.Client, arg string) (keys []strin
 		return nil, nil
 	}
 	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, history.Query{}), func(r history.Removed) error {
-		if r.Pin.HasAddress(at.String()) {
+		if r.Pin.WasAskedAs(at.String()) {
 			keys = append(keys, r.Pin.Key())
 		}
 		return nil

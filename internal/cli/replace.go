@@ -21,7 +21,7 @@ func replaceCommand() *cli.Command {
 		Name: "replace", Usage: "say yes to a member's new computer", ArgsUsage: "NAME [NEW]",
 		Description: "The new computer gets the place and the role of the old one, and its share\n" +
 			"links go on. The old one can never return. If it is online, it hands over its\n" +
-			"copies instead. `pinfold health` says whose yes is needed.\n\n" +
+			"copies first. `pinfold health` says whose yes is needed.\n\n" +
 			"If NEW has another name, and has not asked for the place, it only gets the\n" +
 			"copies, and becomes a confirmed member. The other members keep what they have\n" +
 			"if NEW lends as much disk space as NAME.\n\n" +
@@ -54,7 +54,7 @@ func replace(c *cli.Context, running *client.Client) error {
 	case members.StepMove:
 		text = advise(c, "%s now gets the data of %s. To see when it can leave, run on %[2]s: %[3]s", c.Args().Get(1), plan.Name, pinset.DoStatus.Elsewhere())
 	case members.StepDrain:
-		text += advise(c, "\nTo see when the old one can leave, run there: %s", pinset.DoStatus.Elsewhere())
+		text += advise(c, "\nKeep the old one running until it has handed over its copies. To see that, run there: %s", pinset.DoStatus.Elsewhere())
 	case members.StepClaim:
 		text += "\nEach of the other members must say yes, too. Their pinfold asks them."
 	}

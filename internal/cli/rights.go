@@ -53,6 +53,11 @@ func changeRights(c *cli.Context, running *client.Client, change members.Change)
 	if !c.Bool("json") {
 		printNotes(c.App.ErrWriter, plan.Costs)
 	}
+	if plan.NewComputer != "" {
+		if err := insist(c, "Should the new computer lose its rights?"); err != nil {
+			return changed{}, err
+		}
+	}
 	if change.Action == members.Evict {
 		if err := confirmEviction(c, plan); err != nil {
 			return changed{}, err
@@ -153,8 +158,11 @@ func printNotes(out io.Writer, notes []string) {
 	}
 }
 
-// agrees asks a question whose answer is no unless the user types yes. It needs a terminal.
+// agrees asks a question whose answer is no unless the user types yes at a terminal.
 func agrees(c *cli.Context, question string) bool {
+	if asker(c) == nil {
+		return false
+	}
 	answer := strings.ToLower(textAsker(c)(wrap(question+" Type yes or no", 0), "no"))
 	return answer == "yes" || answer == "y"
 }

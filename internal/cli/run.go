@@ -11,6 +11,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -223,7 +224,7 @@ func prepare(cmd *cli.Command) {
 	act := cmd.Action
 	cmd.Action = func(c *cli.Context) error {
 		noteCluster(c)
-		if err := checkArguments(c); err != nil {
+		if err := cmp.Or(checkNotEmpty(c), checkArguments(c)); err != nil {
 			return err
 		}
 		return act(c)

@@ -21,9 +21,9 @@ func settingFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "name", Usage: "`NAME` of this computer that the other members see"},
 		&cli.StringFlag{Name: "give", Usage: "lend `SIZE` of disk space, as in 500GB"},
-		&cli.StringFlag{Name: "household", Usage: "`NAME` of the computer's household; copies are spread over households"},
-		&cli.StringFlag{Name: "region", Usage: "`NAME` of the region that the computer is in; copies are spread over regions"},
-		&cli.StringSliceFlag{Name: "tags", Aliases: []string{"tag"}, Usage: "`TAGS` of this computer, as in ssd,eu; items can require them"},
+		emptiable{&cli.StringFlag{Name: "household", Usage: "`NAME` of the computer's household; copies are spread over households"}},
+		emptiable{&cli.StringFlag{Name: "region", Usage: "`NAME` of the region that the computer is in; copies are spread over regions"}},
+		emptiableList{&cli.StringSliceFlag{Name: "tags", Aliases: []string{"tag"}, Usage: "`TAGS` of this computer, as in ssd,eu; items can require them"}},
 	}
 }
 
@@ -36,7 +36,7 @@ func givenSettings(c *cli.Context, flags []cli.Flag) map[string]string {
 			continue
 		}
 		value := c.String(name)
-		if _, list := f.(*cli.StringSliceFlag); list {
+		if _, list := f.(emptiableList); list {
 			value = strings.Join(c.StringSlice(name), ",")
 		}
 		settings[name] = value

@@ -88,23 +88,19 @@ func addShare(c *cli.Context, running *client.Client) error {
 	}
 
 	own := made.Shares[0]
-	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), shareEnd(own))
+	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), endText(own.Expires))
 	if note := whatItShows(own); note != "" {
 		fmt.Fprintln(c.App.Writer, note)
 	}
 	for _, s := range made.Shares[1:] {
-		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), shareEnd(s))
+		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), endText(s.Expires))
 	}
 
 	printReach(c, made.Reach)
-	return nil
-}
-
-func shareEnd(s gateway.Share) string {
-	if s.Expires.IsZero() {
-		return "never"
+	if len(versions) > 0 {
+		printEnd(c, "the item itself", versions[len(versions)-1].ExpireAt)
 	}
-	return s.Expires.Local().Format("2006-01-02 15:04")
+	return nil
 }
 
 // whatItShows says what a link shows, or returns "" if that is what was shared and is still the newest.
@@ -157,7 +153,7 @@ func printShares(c *cli.Context, list gateway.Shares) {
 			fmt.Fprintf(c.App.Writer, "%s (made by %s)\n  %s\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), cmp.Or(s.URL, s.Path), whatItShows(s))
 			continue
 		}
-		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), shareEnd(s), cmp.Or(s.URL, s.Path))
+		fmt.Fprintf(c.App.Writer, "%s (made by %s, ends: %s)\n  %s\n", oneLine(s.Name), oneLine(s.MakerName), endText(s.Expires), cmp.Or(s.URL, s.Path))
 		if note := whatItShows(s); note != "" {
 			fmt.Fprintln(c.App.Writer, " ", note)
 		}
@@ -176,12 +172,9 @@ func removeShare(c *cli.Context, running *client.Client) error {
 	}
 
 	arg := c.Args().First()
-	id := parseCID(arg) // the result is cid.Undef for a name
-	named := slices.DeleteFunc(slices.Clone(list.Shares), func(s gateway.Share) bool {
-		return s.Name != strings.TrimSuffix(arg, "/") && !strings.HasSuffix(arg, s.Path) && !(id.Defined() && s.CID == pinset.V1(id))
-	})
+	named := sharesNamed(list.Shares, arg)
 	if len(named) == 0 {
-		return pinset.NotFound("%q is not shared", arg).WithHint("pinfold share ls")
+		return pinset.NotFound("%q has no share link of its own%s", arg, otherShares(list.Shares, strings.TrimSuffix(arg, "/"))).WithHint("pinfold share ls")
 	}
 
 	ended := map[cid.Cid]bool{} // several members can have made the same link
@@ -195,17 +188,66 @@ func removeShare(c *cli.Context, running *client.Client) error {
 		}
 	}
 
-	text := "ended the share link to " + oneLine(named[0].Name)
-	for _, s := range list.Shares {
-		if !s.Unpinned && strings.HasPrefix(named[0].Name, s.Name+"/") {
-			text += "\nit is still in the shared folder " + oneLine(s.Name)
-		}
+	rest := slices.DeleteFunc(list.Shares, func(s gateway.Share) bool { return ended[s.CID] })
+	links := "the share link"
+	if len(ended) > 1 {
+		links = count(len(ended), "share link")
 	}
-
+	text := "ended " + links + " to " + oneLine(named[0].Name) + otherShares(rest, named[0].Name)
 	if list.Reach.Public {
 		text += "\n" + wrap(publicShares, 2)
 	}
 	return printDone(c, text)
+}
+
+// sharesNamed returns the links with a name, CID or URL. If there are none, the name can also be the one
+// that an item had when it was shared.
+func sharesNamed(all []gateway.Share, arg string) []gateway.Share {
+	id := parseCID(arg) // the result is cid.Undef for a name
+	name := strings.TrimSuffix(arg, "/")
+	var named, renamed []gateway.Share
+	for _, s := range all {
+		hasCID := id.Defined() && s.CID == pinset.V1(id)
+		if hasCID || slices.Contains(s.Names, name) || strings.HasSuffix(arg, s.Path) {
+			named = append(named, s)
+		} else if s.MadeAs == name {
+			renamed = append(renamed, s)
+		}
+	}
+
+	if len(named) == 0 {
+		return renamed
+	}
+	return named
+}
+
+// otherShares returns a line for each link that shows a folder around a name, or something in it.
+func otherShares(all []gateway.Share, name string) (text string) {
+	for _, s := range all {
+		switch isNamed := strings.HasSuffix(text, " "+oneLine(s.Name)); {
+		case isNamed || s.Unpinned || !gateway.Overlap(s.Name, name):
+		case len(s.Name) < len(name):
+			text += "\nit is still in the shared folder " + oneLine(s.Name)
+		default:
+			text += "\nanother share link still shows " + oneLine(s.Name)
+		}
+	}
+	return text
+}
+
+// warnOfShares names the links that still show data which was just removed or restored.
+func warnOfShares(c *cli.Context, running *client.Client, removed ...gateway.RemovedData) {
+	named := map[cid.Cid]bool{}
+	for _, data := range removed {
+		list, _ := client.Call(c.Context, running, gateway.ListShowing, data) // the token of an owner sees no links
+		for _, s := range list.Shares {
+			if !named[s.CID] && !c.Bool("json") {
+				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("the share link to %q still shows this data", s.Name))
+				printProblem(c.App.ErrWriter, "hint", advise(c, "to end it: %s", pinset.DoShareRm.With(s.CID)))
+			}
+			named[s.CID] = true
+		}
+	}
 }
 
 // sharesAfterEviction returns lines about the links that an eviction has ended, and about those

@@ -222,8 +222,11 @@ func statePublish(c *cli.Context, running *client.Client) error {
 		}
 		return printDone(c, "stopped publishing; those who have read the list can keep it")
 	}
-	if ask := asker(c); ask != nil && !c.Bool("yes") && !ask(shownToStrangers()+"Publish that?") {
-		return nil
+	if asker(c) != nil && !c.Bool("yes") {
+		fmt.Fprint(c.App.ErrWriter, shownToStrangers())
+		if err := insist(c, "Publish that?"); err != nil {
+			return err
+		}
 	}
 
 	p, err := client.Get(c.Context, running, publish.Start)

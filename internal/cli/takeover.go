@@ -93,12 +93,11 @@ func confirmTakeOver(c *cli.Context, plan takeOverReport) (bool, error) {
 	if !c.Bool("json") {
 		printTakeOver(c, plan)
 	}
-	ask := asker(c)
-	if ask == nil {
+	if asker(c) == nil {
 		return false, pinset.Invalid("nothing was changed, because pinfold cannot ask you without a terminal").WithHint("to take over %s, add --yes", count(plan.Taken, "pin"))
 	}
 	fmt.Fprintln(c.App.ErrWriter, wrap("pinfold may then remove these pins from Kubo, even if you have also pinned the same CID yourself, without a name. ipfs-cluster must not run again.", 0))
-	return ask(fmt.Sprintf("Take over %s?", count(plan.Taken, "pin"))), nil
+	return agrees(c, fmt.Sprintf("Take over %s?", count(plan.Taken, "pin"))), nil
 }
 
 // add sends pins to the peer, and counts the outcomes. It returns the pins that are taken over.

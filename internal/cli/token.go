@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,6 +90,8 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
+	defer printTokenNotes(c, made.Token)
+
 	if c.Bool("dav") {
 		return printResult(c, made, davText(dav.AccessOf(made, phone)))
 	}
@@ -96,6 +99,24 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 		return printResult(c, made, pinningServiceText(made.PinningService()))
 	}
 	return printResult(c, made, cmp.Or(made.Text, "created token "+made.ID))
+}
+
+// printTokenNotes says when a token ends, and what its limits leave open.
+func printTokenNotes(c *cli.Context, t api.Token) {
+	printEnd(c, "the token", t.Expires)
+
+	var notes []string
+	switch reads := slices.Contains(t.Scopes, string(pinset.ScopeRead)); {
+	case reads && t.Owner != "":
+		notes = append(notes, "the token lists only the items of "+t.Owner+", but it can still read any CID that it knows")
+	case reads && t.NamePrefix != "":
+		notes = append(notes, "the prefix limits only changes, so the token can read all items")
+	case !t.Expires.IsZero() && slices.Contains(t.Scopes, string(pinset.ScopeAdmin)):
+		notes = append(notes, "until then, it can make tokens and invites that last longer")
+	}
+	if !c.Bool("json") {
+		printNotes(c.App.ErrWriter, notes)
+	}
 }
 
 // tokenRights returns a token with the scopes, the owner and the limits that the flags give.
@@ -188,7 +209,7 @@ func allowed(t api.Token) string {
 		text += ", up to " + pinset.FormatSize(t.Quota)
 	}
 	if t.NamePrefix != "" {
-		text += ", items named " + t.NamePrefix + "*"
+		text += ", changes only items named " + t.NamePrefix + "*"
 	}
 	return text
 }

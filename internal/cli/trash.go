@@ -37,7 +37,7 @@ func trashCommand() *cli.Command {
 		Subcommands: []*cli.Command{list, {
 			Name: "empty", Usage: "delete the data here, and ask the others to (admins only)", ArgsUsage: "[NAME or CID …]",
 			Description: "Without arguments, this deletes everything in the trash. The other members\ndelete their copies when their owners type `pinfold trash accept`.\n\nExample: pinfold trash empty holiday",
-			Flags:       append(removalFlags(), yesFlag("do not ask")),
+			Flags:       append(removalFlags(), &cli.BoolFlag{Name: "yes", Aliases: []string{"y", "force"}, Usage: "do not ask; a script needs this"}),
 			Action:      withPeer(emptyTrash),
 		}, {
 			Name: "accept", Usage: "delete the data here that an admin has asked to delete",
@@ -100,15 +100,23 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if asker(c) != nil && !c.Bool("yes") {
+	hasSelector := c.Args().Present() || slices.ContainsFunc([]string{"name", "since", "by"}, c.IsSet)
+	if c.IsSet("owner") && c.String("owner") == "" && !hasSelector {
+		return pinset.Invalid("the value of --owner is empty").WithHint("for items of the default owner, also give their names")
+	}
+
+	if !c.Bool("yes") {
 		n, err := forEach(trashed(c, running, q), func(history.Removed) error { return nil })
 		if err != nil {
 			return err
 		}
-		if n > 0 {
-			if err := insist(c, fmt.Sprintf("Delete the data of %s for good?", count(n, "removed item"))); err != nil {
-				return err
-			}
+
+		what := "the data of " + count(n, "removed item")
+		if n == 0 { // the trash also has copies that are not listed, such as those beyond a lowered policy
+			what = "all such data that is still in the trash"
+		}
+		if err := insist(c, "Delete "+what+" for good?"); err != nil {
+			return err
 		}
 	}
 

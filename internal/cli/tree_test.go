@@ -190,15 +190,6 @@ func TestMistakesAreExplained(t *testing.T) {
 	}
 }
 
-// A script passes an empty name if a variable is not set.
-func TestEmptyNameDoesNotMirrorEverything(t *testing.T) {
-	var out bytes.Buffer
-	code := Run(t.Context(), []string{"pinfold", "--api", "127.0.0.1:1", "mirror", "add", ""}, Streams{Out: &out, Err: &out})
-	if code != 2 || !strings.Contains(out.String(), "give the name of a member, or --all") {
-		t.Errorf("exit code %d: %s", code, &out)
-	}
-}
-
 func TestNoKeyIsBothASettingAndPolicy(t *testing.T) {
 	for _, s := range config.Settings() {
 		if isPolicyKey(s.Key) {

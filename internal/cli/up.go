@@ -142,6 +142,7 @@ func namingOptions(c *cli.Context) (daemon.Options, error) {
 	warnOfVariables(c)
 
 	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), Ask: asker(c), AskText: textAsker(c)}
+	o.Agrees = func(question string) bool { return agrees(c, question) }
 	more, err := keyValues("--set", c.StringSlice("set"))
 	if err != nil {
 		return o, err

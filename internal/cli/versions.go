@@ -161,7 +161,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 	}
 	if len(versions) > 1 && !c.Bool("all-versions") {
 		name := versions[0].Name
-		if ask := asker(c); ask == nil || !ask(fmt.Sprintf("Remove all %d versions of %q?", len(versions), name)) {
+		if !agrees(c, fmt.Sprintf("Remove all %d versions of %q?", len(versions), name)) {
 			return nil, pinset.Errorf(pinset.KindConflict, "nothing was removed: %q has %d versions", name, len(versions)).
 				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(shell.Quote(name)))
 		}

@@ -339,7 +339,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 		return api.NewVersion{}, 0, err
 	}
 
-	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, Renamed: e.Renamed}
+	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, ExpireAt: last.ExpireAt, Renamed: e.Renamed}
 	if root.Equals(last.CID) && len(item.Conflicts) == 0 {
 		return result, 0, nil
 	}
@@ -368,7 +368,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 
 // storeFiles puts a folder on the IPFS node without pinning it, and returns its CID.
 func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
-	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion}, func(pinset.Added) error { return nil })
+	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion, AnyOrder: true}, func(pinset.Added) error { return nil })
 	if err != nil {
 		return cid.Undef, err
 	}

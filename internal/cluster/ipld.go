@@ -30,7 +30,7 @@ import (
 // resolveTimeout limits the search for the blocks on a path, which may exist nowhere.
 const resolveTimeout = 2 * time.Minute
 
-// Resolve returns the CID at a path of the form /ipfs/CID/name/name. For an entry of a directory,
+// Resolve returns the CID at a path of the form /ipfs/CID/name/name, or at a URL. For an entry of a directory,
 // it reads neither the entry nor its neighbours, so their blocks can be missing.
 func (c *Cluster) Resolve(ctx context.Context, path string) (cid.Cid, error) {
 	limited, cancel := context.WithTimeout(ctx, resolveTimeout)
@@ -59,9 +59,13 @@ const keptTimeout = 5 * time.Second
 // ResolveKept is like Resolve, but reads only blocks that members have, so it does not wait for a search.
 // If they lack one, or if the address has an alias already, it returns the CID of the alias.
 func (c *Cluster) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error) {
-	if aliases, err := c.state.PinsOf(ctx, at.Alias()); err != nil || len(aliases) > 0 {
-		return at.Alias(), err
+	alias := at.ForAlias().Alias()
+	for _, k := range []cid.Cid{at.Alias(), alias} {
+		if pins, err := c.state.PinsOf(ctx, k); err != nil || len(pins) > 0 {
+			return k, err
+		}
 	}
+
 	limited, cancel := context.WithTimeout(ctx, keptTimeout)
 	defer cancel()
 
@@ -72,13 +76,13 @@ func (c *Cluster) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, 
 		return data, err
 	}), at)
 	if isMissing {
-		return at.Alias(), ctx.Err()
+		return alias, ctx.Err()
 	}
 	return k, err
 }
 
-// Follow returns the CID to which an address leads, and the index of the first of its readings that
-// exists; see pinset.Address.Readings. It reads the blocks on the path one after the other, with
+// Follow returns the CID to which an address leads, and the index of the first of its meanings that
+// exists; see pinset.Address.Meanings. It reads the blocks on the path one after the other, with
 // dag.Get, and no others. The error is KindNotFound if a name does not exist.
 func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (k cid.Cid, reading int, err error) {
 	if err := verifcid.ValidateCid(verifcid.DefaultAllowlist, at.Root); err != nil {
@@ -86,7 +90,7 @@ func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (k cid.
 	}
 
 	lacking := ""
-	for i, a := range at.Readings() {
+	for i, a := range at.Meanings() {
 		k, name, err := followLiterally(ctx, dag, a)
 		if err == nil && name == "" && at.Path != "" {
 			err = CheckData(k)

@@ -78,7 +78,7 @@ func (c *Cluster) unpinAliases(ctx context.Context, target pinset.Pin, r pinset.
 	}
 
 	removed := target
-	err = pinset.NotFound("%s is not pinned", target.CID)
+	err = pinset.NotFound("%s is not pinned", target.CID).WithCause(pinset.ErrNotPinned)
 	for _, alias := range aliases {
 		r.CID = alias.CID
 		r.Owner = alias.Owner

@@ -102,13 +102,8 @@ func (a *adder) splitOptions(ctx context.Context, path string) (p pinset.Pin, is
 	if err := a.findVersions(ctx, p.Name); err != nil {
 		return p, false, err
 	}
-	item, isVersion := a.itemToContinue(p.Name)
-	last := item.Newest()
-	if p = a.asVersion(p, pinset.Pin{}); last.Split && (p.Raid == 0 || p.Raid == last.Raid) {
-		p.Split = true
-		p.Raid = last.Raid
-		p.Scale = last.Scale
-	}
+	_, isVersion = a.itemToContinue(p.Name)
+	p = a.asVersion(p, pinset.Pin{})
 	p.Normalise()
 	return p, isVersion, nil
 }
@@ -172,8 +167,7 @@ func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pi
 			if err != nil {
 				return err
 			}
-			root.Warning = a.warningFor(ctx, root)
-			return send(root)
+			return send(a.withOutcome(ctx, root))
 		})
 	}()
 

@@ -306,18 +306,17 @@ func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 	}
 
 	last := item.Newest()
-	if last.Key() != p.Key() {
-		p = p.After(item.Versions, a.c.self, a.c.members.Now())
-		p.Place = allocation.PlaceOf(last)
+	if last.Key() == p.Key() {
+		return withFrom(p, a.from, last.AddedFrom())
 	}
 
-	// These options also decide which members hold a pin.
-	p.Replication = cmp.Or(a.template.Replication, last.Replication, p.Replication)
-	if len(p.Tags) == 0 {
-		p.Tags = last.Tags
+	next := p
+	if !last.Expired(a.c.members.Now()) {
+		next = a.applyTo(a.c.withoutFormerMembers(last).ForCID(p.CID), p).AddedBy(p.By).WithOmitted(0)
+		next.ExpireAt = p.ExpireAt // each version has its own end
+		next.Rescued = p.Rescued
 	}
-	if len(p.Include) == 0 {
-		p.Include = a.c.withoutFormerMembers(last).Include
-	}
-	return withFrom(p, a.from, last.AddedFrom())
+	next = next.After(item.Versions, a.c.self, a.c.members.Now())
+	next.Place = allocation.PlaceOf(last)
+	return withFrom(next, a.from, last.AddedFrom())
 }

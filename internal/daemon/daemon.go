@@ -57,6 +57,7 @@ type Options struct {
 	Clock   func() time.Time // wrong clock to use in tests, for the dates of pins and messages; time.Now if nil
 	Log     *slog.Logger
 	Ask     func(question string) bool // asks the user a yes-or-no question; nil if the daemon cannot ask the user
+	Agrees  func(question string) bool // like Ask, but Enter means no; used only if Ask is set
 	Event   func(text string)          // called with messages for the user, for example when another member goes offline; may be nil
 
 	// AskText asks the user for a line of text, and returns the suggestion if they only press

@@ -213,7 +213,7 @@ func (o Options) askReplace(name string, w *gossip.Welcome) bool {
 		text += " since " + w.NamesakeSeen.Format("2006-01-02 15:04")
 	}
 	if o.Ask != nil {
-		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
+		return o.Agrees(text + ".\nDoes this computer take its place, for example because the old disk has died?")
 	}
 	o.Logger().Warn(fmt.Sprintf("%s. If this computer replaces it, start pinfold, and see: %s", text, o.Dir.Do(pinset.DoHealth)))
 	return false

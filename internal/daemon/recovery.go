@@ -142,7 +142,8 @@ func (d *Daemon) fillSettings(old identity.Record) error {
 // openReplacer needs d.overview and d.gateway only once the peer runs.
 func (d *Daemon) openReplacer(ctx context.Context) (*members.Replacer, error) {
 	return members.NewReplacer(ctx, d.members, members.ReplacerConfig{
-		Replaces: d.replaced(),
+		Replaces:     d.replaced(),
+		PreviewLeave: func(ctx context.Context) (pinset.LeaveResult, error) { return d.tracker.PreviewLeave(ctx) },
 		Links: func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error) {
 			return d.gateway.Adopt(ctx, maker)
 		},

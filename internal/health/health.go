@@ -176,3 +176,12 @@ func Sort(findings []Finding) {
 		return cmp.Or(b.Severity.rank()-a.Severity.rank(), slices.Index(states, a.State)-slices.Index(states, b.State))
 	})
 }
+
+// WithoutNames returns a finding whose texts name no item and no source, for a client that may see only
+// those of one owner. The caller must also clear Subject.
+func (f Finding) WithoutNames() Finding {
+	f.Title = "the cluster has the problem " + f.Code
+	f.Detail = ""
+	f.Todo = pinset.Todo{}
+	return f
+}

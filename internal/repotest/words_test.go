@@ -48,7 +48,7 @@ func TestTextsHaveNoRetiredWords(t *testing.T) {
 // oldWords are those that the program no longer says. Guides may use them to explain how it works.
 var oldWords = []struct{ word, instead, except string }{
 	{word: `\b(this|your|their|its) peer\b`, instead: "computer, or pinfold", except: `peer ID`},
-	{word: ` pinsets?\b`, instead: "list of items"},
+	{word: ` pinsets?\b`, instead: "list of items", except: `pin is not part of the pinset`},
 	{word: `\b(an|the|this|that|your|new|other) archives?\b`, instead: "cluster", except: `help this archive|(address|people|members) of the archive|the archive (decides|last heard)`},
 }
 

@@ -450,7 +450,7 @@ func (m *move) checkRemovalFreesSpace(had [][]string) {
 	m.step(1, "pinfold pin rm holiday")
 	m.sh(1, "pinfold pin rm named")
 	testnettest.Poll(m, time.Minute, "the blocks of the removed pin are gone", func() error {
-		out, err := m.run(0, m.fromGuide("pinfold trash empty holiday")+"; pinfold trash empty named") // a removal may not have arrived yet
+		out, err := m.run(0, m.fromGuide("pinfold trash empty --yes holiday")+"; pinfold trash empty --yes named") // a removal may not have arrived yet
 		for i := range m.kubos {
 			m.sh(i, "pinfold trash accept")
 			m.step(i, "ipfs repo gc")

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -60,22 +61,22 @@ func install(t *testing.T) (dir string) {
 	return dir
 }
 
-// The JavaScript client gets the same results from Kubo and from the proxy.
-func TestKuboRPCClient(t *testing.T) {
+// script returns a function that runs a script in testdata with the client, and returns its lines.
+func script(t *testing.T, name string) func(args ...string) []string {
 	dir := install(t)
-	script := filepath.Join(dir, "calls.mjs") // beside the library, where node looks for it
-	text, err := os.ReadFile("testdata/calls.mjs")
+	path := filepath.Join(dir, name) // beside the library, where node looks for it
+	text, err := os.ReadFile(filepath.Join("testdata", name))
 	if err == nil {
-		err = os.WriteFile(script, text, 0o600)
+		err = os.WriteFile(path, text, 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	run := func(api string) []string {
+	return func(args ...string) []string {
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
-		cmd := exec.CommandContext(ctx, "node", script, api)
+		cmd := exec.CommandContext(ctx, "node", append([]string{path}, args...)...)
 		cmd.Dir = dir
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -83,7 +84,31 @@ func TestKuboRPCClient(t *testing.T) {
 		}
 		return strings.Split(strings.TrimSpace(string(out)), "\n")
 	}
+}
 
+func TestKuboRPCClientUploadsANestedSite(t *testing.T) {
+	run := script(t, "site.mjs")
+	site := t.TempDir()
+	content := fstest.MapFS{}
+	for _, name := range []string{"index.html", "css/a.css", "css/fonts/a.woff", "img/1.png", "img/2020/2.png", "img/2020/may/3.png"} {
+		content[name] = &fstest.MapFile{Data: []byte(name)}
+	}
+	if err := os.CopyFS(site, content); err != nil {
+		t.Fatal(err)
+	}
+
+	want := run(urlOf(t, kubotest.Start(t)), site)[0]
+	for kind, p := range map[string]*peer{"embedded": startPeer(t, nil), "Kubo": startPeer(t, kubotest.Start(t))} {
+		if got := run(p.api, site)[0]; got != want {
+			t.Errorf("on %s, the CID is %s, want %s", kind, got, want)
+		}
+		p.must("pin", "ls", want)
+	}
+}
+
+// The JavaScript client gets the same results from Kubo and from the proxy.
+func TestKuboRPCClient(t *testing.T) {
+	run := script(t, "calls.mjs")
 	ref := kubotest.Start(t)
 	ask(t, urlOf(t, ref), request{path: "pin/rm?arg=" + emptied}) // a new repository pins it
 	want, got := run(urlOf(t, ref)), run(startPeer(t, kubotest.Start(t)).api)

@@ -81,7 +81,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	}
 
 	b.must("pin", "rm", root)
-	if out := a.must("trash", "empty", "films"); strings.Count(out, "has deleted its data of 1 item") != 1 || strings.Count(out, "keeps 1 item") < 2 {
+	if out := a.must("trash", "empty", "--yes", "films"); strings.Count(out, "has deleted its data of 1 item") != 1 || strings.Count(out, "keeps 1 item") < 2 {
 		t.Errorf("trash empty: %s", out)
 	}
 

@@ -39,6 +39,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 				}
 				o := p.Options()
 				o.Ask = func(text string) bool { question = text; return agrees }
+				o.Agrees = o.Ask
 				if joined, err = daemon.Join(t.Context(), o, inv.Text); err != nil {
 					t.Fatal(err)
 				}

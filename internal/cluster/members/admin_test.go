@@ -142,9 +142,12 @@ func TestReplaceMovesOnlyItemsOfOldMember(t *testing.T) {
 	holders := func(i int) []peer.ID {
 		return slices.Sorted(slices.Values(r.Peers[0].View().Allocate(allocation.Item{Hash: memberstest.CID(i).Hash()}).Holders))
 	}
+	replacers := map[*memberstest.Peer]*members.Replacer{}
 	replace := func(at *memberstest.Peer, old, by peer.ID) error {
-		replacer := memberstest.Value(members.NewReplacer(t.Context(), at.Members, members.ReplacerConfig{}))
-		_, err := replacer.Replace(t.Context(), members.Replacement{ID: old, By: by})
+		if replacers[at] == nil {
+			replacers[at] = memberstest.Value(members.NewReplacer(t.Context(), at.Members, members.ReplacerConfig{}))
+		}
+		_, err := replacers[at].Replace(t.Context(), members.Replacement{ID: old, By: by})
 		return err
 	}
 

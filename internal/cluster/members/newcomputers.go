@@ -128,7 +128,7 @@ func (ms *Members) isOwnNewComputer(c Claim) bool {
 }
 
 // Predecessors returns the earlier computers of this peer's user, whose place it has taken or has asked for.
-// While a yes is missing, or the old computer is still a member, it also returns an error that says so.
+// While a yes is missing, or a member that has given it only the copies is still there, it also returns an error that says so.
 // Nothing of theirs may be taken over then.
 func (ms *Members) Predecessors() ([]peer.ID, error) {
 	a := ms.state.Authority()
@@ -141,6 +141,9 @@ func (ms *Members) Predecessors() ([]peer.ID, error) {
 	}
 
 	if old := membership.Predecessor(a, ms.self); a.IsMember(old) {
+		if isSamePerson(a, old, ms.self) && hasHadYes(a, old, ms.self) {
+			return append(gone, old), nil
+		}
 		return append(gone, old), pinset.Errorf(pinset.KindConflict, "%s is still a member", ms.NameOf(old)).
 			WithHint("when that computer has handed over its copies, run there: %s", pinset.DoLeave.With().Elsewhere())
 	}
@@ -186,7 +189,7 @@ func (r *Replacer) Health() (out []health.Finding) {
 	for _, n := range r.ms.questions() {
 		out = append(out, r.question(a, n))
 	}
-	return append(out, r.ms.checkMissedDecisions(a)...)
+	return slices.Concat(out, r.checkRetirements(a), r.ms.checkMissedDecisions(a))
 }
 
 func (r *Replacer) question(a *identity.Authority, n NewComputer) health.Finding {

@@ -145,6 +145,18 @@ var (
 		Cure:   pinset.Advise("if you have heard this from {member} in person: %s", pinset.DoPeersReplace.With("{member}")),
 	})
 
+	kindOldComputerDrains = health.Declare(health.Kind{
+		Code: "old-computer", Severity: health.Note,
+		Title: "the old computer of {member} hands over its copies",
+		Cure:  pinset.Advise("keep it running, and do not give it away yet. It is evicted when the others have them"),
+	})
+
+	kindOldComputerStays = health.Declare(health.Kind{
+		Code: "old-computer", Severity: health.Warning, For: health.TenMinutes,
+		Title: "the old computer of {member} was replaced, but its key still works",
+		Cure:  pinset.Advise("if it is off, start it, so that it hands over its copies. Or lock it out now: %s", pinset.DoPeersEvict.With("{id}")),
+	})
+
 	kindNewSteward = health.Declare(health.Kind{
 		Code: NewComputerCode, Severity: health.Warning, Message: health.AtOnce,
 		Title:   kindNewComputer.Title,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -51,7 +52,7 @@ const (
 	StepConfirm Step = "confirm" // also give it the role; the old key has no place anyway
 	StepEvict   Step = "evict"   // also evict the old key
 	StepRemove  Step = "remove"  // remove the old member as absent instead, which leaves a shared secret open
-	StepDrain   Step = "drain"   // drain the old computer instead, because it is online; a steward hands over
+	StepDrain   Step = "drain"   // drain the old computer first, because it is online; see retire.go
 	StepClaim   Step = "claim"   // on the new computer of the steward: claim that role, and evict the old key
 	StepAccept  Step = "accept"  // on all other computers: accept that claim
 )
@@ -89,24 +90,32 @@ type ReplacerConfig struct {
 	Links func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error)
 	// OnlyCopies returns the names of the first items that only some members have, and the number of all.
 	OnlyCopies func(ctx context.Context, holders []peer.ID) ([]string, int, error)
+	// PreviewLeave says which of this peer's copies the cluster still needs.
+	PreviewLeave func(context.Context) (pinset.LeaveResult, error)
 
 	Replaces peer.ID // the member whose place this peer asks for, if it is joining
 }
 
 // Replacer gives the place of a member to its new computer. It is safe for concurrent use.
 type Replacer struct {
-	ms       *Members
-	cfg      ReplacerConfig
-	promises *promises
+	ms          *Members
+	cfg         ReplacerConfig
+	promises    *promises
+	retirements *retirements
 }
 
-// NewReplacer reads what this peer has agreed to in advance. Call Run to act on that.
+// NewReplacer reads what this peer has agreed to in advance. Call Run and Retire to act on that.
 func NewReplacer(ctx context.Context, ms *Members, cfg ReplacerConfig) (*Replacer, error) {
 	promises, err := openPromises(ctx, ms.cfg.Store)
 	if err == nil && cfg.Replaces != "" {
 		err = promises.add(ctx, promise{Old: cfg.Replaces, New: ms.self, Step: StepClaim})
 	}
-	return &Replacer{ms, cfg, promises}, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
+	retirements, loadErr := openRetirements(ctx, ms.cfg.Store)
+
+	r := &Replacer{ms, cfg, promises, retirements}
+	ask.Handle(ms.Mux(), drainedRequest, r.answerDrained)
+	ask.Handle(ms.Mux(), retireRequest, r.answerRetire)
+	return r, pinset.Wrap(pinset.KindUnavailable, cmp.Or(err, loadErr), "read the stored data about the members")
 }
 
 // ReplacerRoutes returns the endpoints of a Replacer with their handlers.
@@ -230,20 +239,29 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 	}
 	p.links = ops
 
-	switch step {
-	case StepConfirm:
+	keepGuests := func() (rivals []peer.ID) {
+		if p.guests, rivals = guestsOf(a, old, by); len(p.guests) > 0 {
+			say("those whom %s has let in stay, as full members: %s", p.Name, r.ms.namesOf(p.guests))
+		}
+		return rivals
+	}
+
+	switch {
+	case step == StepConfirm:
 		return p, nil
-	case StepDrain:
-		say("the old computer is online, so it hands over its copies, and can then leave")
+	case step == StepDrain && a.HasOpenSecret():
+		say("the old computer is online, so it hands over its copies, and can then leave. The shared secret stays open")
 		return p, nil
-	case StepRemove:
+	case step == StepDrain:
+		say("the old computer is online, so it hands over its copies. Then it is evicted, and can never return")
+		say("what is only in its trash goes with it, and so do the share links that it makes from now on")
+		keepGuests()
+		return p, nil
+	case step == StepRemove:
 		say("the old computer is removed. Its key can return with its role, and the shared secret stays open")
 	default:
 		say("the old computer can never return, but keeps the files that it has")
-		p.guests, p.rivals = guestsOf(a, old, by)
-		if len(p.guests) > 0 {
-			say("those whom %s has let in stay, as full members: %s", p.Name, r.ms.namesOf(p.guests))
-		}
+		p.rivals = keepGuests()
 		if len(p.rivals) > 0 {
 			say("these computers, which also ask for a member's place, are removed: %s", r.ms.namesOf(p.rivals))
 		}
@@ -357,6 +375,11 @@ func (r *Replacer) carryOut(ctx context.Context, p ReplacementPlan, by peer.ID) 
 		}
 	}
 
+	if p.Step == StepDrain {
+		if err := r.retirements.add(ctx, retirement{Old: p.Old, New: by}); err != nil {
+			return pinset.Wrap(pinset.KindUnavailable, err, "store your yes")
+		}
+	}
 	if p.Step != StepDrain && (p.Step != StepMove || !ms.isRunning(p.Old)) {
 		return nil
 	}

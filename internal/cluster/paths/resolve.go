@@ -83,6 +83,7 @@ func (r *resolver) resolve(ctx context.Context, at pinset.Address) pinset.Resolu
 	defer r.mu.Unlock()
 
 	at = at.V1()
+	at.IsURL = true // a stored address has all readings
 	w := &walk{resolver: r, root: at.Root}
 	target, reading, err := cluster.Follow(ctx, w, at)
 	found := pinset.Resolution{Folders: w.folders}

@@ -9,6 +9,7 @@ import (
 	"github.com/ipld/go-ipld-prime/codec/dagjson"
 	"github.com/ipld/go-ipld-prime/datamodel"
 	"github.com/ipld/go-ipld-prime/node/basicnode"
+	"github.com/multiformats/go-multicodec"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -51,8 +52,19 @@ type shape struct {
 // scanner is the state of one pass over a block.
 type scanner struct {
 	shape
-	path  []step
-	found func(rawLink) error
+	path   []step
+	found  func(rawLink) error
+	isJOSE bool
+}
+
+// CheckCodec returns an error of KindInvalid unless Links can read the blocks with a CID's codec.
+func CheckCodec(k cid.Cid) error {
+	switch k.Type() {
+	case cid.Raw, cid.DagProtobuf, cid.DagCBOR, plainCBOR, cid.DagJOSE, cid.DagJSON, plainJSON:
+		return nil
+	}
+	return pinset.Invalid("%s has the codec %s, whose links pinfold cannot read", k, multicodec.Code(k.Type())).
+		WithHint("it reads dag-pb, raw, dag-cbor, cbor, dag-jose, dag-json and json. Add a CAR file of the data as an ordinary file")
 }
 
 // scan calls found for each link in a block. It ends without an error if found returns errStopped.
@@ -63,7 +75,8 @@ func scan(k cid.Cid, data []byte, found func(rawLink) error) (shape, error) {
 	case cid.Raw:
 	case cid.DagProtobuf:
 		err = s.protobuf(data)
-	case cid.DagCBOR, plainCBOR:
+	case cid.DagCBOR, plainCBOR, cid.DagJOSE:
+		s.isJOSE = k.Type() == cid.DagJOSE
 		if data, err = s.cbor(data); err == nil && len(data) > 0 {
 			err = errMalformed
 		}
@@ -178,6 +191,16 @@ const (
 	linkTag = 42
 )
 
+// isSignedLink reports whether a value is the payload of a signature in dag-jose. That is a CID without
+// a tag. Kubo follows it, and calls it "link".
+func (s *scanner) isSignedLink(value []byte) bool {
+	if !s.isJOSE || len(s.path) != 1 || string(s.path[0].key) != "payload" {
+		return false
+	}
+	_, err := cid.Cast(value)
+	return err == nil
+}
+
 // cbor reads one value, and returns the data behind it.
 func (s *scanner) cbor(data []byte) (rest []byte, err error) {
 	it, rest, err := nextItem(data)
@@ -189,6 +212,9 @@ func (s *scanner) cbor(data []byte) (rest []byte, err error) {
 	switch {
 	case it.major == cborList || it.major == cborMap:
 		return s.cborEntries(it, rest)
+	case it.major == cborBytes && s.isSignedLink(it.bytes):
+		s.links++
+		return rest, s.found(rawLink{cid: it.bytes, path: []step{{key: []byte("link"), index: -1}}})
 	case it.major != cborBytes || !it.hasTag: // go-ipld-prime ignores the tags of other values
 		return rest, nil
 	case it.tag != linkTag || len(it.bytes) == 0 || it.bytes[0] != 0:

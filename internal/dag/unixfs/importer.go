@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	gopath "path"
 	"strings"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/ipfs/boxo/ipld/unixfs/importer/balanced"
 	"github.com/ipfs/boxo/ipld/unixfs/importer/helpers"
 	"github.com/ipfs/boxo/ipld/unixfs/importer/trickle"
-	uio "github.com/ipfs/boxo/ipld/unixfs/io"
 	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-cidutil"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -33,9 +31,7 @@ type Importer struct {
 	builder   cid.Builder
 	rawLeaves bool
 
-	// The fields below belong to the root that is being imported.
-	dag   ipld.DAGService
-	depth int // number of directories that are being imported, each inside the one before
+	dag ipld.DAGService // belongs to the root that is being imported
 }
 
 // NewImporter returns an Importer that reports each file and directory below a root, and
@@ -130,78 +126,6 @@ func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipl
 		return im.addFile(im.dag, path, f)
 	}
 	return nil, pinset.Invalid("%q is not a file, directory or symlink", path)
-}
-
-// addDir adds a directory and everything in it. If the options exclude empty directories,
-// the result for an empty one is nil.
-func (im *Importer) addDir(ctx context.Context, path string, f files.Directory) (ipld.Node, error) {
-	l := im.opts.Layout
-	dir, err := uio.NewDirectory(im.dag, uio.WithCidBuilder(im.builder), uio.WithSizeEstimationMode(sizeEstimation(l.ShardBy)),
-		uio.WithMaxLinks(l.DirectoryLinks), uio.WithMaxHAMTFanout(cmp.Or(l.Fanout, uio.DefaultShardWidth)), uio.WithStat(im.stat(f)))
-	if err != nil {
-		return nil, err
-	}
-
-	dir.SetHAMTShardingSize(l.ShardAbove)
-	im.depth++
-	defer func() { im.depth-- }()
-	entries := f.Entries()
-	names := map[string]bool{}
-	for entries.Next() {
-		if name := entries.Name(); name != "" && names[name] {
-			return nil, pinset.Invalid("two files have the name %q", gopath.Join(path, name))
-		}
-		names[entries.Name()] = true
-		if err := im.addEntry(ctx, dir, path, entries); err != nil {
-			return nil, err
-		}
-	}
-
-	if err := entries.Err(); err != nil {
-		return nil, fmt.Errorf("read directory %q: %w", path, err)
-	}
-	if len(names) == 0 && l.NoEmptyDirs && im.depth > 1 {
-		return nil, nil
-	}
-
-	nd, err := dir.GetNode()
-	if err != nil {
-		return nil, fmt.Errorf("build directory %q: %w", path, err)
-	}
-	return nd, im.dag.Add(ctx, nd)
-}
-
-// sizeEstimation converts pinset.Layout.ShardBy.
-func sizeEstimation(name string) uio.SizeEstimationMode {
-	switch name {
-	case "block":
-		return uio.SizeEstimationBlock
-	case "disabled":
-		return uio.SizeEstimationDisabled
-	}
-	return uio.SizeEstimationLinks
-}
-
-func (im *Importer) addEntry(ctx context.Context, dir uio.Directory, path string, entry files.DirIterator) error {
-	name := entry.Name()
-	child := gopath.Join(path, name)
-	nd, err := im.addNode(ctx, child, entry.Node())
-	if err != nil || nd == nil {
-		return err
-	}
-	if name == "" { // use the CID as the name, as Kubo does
-		name = nd.Cid().String()
-		child = gopath.Join(path, name)
-	}
-	if err := dir.AddChild(ctx, name, nd); err != nil {
-		return fmt.Errorf("add %q to its directory: %w", child, err)
-	}
-
-	e, err := added(child, nd)
-	if err != nil {
-		return err
-	}
-	return im.report(e)
 }
 
 // stat returns the file mode and modification time to store. Zero values are not stored.

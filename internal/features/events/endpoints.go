@@ -34,10 +34,10 @@ type service interface {
 // Routes returns the endpoints of this package with their handlers.
 func Routes(s service) []api.Route {
 	return []api.Route{
-		// Tokens of an owner get no events about pins, because these can belong to others.
+		// Tokens of an owner get no events about pins or problems, because these can name the items of others.
 		api.HandleStream(List, func(ctx context.Context, q Query) iter.Seq2[health.Event, error] {
 			_, only := api.CallerOf(ctx).Bound()
-			return api.Filter(s.Events(ctx, q), func(e *health.Event) bool { return !only || e.Count == 0 })
+			return api.Filter(s.Events(ctx, q), func(e *health.Event) bool { return !only || e.Count == 0 && e.Problem == "" })
 		}),
 		api.Answer(GetSamples, s.Samples),
 	}

@@ -164,6 +164,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	def, exists := defs[s.name]
 	other := s.source(s.name, def)
 	switch isSame := def.Peer == s.def.Peer && other.at.Path == s.at.Path; {
+	case def.Source == s.def.Source && other.mayContinue(): // also while the old computer drains
 	case other.isOthers() && def.Source != s.def.Source: // stopping it would not free the name
 		return taken.WithHint("choose another name with --name")
 	case other.isOthers() && other.abandoned() == "", other.waitsFor() != "":

@@ -105,7 +105,7 @@ func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
 	switch everything := !q.selects() && !f.Owned && f.Prefix == ""; {
 	case err != nil:
 		return Emptied{}, err
-	case everything && !q.All:
+	case !q.selects() && f.Owner == "" && !q.All: // an empty owner alone would mean nearly everything
 		return Emptied{}, pinset.Invalid("the request does not say which data to delete").WithHint("select items with the parameter cids, name, since, by or owner, or all of them with all=true")
 	case everything:
 		return h.EmptyTrash(ctx, nil, byOwner)

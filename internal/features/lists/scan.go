@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/boxo/verifcid"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,6 +57,8 @@ func hitOf(a pinset.Address) hit {
 		h.leaveOut(NoData, "names a CAR file, and not the data in it")
 	case !pinset.NamesData(a.Root):
 		h.leaveOut(NoData, "names no data that pinfold can keep")
+	case dagblock.CheckCodec(a.Root) != nil:
+		h.leaveOut(NoData, "has a codec whose links pinfold cannot read")
 	case verifcid.ValidateCid(verifcid.DefaultAllowlist, a.Root) != nil:
 		h.leaveOut(NoData, "has a kind of hash that IPFS does not accept")
 	case len(a.String()) > pinset.MaxAddress:

@@ -16,6 +16,8 @@ import (
 var (
 	ListShares = api.Endpoint[api.None, Shares]{Method: "GET", Path: "/shares", Scope: pinset.ScopeRead,
 		Doc: "List the share links, and say who can open them."}
+	ListShowing = api.Endpoint[RemovedData, Shares]{Method: "GET", Path: "/shares/{cid}", Scope: pinset.ScopeRead,
+		Doc: "List the share links that still show a removed version, or a file or folder that was removed from it."}
 	AddShare = api.Endpoint[api.Body[ShareRequest], Shares]{Method: "POST", Path: "/shares", Scope: pinset.ScopeAdmin,
 		Doc: "Share an item, or a file or folder in it. The answer lists this share, and then those that other members have made of the same content."}
 	RemoveShare = api.Endpoint[api.ByCID, api.None]{Method: "DELETE", Path: "/shares/{cid}", Scope: pinset.ScopeAdmin,
@@ -25,6 +27,12 @@ var (
 	CloseSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/close", Scope: pinset.ScopeAdmin,
 		Doc: "Close the port at which other computers reach the share links. Only through the unix socket."}
 )
+
+// RemovedData contains the parameters of ListShowing.
+type RemovedData struct {
+	CID  cid.Cid `path:"cid"`   // a version of an item
+	Path string  `query:"path"` // a file or folder in it, or none for the whole version
+}
 
 // ShareRequest says what to share.
 type ShareRequest struct {
@@ -56,7 +64,9 @@ func (list Shares) NamesOfLatest() (names []string) {
 type Share struct {
 	CID      cid.Cid   `json:"cid"`                // the shared file or folder; with latest, the key of the link
 	Root     cid.Cid   `json:"root"`               // the pin that contains it
-	Name     string    `json:"name"`               // name of the pin, followed by the path below it
+	Name     string    `json:"name"`               // present name of the item, followed by the path below it
+	Names    []string  `json:"names"`              // that name, and the same for other items with this data
+	MadeAs   string    `json:"made_as"`            // the name when the link was made
 	Path     string    `json:"path"`               // the link without a host; it works on the gateway of each member
 	URL      string    `json:"url,omitempty"`      // the link on this peer's gateway; empty if that is off
 	Expires  time.Time `json:"expires,omitzero"`   // absent if the link does not end
@@ -93,6 +103,7 @@ const (
 // service contains the methods of Gateway that the endpoints use.
 type service interface {
 	ListShares(ctx context.Context) (Shares, error)
+	ListShowing(ctx context.Context, q RemovedData) (Shares, error)
 	AddShare(ctx context.Context, q ShareRequest) (Shares, error)
 	RemoveShare(ctx context.Context, c cid.Cid) error
 	OpenSharePort(ctx context.Context) (Reach, error)
@@ -103,6 +114,7 @@ type service interface {
 func Routes(s service) []api.Route {
 	return []api.Route{
 		api.Answer(ListShares, s.ListShares),
+		api.Handle(ListShowing, s.ListShowing),
 		api.Handle(AddShare, func(ctx context.Context, in api.Body[ShareRequest]) (Shares, error) { return s.AddShare(ctx, in.Value) }),
 		api.Act(RemoveShare, func(ctx context.Context, in api.ByCID) error { return s.RemoveShare(ctx, in.CID) }),
 		api.Answer(OpenSharePort, onlyLocal(s.OpenSharePort)),

@@ -91,6 +91,11 @@ func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error
 			share.Root = root
 			share.Older = g.showsOlder(ctx, s, time.Until(deadline))
 		}
+		if share.Names, err = g.namesOf(ctx, s); err != nil {
+			return Shares{}, err
+		}
+		share.Name = share.Names[0]
+		share.MadeAs = s.Name
 		share.Maker = s.maker
 		share.MakerName = g.cfg.Members.LastNameOf(s.maker)
 		out.Shares = append(out.Shares, share)

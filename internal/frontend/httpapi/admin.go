@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -117,12 +118,8 @@ func checkToken(t api.Token) error {
 	switch {
 	case len(t.Scopes) == 0:
 		return pinset.Invalid("the request contains no scope").WithHint("for example: {\"note\": \"cron\", \"scopes\": [\"read\", \"pin\"]}")
-	case t.Quota > 0 && !slices.Equal(t.Scopes, []string{string(pinset.ScopePSA)}): // the other APIs would ignore it
-		return pinset.Invalid("quota: only a token with the scope psa, and no other, can have one").WithHint("%s", pinset.DoTokenAdd.With("--psa", "NAME", "--quota", "10GB"))
 	case slices.Contains(t.Scopes, string(pinset.ScopePSA)) && t.Owner == "":
 		return pinset.Invalid("owner: a token with the scope psa needs one").WithHint("%s", pinset.DoTokenAdd.With("--psa", "NAME"))
-	case t.NamePrefix != "" && slices.Equal(t.Scopes, []string{string(pinset.ScopeDAV)}):
-		return pinset.Invalid("prefix: it limits only changes, so the token would still read all items").WithHint("%s", pinset.DoTokenAdd.With("--dav", "NAME", "--owner", "OWNER"))
 	case !t.Expires.IsZero() && !t.Expires.After(time.Now()):
 		return pinset.Invalid("expires %s: want a time in the future", t.Expires.Format(time.RFC3339))
 	}
@@ -133,5 +130,5 @@ func checkToken(t api.Token) error {
 		}
 	}
 
-	return pinset.ValidateUserOwner(t.Owner)
+	return cmp.Or(t.CheckLimits(), pinset.ValidateUserOwner(t.Owner))
 }

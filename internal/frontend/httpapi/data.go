@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"iter"
+	"maps"
 	"net/http"
 	gopath "path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -119,6 +120,11 @@ func (s *Server) add(c *call) error {
 	template.Name = opts.Name
 	template.Owner = c.requestOwner()
 	opts.NamePrefix = c.grant.NamePrefix
+	opts.Named = slices.Collect(maps.Keys(c.params.Values))
+	if c.isForeign { // its clients send empty values for all options, and expect that these two are replaced
+		opts.Named = []string{"meta-*", "origins"}
+	}
+
 	check := template
 	check.CID = cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn") // Validate needs a CID, so use any valid one until the real CID is known
 	if err := cmp.Or(c.grant.CheckName(template.Name), check.Validate()); err != nil {
@@ -134,7 +140,7 @@ func (s *Server) add(c *call) error {
 		return pinset.Wrap(pinset.KindInternal, err, "begin the response before the whole request was read")
 	}
 
-	dir = httpserver.NewUpload(dir, &opts)
+	dir = httpserver.NewUpload(c.r, dir, &opts)
 	add := c.daemon.Add
 	if c.params.Get("format") == "car" {
 		add = c.daemon.AddCARs
@@ -178,20 +184,6 @@ func (s *Server) addToFolder(c *call) error {
 	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller().ForItem(at.Owner), at, dir))
 }
 
-// existingReading returns the first reading of an address whose names exist, or else the address.
-func (c *call) existingReading(at pinset.Address) pinset.Address {
-	if !strings.ContainsAny(at.Path, "%?#") {
-		return at
-	}
-	for _, a := range at.Readings() {
-		_, err := c.daemon.Stat(c.ctx(), "/ipfs/"+a.String())
-		if pinset.KindOf(err) != pinset.KindNotFound || errors.Is(err, pinset.ErrMissing) {
-			return a
-		}
-	}
-	return at
-}
-
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.
 func (s *Server) data(c *call) error {
 	format := c.params.oneOf("format", "raw", "tar", "car", "list", "links", "stat")
@@ -218,7 +210,10 @@ func (s *Server) data(c *call) error {
 		c.r = c.r.WithContext(browse.Mark(c.ctx(), browse.Files))
 	}
 	if !entry.Defined() {
-		at = c.existingReading(at)
+		at = at.Existing(func(path string) error {
+			_, err := c.daemon.Stat(c.ctx(), path)
+			return err
+		})
 	}
 
 	path := "/ipfs/" + at.String()
@@ -298,7 +293,7 @@ func (c *call) beginData(kind string, size int64) (trailers bool) {
 	if size >= 0 {
 		h.Set("X-Content-Length", strconv.FormatInt(size, 10))
 	}
-	if trailers = strings.EqualFold(c.r.Header.Get("TE"), "trailers"); trailers {
+	if trailers = httpserver.AsksForTrailers(c.r); trailers {
 		h.Set("Trailer", api.TrailerError+", "+api.TrailerProblem)
 	} else if size >= 0 {
 		h.Set("Content-Length", strconv.FormatInt(size, 10))
@@ -317,7 +312,7 @@ func (c *call) endData(trailers bool, err error) error {
 		c.setTrailer(err)
 	case err != nil:
 		c.s.cfg.Log.Debug("download interrupted", "path", c.r.URL.Path, "err", err)
-		panic(http.ErrAbortHandler)
+		httpserver.BreakOff(c.w, c.r, nil)
 	}
 	return nil
 }

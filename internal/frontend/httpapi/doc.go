@@ -9,7 +9,7 @@
 //     Then the server checks the token and its scope.
 //   - Unknown, repeated or invalid parameters are errors, and change nothing.
 //   - Lists and files are streamed, so memory use does not depend on their size. An error in
-//     the middle of a stream is reported in the trailer X-Stream-Error.
+//     the middle of a stream breaks the connection, unless the client reads the trailer X-Stream-Error.
 //
 // Each feature declares its own endpoints (see api.Endpoint), and this package serves them.
 // Package client is the client, and package api defines the JSON objects of both.

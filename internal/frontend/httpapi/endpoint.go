@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -73,12 +75,20 @@ func (c *call) read(p api.Parameter, field reflect.Value) {
 	}
 }
 
+var selectors = []string{"name", "cids", "keys", "since", "by", "subject"}
+
 func (c *call) readQuery(p api.Parameter, field reflect.Value) {
 	q := c.params
 	name := p.Name
 	tag := p.Field.Tag
 	if q.Get(name) == "" && tag.Get("default") != "" {
 		q = params{url.Values{name: {tag.Get("default")}}}
+	}
+
+	// Without its selector, a change would apply to more than it names.
+	isEmpty := q.Has(name) && q.Get(name) == ""
+	if isEmpty && slices.Contains(selectors, name) && c.r.Method != http.MethodGet {
+		q.bad(name, "a value that is not empty")
 	}
 
 	isMissing := q.Get(name) == "" && tag.Get("required") != ""

@@ -12,6 +12,10 @@ func (f *fake) ListShares(context.Context) (gateway.Shares, error) {
 	return gateway.Shares{Shares: []gateway.Share{}}, f.err
 }
 
+func (f *fake) ListShowing(ctx context.Context, _ gateway.RemovedData) (gateway.Shares, error) {
+	return f.ListShares(ctx)
+}
+
 func (f *fake) AddShare(ctx context.Context, _ gateway.ShareRequest) (gateway.Shares, error) {
 	f.changed()
 	return f.ListShares(ctx)

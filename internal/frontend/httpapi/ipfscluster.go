@@ -16,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -74,8 +75,18 @@ func (r route) needsPrefix(name string) bool {
 // isOwnClient reports whether a request comes from pinfold's client or page, or through the socket.
 func (c *call) isOwnClient() bool {
 	web := c.s.deps.Web
-	return c.guard.Socket || c.r.UserAgent() == "pinfold" || web != nil && web.Session(c.r) != ""
+	return c.guard.Socket || httpserver.IsPinfold(c.r) || web != nil && web.Session(c.r) != ""
 }
+
+// isClusterCtlAdd reports whether an upload comes straight from ipfs-cluster's own client. That reads
+// trailers, and would print a line with an error as an added file. It always sends shard-size.
+func (c *call) isClusterCtlAdd() bool {
+	isGo := strings.HasPrefix(c.r.UserAgent(), "Go-http-client")
+	return isGo && c.params.Has("shard-size") && !httpserver.IsForwarded(c.r)
+}
+
+// errNotInPinset has the words of ipfs-cluster. Scripts search its output for the CID.
+var errNotInPinset = pinset.NotFound("pin is not part of the pinset")
 
 // readParams sets c.isForeign and c.params.
 func (c *call) readParams() error {

@@ -56,12 +56,7 @@ func (s *Server) healthOf(c *call) error {
 		return c.done(nil)
 	}
 
-	if !c.known {
-		h.Entries = slices.Clone(h.Entries)
-		for i, e := range h.Entries {
-			h.Entries[i] = health.Finding{Code: e.Code, Severity: e.Severity, State: e.State}
-		}
-	}
+	h.Entries = c.visibleFindings(h.Entries)
 	return c.json(h, nil)
 }
 
@@ -173,12 +168,28 @@ func (s *Server) graph(c *call) error {
 
 func (s *Server) bandwidth(c *call) error { return c.json(c.daemon.Bandwidth(), nil) }
 
+// visibleFindings leaves out the texts, which can name items, unless the client may see all of these.
+func (c *call) visibleFindings(all []health.Finding) []health.Finding {
+	_, isBound := c.caller().Bound()
+	all = slices.Clone(all)
+	for i, f := range all {
+		switch {
+		case !c.known:
+			all[i] = health.Finding{Code: f.Code, Severity: f.Severity, State: f.State}
+		case isBound:
+			all[i] = f.WithoutNames()
+			all[i].Subject = ""
+		}
+	}
+	return all
+}
+
 // alerts leaves out mere notes, because scripts for ipfs-cluster take every entry for a fault.
 func (s *Server) alerts(c *call) error {
 	self := c.daemon.Self(c.ctx())
 	h, err := c.daemon.Health(c.ctx())
 	var out []api.Alert
-	for _, e := range h.Entries {
+	for _, e := range c.visibleFindings(h.Entries) {
 		if !e.IsAlarm() {
 			continue
 		}

@@ -179,7 +179,7 @@ type object = map[string]any
 // TestOpenAPI compares docs/openapi.json with the document that the routes, the types and
 // their comments result in. With -update, it writes the file.
 func TestOpenAPI(t *testing.T) {
-	g := &schemas{t: t, comments: readComments(t, "../../../pinset", "../../../api", "../../health", "../../inode", "../../../identity", "../../cluster", "../../cluster/*", "../../cluster/status/judge", "../../cluster/status/overview", "../../features/*"), out: object{}}
+	g := &schemas{t: t, comments: readComments(t, "../../../pinset", "../../../api", "../../health", "../../inode", "../../../identity", "../../cluster", "../../cluster/*", "../../cluster/status/judge", "../../cluster/status/overview", "../../features/*", "../gateway"), out: object{}}
 	options := pinOptionDocs(g)
 	paths := map[string]object{}
 	for _, r := range (&Server{}).routes() {

@@ -147,6 +147,9 @@ func (ch change) resolve(c *call) (id cid.Cid, address string, err error) {
 		return at.Root, "", err
 	case ch.lookup && !ch.adopt && !ch.from.Defined():
 		id, err = c.daemon.ResolveKept(c.ctx(), at)
+		if id == at.ForAlias().Alias() {
+			at = at.ForAlias()
+		}
 	default:
 		id, err = c.resolveAtOrigins(at)
 	}
@@ -162,7 +165,7 @@ func (c *call) resolveAtOrigins(at pinset.Address) (cid.Cid, error) {
 		}
 		c.daemon.DialOrigins(c.ctx(), p.Origins)
 	}
-	return c.daemon.Resolve(c.ctx(), "/ipfs/"+at.String())
+	return c.daemon.Resolve(c.ctx(), at.InRequest())
 }
 
 // target says which pin of a CID a request writes.
@@ -242,6 +245,9 @@ func (c *call) withOptions(p pinset.Pin) (pinset.Pin, error) {
 			return p, pinset.Invalid("query parameter origins: %q: want a multiaddress that ends in /p2p/ and a peer ID", p.Origins[i])
 		}
 		p.Origins = httpserver.PublicAddrs(p.Origins)
+	}
+	if len(p.Origins) > pinset.MaxOrigins { // they are only hints
+		p.Origins = httpserver.BestAddrs(p.Origins, pinset.MaxOrigins)
 	}
 	if text := q.Get("expire-in"); text != "" {
 		d, err := pinset.ParseDuration(text)
@@ -382,16 +388,7 @@ func (c *call) resolve() (cid.Cid, error) {
 	if err != nil || at.Path == "" {
 		return at.Root, err
 	}
-	path := "/ipfs/" + at.String()
-	k, err := c.daemon.Resolve(c.ctx(), path)
-
-	// Resolve takes a missing name such as "#12.png" for a fragment. Its removal must not hit the folder.
-	if i := strings.IndexAny(path, "?#"); err == nil && i > 0 && path[i-1] == '/' {
-		if folder, err := c.daemon.Resolve(c.ctx(), path[:i]); err != nil || folder == k {
-			return cid.Undef, cmp.Or[error](err, pinset.NotFound("path %s: %q does not exist", path, path[i:]))
-		}
-	}
-	return k, err
+	return c.daemon.Resolve(c.ctx(), at.InRequest())
 }
 
 func (s *Server) allocations(c *call) error {

@@ -30,6 +30,8 @@ func (c *call) fail(err error) {
 	case errors.As(err, &tooLarge):
 		status = http.StatusRequestEntityTooLarge
 		err = pinset.Invalid("the body is larger than %d bytes", tooLarge.Limit)
+	case c.isForeign && errors.Is(err, pinset.ErrNotPinned):
+		err = errNotInPinset
 	}
 
 	p := api.NewProblem(c.explainShutdown(err), status)
@@ -125,12 +127,18 @@ func (c *call) stream(contentType string) stream {
 	}), c}
 }
 
-// end completes the response. An error goes into the trailer if lines were already sent.
-// If not, the caller can still respond with an HTTP error status.
+// end completes the response. If no line was sent yet, the caller can still respond to an error with
+// an HTTP status. For later errors, see httpserver.ReadsTrailers.
 func (st stream) end(err error) {
+	c := st.c
 	st.End(err == nil)
-	if st.c.code != 0 {
-		st.c.setTrailer(err)
+	switch {
+	case c.code == 0:
+	case err == nil || httpserver.ReadsTrailers(c.r) || c.isClusterCtlAdd():
+		c.setTrailer(err)
+	default:
+		line := appendJSON(nil, api.NewProblem(c.explainShutdown(err), 0))
+		httpserver.BreakOff(c.w, c.r, append(line, '\n'))
 	}
 }
 

@@ -164,7 +164,7 @@ func (s *Service) pin(ctx context.Context, r, old request, records []pinset.Op) 
 		}
 		p.Mode = pinset.Recursive
 		p.ExpireAt = time.Time{}
-		p.Origins = bestAddresses(slices.Concat(httpserver.PublicAddrs(r.Origins), p.Origins), pinset.MaxOrigins)
+		p.Origins = httpserver.BestAddrs(slices.Concat(httpserver.PublicAddrs(r.Origins), p.Origins), pinset.MaxOrigins)
 		return p, nil
 	})
 	return err

@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -52,9 +53,6 @@ func parseRequest(body io.Reader) (r request, err error) {
 		return r, pinset.Invalid("body: want one JSON object, and nothing after it")
 	case p.CID == "":
 		return r, pinset.Invalid("cid: missing")
-	case len(p.Origins) > maxAddresses:
-		return r, pinset.Invalid("origins: %d addresses, but the limit is %d", len(p.Origins), maxAddresses).
-			WithHint("Kubo sends all its addresses; shorten the list with its setting Addresses.NoAnnounce")
 	case len(p.Meta) > maxMeta:
 		return r, pinset.Invalid("meta: %d entries, but the limit is %d", len(p.Meta), maxMeta)
 	}
@@ -66,10 +64,13 @@ func parseRequest(body io.Reader) (r request, err error) {
 		return r, pinset.Invalid("cid %q: this is an IPNS name, and only data can be pinned", p.CID)
 	}
 
-	for _, o := range p.Origins {
-		if _, err := peer.AddrInfoFromString(o); err != nil || len(o) > maxOrigin {
-			return r, pinset.Invalid("origins: %.100q is not a multiaddress of up to %d bytes that ends in /p2p/ and a peer ID", o, maxOrigin)
-		}
+	// Origins are only hints, and a newer Kubo can have transports that pinfold does not know.
+	origins := slices.DeleteFunc(slices.Clone(p.Origins), func(o string) bool {
+		_, err := peer.AddrInfoFromString(o)
+		return err != nil || len(o) > maxOrigin
+	})
+	if len(origins) == 0 && len(p.Origins) > 0 {
+		return r, pinset.Invalid("origins: %.100q is not a multiaddress of up to %d bytes that ends in /p2p/ and a peer ID", p.Origins[0], maxOrigin)
 	}
 
 	r.CID = p.CID
@@ -77,7 +78,7 @@ func parseRequest(body io.Reader) (r request, err error) {
 		r.CID = r.cid.String()
 	}
 	r.Name = p.Name
-	r.Origins = bestAddresses(p.Origins, maxAddresses)
+	r.Origins = httpserver.BestAddrs(origins, maxAddresses)
 	r.Meta = p.Meta
 	return r, checkName(p.Name)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-const maxBody = 64 << 10 // in bytes
+const maxBody = 1 << 20 // in bytes
 
 // Serve answers a request for a path below Path, and returns the HTTP status of the response.
 func (s *Service) Serve(w http.ResponseWriter, r *http.Request) int {

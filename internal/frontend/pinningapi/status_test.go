@@ -10,6 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -51,10 +52,10 @@ func TestFewAddressesIncludeEachWayToTheNode(t *testing.T) {
 		all = append(all, fmt.Sprint("/ip4/8.8.8.8/tcp/", port+1))
 	}
 	all = append(all, private)
-	if got, want := bestAddresses(all, 4), []string{"/ip4/8.8.8.8/tcp/1", private, loopback, "/ip4/8.8.8.8/tcp/2"}; !slices.Equal(got, want) {
+	if got, want := httpserver.BestAddrs(all, 4), []string{"/ip4/8.8.8.8/tcp/1", private, loopback, "/ip4/8.8.8.8/tcp/2"}; !slices.Equal(got, want) {
 		t.Errorf("the best four: %q, want %q", got, want)
 	}
-	if got := bestAddresses(all, 20); len(got) != 8 {
+	if got := httpserver.BestAddrs(all, 20); len(got) != 8 {
 		t.Errorf("%q, want each valid address once", got)
 	}
 }

@@ -68,7 +68,7 @@ func (s *Server) addFromIPFS(r *http.Request) (*notice, error) {
 		options.Set("name", name)
 	}
 
-	p, err := s.API.PinWith(r.Context(), at.String(), options)
+	p, err := s.API.PinWith(r.Context(), at.InRequest(), options)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -158,7 +159,8 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), parent(file), "offset", r.PostForm.Get("offset")))
-	return &notice{Text: fmt.Sprintf("Removed %.200s. The version before still has it.", path.Base(file)),
+	shared := s.stillShared(r, gateway.RemovedData{CID: ref.CID, Path: file})
+	return &notice{Text: fmt.Sprintf("Removed %.200s. The version before still has it%s.", path.Base(file), shared),
 		Undo: "/web/items/" + refText(made.Before, made.BeforeOwner) + "/restore-version", With: map[string]string{"form": "older", "over": made.CID}}, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -337,6 +338,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	}
 
 	hasLists := len(names) > 0
+	var gone []gateway.RemovedData
 	for i, p := range all {
 		removal := pinset.Removal{CID: p.CID, Owner: p.Owner, AllVersions: isWhole[p.ItemKey()]}
 		if i == 0 {
@@ -347,6 +349,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 			return nil, fmt.Errorf("remove %s: %w", nameOf(&p), err)
 		}
 		removed = append(removed, removedRef(&p))
+		gone = append(gone, gateway.RemovedData{CID: p.CID})
 	}
 
 	pins = slices.CompactFunc(pins, func(a, b pinset.Pin) bool { return refOf(&a) == refOf(&b) }) // an item can be in several lists
@@ -357,6 +360,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	if len(names) == 1 {
 		text = "Removed " + names[0]
 	}
+	text += s.stillShared(r, gone...)
 	if hasLists || slices.ContainsFunc(all, func(p pinset.Pin) bool { return p.IsNewRescue(time.Now()) }) {
 		text += ". " + pinset.UndoNote
 	}

@@ -1,8 +1,10 @@
 package web
 
 import (
+	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -132,4 +134,21 @@ func (s *Server) stillReadable(r *http.Request) string {
 		names[i] = isolate(name)
 	}
 	return ". They can still read new versions of " + strings.Join(names, ", ") + ", until you end those share links"
+}
+
+// stillShared returns a further sentence about the links that still show removed data, or "".
+func (s *Server) stillShared(r *http.Request, removed ...gateway.RemovedData) string {
+	var names []string
+	for _, data := range removed {
+		list, _ := client.Call(r.Context(), s.API, gateway.ListShowing, data) // the removal has succeeded anyway
+		for _, share := range list.Shares {
+			names = append(names, "“"+share.Name+"”")
+		}
+	}
+
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return fmt.Sprintf(". It can still be seen through the share link to %.300s", strings.Join(slices.Compact(names), ", "))
 }

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -129,6 +129,7 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	return &notice{Text: fmt.Sprintf("Removed one version of %s", nameOf(&removed.Pin)), Undo: "/web/items/restore",
+	text := "Removed one version of " + nameOf(&removed.Pin) + s.stillShared(r, gateway.RemovedData{CID: id})
+	return &notice{Text: text, Undo: "/web/items/restore",
 		With: map[string]string{"form": "restore", "cid": removedRef(&pinset.Pin{CID: id, Owner: owner})}}, nil
 }

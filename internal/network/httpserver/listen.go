@@ -31,7 +31,7 @@ const (
 	HeaderTimeout = 10 * time.Second // maximum time for receiving the header of a request
 	IdleTimeout   = 3 * time.Minute  // maximum time between two requests on a connection
 	StallTime     = 2 * time.Minute  // maximum time without progress while a client sends a request or receives a response
-	MaxHeader     = 64 << 10         // maximum size of a request's header in bytes; large, because clients of Kubo put many arguments into the URL
+	MaxHeader     = 1 << 20          // maximum size of a request's header in bytes; as in Kubo, whose clients put many arguments into the URL
 
 	shutdownTime   = 5 * time.Second
 	maxConnections = 1024 // of each listener that other machines reach

@@ -109,18 +109,5 @@ func (g Rules) BehindProxy(next http.Handler) http.Handler {
 		}
 
 		next.ServeHTTP(w, r)
-		abortIfFailed(w, r)
 	})
-}
-
-// abortIfFailed breaks off a response that reports an error in its trailer. nginx drops
-// trailers, so the client would take a part of a file or list for the whole.
-func abortIfFailed(w http.ResponseWriter, r *http.Request) {
-	const name = "X-Stream-Error"
-	h := w.Header()
-	declared := strings.Contains(strings.Join(h["Trailer"], ","), name)
-	if (declared && h.Get(name) != "" || h.Get(http.TrailerPrefix+name) != "") && !strings.EqualFold(r.Header.Get("TE"), "trailers") {
-		_ = http.NewResponseController(w).Flush() // the connection ends anyway
-		panic(http.ErrAbortHandler)
-	}
 }

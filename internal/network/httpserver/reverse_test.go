@@ -2,7 +2,6 @@ package httpserver
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -60,24 +59,20 @@ func TestRequestsBehindAProxy(t *testing.T) {
 	}
 }
 
-func TestFailedStreamIsBrokenOffBehindAProxy(t *testing.T) {
-	server := httptest.NewServer(Rules{}.BehindProxy(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Trailer", "X-Stream-Error")
-		fmt.Fprint(w, "half")
-		w.Header().Set("X-Stream-Error", r.URL.RawQuery)
-	})))
-	defer server.Close()
-
-	for _, failure := range []string{"", "lost"} {
-		r, _ := http.NewRequest("GET", server.URL+"?"+failure, nil)
-		r.Header.Set("X-Forwarded-For", "192.0.2.1")
-		resp, err := server.Client().Do(r)
-		if err != nil {
-			t.Fatal(err)
+func TestOnlyKnownClientsGetTrailers(t *testing.T) {
+	for _, tc := range []struct {
+		header http.Header
+		want   bool
+	}{
+		{http.Header{"User-Agent": {"go-ipfs-cmds/http"}}, true},
+		{http.Header{"User-Agent": {"pinfold"}}, true},
+		{http.Header{"User-Agent": {"curl/8"}, "Te": {"gzip, Trailers"}}, true},
+		{http.Header{"User-Agent": {"curl/8"}}, false},
+		{http.Header{"User-Agent": {"Go-http-client/1.1"}}, false},
+		{http.Header{"User-Agent": {"pinfold"}, "X-Forwarded-For": {"192.0.2.1"}}, false},
+	} {
+		if got := ReadsTrailers(&http.Request{Header: tc.header}); got != tc.want {
+			t.Errorf("ReadsTrailers(%v) = %t, want %t", tc.header, got, tc.want)
 		}
-		if _, err = io.ReadAll(resp.Body); (err != nil) != (failure != "") {
-			t.Errorf("with the error %q in the trailer, the client gets the error %v", failure, err)
-		}
-		_ = resp.Body.Close()
 	}
 }

@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 
 	"github.com/ipfs/boxo/files"
@@ -12,7 +13,9 @@ import (
 // NewUpload prepares the result of Form for adding. It reads the name of the first entry
 // to set opts.UnnamedDir, because Kubo's Go client sends a directory without a name. The
 // entries of the returned directory can be read only once.
-func NewUpload(dir files.Directory, opts *pinset.AddOptions) Upload {
+func NewUpload(r *http.Request, dir files.Directory, opts *pinset.AddOptions) Upload {
+	opts.AnyOrder = !IsPinfold(r)
+
 	entries := &uploadEntries{DirIterator: dir.Entries(), peeked: true}
 	entries.more = entries.DirIterator.Next()
 	opts.UnnamedDir = entries.atUnnamedDir()

@@ -1,6 +1,7 @@
 package httpserver_test
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -37,7 +38,7 @@ func TestUploadRecognisesADirectoryWithoutAName(t *testing.T) {
 
 		var opts pinset.AddOptions
 		var roots []string
-		upload := httpserver.NewUpload(form, &opts)
+		upload := httpserver.NewUpload(new(http.Request), form, &opts)
 		entries := upload.Entries()
 		for entries.Next() {
 			if upload.IsUnnamed(len(roots)) != (entries.Name() == "") {

@@ -145,7 +145,15 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	for i := range found {
 		found[i].Detail = found[i].Kind.Detail // the example can have the name that another owner has given it
 	}
-	return sv.finishOverview(t, count, slices.Concat(found, sv.checks(), sv.probe(ctx))), nil
+	for _, f := range slices.Concat(sv.checks(), sv.probe(ctx)) {
+		found = append(found, f.WithoutNames())
+	}
+
+	o := sv.finishOverview(t, count, found)
+	for i := range o.Findings {
+		o.Findings[i].Subject = ""
+	}
+	return o, nil
 }
 
 // finishOverview adds the proofs, the states of the problems, and the verdict.

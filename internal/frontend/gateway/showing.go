@@ -1,0 +1,82 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// namesOf returns at least one name for a link: those that its items have now, each followed by the
+// shared path. The name under which it was made comes first, if an item still has it.
+func (g *Gateway) namesOf(ctx context.Context, s madeShare) (names []string, err error) {
+	for _, item := range s.Items[:min(len(s.Items), maxSharedItems)] {
+		versions, err := g.versionsOf(ctx, []sharedItem{item})
+		if err != nil {
+			return nil, err
+		}
+		if len(versions) == 0 || versions[len(versions)-1].Name == "" {
+			continue
+		}
+
+		name := strings.TrimSuffix(versions[len(versions)-1].Name+"/"+s.Path, "/")
+		if name == s.Name {
+			names = slices.Insert(names, 0, name)
+		} else {
+			names = append(names, name)
+		}
+	}
+
+	if len(names) == 0 {
+		return []string{s.Name}, nil
+	}
+	return names, nil
+}
+
+// ListShowing returns the links that still work, and show data that was just removed. It includes
+// those for which it cannot find that out quickly.
+func (g *Gateway) ListShowing(ctx context.Context, q RemovedData) (Shares, error) {
+	shares, err := g.readShares(ctx, records.Prefix())
+	if err != nil {
+		return Shares{}, err
+	}
+	items, err := g.itemsOf(ctx, q.CID)
+	if err != nil {
+		return Shares{}, err
+	}
+
+	limited, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	return g.listed(ctx, slices.DeleteFunc(shares, func(s madeShare) bool { return !g.shows(limited, s, q, items) }))
+}
+
+// shows reports whether a link may show removed data. items are those of which q.CID is still a version.
+func (g *Gateway) shows(ctx context.Context, s madeShare, q RemovedData, items []sharedItem) bool {
+	removed := pinset.V1(q.CID)
+	isOfItem := slices.ContainsFunc(s.Items, func(item sharedItem) bool { return slices.Contains(items, item) })
+	isOfVersion := s.Root == removed.String() || s.cid == removed
+	if !isOfItem && !isOfVersion || !Overlap(s.Path, q.Path) {
+		return false
+	}
+
+	root, err := g.keptIn(ctx, s, listTimeout)
+	switch {
+	case !root.Defined():
+		return err != nil
+	case q.Path == "":
+		return root == removed || isOfVersion && !s.Latest
+	}
+	_, err = unixfs.Stat(ctx, g.versions.dag, root.String()+"/"+q.Path)
+	return !errors.Is(err, pinset.ErrNoSuchPath)
+}
+
+// Overlap reports whether two paths are the same, or one is inside the other. "" contains all paths.
+func Overlap(a, b string) bool {
+	if a == "" || b == "" {
+		return true
+	}
+	return strings.HasPrefix(a+"/", b+"/") || strings.HasPrefix(b+"/", a+"/")
+}
