@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,11 +41,15 @@ func (c *call) add() error {
 			return c.forward()
 		}
 
+		// pinfold's importer outlasts Kubo's garbage collections; see ipfsclient.WithImportSettings.
+		if own := opts; c.fitsImporter() && c.importerOptions(&own) == nil {
+			opts = own
+		}
 		opts.Kubo = c.query()
 		for _, name := range []string{"pin-name", "silent", "cid-base", "upgrade-cidv0-in-output", "timeout"} {
 			delete(opts.Kubo, name)
 		}
-	} else if err := c.embeddedAddOptions(&opts); err != nil {
+	} else if err := c.importerOptions(&opts); err != nil {
 		return err
 	}
 	if pins {
@@ -55,7 +60,24 @@ func (c *call) add() error {
 	return c.addFiles(opts)
 }
 
-func (c *call) embeddedAddOptions(o *pinset.AddOptions) error {
+// importerKnows has the options of add that pinfold treats as Kubo does, and those that only the client reads.
+var importerKnows = strings.Fields(`
+	chunker cid-base cid-version empty-dirs encoding hash inline inline-limit max-directory-links max-file-links max-hamt-fanout
+	offline only-hash pin pin-name pinfold-split pinfold-wait preserve-mode preserve-mtime progress raw-leaves silent timeout trickle
+	upgrade-cidv0-in-output wrap-with-directory
+	api api-auth dereference-args dereference-symlinks hidden ignore ignore-rules-path quiet quieter recursive stdin-name stream-channels`)
+
+// fitsImporter reports whether an add uses nothing that only Kubo can do, such as --nocopy.
+func (c *call) fitsImporter() bool {
+	for name, value := range c.options {
+		if !slices.Contains(importerKnows, name) && !strings.EqualFold(value, "false") {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *call) importerOptions(o *pinset.AddOptions) error {
 	if c.flag("nocopy", false) {
 		return errorf("add --nocopy: not available with pinfold's embedded IPFS node")
 	}

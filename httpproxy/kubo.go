@@ -65,7 +65,7 @@ func (c *call) sendBody(query url.Values, body io.Reader, contentType string, pi
 	if contentType != "" {
 		h.Set("Content-Type", contentType)
 	}
-	return c.s.deps.Kubo.Forward(c.ctx, c.cmd.name, query.Encode(), h, body, pinned, nil)
+	return c.s.deps.Kubo.Forward(c.ctx, c.cmd.name, query.Encode(), h, body, pinned)
 }
 
 func (c *call) relay(r *http.Response) error {
@@ -100,7 +100,7 @@ func (c *call) relay(r *http.Response) error {
 }
 
 func (c *call) askKubo(command string, query url.Values, v any) error {
-	r, err := c.s.deps.Kubo.Forward(c.ctx, command, query.Encode(), nil, nil, false, nil)
+	r, err := c.s.deps.Kubo.Forward(c.ctx, command, query.Encode(), nil, nil, false)
 	if err != nil {
 		return err
 	}

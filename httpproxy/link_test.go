@@ -98,7 +98,7 @@ func (n *northCluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Su
 	}
 }
 
-func (n *northCluster) Forward(_ context.Context, command, _ string, _ http.Header, body io.Reader, _ bool, _ *pinset.PendingUploads) (*http.Response, error) {
+func (n *northCluster) Forward(_ context.Context, command, _ string, _ http.Header, body io.Reader, _ bool) (*http.Response, error) {
 	if body != nil {
 		_, _ = io.Copy(io.Discard, body)
 	}

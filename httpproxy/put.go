@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"net/http"
 	"slices"
 	"time"
 
@@ -273,57 +272,13 @@ func (c *call) dagImport() error {
 		return err
 	}
 	im := &carImport{call: c, pins: pins}
-	if c.s.deps.Kubo != nil {
-		uploads := new(pinset.PendingUploads)
-		lines, err := im.run(dir, func(file io.Reader) error { return im.sendToKubo(uploads, file) })
-		uploads.Done(im.pinnedBytes)
-		return c.writeAfterBody(lines, err)
-	}
-
-	var lines []byte
-	err = c.s.deps.Embedded.Import(c.ctx, func(dag ipld.DAGService) error {
-		lines, err = im.run(dir, func(file io.Reader) error {
-			return ipfsclient.DecodeCAR(file, func(b blocks.Block) error {
-				if err := checkSize(len(b.RawData())); err != nil {
-					return fmt.Errorf("import failed at block %q: %w", b.Cid(), err)
-				}
-				if pins {
-					im.inventory.Add(b)
-				}
-				im.stats.BlockCount++
-				im.stats.BlockBytesCount += uint64(len(b.RawData()))
-				return dag.Add(c.ctx, &ipldlegacy.LegacyNode{Block: b})
-			})
-		})
-		return err
-	})
+	lines, err := im.run(dir)
+	im.uploads.Done(im.pinnedBytes)
 	return c.writeAfterBody(lines, c.explainBigBlock(err))
 }
 
 // importStats counts the blocks in CAR files, for dag/import --stats.
 type importStats struct{ BlockCount, BlockBytesCount uint64 }
-
-func (c *call) sendCAR(uploads *pinset.PendingUploads, file io.Reader, stats *importStats) error {
-	form := files.NewMultiFileReader(files.NewMapDirectory(map[string]files.Node{"car": files.NewReaderFile(file)}), false, false)
-	query := c.query()
-	query.Set("pin-roots", "false")
-	query.Set("stats", "true")
-	header := http.Header{"Content-Type": {"multipart/form-data; boundary=" + form.Boundary()}}
-	r, err := c.s.deps.Kubo.Forward(c.ctx, c.cmd.name, query.Encode(), header, form, true, uploads)
-	if err != nil {
-		return err
-	}
-
-	text, err := readResponse(r)
-	var m struct{ Stats importStats }
-	if err == nil && len(text) > 0 {
-		err = json.Unmarshal(text, &m)
-	}
-
-	stats.BlockCount += m.Stats.BlockCount
-	stats.BlockBytesCount += m.Stats.BlockBytesCount
-	return err
-}
 
 // carImport is one request to dag/import.
 type carImport struct {
@@ -331,13 +286,14 @@ type carImport struct {
 	pins      bool // whether the client wants the roots pinned
 	stats     importStats
 	inventory carfile.Inventory
+	uploads   pinset.PendingUploads
 
 	whole, incomplete []cid.Cid // the roots that got their pin
 	pinnedBytes       uint64    // size of all imported data that has a pin
 }
 
 // run stores uploaded CAR files and pins their roots. It returns the lines of the response.
-func (im *carImport) run(dir files.Directory, store func(io.Reader) error) (lines []byte, err error) {
+func (im *carImport) run(dir files.Directory) (lines []byte, err error) {
 	var roots []cid.Cid
 	var name string
 	seen := cid.NewSet()
@@ -351,7 +307,7 @@ func (im *carImport) run(dir files.Directory, store func(io.Reader) error) (line
 				roots = append(roots, k)
 			}
 		}
-		if err := store(f); err != nil {
+		if err := im.store(f); err != nil {
 			return nil, err
 		}
 	}
@@ -369,22 +325,22 @@ func (im *carImport) run(dir files.Directory, store func(io.Reader) error) (line
 	return lines, nil
 }
 
-// sendToKubo passes a file on as it is, so that Kubo judges it, and lists its blocks on the way.
-func (im *carImport) sendToKubo(uploads *pinset.PendingUploads, file io.Reader) error {
-	r, w := io.Pipe()
-	listed := make(chan error, 1)
-	go func() {
-		err := ipfsclient.DecodeCAR(r, func(b blocks.Block) error {
-			im.inventory.Add(b)
-			return nil
+// store passes the blocks of a CAR file to the node, and lists them on the way.
+func (im *carImport) store(file io.Reader) error {
+	opts := ipfsclient.ImportOptions{Pending: &im.uploads, AllowBig: im.s.deps.Kubo != nil && im.flag("allow-big-block", false)}
+	return im.s.deps.Node.ImportBlocks(im.ctx, func(put func(blocks.Block) error) error {
+		return ipfsclient.DecodeCAR(file, func(b blocks.Block) error {
+			if err := checkSize(len(b.RawData())); err != nil && !opts.AllowBig {
+				return fmt.Errorf("import failed at block %q: %w", b.Cid(), err)
+			}
+			if im.pins {
+				im.inventory.Add(b)
+			}
+			im.stats.BlockCount++
+			im.stats.BlockBytesCount += uint64(len(b.RawData()))
+			return put(b)
 		})
-		_, _ = io.Copy(io.Discard, r) // a pipe that was closed normally returns no error
-		listed <- err
-	}()
-
-	err := im.sendCAR(uploads, io.TeeReader(file, w), &im.stats)
-	_ = w.Close() // Close always returns nil
-	return cmp.Or(err, <-listed)
+	}, opts)
 }
 
 // completionTime is how long an import waits for the members to complete its incomplete DAGs. They

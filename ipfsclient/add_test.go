@@ -15,10 +15,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-type uncounted struct{ io.Reader }
-
-func (uncounted) Done(bool) {}
-
 // The tracker makes room for an upload when it begins, and needs a garbage collection for that.
 func TestGarbageCanBeCollectedWhileAnAddWaitsForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,19 +1,19 @@
 package ipfsclient
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"io"
 	"iter"
 
-	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/ipld/go-car/v2"
 	"github.com/ipld/go-car/v2/storage"
 
-	"github.com/pinfold/pinfold/pinset"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 )
 
 func (c *Client) ExportCAR(ctx context.Context, root cid.Cid) (io.ReadCloser, error) {
@@ -35,52 +35,11 @@ func (e export) Close() error {
 	return nil
 }
 
-// pendingUpload is an upload that ends together with others.
-type pendingUpload struct {
-	Upload
-	all *pinset.PendingUploads
-}
-
-func (p pendingUpload) Read(b []byte) (int, error) {
-	n, err := p.Upload.Read(b)
-	p.all.Count(uint64(n))
-	return n, err
-}
-
-func (pendingUpload) Done(bool) {}
-
-// startPending starts an upload. Unless pending is nil, only pending.Done ends it.
-func (c *Client) startPending(ctx context.Context, data io.Reader, pending *pinset.PendingUploads) Upload {
-	upload := c.startUpload(ctx, data)
-	if pending == nil {
-		return upload
-	}
-	pending.Add(upload.Done)
-	if c.gcGate.enter(ctx, importing) == nil { // otherwise ctx has ended, and so the request fails
-		pending.Add(func(bool) { c.gcGate.leave() })
-	}
-	return pendingUpload{upload, pending}
-}
-
-func (c *Client) ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error {
-	if c.startUpload != nil && !opts.NotUpload {
-		upload := c.startPending(ctx, data, opts.Pending)
-		defer upload.Done(true)
-		data = upload
-	}
-	dir := files.NewMapDirectory(map[string]files.Node{"dag.car": files.NewReaderFile(data)})
-	form := files.NewMultiFileReader(dir, true, false)
-	return c.upload(ctx, request{command: "dag/import", args: args("pin-roots", "false")}, form.Boundary(), form, func(r *response) error {
-		_, err := io.Copy(io.Discard, r)
-		return err
-	})
-}
-
 // EncodeCAR returns a CAR file with the given root and blocks. The caller must close it.
 func EncodeCAR(root cid.Cid, dag iter.Seq2[blocks.Block, error]) io.ReadCloser {
 	r, w := io.Pipe()
 	go func() {
-		_, err := storage.NewWritable(w, []cid.Cid{root}, car.WriteAsCarV1(true)) // writes the header
+		_, err := w.Write(carHeader(root))
 		for b, readErr := range dag {
 			if err == nil {
 				err = readErr
@@ -88,15 +47,29 @@ func EncodeCAR(root cid.Cid, dag iter.Seq2[blocks.Block, error]) io.ReadCloser {
 			if err != nil {
 				break
 			}
-			// The writer of go-car would keep an index of all blocks in memory.
-			k := b.Cid().Bytes()
-			data := b.RawData()
-			frame := binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64+len(k)+len(data)), uint64(len(k)+len(data)))
-			_, err = w.Write(append(append(frame, k...), data...))
+			_, err = w.Write(append(frameOf(b), b.RawData()...))
 		}
 		w.CloseWithError(err)
 	}()
 	return r
+}
+
+func carHeader(roots ...cid.Cid) []byte {
+	var header bytes.Buffer
+	_, _ = storage.NewWritable(&header, roots, car.WriteAsCarV1(true)) // writes only to memory
+	return header.Bytes()
+}
+
+// frameOf returns what comes before the data of a block in a CAR file. The writer of go-car would keep
+// an index of all blocks in memory.
+func frameOf(b blocks.Block) []byte {
+	k := b.Cid().Bytes()
+	return append(binary.AppendUvarint(nil, uint64(len(k)+len(b.RawData()))), k...)
+}
+
+// FromCAR returns the blocks of a CAR file; see DecodeCAR.
+func FromCAR(r io.Reader) batch.Source {
+	return func(put func(blocks.Block) error) error { return DecodeCAR(r, put) }
 }
 
 // DecodeCAR calls a function for each block in a CAR file. It returns an error if a block

@@ -1,7 +1,6 @@
 package ipfsclient
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"net/http"
@@ -10,7 +9,9 @@ import (
 	"testing/synctest"
 
 	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,6 +20,7 @@ type notedUpload struct {
 	pinned *[]bool
 }
 
+func (notedUpload) Used() uint64       { return 0 }
 func (u notedUpload) Done(pinned bool) { *u.pinned = append(*u.pinned, pinned) }
 
 func TestImportedDataWithoutAPinCountsAsUnpinned(t *testing.T) {
@@ -28,7 +30,7 @@ func TestImportedDataWithoutAPinCountsAsUnpinned(t *testing.T) {
 		c.CountUploads(func(_ context.Context, data io.Reader) Upload { return notedUpload{data, &got} })
 		for _, pinned := range []uint64{0, 100, 99_000} {
 			uploads := new(pinset.PendingUploads)
-			if err := c.ImportCAR(t.Context(), bytes.NewReader(make([]byte, 100_000)), pinset.CAROptions{Pending: uploads}); err != nil {
+			if err := c.ImportBlocks(t.Context(), batch.Of(blocks.NewBlock(make([]byte, 100_000))), ImportOptions{Pending: uploads}); err != nil {
 				t.Fatal(err)
 			}
 			uploads.Done(pinned)
@@ -47,7 +49,7 @@ func TestOnlyUploadsAreCounted(t *testing.T) {
 		c.CountUploads(func(_ context.Context, data io.Reader) Upload { return notedUpload{data, &got} })
 		for notUpload, want := range map[bool]int{false: 2, true: 0} {
 			got = nil
-			if err := c.ImportCAR(t.Context(), bytes.NewReader(nil), pinset.CAROptions{NotUpload: notUpload}); err != nil {
+			if err := c.ImportBlocks(t.Context(), batch.Of[blocks.Block](), ImportOptions{NotUpload: notUpload}); err != nil {
 				t.Fatal(err)
 			}
 			dir := files.NewMapDirectory(map[string]files.Node{"a": files.NewBytesFile(nil)})

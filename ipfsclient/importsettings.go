@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/multiformats/go-multihash"
@@ -27,12 +28,20 @@ type importSettings struct {
 	UnixFSHAMTDirectorySizeThreshold  json.RawMessage // a number of bytes, or a text such as "256KiB"
 }
 
+// matchedReleases are those of Kubo whose defaults and blocks unixfs.Importer has.
+var matchedReleases = []string{"0.40", "0.41", "0.42", "0.43"}
+
 // WithImportSettings completes the options that a user has not given from the section Import of
 // Kubo's configuration, as `ipfs add` does. The options stay as they are unless opts.NodeDefaults is
-// set, the node is a Kubo, and pinfold may read its configuration.
+// set, the node is a Kubo, and pinfold may read its configuration. If they then say all that
+// opts.Kubo says, the result lacks that field.
 func WithImportSettings(ctx context.Context, node Node, opts pinset.AddOptions) (pinset.AddOptions, error) {
 	c, isKubo := node.(*Client)
 	if !opts.NodeDefaults || !isKubo || c.isCluster() {
+		return opts, nil
+	}
+
+	if opts.Kubo != nil && !(c.takesBatches(ctx) && slices.Contains(matchedReleases, c.kuboRelease(ctx))) {
 		return opts, nil
 	}
 
@@ -47,6 +56,8 @@ func WithImportSettings(ctx context.Context, node Node, opts pinset.AddOptions) 
 	if err != nil {
 		return opts, fmt.Errorf("read Kubo's import settings: %w", err)
 	}
+
+	opts.Kubo = nil
 	return opts, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -63,8 +64,9 @@ type Adder interface {
 	// already has a pin, the result is the same as with Add. It fails if it cannot get a block that is not in the base.
 	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error
 
-	// ImportCAR stores the blocks of a CAR file, without pinning them.
-	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
+	// ImportBlocks stores the blocks of a source, which runs in the caller's goroutine. It need not
+	// check their hashes. If the source fails, the blocks before that are stored.
+	ImportBlocks(ctx context.Context, source batch.Source, opts ImportOptions) error
 }
 
 // Reader reads data. A path begins with a CID or /ipfs/CID, and file names can follow.

@@ -22,6 +22,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/network/kuborpc"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -127,6 +128,7 @@ func (c *Client) verify(ctx context.Context, options url.Values, damaged func(ci
 			return err
 		}
 
+		progress.Block(ctx)
 		text, ok := strings.CutPrefix(m.Msg, "block ")
 		if !ok {
 			continue
@@ -154,11 +156,6 @@ func (c *Client) collectGarbage(ctx context.Context, removed func(cid.Cid) bool)
 		}
 	}
 	defer c.gcLock.Unlock()
-
-	if err := c.gcGate.enter(ctx, collecting); err != nil {
-		return err
-	}
-	defer c.gcGate.leave()
 
 	r, err := c.do(ctx, request{command: "repo/gc", args: args("stream-errors", "true"), idle: c.cfg.SlowIdleTimeout})
 	if err != nil {

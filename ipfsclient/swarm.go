@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"regexp"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -46,7 +47,25 @@ func (c *Client) Identity(ctx context.Context) (pinset.NodeID, error) {
 	if err != nil {
 		return pinset.NodeID{}, c.unusable(ErrNotIPFS, fmt.Sprintf("peer ID %q: %v", firstLine([]byte(m.ID)), err))
 	}
+	c.agent.Store(&m.AgentVersion)
 	return pinset.NodeID{Peer: id, Addresses: m.Addresses, Agent: m.AgentVersion}, nil
+}
+
+var kuboAgent = regexp.MustCompile(`^kubo/(\d+\.\d+)\.`)
+
+// kuboRelease returns a text such as "0.43", or "" if the node is no Kubo, or has never answered.
+func (c *Client) kuboRelease(ctx context.Context) string {
+	if c.agent.Load() == nil && !c.isCluster() {
+		_, _ = c.Identity(ctx) // the caller's next request reports the error
+	}
+	agent := c.agent.Load()
+	if agent == nil || c.ipfsCluster.Load() {
+		return ""
+	}
+	if m := kuboAgent.FindStringSubmatch(*agent); m != nil {
+		return m[1]
+	}
+	return ""
 }
 
 // Cluster describes the pinfold cluster that serves as this peer's IPFS node. The result

@@ -15,13 +15,6 @@ type ImportedDAG struct {
 	Place Place  // place that its pin will have, or 0; blocks of an earlier version need no further space
 }
 
-// CAROptions say how the blocks of a CAR file count towards the disk quota. By default, they are an
-// upload that the caller will pin.
-type CAROptions struct {
-	NotUpload bool            // the caller accounts for the data itself
-	Pending   *PendingUploads // if set, the upload ends only with Pending.Done, and pinfold collects none of its blocks before
-}
-
 // PendingUploads are uploads, one after the other, whose data may get no pin. They end together when
 // the caller calls Done. The zero value is ready to use.
 type PendingUploads struct {

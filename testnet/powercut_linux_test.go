@@ -6,23 +6,29 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	"golang.org/x/sys/unix"
 
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-// A peer with the default settings has its directory on ext4. The power fails while clients add files.
-func TestAcknowledgedFilesSurvivePowerCuts(t *testing.T) {
+// startOnImage starts a peer with the default settings that has its directory on ext4. After a power cut,
+// restart mounts that again, and starts the peer.
+func startOnImage(t *testing.T) (p *testnet.Peer, restart func()) {
 	tiertest.Root(t, "to mount a disk image")
 	dir := testnettest.NewDir(t)
 	image, disk := filepath.Join(dir, "image"), filepath.Join(dir, "p1")
@@ -38,21 +44,55 @@ func TestAcknowledgedFilesSurvivePowerCuts(t *testing.T) {
 	if err := run("mkdir -p " + disk + "; truncate -s 16G " + image + "; mkfs.ext4 -q " + image + "; " + mount); err != nil {
 		t.Skip(err)
 	}
-	defer run("umount -l " + disk)
+	t.Cleanup(func() { _ = run("umount -l " + disk) })
 
 	net, err := testnet.Start(t.Context(), testnet.Options{Peers: 1, Dir: dir, Keep: true, Exe: testnettest.Exe, Give: "1GB"})
 	must(t, err)
-	defer net.Close()
-	p := net.Peers[0]
+	t.Cleanup(func() { net.Close() })
+	p = net.Peers[0]
 	if found, _ := filepath.Glob(filepath.Join(disk, "clusters/*/state/*/store/*.vlog")); len(found) == 0 {
 		t.Fatal("the default store is not badger")
 	}
 
+	return p, func() {
+		must(t, run("umount "+disk+"; "+mount))
+		must(t, p.Start(t.Context()))
+	}
+}
+
+// The first cut comes after a batch. Before the second one, an orderly stop has saved a checkpoint.
+func TestPowerCutDuringAScanLeavesNoMissingBlock(t *testing.T) {
+	p, restart := startOnImage(t)
+	folder := filepath.Join(t.TempDir(), "archive")
+	for i := range 200 {
+		must(t, os.MkdirAll(filepath.Join(folder, fmt.Sprint(i/20)), 0o700))
+		writeNoise(t, filepath.Join(folder, fmt.Sprint(i/20), fmt.Sprint(i)), 100*64)
+	}
+	time.Sleep(3 * time.Second)                                                                      // the index does not trust the date of a file that has just changed
+	source := follow.SourceRequest{Source: folder, Folder: follow.FolderOptions{Chunker: "size-64"}} // so that 50 files make a batch
+
+	for _, percent := range []uint64{30, 60, 80} {
+		scanUntil(t, p, source, percent)
+		if percent == 60 {
+			must(t, p.Stop(t.Context()))
+		} else {
+			must(t, errors.Join(cutPower(p.Dir), p.Kill()))
+		}
+		restart()
+	}
+
+	_, err := client.Call(t.Context(), p.Client, follow.Add, api.BodyOf(source))
+	must(t, errors.Join(err, cutPower(p.Dir), p.Kill()))
+	restart()
+	expectFolder(t, p, folder)
+}
+
+func TestAcknowledgedFilesSurvivePowerCuts(t *testing.T) {
+	p, restart := startOnImage(t)
 	acknowledged := map[cid.Cid][]byte{}
 	for cut := range 5 {
 		addUntilCut(t, p, acknowledged, 20+10*cut)
-		must(t, run("umount "+disk+"; "+mount))
-		must(t, p.Start(t.Context()))
+		restart()
 
 		for k, want := range acknowledged {
 			_, _, unpinned := p.Client.PinOf(t.Context(), k, "")

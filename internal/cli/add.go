@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -37,7 +36,7 @@ func addCommand() *cli.Command {
 			durationFlag("wait-timeout", time.Hour, "with --wait, give up after this `TIME`, as in 10m"),
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			&cli.BoolFlag{Name: "quieter", Aliases: []string{"Q"}, Usage: "print only the last CID"},
-			&cli.BoolFlag{Name: "no-progress", Usage: "do not show a progress bar"},
+			&cli.BoolFlag{Name: "no-progress", Usage: "do not show the progress"},
 		}),
 		Action: add,
 	}
@@ -103,7 +102,7 @@ func add(c *cli.Context) error {
 	}
 
 	maps.Copy(options, givenFlags(c, importFlags()))
-	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
+	if showsProgress(c) {
 		options.Set("progress", "true")
 	}
 	options.Set("report-waits", "true")
@@ -115,7 +114,7 @@ func add(c *cli.Context) error {
 
 	var splitPins addedSplitPins
 	added := api.Filter(uploadAll(c, running, uploads), copies.note)
-	if err := printAdded(c, api.Filter(added, splitPins.note), ins.total(), options); err != nil {
+	if err := printAdded(c, api.Filter(added, splitPins.note), ins.progressBar(c)); err != nil {
 		return err
 	}
 
@@ -124,9 +123,7 @@ func add(c *cli.Context) error {
 	return cmp.Or(copies.await(c, running), err)
 }
 
-func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, options url.Values) error {
-	bar := newProgressBar(c, "adding", total, options.Has("progress"))
-	defer bar.Clear()
+func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], bar *progressBar) error {
 	read := map[string]uint64{} // how many bytes of each file the daemon has read so far, by file name
 	var last api.Added
 	var parts *handoverProgress
@@ -135,7 +132,7 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 	_, err := forEach(added, func(a api.Added) error {
 		if a.Waiting != "" {
 			if a.Waiting != waiting { // each block of a file can wait
-				_ = bar.Clear()
+				bar.Clear()
 				fmt.Fprintln(c.App.ErrWriter, a.Waiting)
 			}
 			waiting = a.Waiting
@@ -152,14 +149,17 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 			return nil // the bar shows what has arrived, and not what was read
 		}
 		if a.CID == nil {
-			more := a.Bytes - read[a.Name]
+			before, isKnown := read[a.Name]
+			if !isKnown {
+				bar.Add(1, 0)
+			}
+			bar.Add(0, int64(a.Bytes-before))
 			read[a.Name] = a.Bytes
-			_ = bar.Add64(int64(more)) // an error here only affects the progress bar
 			return nil
 		}
 
 		if a.Warning != "" {
-			_ = bar.Clear()
+			bar.Clear()
 			printProblem(c.App.ErrWriter, "warning", a.Warning)
 		}
 
@@ -173,16 +173,18 @@ func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], total int64, 
 		case c.Bool("json"):
 			return printJSON(c, a)
 		case c.Bool("quiet"):
+			bar.Clear()
 			_, err := fmt.Fprintln(c.App.Writer, *a.CID)
 			return err
 		case onlyRoots && strings.Contains(a.Name, "/"):
 			return nil
 		}
 
-		_ = bar.Clear()
+		bar.Clear()
 		_, err := fmt.Fprintf(c.App.Writer, "added %s %s\n", *a.CID, a.Name)
 		return err
 	})
+	bar.Clear()
 	if err == nil && c.Bool("quieter") && last.CID != nil {
 		_, err = fmt.Fprintln(c.App.Writer, *last.CID)
 	}

@@ -41,6 +41,14 @@ func (ins inputs) total() int64 {
 	return bytes
 }
 
+// progressBar returns a bar for adding all files.
+func (ins inputs) progressBar(c *cli.Context) *progressBar {
+	bar := newProgressBar(c, "adding", ins.total())
+	files, _ := ins.count()
+	bar.change(func(w *pinset.Work) { w.TotalFiles = uint64(files) })
+	return bar
+}
+
 // printSummary writes to standard error what was stored and left out. Quiet output has only the
 // warnings. The result is an error if something could not be read.
 func (ins inputs) printSummary(c *cli.Context) error {

@@ -82,14 +82,10 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 	return nil
 }
 
-// awaitItem returns the status of an item once it has its copies. It notes for whom it waits, and a
-// terminal also shows the progress.
+// awaitItem returns the status of an item once it has its copies. It notes for whom it waits, and shows the progress.
 func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid, end time.Time, notes io.Writer) (pinset.Summary, error) {
-	progress := io.Discard
-	if onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json") {
-		progress = raw(c.App.ErrWriter)
-	}
-	defer fmt.Fprint(progress, "\r\033[K") // clears the line
+	bar := newProgressBar(c, "", -1)
+	defer bar.Clear()
 
 	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: time.Second}
 	for noted := ""; ; {
@@ -109,11 +105,11 @@ func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid,
 		}
 
 		if whom := awaited(s); whom != noted {
-			fmt.Fprint(progress, "\r\033[K")
+			bar.Clear()
 			fmt.Fprintf(notes, "%s: waiting for %s\n", summaryName(s), whom)
 			noted = whom
 		}
-		fmt.Fprintf(progress, "\r%.*s\033[K", width-1, oneLine(copyProgress(s)))
+		bar.set(copyWork(s))
 		if err := wait.Sleep(c.Context, backoff.Next()); err != nil {
 			return s, err
 		}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -84,14 +85,31 @@ func followSync(c *cli.Context, running *client.Client) error {
 	}
 	q.Renews = int(renews)
 
-	running.Notify = nil // reading a folder can take long
-	stop := reportPartWaits(c, running)
+	stop := showWork(c, running, pinset.WorkScan, q.Name)
 	s, err := client.Call(c.Context, running, follow.Sync, q)
 	stop()
 	if err != nil {
+		sayThatScanGoesOn(c, running, q.Name)
 		return err
 	}
 	return show(c, s, func(c *cli.Context, s follow.Source) { printSources(c, []follow.Source{s}) })
+}
+
+// sayThatScanGoesOn tells the user what Ctrl-C has not stopped. name is the beginning of the source's name.
+func sayThatScanGoesOn(c *cli.Context, running *client.Client, name string) {
+	if c.Context.Err() == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), nameLookTime)
+	defer cancel()
+
+	all, _ := client.Get(ctx, running, api.GetWork) // a peer that does not answer scans nothing
+	for _, w := range all {
+		if w.Kind == pinset.WorkScan && strings.HasPrefix(w.Name, name) && w.Step != follow.StepFetching {
+			fmt.Fprint(c.App.ErrWriter, advise(c, "\nThe backup of %q goes on while pinfold runs.\n  to see how far it is: %s\n  to stop it: %s\n",
+				w.Name, pinset.DoFollowLs, pinset.DoFollowRm.With(shell.Quote(w.Name))))
+		}
+	}
 }
 
 func renewsOption(c *cli.Context) (uint32, error) {
@@ -158,15 +176,13 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	doing := "reading the source"
-	if r.From.Defined() {
-		doing = "bringing the files back"
-	}
-	running.Notify = func() { fmt.Fprintf(c.App.ErrWriter, "still %s (Ctrl-C cancels)\n", doing) }
-	stop := reportPartWaits(c, running)
+	stop := showWork(c, running, pinset.WorkScan, r.LikelyName())
 	s, err := client.Call(c.Context, running, follow.Add, api.BodyOf(r))
 	stop()
 	if err != nil {
+		if !r.Once {
+			sayThatScanGoesOn(c, running, r.LikelyName())
+		}
 		return err
 	}
 

@@ -154,17 +154,16 @@ func saveOptionsOf(c *cli.Context, running *client.Client) save.Options {
 	o.AsCAR = c.Bool("car")
 	o.IsNamed = c.String("output") != "" || c.Bool("bag")
 	o.IntoExisting = o.Overwrite || c.String("output") != ""
-	hasBar := onTerminal(c.App.ErrWriter) && !c.Bool("json")
 	if running != nil {
 		running.Notify = sync.OnceFunc(running.Notify)
 	}
-	if hasBar {
-		o.NewBar = func(total int64) save.Bar {
-			if running != nil {
-				running.Notify = nil
-			}
-			return newProgressBar(c, "saving", total, true)
+	o.NewBar = func(total int64) save.Bar {
+		bar := newProgressBar(c, "saving", total)
+		if running != nil && bar.isLive {
+			running.Notify = nil
 		}
+		bar.Add(0, 0)
+		return bar
 	}
 	return o
 }

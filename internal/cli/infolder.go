@@ -9,7 +9,6 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
-	"github.com/schollz/progressbar/v3"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
@@ -153,10 +152,12 @@ func checkAddToFolder(c *cli.Context, ins inputs) error {
 
 // sendToFolder uploads the inputs. If a file fails in the middle, it tries again without that file.
 func sendToFolder(c *cli.Context, running *client.Client, at api.FolderChange, ins inputs) (api.NewVersion, error) {
-	showsProgress := onTerminal(c.App.ErrWriter) && !c.Bool("no-progress") && !c.Bool("json")
-	bar := newProgressBar(c, "adding", ins.total(), showsProgress)
+	bar := ins.progressBar(c)
 	defer bar.Clear()
-	counting := folder.Import{Wrap: func(_ string, f files.File) files.Node { return countedFile{f, bar} }}
+	counting := folder.Import{Wrap: func(_ string, f files.File) files.Node {
+		bar.Add(1, 0)
+		return countedFile{f, bar}
+	}}
 	for {
 		made, err := running.AddToFolder(c.Context, at, folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
 			node, err := ins[i].tree.Open(c.Context, counting)
@@ -165,19 +166,19 @@ func sendToFolder(c *cli.Context, running *client.Client, at api.FolderChange, i
 		if err == nil || !(upload{items: []newItem{{inputs: ins}}}).mayRetry() {
 			return made, err
 		}
-		bar.Reset()
+		bar.change(func(w *pinset.Work) { w.Files, w.Bytes = 0, 0 })
 	}
 }
 
 // countedFile moves a progress bar while it is read.
 type countedFile struct {
 	files.File
-	bar *progressbar.ProgressBar
+	bar *progressBar
 }
 
 func (f countedFile) Read(p []byte) (int, error) {
 	n, err := f.File.Read(p)
-	_ = f.bar.Add(n) // an error here only affects the progress bar
+	f.bar.Add(0, int64(n))
 	return n, err
 }
 

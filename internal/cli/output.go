@@ -9,9 +9,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/schollz/progressbar/v3"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
@@ -141,12 +139,6 @@ func readAnswer(c *cli.Context) (string, bool) {
 	case <-c.Context.Done():
 		return "", false
 	}
-}
-
-func newProgressBar(c *cli.Context, what string, total int64, visible bool) *progressbar.ProgressBar {
-	return progressbar.NewOptions64(total, progressbar.OptionSetDescription(what), progressbar.OptionSetVisibility(visible),
-		progressbar.OptionSetWriter(raw(c.App.ErrWriter)), progressbar.OptionShowBytes(true), progressbar.OptionClearOnFinish(),
-		progressbar.OptionSetRenderBlankState(true), progressbar.OptionThrottle(100*time.Millisecond))
 }
 
 func onTerminal(stream any) bool {

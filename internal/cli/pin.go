@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"iter"
 	"net/url"
 	gopath "path"
@@ -555,14 +554,11 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 	return running.PinWith(c.Context, path, options)
 }
 
-// showCopies shows the progress of a CID on a terminal until ctx ends. If a holder is offline, it says
-// for whom the command waits, also in a pipe.
+// showCopies shows the progress of a CID until ctx ends. If a holder is offline, it says
+// for whom the command waits.
 func showCopies(ctx context.Context, c *cli.Context, running *client.Client, id cid.Cid) {
-	progress := io.Discard
-	if onTerminal(c.App.ErrWriter) {
-		progress = raw(c.App.ErrWriter)
-	}
-	defer fmt.Fprint(progress, "\r\033[K") // clears the line
+	bar := newProgressBar(c, "", -1)
+	defer bar.Clear()
 
 	isMissed := func(h pinset.Holding) bool { return h.Offline && h.Status != pinset.StatusPinned }
 	for told := ""; wait.Sleep(ctx, time.Second) == nil; {
@@ -572,11 +568,11 @@ func showCopies(ctx context.Context, c *cli.Context, running *client.Client, id 
 		}
 
 		if whom := awaited(s); whom != told && slices.ContainsFunc(s.Holdings, isMissed) {
-			fmt.Fprint(progress, "\r\033[K")
+			bar.Clear()
 			fmt.Fprintf(c.App.ErrWriter, "the pin is saved; waiting for %s\n", oneLine(whom))
 			told = whom
 		}
-		fmt.Fprintf(progress, "\r%s\033[K", oneLine(copyProgress(s)))
+		bar.set(copyWork(s))
 	}
 }
 

@@ -127,7 +127,10 @@ func gcCommand() *cli.Command {
 			"node does this by itself when it needs the space.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the CIDs of the deleted blocks"}},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			stop := showWork(c, running, pinset.WorkGC, "")
 			deleted, freed, err := running.GC(c.Context)
+			stop()
+
 			if c.Bool("json") || c.Bool("quiet") {
 				for _, id := range deleted { // print the deleted blocks even if an error occurred later
 					if err := printResult(c, map[string]string{"cid": id.String()}, id.String()); err != nil {
@@ -157,7 +160,10 @@ func verifyCommand() *cli.Command {
 		Description: "Reads all blocks, which can take hours, and fails if any are damaged or missing.\n" +
 			"Such a copy does not count until pinfold has fetched the lost blocks again.",
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			stop := showWork(c, running, pinset.WorkVerify, "")
 			found, err := running.Verify(c.Context)
+			stop()
+
 			err = cmp.Or(err, printVerified(c, found, err == nil))
 			if err != nil || len(found.Damaged) == 0 {
 				return err

@@ -23,9 +23,9 @@ func saveFromDisks(c *cli.Context, to string) (save.Result, error) {
 		return save.Result{}, pinset.Invalid("%s is inside a block folder, which must stay as it is", to).WithHint("choose a directory on another disk with -o")
 	}
 
-	bar := newProgressBar(c, "reading the disks", -1, onTerminal(c.App.ErrWriter) && !c.Bool("json"))
-	err = disks.Scan(c.Context, func(bytes int) { _ = bar.Add(bytes) })
-	_ = bar.Clear()
+	bar := newProgressBar(c, "reading the disks", -1)
+	err = disks.Scan(c.Context, func(bytes int) { bar.Add(0, int64(bytes)) })
+	bar.Clear()
 	if err != nil {
 		return save.Result{}, err
 	}

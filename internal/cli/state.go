@@ -254,8 +254,8 @@ func importFile(c *cli.Context, running *client.Client, f *os.File, o pinset.Imp
 	}
 
 	var in io.Reader = f
-	if info, err := f.Stat(); err == nil && onTerminal(c.App.ErrWriter) && !c.Bool("json") {
-		bar := newProgressBar(c, map[bool]string{true: "checking", false: "importing"}[o.DryRun], info.Size(), true)
+	if info, err := f.Stat(); err == nil {
+		bar := newProgressBar(c, map[bool]string{true: "checking", false: "importing"}[o.DryRun], info.Size())
 		defer bar.Clear()
 		in = io.TeeReader(f, bar)
 	}

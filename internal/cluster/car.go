@@ -14,6 +14,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/carfile"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -96,25 +97,11 @@ func (im *carImport) run(ctx context.Context, dir files.Directory) (added []pins
 
 // store sends the good blocks of all files to the IPFS node, as one upload.
 func (im *carImport) store(ctx context.Context, dir files.Directory) error {
-	failed := make(chan error, 1)
-	upload := ipfsclient.EncodeCAR(emptyRoot, func(yield func(blocks.Block, error) bool) {
-		if err := im.readFiles(dir, yield); err != nil {
-			failed <- err
-			yield(nil, err)
-		}
-	})
-	defer upload.Close()
-
-	err := im.c.node.ImportCAR(ctx, upload, pinset.CAROptions{Pending: &im.uploads})
-	select {
-	case cause := <-failed: // the node knows only that its input has ended
-		return cause
-	default:
-		return err
-	}
+	source := func(put func(blocks.Block) error) error { return im.readFiles(dir, put) }
+	return im.c.node.ImportBlocks(ctx, source, ipfsclient.ImportOptions{Pending: &im.uploads})
 }
 
-func (im *carImport) readFiles(dir files.Directory, yield func(blocks.Block, error) bool) error {
+func (im *carImport) readFiles(dir files.Directory, put func(blocks.Block) error) error {
 	entries := dir.Entries()
 	for entries.Next() {
 		name := entries.Name()
@@ -131,8 +118,8 @@ func (im *carImport) readFiles(dir files.Directory, yield func(blocks.Block, err
 					return pinset.Wrap(pinset.KindInvalid, err, "read the CAR file %q", name)
 				}
 				im.inventory.Add(b)
-				if !yield(b, nil) {
-					return nil
+				if err := put(b); err != nil {
+					return err
 				}
 			}
 			damage = r.Damage()
@@ -289,15 +276,7 @@ func (a *adder) adoptUnreached(ctx context.Context, uploads *pinset.PendingUploa
 
 // storeWrapper stores a remnant's own blocks on the IPFS node. Its pin accounts for them.
 func (c *Cluster) storeWrapper(ctx context.Context, uploads *pinset.PendingUploads, w remnant.Wrapper) error {
-	file := ipfsclient.EncodeCAR(w.Root, func(yield func(blocks.Block, error) bool) {
-		for _, b := range w.Blocks {
-			if !yield(b, nil) {
-				return
-			}
-		}
-	})
-	defer file.Close()
-	return c.node.ImportCAR(ctx, file, pinset.CAROptions{NotUpload: true, Pending: uploads})
+	return c.node.ImportBlocks(ctx, batch.Of(w.Blocks...), ipfsclient.ImportOptions{NotUpload: true, Pending: uploads})
 }
 
 // adoptIncomplete pins a DAG of which this peer's IPFS node lacks blocks. The blocks that it has are

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"io"
 	"iter"
 	"log/slog"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -139,7 +139,7 @@ type Tracker interface {
 type Node interface {
 	remnant.Node
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]
-	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
+	ImportBlocks(ctx context.Context, source batch.Source, opts ipfsclient.ImportOptions) error
 	PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error
 	Sync(ctx context.Context) error
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)

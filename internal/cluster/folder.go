@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	gopath "path"
 	"slices"
 	"strings"
@@ -374,36 +373,27 @@ func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node Node, 
 	}
 
 	var root pinset.Added
-	read := make(chan error, 1)
-	car := ipfsclient.EncodeCAR(pinset.PlaceholderCID(""), func(yield func(blocks.Block, error) bool) {
-		var err error
-		closed := false
-		root, err = im.Import(ctx, unixfs.NewSink(func(nd ipld.Node) error {
-			if closed = closed || !yield(nd, nil); closed {
-				return io.ErrClosedPipe
-			}
-			return nil
-		}), "", dir)
-		read <- err
-		if err != nil && !closed {
-			yield(nil, err)
-		}
-	})
-
-	err = node.ImportCAR(ctx, car, pinset.CAROptions{Pending: uploads})
-	_ = car.Close() // Close always returns nil
-	if readErr := <-read; readErr != nil && (err == nil || !errors.Is(readErr, io.ErrClosedPipe)) {
-		err = pinset.Wrap(pinset.KindInvalid, readErr, "read the files")
-	}
+	err = node.ImportBlocks(ctx, func(put func(blocks.Block) error) error {
+		return pinset.Wrap(pinset.KindInvalid, im.Source(ctx, "", dir, &root)(put), "read the files")
+	}, ipfsclient.ImportOptions{Pending: uploads})
 	return root.CID, err
 }
 
 // storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
 // bytes.
 func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.Pin, item pinset.Item) (pinset.Added, error) {
-	car := ipfsclient.EncodeCAR(next.CID, e.Blocks())
-	defer car.Close()
-	if err := f.cluster.node.ImportCAR(ctx, car, pinset.CAROptions{Pending: e.uploads}); err != nil {
+	source := func(put func(blocks.Block) error) error {
+		for b, err := range e.Blocks() {
+			if err == nil {
+				err = put(b)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := f.cluster.node.ImportBlocks(ctx, source, ipfsclient.ImportOptions{Pending: e.uploads}); err != nil {
 		return pinset.Added{}, err
 	}
 

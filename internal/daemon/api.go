@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/web"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -301,3 +302,5 @@ func (d *Daemon) webAddrs() []string {
 	}
 	return out
 }
+
+func (a apiDaemon) Work() *progress.Board { return &a.d.work }

@@ -42,6 +42,7 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/web"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tracker"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -124,6 +125,7 @@ type StartInfo struct {
 
 // Daemon contains all parts of a peer, such as its network and its IPFS node.
 type Daemon struct {
+	work     progress.Board
 	opts     Options
 	cfg      config.Config
 	settings *liveSettings

@@ -185,3 +185,6 @@ func (f Finding) WithoutNames() Finding {
 	f.Todo = pinset.Todo{}
 	return f
 }
+
+// FirstScanCode is the code of a followed folder that has no version yet.
+const FirstScanCode = SourceCode + "first-scan"

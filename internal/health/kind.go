@@ -29,6 +29,7 @@ type Kind struct {
 
 	CountsLosses bool // whether each rise of its count is worse, as for an error
 	AffectsAll   bool // whether it also hides problems on other computers
+	IsWork       bool // whether it is work that ends by itself, so that the verdict is busy
 	InOverview   bool // see Finding.InOverview
 
 	Title   string

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strconv"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -33,8 +32,6 @@ type adder struct {
 	pinName string
 	yield   func(pinset.Added, error) bool
 	stopped bool // whether the caller has stopped the iteration
-
-	metadata pinset.Added // mode and modification time of the current root, which Kubo also reports for every file below it
 }
 
 var errStopped = errors.New("the caller has stopped the iteration")
@@ -53,7 +50,6 @@ func (a *adder) add(ctx context.Context, dir files.Directory) error {
 // addRoot yields the file or directory when its pin is on disk.
 func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f files.Node) (err error) {
 	defer a.node.noteGarbage(&err)
-	a.metadata = metadataOf(f)
 	session := a.node.store.NewUpload()
 	defer session.End()
 
@@ -104,21 +100,7 @@ func (n *Node) PinAdded(ctx context.Context, root cid.Cid, pinName string, base 
 	return n.Pin(ctx, root, pinset.PinOptions{Name: pinName, Base: base})
 }
 
-func metadataOf(f files.Node) (e pinset.Added) {
-	if mode := f.Mode(); mode != 0 {
-		e.Mode = "0" + strconv.FormatUint(uint64(mode), 8)
-	}
-	if mtime := f.ModTime(); !mtime.IsZero() {
-		e.Mtime = mtime.Unix()
-		e.MtimeNsecs = mtime.Nanosecond()
-	}
-	return e
-}
-
 func (a *adder) send(e pinset.Added) error {
-	e.Mode = a.metadata.Mode
-	e.Mtime = a.metadata.Mtime
-	e.MtimeNsecs = a.metadata.MtimeNsecs
 	a.stopped = a.stopped || !a.yield(e, nil)
 	if a.stopped {
 		return errStopped

@@ -98,6 +98,6 @@ func withMissingLeaf(t *testing.T, n ipfsclient.Node, folder cid.Cid) cid.Cid {
 	check(t, root.AddNodeLink("missing", merkledag.NewRawNode([]byte("nobody has this"))))
 	car := ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) { yield(root, nil) })
 	defer car.Close()
-	check(t, n.ImportCAR(t.Context(), car, pinset.CAROptions{}))
+	check(t, n.ImportBlocks(t.Context(), ipfsclient.FromCAR(car), ipfsclient.ImportOptions{}))
 	return root.Cid()
 }

@@ -269,11 +269,11 @@ func TestEveryUploadAsksForRoom(t *testing.T) {
 	importBlock := func(n *Node) error {
 		return n.Import(t.Context(), func(dag ipld.DAGService) error { return dag.Add(t.Context(), block) })
 	}
-	importCAR := func(opts pinset.CAROptions) func(*Node) error {
+	importCAR := func(opts ipfsclient.ImportOptions) func(*Node) error {
 		return func(n *Node) error {
 			car := ipfsclient.EncodeCAR(block.Cid(), func(yield func(blocks.Block, error) bool) { yield(block, nil) })
 			defer car.Close()
-			return n.ImportCAR(t.Context(), car, opts)
+			return n.ImportBlocks(t.Context(), ipfsclient.FromCAR(car), opts)
 		}
 	}
 
@@ -283,8 +283,8 @@ func TestEveryUploadAsksForRoom(t *testing.T) {
 		asks  bool
 	}{
 		{"single block", importBlock, true},
-		{"CAR file", importCAR(pinset.CAROptions{}), true},
-		{"CAR file that is not an upload", importCAR(pinset.CAROptions{NotUpload: true}), false},
+		{"CAR file", importCAR(ipfsclient.ImportOptions{}), true},
+		{"CAR file that is not an upload", importCAR(ipfsclient.ImportOptions{NotUpload: true}), false},
 	} {
 		var asked atomic.Bool
 		n := testNode(t, func(c *Config) {

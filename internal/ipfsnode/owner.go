@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/blockdir"
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
@@ -149,7 +150,7 @@ func (n *Node) compareList(isOurs bool) error {
 	var listErr error
 	err := n.pins.view(func(tx *bolt.Tx) error {
 		listErr = blockdir.ReadList(n.cfg.Blocks, func(l blockdir.Line) {
-			if l.Removed || isRecorded(tx, l.CID) {
+			if l.Removed || batch.IsRoot(l.CID) || isRecorded(tx, l.CID) {
 				delete(unknown, l.CID)
 			} else {
 				unknown[l.CID] = pinRecord{cid: l.CID, mode: l.Mode, name: l.Name}

@@ -11,6 +11,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/blockdir"
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
 	"github.com/pinfold/pinfold/pinset"
@@ -166,6 +167,9 @@ func (n *Node) rootsOf(ctx context.Context, blocks []cid.Cid) (map[cid.Cid]pinRe
 		}
 		var links []*ipld.Link
 		if b, err := n.store.Get(ctx, c); err == nil { // a block that cannot be read stays as it is
+			if batch.IsList(b.RawData()) {
+				continue
+			}
 			c, links = blockdir.Identify(c.Hash(), b.RawData())
 		}
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/tracker/internal/reclaimer"
@@ -228,3 +229,6 @@ func (t *Tracker) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (p
 // Relayed counts data that this peer relays for other members. It reports whether the
 // traffic limits allow more.
 func (t *Tracker) Relayed(bytes uint64) bool { return t.account.Traffic.Relayed(time.Now(), bytes) }
+
+// Batches returns the batches of this peer's imports. Each resync removes the orphans among them.
+func (t *Tracker) Batches() *batch.Registry { return t.batches }

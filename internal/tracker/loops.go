@@ -58,6 +58,16 @@ func (t *Tracker) resync(ctx context.Context) error {
 		}
 	}
 
+	for _, listed := range listing.Batches {
+		pin, err := t.node.PinOf(ctx, listed.CID) // its job can have ended during the listing
+		if err == nil {
+			err = t.batches.Found(ctx, pin)
+		}
+		if err != nil {
+			t.cfg.Log.Debug("cannot clean up after an interrupted import, will retry", "err", err)
+		}
+	}
+
 	garbage, err := t.reconciler.Resync(ctx, listing)
 	if err != nil {
 		return err

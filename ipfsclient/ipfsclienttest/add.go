@@ -21,7 +21,7 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 			if !yield(a, nil) {
 				return errLeft
 			}
-			return nil
+			return f.awaitImport(ctx)
 		}
 
 		err := f.do(ctx, Call{Op: OpAdd, Name: pinName}, func() error {

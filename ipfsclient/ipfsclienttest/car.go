@@ -1,13 +1,18 @@
 package ipfsclienttest
 
 import (
+	"cmp"
 	"context"
 	"io"
+	"time"
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -47,7 +52,38 @@ func (f *Fake) yieldDAG(root cid.Cid, seen map[cid.Cid]bool, yield func(blocks.B
 	return true
 }
 
-// ImportCAR implements ipfsclient.Adder.
-func (f *Fake) ImportCAR(ctx context.Context, data io.Reader, _ pinset.CAROptions) error {
-	return ipfsclient.DecodeCAR(data, func(b blocks.Block) error { return f.dag().store.Put(ctx, b) })
+// SlowImports makes each block of ImportBlocks, and each file of Add, take the given time.
+func (f *Fake) SlowImports(d time.Duration) { f.importDelay.Store(int64(d)) }
+
+func (f *Fake) awaitImport(ctx context.Context) error {
+	if d := time.Duration(f.importDelay.Load()); d > 0 {
+		return wait.Sleep(ctx, d)
+	}
+	return nil
+}
+
+// ImportBlocks implements ipfsclient.Adder.
+func (f *Fake) ImportBlocks(ctx context.Context, source batch.Source, opts ipfsclient.ImportOptions) error {
+	put := func(b blocks.Block) error { return cmp.Or(f.awaitImport(ctx), f.dag().store.Put(ctx, b)) }
+	if opts.Job == nil {
+		return source(put)
+	}
+
+	store := func(b *batch.Batch) error {
+		size := 0
+		for block := range b.Blocks {
+			if err := put(block); err != nil {
+				return err
+			}
+			size += len(block.RawData())
+		}
+		if b.IsLast() {
+			return nil
+		}
+		list, root := b.Seal(uint64(size))
+		inline, _ := multihash.Decode(root.Hash())
+		top, _ := blocks.NewBlockWithCid(inline.Digest, root) // unlike real nodes, the fake must store it
+		return cmp.Or(f.dag().store.PutMany(ctx, []blocks.Block{list, top}), f.PinAdded(ctx, root, "", pinset.Base{}))
+	}
+	return batch.Feed(source, func(s *batch.Stream) error { return s.InBatches(opts.Job, store) })
 }

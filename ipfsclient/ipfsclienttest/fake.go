@@ -53,6 +53,8 @@ type Fake struct {
 	otherPrograms  atomic.Uint64 // disk space that other programs use, in bytes
 	simulatedBytes atomic.Uint64 // total size of the stored parts of all simulated DAGs, in bytes
 
+	importDelay atomic.Int64 // see SlowImports
+
 	gcLock *semaphore.Weighted // held exclusively by a garbage collection, and shared by pins and adds
 
 	mu       sync.Mutex

@@ -398,7 +398,7 @@ func suiteCAR(t *testing.T, s suite) {
 	}
 	defer car.Close()
 
-	if err := s.Other.ImportCAR(within(t, testTimeout), car, pinset.CAROptions{}); err != nil {
+	if err := s.Other.ImportBlocks(within(t, testTimeout), ipfsclient.FromCAR(car), ipfsclient.ImportOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := s.Other.DAGSize(within(t, testTimeout), root, pinset.Recursive); got != want {

@@ -16,10 +16,11 @@ import (
 
 // Daemon is an ipfs daemon that runs until its test ends.
 type Daemon struct {
-	Env  []string // further environment variables of the daemon and of commands, as NAME=VALUE
-	API  string   // multiaddress of the daemon's RPC API
-	Repo string   // path of the daemon's repository ($IPFS_PATH)
-	ID   string
+	Env   []string // further environment variables of the daemon and of commands, as NAME=VALUE
+	Flags []string // further flags of the daemon
+	API   string   // multiaddress of the daemon's RPC API
+	Repo  string   // path of the daemon's repository ($IPFS_PATH)
+	ID    string
 
 	t      testing.TB
 	bin    string
@@ -149,7 +150,7 @@ func (d *Daemon) command(args ...string) *exec.Cmd {
 func (d *Daemon) Start() {
 	d.t.Helper()
 	os.Remove(filepath.Join(d.Repo, "api"))
-	d.cmd = d.command("daemon")
+	d.cmd = d.command(append([]string{"daemon"}, d.Flags...)...)
 	d.cmd.Stdout, d.cmd.Stderr = d.log, d.log
 	killWithParent(d.cmd)
 	started := make(chan error)
@@ -269,4 +270,12 @@ func Eventually(t testing.TB, timeout time.Duration, what string, check func() e
 			t.Fatalf("%s: not done within %v: %v", what, timeout, err)
 		}
 	}
+}
+
+// StartCollecting is like Start, for a Kubo that collects garbage by itself again and again.
+func StartCollecting(t testing.TB, period time.Duration) *Daemon {
+	d := Init(t, Set("Datastore.StorageMax", "1kB"), Set("Datastore.GCPeriod", period.String()))
+	d.Flags = []string{"--enable-gc"}
+	d.Start()
+	return d
 }

@@ -32,8 +32,9 @@ const LargeBlocks = 190_000
 // holes, it lacks a small file, the end of the large one, and a whole folder.
 type Data struct {
 	Kind
-	Name string
-	Root cid.Cid // the folder; of several versions, the first
+	Name     string
+	followed string  // the folder on the disk, which a second attempt uses again
+	Root     cid.Cid // the folder; of several versions, the first
 
 	// These fields are complete after HandIn.
 	Items  []cid.Cid      // the data of each item, version and row

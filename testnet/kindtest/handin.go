@@ -1,6 +1,7 @@
 package kindtest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -162,7 +163,8 @@ func (d *Data) FollowRequest(dir, name string) follow.SourceRequest {
 
 // follow saves two versions of a followed folder, and publishes the list of pins.
 func (d *Data) follow(ctx context.Context, a Author) error {
-	dir := d.t.TempDir()
+	d.followed = cmp.Or(d.followed, d.t.TempDir())
+	dir := d.followed
 	for path, data := range d.contents {
 		d.must(os.MkdirAll(filepath.Join(dir, filepath.Dir(path)), 0o700))
 		d.must(os.WriteFile(filepath.Join(dir, path), data, 0o600))

@@ -269,7 +269,7 @@ func TestSplitPinWithFalseSizesFillsNoDisk(t *testing.T) {
 			}
 		}
 
-		if err := source.ImportCAR(t.Context(), ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) { yield(root, nil) }), pinset.CAROptions{}); err != nil {
+		if err := source.ImportBlocks(t.Context(), ipfsclient.FromCAR(ipfsclient.EncodeCAR(root.Cid(), func(yield func(blocks.Block, error) bool) { yield(root, nil) })), ipfsclient.ImportOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := clienttest.Pin(t.Context(), r.Peers[0], pinset.Pin{CID: root.Cid(), Split: true}, ""); err != nil {

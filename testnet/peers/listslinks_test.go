@@ -95,7 +95,7 @@ func TestRowWithTooFewCopiesIsShortAndHasASize(t *testing.T) {
 	})
 }
 
-func TestReadingTriesAPathLiterallyAndThenAsAURL(t *testing.T) {
+func TestReadingTriesAURLLiterallyFirst(t *testing.T) {
 	tiertest.Second(t, "a further scenario with whole peers")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestReadingTriesAPathLiterallyAndThenAsAURL(t *testing.T) {
 		}
 
 		for i, name := range []string{"W#5", "W#top", "a%20b"} {
-			if l, err := p.Stat(t.Context(), root+"/"+name); err != nil || int(l.Size) != i+1 {
+			if l, err := p.Stat(t.Context(), "ipfs:"+root+"/"+name); err != nil || int(l.Size) != i+1 {
 				t.Errorf("Stat(%q) = %+v, %v; want the size %d", name, l, err, i+1)
 			}
 		}

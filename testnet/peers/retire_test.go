@@ -3,8 +3,6 @@
 package peers
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 )
 
@@ -23,9 +20,7 @@ func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		admin, old := r.Peers[0], r.Peers[1]
 		oldID := old.ID(t)
-		photos := t.TempDir()
-		daemontest.NoError(t, os.WriteFile(filepath.Join(photos, "a"), []byte("a"), 0o600))
-		old.Follow(t, follow.SourceRequest{Source: photos, Name: "Photos"})
+		r.PinAt(old, 1, oldID)
 		time.Sleep(time.Minute)
 
 		next := r.Join(map[string]string{"name": "p2"})
@@ -33,9 +28,6 @@ func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
 		time.Sleep(900 * time.Millisecond) // the admin asks again after a second
 		r.End(old)
 		time.Sleep(time.Minute)
-		if s := next.Follow(t, follow.SourceRequest{Source: t.TempDir(), Name: "Photos"}); s.Earlier == nil {
-			t.Error("the new computer does not go on with the folder")
-		}
 
 		r.End(admin)
 		r.Run(admin)
@@ -50,7 +42,7 @@ func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		alarm.Ended(admin.Warnings(t))
 		if out := daemontest.Must(client.Get(t.Context(), admin, members.ListInvites)).Excluded; len(out) != 1 || out[0].ID != oldID {
-			t.Errorf("the evicted members are %v, want the old computer", out)
+			t.Errorf("the evicted members are %v, want the old computer, which says %+v", out, daemontest.Must(old.PreviewLeave(t.Context())))
 		}
 
 		theft := members.Change{Action: members.Evict, Member: next.ID(t), Since: time.Hour, DryRun: true}

@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/publish"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
@@ -54,6 +55,7 @@ const (
 var events = []event{
 	{name: "gc", when: settled, happen: (*crossing).collectEverywhere},
 	{name: "restart", when: arriving, happen: (*crossing).killAll},
+	{name: "import-interrupted", when: before, happen: (*crossing).interruptImport, needs: func(k kindtest.Kind) bool { return !k.Way.Fetched }},
 	{name: "restore", when: settled, happen: (*crossing).removeAndRestore, isAlarming: true},
 	{name: "dies", when: settled, happen: (*crossing).loseHolder, isAlarming: true},
 	{name: "evicted", when: settled, happen: (*crossing).evictHolder, isAlarming: true},
@@ -191,7 +193,7 @@ func (x *crossing) setPolicy(key, value string) {
 func (x *crossing) offer(all []blocks.Block) {
 	car := kindtest.CAR(all)
 	defer car.Close()
-	x.must(x.source.ImportCAR(x.t.Context(), car, pinset.CAROptions{}))
+	x.must(x.source.ImportBlocks(x.t.Context(), ipfsclient.FromCAR(car), ipfsclient.ImportOptions{}))
 }
 
 func (x *crossing) endSource() { x.collect(x.source) }
@@ -232,6 +234,26 @@ func (x *crossing) collectEverywhere() {
 		_, _, err := c.api.GC(x.t.Context())
 		x.must(err)
 		x.collect(c.node)
+	}
+}
+
+// interruptImport kills all peers in the middle of a first attempt to hand the data in.
+func (x *crossing) interruptImport() {
+	ctx, cancel := context.WithCancel(x.t.Context())
+	defer cancel()
+	author := x.asAuthor()
+	x.author.node.SlowImports(20 * time.Second)
+	result := make(chan error)
+	go func() { result <- x.data.HandIn(ctx, author) }()
+
+	if x.data.Form == kindtest.Whole { // parts do not pass through the author's node
+		time.Sleep(90 * time.Second) // until there is a checkpoint
+	}
+	x.killAll()
+	x.author.node.SlowImports(0)
+	cancel()
+	if <-result == nil {
+		x.t.Fatal("the import has ended before it was interrupted")
 	}
 }
 

@@ -97,7 +97,7 @@ func (w *world) put(node *ipfsclienttest.Fake, h *holeyItem, files []ipld.Node) 
 		}
 	})
 	defer car.Close()
-	w.must(node.ImportCAR(w.t.Context(), car, pinset.CAROptions{}))
+	w.must(node.ImportBlocks(w.t.Context(), ipfsclient.FromCAR(car), ipfsclient.ImportOptions{}))
 }
 
 // offer makes the source have only the given files.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -303,7 +302,7 @@ func (c *copier) finishImport() error {
 	return im.finish()
 }
 
-// importer sends blocks to the IPFS node, as one CAR file.
+// importer sends blocks to the IPFS node, as one import. Their hashes must have been checked.
 type importer struct {
 	blocks chan blocks.Block
 	result chan error
@@ -315,19 +314,19 @@ type importer struct {
 func (c *copier) newImporter(ctx context.Context) *importer {
 	im := &importer{blocks: make(chan blocks.Block, 8), result: make(chan error, 1)}
 	ctx, im.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	opts := pinset.CAROptions{NotUpload: c.opts.Progress != nil, Pending: c.opts.Pending}
+	opts := ipfsclient.ImportOptions{NotUpload: c.opts.Progress != nil, Pending: c.opts.Pending}
 
-	car := ipfsclient.EncodeCAR(c.root, func(yield func(blocks.Block, error) bool) {
+	source := func(put func(blocks.Block) error) error {
 		for b := range im.blocks {
-			if !yield(b, nil) {
-				return
+			if err := put(b); err != nil {
+				return err
 			}
 		}
-	})
+		return nil
+	}
 
 	go func() {
-		err := c.ft.node.ImportCAR(ctx, struct{ io.Reader }{car}, opts)
-		_ = car.Close() // Close always returns nil
+		err := c.ft.node.ImportBlocks(ctx, source, opts)
 		if err != nil {
 			c.stop(err)
 		}

@@ -47,7 +47,7 @@ func (c collection) give(t *testing.T, p *member, has func(i int) bool) {
 		}
 	})
 	defer car.Close()
-	if err := p.Node.ImportCAR(t.Context(), car, pinset.CAROptions{}); err != nil {
+	if err := p.Node.ImportBlocks(t.Context(), ipfsclient.FromCAR(car), ipfsclient.ImportOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -3,15 +3,14 @@ package remnants
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
 
-	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/tracker"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -21,7 +20,7 @@ import (
 // Node is this peer's IPFS node.
 type Node interface {
 	remnant.Node
-	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
+	ImportBlocks(ctx context.Context, source batch.Source, opts ipfsclient.ImportOptions) error
 }
 
 // Prepare implements tracker.Remnants.
@@ -44,15 +43,7 @@ func (ct *Controller) Prepare(ctx context.Context, item cid.Cid) (remnant.Found,
 		return found, err
 	}
 
-	car := ipfsclient.EncodeCAR(found.Root, func(yield func(blocks.Block, error) bool) {
-		for _, b := range found.Blocks {
-			if !yield(b, nil) {
-				return
-			}
-		}
-	})
-	defer car.Close()
-	return found, ct.cfg.Node.ImportCAR(ctx, struct{ io.Reader }{car}, pinset.CAROptions{NotUpload: true})
+	return found, ct.cfg.Node.ImportBlocks(ctx, batch.Of(found.Blocks...), ipfsclient.ImportOptions{NotUpload: true})
 }
 
 // offerRequest asks a writer to pin the remnant of a member who may not write.

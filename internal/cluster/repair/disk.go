@@ -11,6 +11,7 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -147,9 +148,8 @@ func (n *Node) probeDisk(ctx context.Context) error {
 func (n *Node) storeTestBlock(ctx context.Context) error {
 	data := fmt.Appendf(nil, "pinfold %d", time.Now().UnixNano())
 	k := cid.NewCidV1(cid.Raw, blocks.NewBlock(data).Multihash())
-	car := ipfsclient.EncodeCAR(k, func(yield func(blocks.Block, error) bool) { yield(blocks.NewBlockWithCid(data, k)) })
-	defer car.Close()
-	if err := n.ImportCAR(ctx, car, pinset.CAROptions{NotUpload: true}); err != nil {
+	block, _ := blocks.NewBlockWithCid(data, k) // the hash is right
+	if err := n.ImportBlocks(ctx, batch.Of(block), ipfsclient.ImportOptions{NotUpload: true}); err != nil {
 		return err
 	}
 	_, err := n.LocalBlock(ctx, k)

@@ -6,16 +6,20 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/parts"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 )
 
-// WrapperLinks reports whether pinfold has made a block to keep some blocks of another DAG, as a part
-// or a remnant. If so, it also returns the links.
+// WrapperLinks reports whether pinfold has made a block to keep some blocks of another DAG, as a part,
+// a remnant or a batch. It also returns the links of the first two.
 func WrapperLinks(data []byte) (links []*ipld.Link, isWrapper bool) {
 	if links, isPart := parts.LinksOf(data); isPart {
 		return links, true
+	}
+	if batch.IsList(data) {
+		return nil, true
 	}
 	return remnant.LinksOf(data)
 }

@@ -37,6 +37,9 @@ func (s *saver) saveFile(e *entry) error {
 		return err
 	}
 
+	if s.bar != nil {
+		s.bar.Add(1, 0)
+	}
 	if e.isCAR {
 		_ = e.dir.Remove(e.incompleteCAR()) // there is usually none
 	}

@@ -46,10 +46,10 @@ func isGroup(source Source, path string) bool {
 	return ok && groups.IsFolder(path)
 }
 
-// Bar shows progress in bytes. Its methods are called from several goroutines.
+// Bar shows the progress. Its methods are called from several goroutines.
 type Bar interface {
-	Add64(bytes int64) error
-	Clear() error
+	Add(files int, bytes int64)
+	Clear()
 }
 
 // Options says how data is saved.
@@ -144,13 +144,13 @@ func newSaver(ctx context.Context, source Source, o Options) *saver {
 // showProgress starts the progress bar, if the options have one.
 func (s *saver) showProgress(total uint64) {
 	if s.NewBar != nil {
-		s.bar = s.NewBar(int64(min(max(total, 1), math.MaxInt64)))
+		s.bar = s.NewBar(int64(min(total, math.MaxInt64)))
 	}
 }
 
 func (s *saver) advance(bytes int64) {
 	if s.bar != nil {
-		_ = s.bar.Add64(bytes) // an error only affects the progress bar
+		s.bar.Add(0, bytes)
 	}
 }
 
@@ -158,7 +158,7 @@ func (s *saver) advance(bytes int64) {
 func (s *saver) result(to string) (Result, error) {
 	defer s.stop(nil)
 	if s.bar != nil {
-		_ = s.bar.Clear()
+		s.bar.Clear()
 	}
 	s.Result.Path = to
 	slices.Sort(s.Differing)

@@ -133,7 +133,7 @@ func (d *openDir) link(ctx context.Context, name string, nd ipld.Node) error {
 		return fmt.Errorf("add %q to its directory: %w", path, err)
 	}
 
-	e, err := added(path, nd)
+	e, err := d.im.added(path, nd)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,10 +18,12 @@ import (
 	"github.com/ipfs/boxo/ipld/unixfs/importer/balanced"
 	"github.com/ipfs/boxo/ipld/unixfs/importer/helpers"
 	"github.com/ipfs/boxo/ipld/unixfs/importer/trickle"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-cidutil"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -31,7 +34,9 @@ type Importer struct {
 	builder   cid.Builder
 	rawLeaves bool
 
-	dag ipld.DAGService // belongs to the root that is being imported
+	// The fields below belong to the root that is being imported.
+	dag  ipld.DAGService
+	root files.Node
 }
 
 // NewImporter returns an Importer that reports each file and directory below a root, and
@@ -88,6 +93,7 @@ func (im *Importer) EachRoot(dir files.Directory, add func(name string, f files.
 // and size.
 func (im *Importer) Import(ctx context.Context, dag ipld.DAGService, name string, f files.Node) (root pinset.Added, err error) {
 	im.dag = dag
+	im.root = f
 	nd, err := im.addNode(ctx, name, f)
 	if err != nil {
 		return root, err
@@ -95,12 +101,45 @@ func (im *Importer) Import(ctx context.Context, dag ipld.DAGService, name string
 	if _, isDir := f.(files.Directory); !isDir && name == "" {
 		name = nd.Cid().String() // use the CID as the path of an unnamed file, as Kubo does
 	}
-	return added(name, nd)
+	return im.added(name, nd)
 }
 
-func added(path string, nd ipld.Node) (pinset.Added, error) {
+// Source is like Import, but passes the new blocks on, and stores its result in root.
+func (im *Importer) Source(ctx context.Context, name string, f files.Node, root *pinset.Added) batch.Source {
+	return func(put func(blocks.Block) error) (err error) {
+		previous := cid.Undef
+		sink := NewSink(func(nd ipld.Node) error {
+			if IsImported(nd) || nd.Cid() == previous { // a run of zeros has one block
+				return ctx.Err()
+			}
+			previous = nd.Cid()
+			b, err := blocks.NewBlockWithCid(nd.RawData(), nd.Cid()) // the node can change afterwards
+			if err != nil {
+				return err
+			}
+			return put(b)
+		})
+
+		*root, err = im.Import(ctx, sink, name, f)
+		return err
+	}
+}
+
+func (im *Importer) added(path string, nd ipld.Node) (pinset.Added, error) {
 	size, err := nd.Size()
-	return pinset.Added{Path: path, CID: nd.Cid(), Size: size}, err
+	return im.withMetadata(pinset.Added{Path: path, CID: nd.Cid(), Size: size}), err
+}
+
+// withMetadata adds the mode and the modification time of the root, which Kubo reports for every file below it.
+func (im *Importer) withMetadata(e pinset.Added) pinset.Added {
+	if mode := im.root.Mode(); mode != 0 {
+		e.Mode = "0" + strconv.FormatUint(uint64(mode), 8)
+	}
+	if mtime := im.root.ModTime(); !mtime.IsZero() {
+		e.Mtime = mtime.Unix()
+		e.MtimeNsecs = mtime.Nanosecond()
+	}
+	return e
 }
 
 func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipld.Node, error) {
@@ -168,7 +207,7 @@ func (im *Importer) addSymlink(ctx context.Context, f *files.Symlink) (ipld.Node
 func (im *Importer) addFile(dag ipld.DAGService, path string, f files.File) (ipld.Node, error) {
 	var r io.Reader = f
 	if im.opts.Progress {
-		r = &progressReader{r: f, report: func(n uint64) error { return im.report(pinset.Added{Path: path, Bytes: n}) }}
+		r = &progressReader{r: f, report: func(n uint64) error { return im.report(im.withMetadata(pinset.Added{Path: path, Bytes: n})) }}
 	}
 
 	chunks, err := chunk.FromString(r, im.opts.Chunker)

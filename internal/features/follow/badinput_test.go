@@ -19,6 +19,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/dag/batch"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -46,6 +48,7 @@ func tree(t *testing.T, dag ipld.DAGService, file string, depth int) cid.Cid {
 func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source, *clustertest.Peer) {
 	p := clustertest.New(t, 1).Peers[0]
 	f := memberstest.Value(New(p.Members, Config{
+		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board),
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster,
 		Reader: func(context.Context, cid.Cid) ipld.DAGService { return dag },

@@ -3,7 +3,6 @@ package follow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 
@@ -14,8 +13,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// AddSource makes the first pass of a source, and stores its definition if that succeeds. If the
-// source exists already, AddSource replaces its options. For a folder of an earlier computer, see earlier.go.
+// AddSource makes the first pass of a source, which stores its definition once the source has proved
+// readable. The pass goes on if ctx ends, unless r.Once is set.
+//
+// If the source exists already, AddSource replaces its options. For a folder of an earlier computer, see earlier.go.
 func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, error) {
 	s, err := f.newSource(r)
 	if err != nil {
@@ -33,44 +34,78 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 		return Source{}, err
 	}
 
+	if known := f.local.get(s.name); known.Path == s.at.Path && !reflect.DeepEqual(known.FolderOptions, s.at.FolderOptions) {
+		s.interrupt("the folder was added again with other options")
+	}
 	unlock, err := s.lock(ctx)
 	if err != nil {
 		return Source{}, err
 	}
-	defer unlock()
-	defer wait.Signal(s.wake)
 
-	if err := s.checkNameIsFree(ctx); err != nil {
-		return Source{}, err
-	}
-	s, earlier, err := s.goOn(ctx, r)
-	if err != nil {
-		return Source{}, err
-	}
-	if s.def.kind() == KindFolder {
-		if s, err = s.withAddedItem(ctx); err != nil {
-			return Source{}, err
-		}
-	}
-
-	before, err := s.pins(ctx)
-	if err != nil {
-		return Source{}, err
-	}
+	s, added, err := s.prepare(ctx, r)
 	force := r.Force && !s.at.Fetched.Root.Defined() // nobody has seen yet which files differ
-	if r.Once {
+	switch {
+	case err != nil:
+		unlock()
+		return Source{}, err
+	case r.Once:
 		err = s.pass(ctx, force)
-	} else {
-		err = s.start(ctx, force)
+		s.forgetUnlessFollowed(ctx)
+		unlock()
+	default:
+		err = s.ask(ctx, unlock, func(ctx context.Context) error { return s.start(ctx, force) })
 	}
 	if err != nil {
 		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
 	}
 
-	added, err := s.describe(ctx)
+	described, err := s.describe(ctx)
+	described.IsFirst = added.IsFirst
+	described.Earlier = added.Earlier
+	return described, err
+}
+
+// prepare returns the source as it goes on, and the fields IsFirst and Earlier of the answer.
+func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added Source, err error) {
+	if err := s.checkNameIsFree(ctx); err != nil {
+		return s, added, err
+	}
+	if s, added.Earlier, err = s.goOn(ctx, r); err != nil {
+		return s, added, err
+	}
+	if s.def.kind() == KindFolder {
+		if s, err = s.withAddedItem(ctx); err != nil {
+			return s, added, err
+		}
+	}
+
+	before, err := s.pins(ctx)
 	added.IsFirst = len(before) == 0
-	added.Earlier = earlier
-	return added, err
+	return s, added, err
+}
+
+// ask lets the watcher do some work in the caller's turn, which it ends with unlock. If ctx ends first,
+// only the wait ends, so a closed terminal stops no backup.
+func (s source) ask(ctx context.Context, unlock func(), work func(context.Context) error) error {
+	result := make(chan error, 1)
+	s.asked.Go(context.Background(), func(ctx context.Context) {
+		err := work(ctx)
+		unlock()
+		wait.Signal(s.wake)
+		result <- err
+	})
+
+	select {
+	case err := <-result:
+		if err == nil || s.asked.Context().Err() == nil {
+			return err
+		}
+	case <-s.asked.Context().Done():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return pinset.Errorf(pinset.KindUnavailable, "pinfold was stopped before it had finished").
+		WithHint("a source that %q lists goes on after the next start", pinset.DoFollowLs)
 }
 
 // goOn returns the source with what it takes over from an existing one of its name.
@@ -100,26 +135,44 @@ func (s source) withKnownRenews(ctx context.Context) (source, error) {
 	return s, err
 }
 
-// start makes the first pass, and defines the source. If the peer stops before that is done, the
-// source goes on after the next start. If the pass fails or the user cancels it, the source is forgotten.
-func (s source) start(ctx context.Context, force bool) (err error) {
-	if s.def.kind() != KindName { // a name has no location, and its pass is one lookup
-		err = s.local.begin(s.name, s.at)
-	}
-	if err == nil {
-		err = s.pass(ctx, force)
-	}
-	if err == nil {
-		return s.define(ctx)
-	}
+// start makes the first pass, and defines the source unless that finds it unreadable.
+func (s source) start(ctx context.Context, force bool) error {
+	s.isToDefine = true
+	defer func() { s.isToDefine = false }()
 
-	if s.isStopping() {
+	if err := s.pass(ctx, force); err != nil {
 		return err
 	}
-	if cancelErr := s.local.cancel(s.name); cancelErr != nil {
-		return errors.Join(err, cancelErr)
+	return s.defineIfAsked(ctx)
+}
+
+// defineIfAsked stores the definition during a first pass, before the part that can take long.
+func (s source) defineIfAsked(ctx context.Context) error {
+	if !s.isToDefine {
+		return nil
 	}
-	return err
+	s.isToDefine = false
+	return s.define(ctx)
+}
+
+// forgetUnlessFollowed drops what unfinished scans have left, if no further one comes. It needs the turn.
+func (s source) forgetUnlessFollowed(ctx context.Context) {
+	if at := s.local.get(s.name); at.Kind == "" || at.Unpinned.Defined() {
+		s.endImport(ctx)
+		s.first.forget()
+	}
+}
+
+// endPasses interrupts the pass of a source that this peer no longer follows. It does not wait, because a
+// disk can hang.
+func (s source) endPasses() {
+	s.interrupt("the source was removed")
+	s.asked.Go(context.Background(), func(ctx context.Context) {
+		if unlock, err := s.lock(ctx); err == nil {
+			defer unlock()
+			s.forgetUnlessFollowed(ctx)
+		}
+	})
 }
 
 func (f *Follower) newSource(r SourceRequest) (source, error) {
@@ -249,24 +302,28 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 	if err != nil {
 		return Source{}, err
 	}
-	defer unlock()
-	defer wait.Signal(s.wake)
 
 	if q.Renews > 0 {
 		s.def.Renews = uint32(q.Renews)
 		s.at.Renews = s.def.Renews
 	}
-	s.reread = q.Reread
-	defer func() { s.reread = false }()
-	if err := s.pass(ctx, q.Force); err != nil {
+	if err := s.ask(ctx, unlock, func(ctx context.Context) error { return s.sync(ctx, q) }); err != nil {
 		return Source{}, fmt.Errorf("look at %q: %w", s.name, err)
 	}
-	if q.Renews > 0 {
-		if err := s.setRenews(ctx); err != nil {
-			return Source{}, err
-		}
-	}
 	return s.describe(ctx)
+}
+
+func (s source) sync(ctx context.Context, q SyncQuery) error {
+	if s.def.kind() != KindName && s.local.get(s.name).Kind == "" { // it was removed during the wait for the turn
+		return errUnknown(s.name)
+	}
+	s.reread = q.Reread
+	defer func() { s.reread = false }()
+
+	if err := s.pass(ctx, q.Force); err != nil || q.Renews == 0 {
+		return err
+	}
+	return s.setRenews(ctx)
 }
 
 // setRenews stores s.def.Renews, unless somebody has removed or stopped the source during the pass.
@@ -288,6 +345,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	q.Name = f.resolveName(defs, q.Name)
 	def, exists := defs[q.Name]
 	if at := f.local.get(q.Name); at.Kind != "" && def.Peer != f.members.ID() { // see orphans
+		defer f.source(q.Name, def).endPasses()
 		if err := f.local.forget(q.Name); err != nil || exists || !q.Unpin {
 			return err
 		}
@@ -315,6 +373,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 		if err := s.stop(ctx); err != nil {
 			return err
 		}
+		s.endPasses()
 	}
 	if _, err := f.reload(ctx); err != nil || !q.Unpin {
 		return err

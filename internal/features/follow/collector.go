@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// A change of a split folder keeps a record of each file and block in memory, and Go's collector would let
+// A scan keeps a record of each file and block in memory, and Go's collector would let
 // the heap grow to twice that. In a small folder, a tighter collector would only cost time.
 const (
 	manyFiles    = 10_000
@@ -14,10 +14,10 @@ const (
 	tightPercent = 30 // see debug.SetGCPercent
 )
 
-// needsMuchMemory reports whether the pass continues a large split folder.
+// needsMuchMemory reports whether the folder is large.
 func (p *folderPass) needsMuchMemory() bool {
 	files, bytes := p.tree.Count()
-	return p.last.Split && (files >= manyFiles || bytes >= manyBytes)
+	return files >= manyFiles || bytes >= manyBytes
 }
 
 // collector is shared by the passes of all clusters, because the program has one heap.

@@ -134,7 +134,9 @@ const overdueAfter = 48 * time.Hour
 
 // progress returns the state of a source that has no problem.
 func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, string, error) {
-	switch {
+	switch scan := s.runningScan(); {
+	case scan != nil:
+		return StateScanning, scan.String(), nil
 	case slices.Contains(s.members.Offline(), s.def.Peer), s.abandoned() != "":
 		return StateOffline, "changes arrive when " + s.members.LastNameOf(s.def.Peer) + " is online again", nil
 	case !s.def.hasVersions():
@@ -213,7 +215,7 @@ func (s source) takeOverAdvice() pinset.Todo {
 
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) []health.Finding {
-	return slices.DeleteFunc(s.findings(ctx), func(f health.Finding) bool { return f.Kind == kindShrunk || f.Kind == kindDiffering })
+	return slices.DeleteFunc(s.findings(ctx), func(f health.Finding) bool { return f.Kind == kindShrunk || f.Kind == kindDiffering || f.Kind.IsWork })
 }
 
 // findings is like problems. It also has the note about a source that has shrunk, which does not change its state.
@@ -255,6 +257,9 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 		}
 	}
 
+	if f, found := s.scanFinding(ctx); found && (len(out) == 0 || f.Kind.IsWork) {
+		add(f)
+	}
 	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
 		add(ProblemHeld.Found(args).Counting(len(seen.held)).Because(detail).WithCure(advice))
 	}
@@ -288,10 +293,11 @@ func (s source) unsavedSince(ctx context.Context) (saved time.Time, isLongAgo bo
 		return saved, false
 	}
 
-	if !s.def.hasVersions() { // its member publishes no times
-		saved = s.members.LastSeen(s.def.Peer)
-	} else if versions, _ := s.pins(ctx); len(versions) > 0 { // other checks report a state that cannot be read
-		saved = s.lastSaved(ctx, versions[len(versions)-1])
+	saved = s.members.LastSeen(s.def.Peer) // without versions, its member publishes no times
+	if s.def.hasVersions() {
+		if versions, _ := s.pins(ctx); len(versions) > 0 { // other checks report a state that cannot be read
+			saved = s.lastSaved(ctx, versions[len(versions)-1])
+		}
 	}
 	return saved, !saved.IsZero() && s.members.Now().Sub(saved) > max(maxUnsaved, s.def.every()+overdueAfter)
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -51,6 +52,15 @@ type Earlier struct {
 // Continues reports whether a request for a folder goes on with a source of an earlier computer.
 func (r SourceRequest) Continues(s Source) bool {
 	return s.Earlier != nil && r.names(s.Name, s.Earlier.Folder)
+}
+
+// LikelyName returns the beginning of the name that the source gets.
+func (r SourceRequest) LikelyName() string {
+	kind, _, base, _ := parseSource(r.Source, "") // the request reports the error
+	if kind != KindFolder {
+		return r.Name
+	}
+	return cmp.Or(r.Name, shorten(base, maxName/2)) // the name of the member can follow
 }
 
 func (r SourceRequest) names(source, folder string) bool {
@@ -358,7 +368,14 @@ func (s source) fetchLacking(ctx context.Context, root cid.Cid) (differing []str
 		return nil, false, pinset.Invalid("that version is not a folder").WithHint("choose another one with --from")
 	}
 
-	result, err := save.One(ctx, version, root.String(), s.at.Path, save.Options{IntoExisting: true, OnlyLacking: true})
+	ctx, end := s.cfg.Work.Begin(ctx, pinset.WorkScan, s.name)
+	defer end()
+	newBar := func(total int64) save.Bar {
+		progress.Step(ctx, StepFetching, 0, uint64(total))
+		return fetchBar{ctx}
+	}
+
+	result, err := save.One(ctx, version, root.String(), s.at.Path, save.Options{IntoExisting: true, OnlyLacking: true, NewBar: newBar})
 	for _, path := range result.Differing {
 		differing = append(differing, strings.TrimPrefix(filepath.Clean(path), s.at.Path+string(filepath.Separator)))
 	}
@@ -372,6 +389,18 @@ func (s source) fetchLacking(ctx context.Context, root cid.Cid) (differing []str
 	}
 	return nil, false, pinset.Errorf(pinset.KindConflict, "%s did not come back, so the folder is not followed yet; the first is %q: %s",
 		english.Plural(len(result.Problems), "file or folder", "files or folders"), first.Path, first.Reason).WithHint("%s", s.retryAdvice(first.IsLost()))
+}
+
+// fetchBar is a save.Bar that counts for the work of a context.
+type fetchBar struct{ ctx context.Context }
+
+func (fetchBar) Clear() {}
+
+func (b fetchBar) Add(files int, bytes int64) {
+	progress.Bytes(b.ctx, bytes)
+	for range files {
+		progress.File(b.ctx)
+	}
 }
 
 // retryAdvice says what to do about files that did not come back. isMissing says that no member has sent them.

@@ -95,11 +95,8 @@ func TestSuccessorGoesOnOnlyAfterTheYes(t *testing.T) {
 	d.expectRefusal(waits.Error())
 
 	memberstest.Value(d.rig.Peers[0].Members.Change(d.ctx, members.Change{Action: members.Evict, Member: old.Peer}))
-	stopped := make(chan struct{})
-	close(stopped)
 	restarted := d.cfg
-	d.stopping = stopped
-	d.cfg.PlanSplit = func(pinset.Pin, uint64, bool) (bool, error) { return false, context.Canceled }
+	d.cfg.Node = slowImports{Node: d.cfg.Node}
 	if _, err := d.AddSource(d.ctx, SourceRequest{Source: d.path}); err == nil {
 		t.Fatal("the first pass was not cut off")
 	}

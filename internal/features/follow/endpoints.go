@@ -17,7 +17,7 @@ var (
 	List = api.Endpoint[api.None, []Source]{Method: "GET", Path: "/sources", Scope: pinset.ScopeRead,
 		Doc: "List the sources that the cluster follows."}
 	Add = api.Endpoint[api.Body[SourceRequest], Source]{Method: "POST", Path: "/sources", Scope: pinset.ScopeAdmin,
-		Doc: "Follow a source, and make the first pass. A folder of an earlier computer first gets the files that it lacks. All sources but IPNS names need the unix socket."}
+		Doc: "Follow a source, and wait for the first pass, which goes on if the client leaves. A folder of an earlier computer first gets the files that it lacks. All sources but IPNS names need the unix socket."}
 	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Look at a source now."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
@@ -115,6 +115,7 @@ type SourceState string
 const (
 	StateSafe     SourceState = "safe"     // the newest version has enough copies
 	StateUnknown  SourceState = "unknown"  // this peer cannot tell whether it has
+	StateScanning SourceState = "scanning" // this peer reads the folder for a new version
 	StateCopying  SourceState = "copying"  // the newest version has not reached its holders
 	StateShort    SourceState = "short"    // the newest version lacks copies, and somebody has to act
 	StateFollowed SourceState = "followed" // the cluster has the pins of a node, or its share of a list

@@ -20,6 +20,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -79,6 +80,11 @@ type folderPass struct {
 // readFolder makes sure that the present content of a folder is a version.
 func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content, error) {
 	s.observe(s.watcher, func(o *observation) { o.readsAll = "" })
+	if len(versions) == 0 {
+		defer s.first.measure(ctx, s.members.Now())()
+	}
+
+	progress.Step(ctx, stepListing, 0, 0)
 	p, err := s.scanFolder(ctx, versions)
 	if err != nil {
 		return content{}, err
@@ -99,12 +105,18 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 	next, isUnchanged := p.last, p.isUnchanged()
 	if !isUnchanged {
 		if next, err = p.storeWithRetries(ctx); err != nil {
+			if isForWantOfSpace(err) { // half a folder must not keep the disk full
+				p.last.close()
+				s.endImport(ctx)
+			}
 			return content{}, err
 		}
 	}
 	if hasReread || !isUnchanged {
 		s.saveIndex(next)
 	}
+	s.endImport(ctx)
+	s.first.forget()
 	if isMending {
 		p.finishMending(ctx)
 	}
@@ -134,6 +146,10 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 		p.opts, err = ipfsclient.WithImportSettings(ctx, s.cfg.Node, p.opts)
 	}
 	if err != nil {
+		return nil, err
+	}
+
+	if _, err := unixfs.NewImporter(p.opts, nil); err != nil { // checks the options
 		return nil, err
 	}
 
@@ -197,6 +213,7 @@ func (p *folderPass) isUnchanged() bool {
 // storeWithRetries calls store until it succeeds, or until another attempt would fail in the same way.
 func (p *folderPass) storeWithRetries(ctx context.Context) (index, error) {
 	p.tree.Retry() // errors from before the import do not count
+	mayDistrust := p.last.Folder != ""
 	for {
 		stale := p.stale.count()
 		next, err := p.store(ctx)
@@ -207,7 +224,8 @@ func (p *folderPass) storeWithRetries(ctx context.Context) (index, error) {
 			next.Unreadable = p.tree.Unreadable()
 			return next, nil
 		case p.tree.Retry(), p.stale.count() > stale:
-		case pinset.KindOf(err) == pinset.KindNotFound && p.last.Root.Defined():
+		case pinset.KindOf(err) == pinset.KindNotFound && mayDistrust:
+			mayDistrust = false
 			p.distrustIndex("the IPFS node has lost blocks of the last version")
 		default:
 			return index{}, err
@@ -222,15 +240,30 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 		return index{}, err
 	}
 
+	if err := p.defineIfAsked(ctx); err != nil {
+		return index{}, err
+	}
+
+	count, size := p.tree.Count()
+	progress.Step(ctx, stepReading, uint64(count), uint64(size))
 	p.checkIndexHelps(template.Split)
 	if template.Split {
 		return p.storeSplit(ctx, template)
 	}
-	next, err := p.storeWhole(ctx)
-	if err != nil {
-		return next, err
+
+	job := p.job()
+	uploads := new(pinset.PendingUploads)
+	defer uploads.Done(0) // the job accounts for the blocks
+	next, err := p.storeWhole(ctx, ipfsclient.ImportOptions{Job: job, Pending: uploads})
+	if err == nil {
+		progress.Step(ctx, stepPinning, 0, 0)
+		job.Complete()
+		err = p.adopt(ctx, next.Root, p.versions)
 	}
-	return next, p.adopt(ctx, next.Root, p.versions)
+	if err != nil {
+		job.Pause()
+	}
+	return next, err
 }
 
 // planSplit returns the options of the next version, which say whether it is kept in parts.
@@ -250,7 +283,7 @@ func (p *folderPass) planSplit() (pinset.Pin, error) {
 	}
 
 	plan := func(size uint64) (bool, error) { // the pins of a whole folder name this peer, so it must fit here
-		return p.cfg.PlanSplit(template, size, size <= p.cfg.Room(len(p.versions) > 0))
+		return p.cfg.PlanSplit(template, size, size <= p.cfg.Room(len(p.versions) > 0 || p.job().HasBatches()))
 	}
 	_, atMost := p.tree.Count()
 	split, err := plan(uint64(atMost))
@@ -313,6 +346,8 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 		return index{}, err
 	}
 
+	checkpoints := p.newCheckpointer(next)
+	defer checkpoints.end(ctx)
 	dir := files.NewMapDirectory(map[string]files.Node{name: root})
 	for a, err := range p.cfg.Pins.Add(ctx, dir, opts, template) {
 		if err != nil {
@@ -323,6 +358,7 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 		} else if a.CID.Defined() {
 			next.Root = a.CID
 		}
+		checkpoints.saveIfDue(ctx)
 	}
 	return next.index, nil
 }
@@ -387,9 +423,9 @@ func (s *staleFiles) count() int {
 	return len(s.paths)
 }
 
-// storeWhole stores the blocks of the folder in the IPFS node, without pinning them. It reads only
+// storeWhole stores the blocks of the folder in the IPFS node, in batches. It reads only
 // the files that have changed since the last import.
-func (p *folderPass) storeWhole(ctx context.Context) (index, error) {
+func (p *folderPass) storeWhole(ctx context.Context, opts ipfsclient.ImportOptions) (index, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	next := p.newIndexer()
@@ -406,7 +442,21 @@ func (p *folderPass) storeWhole(ctx context.Context) (index, error) {
 		return index{}, err
 	}
 
-	next.Root, err = importInto(ctx, p.cfg.Node, importer, root)
+	checkpoints := p.newCheckpointer(next)
+	defer checkpoints.end(ctx)
+	opts.Job.Pinned = func(k cid.Cid, blocks int) { checkpoints.notePinned(ctx, k, blocks) }
+	defer func() { opts.Job.Pinned = nil }() // a paused job must not keep the index in memory
+
+	var added pinset.Added
+	source := importer.Source(ctx, "", root, &added)
+	err = p.cfg.Node.ImportBlocks(ctx, func(put func(blocks.Block) error) error {
+		err := source(func(b blocks.Block) error {
+			next.blocks++
+			return put(b)
+		})
+		return pinset.Wrap(pinset.KindInvalid, err, "read the folder")
+	}, opts)
+	next.Root = added.CID
 	return next.index, err
 }
 
@@ -427,6 +477,7 @@ func (p *folderPass) linker(ctx context.Context, next *indexer) func(string, fol
 				return nil
 			}
 			node = unixfs.NewRoot(root)
+			known.lastBlock = next.blocks + 1
 		}
 
 		next.add(at, known)
@@ -455,48 +506,4 @@ func (p *folderPass) keepLast(ctx context.Context) func(string) (files.Node, err
 		size, err := node.Size()
 		return unixfs.Imported(l.CID, size), err
 	}
-}
-
-// importInto sends the new blocks of a directory to an IPFS node, and returns its CID.
-func importInto(ctx context.Context, node ipfsclient.Adder, importer *unixfs.Importer, dir files.Node) (cid.Cid, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var root pinset.Added
-	done := make(chan error, 1)
-	car := ipfsclient.EncodeCAR(cid.NewCidV1(cid.Raw, []byte{0, 0}), func(yield func(blocks.Block, error) bool) { // the root is not known yet
-		closed := false
-		previous := cid.Undef
-		sink := unixfs.NewSink(func(n ipld.Node) error {
-			if !closed && !unixfs.IsImported(n) && n.Cid() != previous { // a run of zeros has one block
-				closed = !yield(n, nil)
-				previous = n.Cid()
-			}
-			if closed {
-				return io.ErrClosedPipe
-			}
-			return nil
-		})
-
-		var err error
-		root, err = importer.Import(ctx, sink, "", dir)
-		if closed {
-			done <- io.ErrClosedPipe
-			return
-		}
-
-		done <- err
-		if err != nil {
-			yield(nil, err)
-		}
-	})
-
-	err := node.ImportCAR(ctx, car, pinset.CAROptions{})
-	car.Close()
-	if err != nil {
-		cancel()
-	}
-	if readErr := <-done; readErr != nil && (err == nil || !errors.Is(readErr, io.ErrClosedPipe) && !errors.Is(readErr, context.Canceled)) {
-		err = pinset.Wrap(pinset.KindInvalid, readErr, "read the folder")
-	}
-	return root.CID, err
 }

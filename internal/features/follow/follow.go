@@ -13,6 +13,7 @@
 //   - Nothing expires until the source's new data has arrived, and a backup never shrinks by itself; see mark.go.
 //   - What looks like damage stays until a person accepts it, or it returns; see guard.go.
 //   - All that stays beyond the source is reported, with its reason; see surplus.go.
+//   - A pass that is interrupted goes on where it was; see checkpoint.go.
 //   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
 //   - A folder is written to only when a new computer adds it, and no file is replaced; see earlier.go.
 //   - Paths and addresses of APIs never come from the replicated state; see local.go.
@@ -26,6 +27,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -34,8 +36,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -53,6 +57,9 @@ type Config struct {
 	Feed  members.Feed
 	Pins  Pins
 	Node  ipfsclient.Node
+
+	Batches *batch.Registry
+	Work    *progress.Board
 
 	// Status asks the members for their copies of a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
@@ -103,18 +110,24 @@ type Follower struct {
 	cfg     Config
 	members *members.Members
 	local   *localFile
+	asked   *wait.Tasks // the work that requests have begun, and that outlasts them
 
 	defining sync.Mutex // held while the definitions and the local file are changed or compared
 
 	mu       sync.Mutex
 	watchers map[string]*watcher // by the name of the source
-	stopping <-chan struct{}     // closed when the peer stops; nil before Run
 }
 
 // New returns a Follower. Call Run to watch the sources.
 func New(ms *members.Members, cfg Config) (*Follower, error) {
 	local, err := openLocal(cfg.Dir)
-	return &Follower{cfg: cfg, members: ms, local: local, watchers: map[string]*watcher{}}, err
+	if err != nil {
+		return nil, err
+	}
+
+	f := &Follower{cfg: cfg, members: ms, local: local, asked: wait.NewTasks(), watchers: map[string]*watcher{}}
+	f.keepBatches()
+	return f, nil
 }
 
 // watcher is what this peer remembers about a source while it runs.
@@ -122,6 +135,9 @@ type watcher struct {
 	turn chan struct{} // held during a pass
 	wake chan struct{}
 	work stall.Watch
+
+	first  *firstScan
+	cancel atomic.Pointer[context.CancelCauseFunc] // ends the latest pass
 
 	// These fields belong to the holder of turn.
 	next        time.Time // when the next pass is due
@@ -134,7 +150,8 @@ type watcher struct {
 	repoSize    uint64    // size of a followed node before its pins were last listed
 	nextListing time.Time // when its pins may be listed again
 
-	reread bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
+	isToDefine bool // whether the running pass must store the definition; also belongs to the holder of turn
+	reread     bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
 
 	looks    nodeLooks                    // also belongs to the holder of turn
 	compared map[versionPair]dagwalk.Loss // results of lossBetween; also belongs to the holder of turn
@@ -166,7 +183,7 @@ func (f *Follower) watcherOf(name string) *watcher {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.watchers[name] == nil {
-		f.watchers[name] = &watcher{turn: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+		f.watchers[name] = &watcher{turn: make(chan struct{}, 1), wake: make(chan struct{}, 1), first: f.local.firstScan(name)}
 	}
 	return f.watchers[name]
 }
@@ -187,6 +204,13 @@ func (w *watcher) lock(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
+// interrupt ends the running pass, if there is one.
+func (w *watcher) interrupt(why string) {
+	if cancel := w.cancel.Load(); cancel != nil {
+		(*cancel)(pinset.Errorf(pinset.KindConflict, "%s", why))
+	}
+}
+
 // Run watches the sources until ctx ends.
 func (f *Follower) Run(ctx context.Context) error {
 	type worker struct {
@@ -196,9 +220,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 
-	f.mu.Lock()
-	f.stopping = ctx.Done()
-	f.mu.Unlock()
+	defer f.asked.Stop()
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -227,18 +249,6 @@ func (f *Follower) Run(ctx context.Context) error {
 		if err := f.awaitRecords(ctx); err != nil {
 			return err
 		}
-	}
-}
-
-// isStopping reports whether the peer is stopping, which also cancels all requests.
-func (f *Follower) isStopping() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	select {
-	case <-f.stopping:
-		return true
-	default:
-		return false
 	}
 }
 

@@ -32,6 +32,7 @@ type index struct {
 	Listing    []byte                  // see folder.Tree.Listing; nil if a file must be read again
 	Files      map[string]*indexedFile // by their paths in the folder
 	Unreadable map[string]bool         // see folder.Tree.Unreadable
+	Batches    []cid.Cid               // only in a checkpoint: the batches with the files that Root lacks
 	Records    int                     // only in the file; see indexfile.go
 
 	file *os.File // contains inner blocks; can be nil
@@ -45,7 +46,8 @@ type indexedFile struct {
 	ReadAt  int64    // when the file was last read, in Unix seconds
 	Inner   [][]byte // only in an index of an earlier version of pinfold
 
-	inner []disk.Extent // see unixfs.Recorded
+	inner     []disk.Extent // see unixfs.Recorded
+	lastBlock int           // how many blocks the running import had made at the end of the file
 }
 
 func (f *indexedFile) loadInner() (blocks [][]byte, err error) {
@@ -108,24 +110,33 @@ func (p *folderPass) format() string {
 
 // loadIndex sets p.last to the index of the last import, if the pass can rely on it.
 func (p *folderPass) loadIndex(ctx context.Context) {
-	if p.reread {
+	if p.reread || p.resume(ctx) {
 		return
 	}
 
 	var err error
-	p.last, err = openIndex(p.local.indexPath(p.name))
-	switch {
-	case err != nil:
+	if p.last, err = openIndex(p.local.indexPath(p.name)); err != nil {
 		p.distrustIndex("this computer has no record of an earlier look")
-	case p.last.Folder != p.at.Path:
-		p.distrustIndex("the folder has another path")
-	case p.last.Format != p.format():
-		p.distrustIndex("options that decide the CIDs have changed")
-	case !p.last.Split:
-		if pin, err := p.cfg.Node.PinOf(ctx, p.last.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
-			p.distrustIndex("the IPFS node does not have the last version")
-		}
+	} else if why := p.whyUnusable(ctx, p.last); why != "" {
+		p.distrustIndex(why)
 	}
+}
+
+// whyUnusable says why the pass cannot rely on an index, or returns "".
+func (p *folderPass) whyUnusable(ctx context.Context, x index) string {
+	switch {
+	case x.Folder != p.at.Path:
+		return "the folder has another path"
+	case x.Format != p.format():
+		return "options that decide the CIDs have changed"
+	case x.Split || !x.Root.Defined():
+		return ""
+	}
+
+	if pin, err := p.cfg.Node.PinOf(ctx, x.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
+		return "the IPFS node does not have the last version"
+	}
+	return ""
 }
 
 func (s source) saveIndex(next index) {
@@ -139,6 +150,7 @@ type indexer struct {
 	index
 	mu     sync.Mutex // guards Files, because the results of a split import arrive on another goroutine
 	now    int64
+	blocks int      // how many the import has made so far, unless it is split
 	stamps sync.Map // of the files that were read, by path, until their CIDs are known
 	inner  sync.Map // likewise, their inner blocks
 
@@ -169,7 +181,7 @@ func (x *indexer) imported(path string, a pinset.Added) {
 	recorded, _ := x.inner.LoadAndDelete(path)
 	inner, _ := recorded.([]disk.Extent)
 	if stamp, ok := x.stamps.LoadAndDelete(path); ok {
-		x.add(path, &indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now, inner: inner})
+		x.add(path, &indexedFile{Stamp: stamp.(folder.Stamp), CID: a.CID, DAGSize: a.Size, ReadAt: x.now, inner: inner, lastBlock: x.blocks})
 	}
 }
 

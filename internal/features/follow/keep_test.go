@@ -25,8 +25,10 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -284,6 +286,7 @@ type member struct {
 
 func newMember(t *testing.T, p *clustertest.Peer) member {
 	f := memberstest.Value(New(p.Members, Config{
+		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board),
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node, Removed: p.History.Removed,
 		Reader:    func(ctx context.Context, _ cid.Cid) ipld.DAGService { return p.Node.Reader(ctx) },

@@ -54,14 +54,10 @@ type localFile struct {
 
 	mu        sync.Mutex
 	locations map[string]location // by the name of the source
-
-	// starting contains the sources whose first pass is running. They are only in the file, so they
-	// become ordinary ones if the peer is stopped or killed.
-	starting map[string]location
 }
 
 func openLocal(dir string) (*localFile, error) {
-	l := &localFile{dir: dir, starting: map[string]location{}}
+	l := &localFile{dir: dir}
 	raw, err := os.ReadFile(l.path())
 	if err == nil {
 		err = json.Unmarshal(raw, &l.locations)
@@ -92,31 +88,11 @@ func (l *localFile) set(name string, at location) error {
 	next := map[string]location{}
 	maps.Copy(next, l.locations)
 	next[name] = at
-	delete(l.starting, name)
 	if err := l.save(next); err != nil {
 		return err
 	}
 	l.locations = next
 	return nil
-}
-
-// begin stores the location of a source before its first pass. Call set or cancel after the pass.
-func (l *localFile) begin(name string, at location) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.starting[name] = at
-	return l.save(l.locations)
-}
-
-// cancel undoes begin.
-func (l *localFile) cancel(name string) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if _, exists := l.starting[name]; !exists {
-		return nil
-	}
-	delete(l.starting, name)
-	return l.save(l.locations)
 }
 
 func (l *localFile) all() map[string]location {
@@ -138,11 +114,7 @@ func (l *localFile) forget(name string) error {
 }
 
 func (l *localFile) save(locations map[string]location) error {
-	all := map[string]location{}
-	maps.Copy(all, locations)
-	maps.Copy(all, l.starting)
-
-	raw, err := json.MarshalIndent(all, "", "\t")
+	raw, err := json.MarshalIndent(locations, "", "\t")
 	if err != nil {
 		return err
 	}

@@ -2,13 +2,14 @@ package follow
 
 import (
 	"context"
-	"io"
 	"testing"
 	"time"
 
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,13 +20,13 @@ type countedImports struct {
 	bytes *int
 }
 
-func (n countedImports) Write(p []byte) (int, error) {
-	*n.bytes += len(p)
-	return len(p), nil
-}
-
-func (n countedImports) ImportCAR(ctx context.Context, car io.Reader, opts pinset.CAROptions) error {
-	return n.Node.ImportCAR(ctx, io.TeeReader(car, n), opts)
+func (n countedImports) ImportBlocks(ctx context.Context, source batch.Source, opts ipfsclient.ImportOptions) error {
+	return n.Node.ImportBlocks(ctx, func(put func(blocks.Block) error) error {
+		return source(func(b blocks.Block) error {
+			*n.bytes += len(b.RawData())
+			return put(b)
+		})
+	}, opts)
 }
 
 // storedBy returns how many bytes reach the IPFS node while a function runs.

@@ -12,6 +12,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -79,6 +80,9 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		return pinset.NotFound("the IPFS node has no pins, except those of pinfold").WithHint("pin something there: ipfs pin add CID")
 	}
 
+	if err := s.defineIfAsked(ctx); err != nil {
+		return err
+	}
 	if len(existing) == 0 {
 		s.local.forgetMarks(s.name) // they are those of an earlier source
 		s.looks = nodeLooks{}
@@ -253,5 +257,6 @@ func originsOf(id pinset.NodeID) (origins []string) {
 // and not pinfold or Kubo itself.
 func IsOwnersPin(p pinset.NodePin) bool {
 	isKubos := p.Name == "" && isEmpty(p.CID)
-	return !isKubos && !strings.HasPrefix(p.Name, "pinfold:") && p.CID.Type() != cid.Libp2pKey
+	isPinfolds := strings.HasPrefix(p.Name, "pinfold:") || batch.IsRoot(p.CID)
+	return !isKubos && !isPinfolds && p.CID.Type() != cid.Libp2pKey
 }

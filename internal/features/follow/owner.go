@@ -37,7 +37,7 @@ func (f *Follower) restoreDefinitions(ctx context.Context, defs map[string]Defin
 			continue
 		}
 
-		f.members.Log().Warn("a source of this computer goes on, although its first pass was cut off, or another member has removed or changed it", "source", name)
+		f.members.Log().Warn("a source of this computer goes on, although another member has removed or changed it", "source", name)
 		defs[name] = def
 	}
 }

@@ -28,6 +28,23 @@ var (
 		Meaning: "no member watches a source any more",
 	})
 
+	kindFirstScan = health.Declare(health.Kind{
+		Code: health.FirstScanCode, Severity: health.Note, IsWork: true,
+		Title: `the first backup of "{source}" has not finished`,
+	})
+
+	kindFirstScanStuck = health.Declare(health.Kind{
+		Code: "source-overdue", Severity: health.Warning,
+		Title:  `source "{source}" is not saved yet`,
+		Detail: "its first backup has not finished a further file for a day. A file that is interrupted begins again",
+		Cure:   pinset.Advise("leave this computer on until the largest file is read. To watch that: %s", pinset.DoFollowSync.With("{source}")),
+	})
+
+	kindScanning = health.Declare(health.Kind{
+		Code: "source-scanning", Severity: health.Note, IsWork: true,
+		Title: `source "{source}" gets a new version`,
+	})
+
 	// These three are also the problems of a volunteer.
 	ProblemStalled = health.Declare(health.Kind{
 		Code: "source-overdue", Severity: health.Warning, For: health.Day,

@@ -17,7 +17,9 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -78,6 +80,7 @@ func newFollowed(t *testing.T, kind string, percent uint64) *followed {
 // restart replaces the watcher by one that knows only what is stored.
 func (f *followed) restart() {
 	follower := memberstest.Value(New(f.peer.Members, Config{
+		Batches: batch.NewRegistry("peer", f.peer.Node, noAccount{}), Work: new(progress.Board),
 		Removed: func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error] {
 			return func(func(history.Removed, error) bool) {}
 		},

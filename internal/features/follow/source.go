@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -95,6 +96,9 @@ func (s source) beginWork(ctx context.Context) (_ context.Context, end func()) {
 // step does what is due, and returns the time until more can be due.
 func (s source) step(ctx context.Context) time.Duration {
 	if !s.isWatchedHere() {
+		if s.def.StoppedBy != "" {
+			s.endImport(ctx)
+		}
 		s.noteSurplus(ctx)
 		return surveyInterval
 	}
@@ -136,6 +140,12 @@ func (s source) isPassDue(ctx context.Context) bool {
 func (s source) pass(ctx context.Context, force bool) error {
 	ctx, end := s.beginWork(ctx)
 	defer end()
+	ctx, endProgress := s.cfg.Work.Begin(ctx, pinset.WorkScan, s.name)
+	defer endProgress()
+	progress.Step(ctx, "reading the source", 0, 0)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	s.cancel.Store(&cancel)
 
 	s.settleAt = time.Time{}
 	var before []pinset.Pin
@@ -158,7 +168,10 @@ func (s source) pass(ctx context.Context, force bool) error {
 		s.noteSpace(ctx, err)
 	}
 	s.noteSurplus(ctx)
-	return err
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
 }
 
 func (s source) passByKind(ctx context.Context, force bool) (err error) {

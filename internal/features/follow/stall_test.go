@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,9 +10,9 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/ipfsclient"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // hangingImports is an IPFS node that takes no data until resume is closed.
@@ -22,9 +21,9 @@ type hangingImports struct {
 	resume chan struct{}
 }
 
-func (n hangingImports) ImportCAR(ctx context.Context, car io.Reader, opts pinset.CAROptions) error {
+func (n hangingImports) ImportBlocks(ctx context.Context, source batch.Source, opts ipfsclient.ImportOptions) error {
 	<-n.resume
-	return n.Node.ImportCAR(ctx, car, opts)
+	return n.Node.ImportBlocks(ctx, source, opts)
 }
 
 func TestSourceWhosePassHangsIsNotSaved(t *testing.T) {

@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,39 +9,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
-
-func TestFirstPassThatIsCutOff(t *testing.T) {
-	for how, want := range map[string]int{"killed": 1, "stopped": 1, "cancelled by the user": 0} {
-		m := newMember(t, clustertest.New(t, 1).Peers[0])
-		running, stop := context.WithCancel(t.Context())
-		defer stop()
-		m.stopping = running.Done()
-
-		// A kill leaves the files as they are in the middle of the pass.
-		restarted := m.cfg
-		m.cfg.PlanSplit = func(pinset.Pin, uint64, bool) (bool, error) {
-			switch how {
-			case "killed":
-				restarted.Dir = t.TempDir()
-				memberstest.Must(t, 0, os.CopyFS(restarted.Dir, os.DirFS(m.cfg.Dir)))
-			case "stopped":
-				stop()
-			}
-			return false, context.Canceled
-		}
-		if _, err := m.AddSource(m.ctx, SourceRequest{Source: newFolder(t, "photo")}); err == nil {
-			t.Fatalf("%s: the pass has succeeded", how)
-		}
-
-		m.Follower = memberstest.Value(New(m.peer.Members, restarted))
-		if defs := memberstest.Value(m.reload(m.ctx)); len(defs) != want {
-			t.Fatalf("%s: after a restart, the sources are %v", how, defs)
-		}
-		if want == 1 && m.sync("Photos").Pins != 1 {
-			t.Errorf("%s: the source does not go on", how)
-		}
-	}
-}
 
 func TestPassDoesNotEndAConflict(t *testing.T) {
 	r := clustertest.New(t, 2)

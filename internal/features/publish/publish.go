@@ -11,7 +11,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"iter"
 	"maps"
 	"slices"
@@ -30,6 +29,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
 	"github.com/pinfold/pinfold/internal/features/publish/listname"
 	"github.com/pinfold/pinfold/internal/health"
@@ -65,7 +65,7 @@ type Cluster interface {
 type Node interface {
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
-	ImportCAR(ctx context.Context, data io.Reader, opts pinset.CAROptions) error
+	ImportBlocks(ctx context.Context, source batch.Source, opts ipfsclient.ImportOptions) error
 }
 
 // Publisher publishes this peer's state, and announces the names of all admins. It is safe for

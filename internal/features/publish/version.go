@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"iter"
 	"time"
@@ -161,33 +160,17 @@ func (pb *Publisher) store(ctx context.Context, previous cid.Cid, about exportda
 		}
 	}
 
-	placeholder, err := exportdag.Format.Sum(nil) // the root is not known yet, and ImportCAR does not need it
-	if err != nil {
-		return root, err
-	}
-
-	written := make(chan cid.Cid, 1)
-	car := ipfsclient.EncodeCAR(placeholder, func(yield func(blocks.Block, error) bool) {
-		root, err := exportdag.Write(pb.lines(ctx), about, parent, func(b blocks.Block) error {
-			if !stored[b.Cid()] && !yield(b, nil) {
-				return errStopped
+	err = pb.cfg.Node.ImportBlocks(ctx, func(put func(blocks.Block) error) (err error) {
+		root, err = exportdag.Write(pb.lines(ctx), about, parent, func(b blocks.Block) error {
+			if stored[b.Cid()] {
+				return nil
 			}
-			return nil
+			return put(b)
 		})
-		written <- root
-		if err != nil && !errors.Is(err, errStopped) {
-			yield(nil, err)
-		}
-	})
-	defer car.Close()
-
-	if err := pb.cfg.Node.ImportCAR(ctx, car, pinset.CAROptions{}); err != nil {
-		return root, err
-	}
-	return <-written, nil
+		return err
+	}, ipfsclient.ImportOptions{})
+	return root, err
 }
-
-var errStopped = errors.New("the reader has stopped")
 
 // lines yields the JSON lines of an export.
 func (pb *Publisher) lines(ctx context.Context) iter.Seq2[[]byte, error] {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -20,6 +21,7 @@ type Admin interface {
 	Leave(ctx context.Context, byOwner bool) error
 	Queue(ctx context.Context, most int) (pinset.Queue, error)
 	Pause(ctx context.Context, d time.Duration) error
+	Work() *progress.Board
 	Resume(ctx context.Context) error
 	Config(ctx context.Context) ([]api.Setting, error)
 	Set(ctx context.Context, settings map[string]string) (warnings []string, err error)
@@ -47,6 +49,7 @@ func AdminRoutes(a Admin, web Web) []api.Route {
 			return a.Join(ctx, in.Value)
 		}),
 		api.Handle(api.LeaveCluster, h.leave),
+		api.Answer(api.GetWork, func(context.Context) ([]pinset.Work, error) { return a.Work().All(), nil }),
 		api.Handle(api.GetQueue, h.queue),
 		api.Act(api.Pause, func(ctx context.Context, q api.PauseQuery) error { return a.Pause(ctx, q.For) }),
 		api.Act(api.Resume, func(ctx context.Context, _ api.None) error { return a.Resume(ctx) }),

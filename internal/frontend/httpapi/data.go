@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -368,6 +369,8 @@ func (s *Server) gc(c *call) error {
 	if err != nil {
 		return err
 	}
+
+	defer c.beginWork(pinset.WorkGC, "deleting", 0)()
 	return s.listBlocks(c, Daemon.GC, func() string {
 		after, err := c.daemon.RepoStat(c.ctx())
 		if err != nil || after.Used >= before.Used { // the freed space is unknown, for example because the node has fetched other data in the meantime
@@ -378,6 +381,9 @@ func (s *Server) gc(c *call) error {
 }
 
 func (s *Server) verify(c *call) error {
+	before, _ := c.daemon.RepoStat(c.ctx()) // after an error, the total is not known
+	defer c.beginWork(pinset.WorkVerify, "checking", before.Used)()
+
 	return s.listBlocks(c, Daemon.Verify, func() string {
 		fields := `,"time":` + quote(s.now().UTC().Format(time.RFC3339))
 		if stat, err := c.daemon.RepoStat(c.ctx()); err == nil {
@@ -385,6 +391,14 @@ func (s *Server) verify(c *call) error {
 		}
 		return fields
 	})
+}
+
+// beginWork shows the progress of the request in GET /work, until end is called.
+func (c *call) beginWork(kind, step string, totalBytes uint64) (end func()) {
+	ctx, end := c.daemon.Work().Begin(c.ctx(), kind, "")
+	progress.Step(ctx, step, 0, totalBytes)
+	c.r = c.r.WithContext(ctx)
+	return end
 }
 
 // listBlocks runs the function list and responds with the CIDs that it yields. The JSON
@@ -408,6 +422,7 @@ func (s *Server) listBlocks(c *call, list func(Daemon, context.Context) iter.Seq
 			break
 		}
 		comma = ","
+		progress.Block(c.ctx())
 	}
 
 	end := `]` + extraFields() + `}}}`

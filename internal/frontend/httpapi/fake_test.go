@@ -46,6 +46,7 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -930,3 +931,5 @@ func (f *fake) Mute(_ context.Context, r overview.MuteRequest) (health.Finding, 
 func (f *fake) Unmute(_ context.Context, r overview.MuteRequest) (health.Finding, error) {
 	return health.Finding{Code: r.Code, Severity: health.Warning, State: health.Firing}, nil
 }
+
+func (f *fake) Work() *progress.Board { return new(progress.Board) }

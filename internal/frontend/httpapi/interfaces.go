@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -68,6 +69,7 @@ type Daemon interface {
 	DialOrigins(ctx context.Context, origins []string)
 	GC(ctx context.Context) iter.Seq2[cid.Cid, error]
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
+	Work() *progress.Board
 	Verify(ctx context.Context) iter.Seq2[cid.Cid, error]
 
 	// Members

@@ -28,6 +28,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/inode"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -344,6 +345,8 @@ func blockError(c cid.Cid, err error) error {
 func (s *Store) Verify(ctx context.Context, hash multihash.Multihash) (damaged bool, err error) {
 	defer s.lockBlock(hash)()
 	data, err := s.readFile(ctx, hash)
+	progress.Block(ctx)
+	progress.Bytes(ctx, int64(len(data)))
 	if errors.Is(err, ErrUnreadable) {
 		return true, nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/stall"
 )
 
@@ -150,8 +151,10 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 		return files.NewLinkFile(e.target, e.info), nil
 	}
 
+	progress.File(ctx)
 	if im.Known != nil {
 		if node := im.Known(e.path, stampOf(e.info)); node != nil {
+			progress.Bytes(ctx, e.info.Size())
 			return node, nil
 		}
 	}
@@ -200,7 +203,7 @@ var errReplaced = errors.New("it was replaced while the folder was read")
 
 // openReader opens a file, and tries to read its first byte, or with whole all of it.
 func (t *Tree) openReader(ctx context.Context, e *entry, whole bool) (*reader, error) {
-	r := &reader{tree: t, entry: e, openedAt: time.Now(), progress: func() { stall.Progress(ctx) }}
+	r := &reader{tree: t, entry: e, openedAt: time.Now(), ctx: ctx}
 	var err error
 	if r.diskFile, err = t.openFile(t.onDisk(e.path)); err != nil {
 		return nil, err
@@ -268,7 +271,7 @@ type reader struct {
 	entry    *entry
 	info     fs.FileInfo // when it was opened
 	openedAt time.Time
-	progress func()
+	ctx      context.Context            // of the work that reads the file
 	done     func(path string, s Stamp) // may be nil
 	err      error
 }
@@ -278,7 +281,8 @@ func (r *reader) Read(p []byte) (n int, err error) {
 		return 0, r.err
 	}
 	n, r.err = r.diskFile.Read(p)
-	r.progress()
+	stall.Progress(r.ctx)
+	progress.Bytes(r.ctx, int64(n))
 	switch {
 	case r.err == io.EOF:
 		r.finish()

@@ -25,6 +25,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/stall"
 )
 
@@ -219,6 +220,7 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 		entries[i] = e
 		t.describe(e, d, ignored)
 		stall.Progress(ctx)
+		progress.File(ctx)
 		if e.leftOut == "" && e.err == nil {
 			t.visit(ctx, e, ignored, append(parents, dir.info))
 		}

@@ -110,7 +110,7 @@ func Cluster(c Counts, findings []health.Finding, p Proofs) pinset.Verdict {
 	isShort := has(pinset.StateShortOfCopies) && !isExcused(findings, CodeCopiesMissing, CodeOnlyMember)
 	isStuck := (has(pinset.StateRefused) || c.Stalled > 0) && !isExcused(findings, CodeCopiesMissing)
 	needsHelp := isStuck || slices.ContainsFunc(findings, func(f health.Finding) bool { return f.IsAlarm() && f.Code != CodeOnlyMember })
-	isPending := slices.ContainsFunc(findings, func(f health.Finding) bool { return f.State == health.Pending })
+	isPending := slices.ContainsFunc(findings, func(f health.Finding) bool { return f.State == health.Pending || f.Kind != nil && f.Kind.IsWork })
 
 	g := p.Gaps()
 	var gaps []health.Severity

@@ -1,10 +1,12 @@
 package overview
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -86,6 +88,9 @@ func (o *Overview) aboutItems() (title string, about []pinset.State) {
 		if title, about = o.counting(states...); title != "" {
 			return title, about
 		}
+	}
+	if slices.ContainsFunc(o.Findings, func(f health.Finding) bool { return f.Code == health.FirstScanCode }) {
+		return "A first backup has not finished", nil
 	}
 	if o.State == pinset.StateUnknown || o.Counts[pinset.StateUnknown] > 0 {
 		return "Counting the copies", nil

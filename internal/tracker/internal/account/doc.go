@@ -4,7 +4,7 @@
 // # How many bytes are free
 //
 //	used = the sum of Entry.UsedBytes: copies, trash, unfinished fetches and garbage, also of former clusters
-//	     + uploads that got no pin
+//	     + uploads that got no pin, and the batches of imports that were interrupted
 //	     - what versions and remnants have in common
 //	       (the result is at most the size of the node's whole repository, if the node knows that exactly)
 //	     + what files take of the disk beyond their size

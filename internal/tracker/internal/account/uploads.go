@@ -33,6 +33,20 @@ func (a *Account) NoteUnpinned(bytes uint64) {
 	}
 }
 
+// CountBatches implements batch.Account.
+func (a *Account) CountBatches(was, now uint64) {
+	if was != now {
+		a.UpdateHeld(nil, was, now)
+	}
+}
+
+// CountGarbage implements batch.Account.
+func (a *Account) CountGarbage(bytes uint64) {
+	if bytes > 0 && a.node.KeepsUnpinned() {
+		a.NoteUnpinned(bytes)
+	}
+}
+
 // ForgetUnpinned stops counting the data of NoteUnpinned that has no ledger entry yet. Call it after
 // a garbage collection.
 func (a *Account) ForgetUnpinned() {

@@ -176,14 +176,19 @@ func (u *Upload) refused() error {
 		WithHint("%s", u.r.RefusedAddHint())
 }
 
+// Used returns an upper bound of the bytes that the upload has added to the node.
+func (u *Upload) Used() uint64 {
+	if u.size == 0 {
+		return u.read
+	}
+	return min(u.read, u.grown+MaxUploadStep)
+}
+
 // Done ends the upload. If the data was not pinned, it counts as used space until the
 // next garbage collection.
 func (u *Upload) Done(pinned bool) {
-	bytes := u.read
-	u.r.account.EndUpload(bytes)
-	if u.size > 0 {
-		bytes = min(bytes, u.grown+MaxUploadStep)
-	}
+	bytes := u.Used()
+	u.r.account.EndUpload(u.read)
 
 	u.read = 0
 	if !pinned {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/partstest"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -31,7 +32,7 @@ func TestRefusedFetchCountsOnlyBlocksThatRemain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := errors.Join(w.Put(t.Context(), root.Cid().KeyString(), root.RawData()),
-		w.Put(t.Context(), kept.Cid().KeyString(), kept.RawData()), p.IPFS.ImportCAR(t.Context(), &car, pinset.CAROptions{})); err != nil {
+		w.Put(t.Context(), kept.Cid().KeyString(), kept.RawData()), p.IPFS.ImportBlocks(t.Context(), ipfsclient.FromCAR(&car), ipfsclient.ImportOptions{})); err != nil {
 		t.Fatal(err)
 	}
 
