@@ -70,6 +70,9 @@ func (s importSettings) complete(o pinset.AddOptions) (_ pinset.AddOptions, err 
 		l.Hash = multihash.Names[strings.ToLower(s.HashFunction)]
 	}
 	if l.Hash != 0 && l.Hash != multihash.SHA2_256 { // CIDs of version 0 support only sha2-256
+		if o.Given.CIDVersion && o.CIDVersion == 0 {
+			return o, pinset.Invalid("CIDv0 only supports sha2-256")
+		}
 		o.CIDVersion = 1
 	}
 	if !o.Given.Trickle {

@@ -148,7 +148,7 @@ func expectFolder(t *testing.T, p *testnet.Peer, folder string) {
 	got := filepath.Join(t.TempDir(), "got")
 	for _, command := range [][]string{
 		{testnettest.Exe, "--dir", p.Dir, "get", filepath.Base(folder), "-o", got},
-		{"diff", "--recursive", "--brief", folder, got},
+		{"diff", "--recursive", "--brief", "--exclude=v*-repo", folder, got}, // Kubo's module has IPFS repositories, which no scan saves
 	} {
 		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v: %.2000s", command, err, out)

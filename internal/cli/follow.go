@@ -107,7 +107,7 @@ func sayThatScanGoesOn(c *cli.Context, running *client.Client, name string) {
 	for _, w := range all {
 		if w.Kind == pinset.WorkScan && strings.HasPrefix(w.Name, name) && w.Step != follow.StepFetching {
 			fmt.Fprint(c.App.ErrWriter, advise(c, "\nThe backup of %q goes on while pinfold runs.\n  to see how far it is: %s\n  to stop it: %s\n",
-				w.Name, pinset.DoFollowLs, pinset.DoFollowRm.With(shell.Quote(w.Name))))
+				w.Name, pinset.DoFollowSync.With(shell.Quote(w.Name)), pinset.DoFollowRm.With(shell.Quote(w.Name))))
 		}
 	}
 }

@@ -105,14 +105,19 @@ func (b *progressBar) text(now sample) string {
 	return text
 }
 
-// withBar fits a text into one line, and fills the rest with a bar if the total is known.
+// withBar fits a text into one line. If the total is known, it adds a percentage, and a bar where that fits.
 func withBar(text string, w pinset.Work, columns int) string {
-	length := min(columns-len([]rune(text))-3, 30)
-	if length < 3 || w.TotalBytes == 0 || w.Bytes == 0 {
+	if w.TotalBytes == 0 || w.Bytes == 0 {
 		return fmt.Sprintf("%.*s", columns, text)
 	}
-	done := int(float64(length) * min(1, float64(w.Bytes)/float64(w.TotalBytes)))
-	return text + " [" + strings.Repeat("#", done) + strings.Repeat("-", length-done) + "]"
+
+	share := min(1, float64(w.Bytes)/float64(w.TotalBytes))
+	text = fmt.Sprintf("%d%% %s", int(100*share), text)
+	if length := min(columns-len([]rune(text))-3, 30); length >= 3 {
+		done := int(float64(length) * share)
+		text += " [" + strings.Repeat("#", done) + strings.Repeat("-", length-done) + "]"
+	}
+	return fmt.Sprintf("%.*s", columns, text)
 }
 
 func (b *progressBar) set(to pinset.Work) { b.change(func(w *pinset.Work) { *w = to }) }

@@ -140,7 +140,7 @@ func (s *screen) verdict() string {
 		slugs = append(slugs, state.Slug())
 	}
 	switch {
-	case o.Items == 0 && !o.Volunteer:
+	case o.Items == 0 && !o.Volunteer && o.FirstScan() == nil:
 		lines = append(lines, "Next, add a file or folder: pinfold add PATH")
 	case o.Verdict == pinset.VerdictAlone:
 		if o.Holes {

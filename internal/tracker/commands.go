@@ -143,7 +143,16 @@ func (t *Tracker) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) 
 // confirmations that PreviewLeave has stored. If this peer was evicted before it left, it could
 // not ask. The status reports then decide alone, but only after ConsentToLeave.
 func (t *Tracker) Leave(ctx context.Context, evicted bool) (w pinset.LeaveResult, err error) {
-	return t.departure.Leave(ctx, evicted)
+	if w, err = t.departure.Leave(ctx, evicted); err != nil {
+		return w, err
+	}
+
+	t.batches.Abandon()
+	listing, err := t.reconciler.ListPins(ctx)
+	if err != nil {
+		return w, err
+	}
+	return w, t.claimBatches(ctx, listing.Batches)
 }
 
 // ConsentToLeave records whether the person at this computer has decided to leave. Only then does

@@ -1,12 +1,14 @@
 package tracker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // resyncAlways compares the pins on the IPFS node with the ledger at regular times, and
@@ -58,14 +60,8 @@ func (t *Tracker) resync(ctx context.Context) error {
 		}
 	}
 
-	for _, listed := range listing.Batches {
-		pin, err := t.node.PinOf(ctx, listed.CID) // its job can have ended during the listing
-		if err == nil {
-			err = t.batches.Found(ctx, pin)
-		}
-		if err != nil {
-			t.cfg.Log.Debug("cannot clean up after an interrupted import, will retry", "err", err)
-		}
+	if err := t.claimBatches(ctx, listing.Batches); err != nil {
+		t.cfg.Log.Debug("cannot clean up after an interrupted import, will retry", "err", err)
 	}
 
 	garbage, err := t.reconciler.Resync(ctx, listing)
@@ -132,4 +128,18 @@ func (t *Tracker) watchOutages(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// claimBatches gives this peer's batches to their jobs, and unpins those without one.
+func (t *Tracker) claimBatches(ctx context.Context, listed []pinset.NodePin) (failed error) {
+	for _, l := range listed {
+		pin, err := t.node.PinOf(ctx, l.CID) // its job can have ended during the listing
+		if err == nil {
+			err = t.batches.Found(ctx, pin)
+		}
+		if pinset.KindOf(err) != pinset.KindNotFound {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	return failed
 }

@@ -61,6 +61,13 @@ func (r *Registry) Job(name string) *Job {
 	return r.jobs[t]
 }
 
+// Abandon makes all batches orphans, because the peer has left its cluster.
+func (r *Registry) Abandon() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clear(r.jobs)
+}
+
 // Owns reports whether a pin of the node is a batch of this peer.
 func (r *Registry) Owns(pin pinset.NodePin) bool {
 	if pin.Name != "" || pin.Mode != pinset.Recursive {

@@ -143,6 +143,8 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateFollowed, "", nil
 	case len(pins) == 0 && s.def.Every == Never:
 		return StateCopying, "it has no version yet, and is looked at only on request", nil
+	case len(pins) == 0 && s.def.kind() == KindFolder:
+		return StateScanning, "it has no version yet", nil
 	case len(pins) == 0:
 		return StateCopying, "it has no version yet", nil
 	case s.isOthers() && s.members.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:

@@ -135,6 +135,8 @@ func (s source) scanFinding(ctx context.Context) (f health.Finding, found bool) 
 		return kindFirstScanStuck.Found(args), true
 	case scan != nil:
 		return kindFirstScan.Found(args).Because(scan.String()), true
+	case s.observed().err != nil:
+		return kindFirstScan.Found(args).Because("the last scan has failed"), true
 	case s.def.Every == Never:
 		return kindFirstScan.Found(args).Because("it is read only on request").WithCure(pinset.Advise("%s", pinset.DoFollowSync.With(pinset.Name(s.name)))), true
 	}

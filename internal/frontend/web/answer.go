@@ -188,6 +188,11 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Icon = "clock"
 		a.Short = "Waiting"
 		a.Text = firstProblem(o) + " If that lasts, you get a warning."
+	case o.FirstScan() != nil:
+		a.Icon = "clock"
+		a.Short = "First backup"
+		a.Text = sentence(o.FirstScan().Detail)
+		a.Actions = []action{{"Show the folder", "/web/sources"}}
 	case o.Items == 0:
 		a.Icon = "folder-open"
 		a.Short = "Empty"

@@ -113,7 +113,7 @@ func (d *overviewData) addProblems(o *overview.Overview) {
 			d.AsksAboutRemoval = true
 		case f.Severity == health.Info || f.InOverview || slices.Contains(ownSections, f.Code):
 		case slices.Contains(rightsReports, f.Code):
-		case f.Peer != "":
+		case f.Peer != "" && f.Code != health.FirstScanCode:
 			d.Elsewhere = append(d.Elsewhere, f)
 		case f.Severity == health.Note && f.State != health.Pending:
 			d.Notes = append(d.Notes, f)

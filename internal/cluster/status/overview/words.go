@@ -89,7 +89,7 @@ func (o *Overview) aboutItems() (title string, about []pinset.State) {
 			return title, about
 		}
 	}
-	if slices.ContainsFunc(o.Findings, func(f health.Finding) bool { return f.Code == health.FirstScanCode }) {
+	if o.FirstScan() != nil {
 		return "A first backup has not finished", nil
 	}
 	if o.State == pinset.StateUnknown || o.Counts[pinset.StateUnknown] > 0 {
@@ -135,4 +135,13 @@ func (o *Overview) counting(states ...pinset.State) (title string, about []pinse
 		title = strings.ToUpper(title[:1]) + title[1:]
 	}
 	return title, about
+}
+
+// FirstScan returns the finding about a followed folder that has no version yet, or nil.
+func (o *Overview) FirstScan() *health.Finding {
+	i := slices.IndexFunc(o.Findings, func(f health.Finding) bool { return f.Code == health.FirstScanCode })
+	if i < 0 {
+		return nil
+	}
+	return &o.Findings[i]
 }
