@@ -14,6 +14,7 @@ require (
 	github.com/fxamacker/cbor/v2 v2.9.0
 	github.com/gabriel-vasile/mimetype v1.4.15
 	github.com/go-analyze/charts v0.6.4
+	github.com/godbus/dbus/v5 v5.2.2
 	github.com/gofrs/flock v0.12.1
 	github.com/google/btree v1.1.3
 	github.com/google/go-cmp v0.7.0

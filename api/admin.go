@@ -16,7 +16,7 @@ var (
 		Doc: "Join a cluster. It replaces the current one if that has no items and no other members, and pinfold then restarts. Otherwise the program runs it next to the others."}
 	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
 		Doc: "Leave the cluster. pinfold then exits."}
-	GetWork = Endpoint[None, []pinset.Work]{Method: "GET", Path: "/work", Scope: pinset.ScopeRead,
+	GetWork = Endpoint[None, []pinset.Work]{Method: "GET", Path: "/progress", Scope: pinset.ScopeRead,
 		Doc: "Show how far the running scans, verifications and garbage collections of this computer are."}
 	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List what this computer is fetching, and what it will fetch next."}

@@ -176,8 +176,8 @@ func kuboError(e *RPCError) error {
 	switch {
 	case e.Status == http.StatusLoopDetected:
 		kind = pinset.KindConflict
-	case e.Status == http.StatusInsufficientStorage, e.Status == http.StatusTooManyRequests:
-		kind = pinset.KindRefused
+	case e.Status == http.StatusInsufficientStorage, e.Status == http.StatusTooManyRequests: // a linked cluster is full, or the quota in it
+		return pinset.NoSpace("ipfs: %w", e)
 	case e.Status == http.StatusServiceUnavailable:
 		kind = pinset.KindUnavailable
 	case containsAny(e.Message, "no link named"):

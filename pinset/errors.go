@@ -141,6 +141,14 @@ func NotFound(format string, args ...any) *Error { return Errorf(KindNotFound, f
 // Forbidden returns an error of KindForbidden.
 func Forbidden(format string, args ...any) *Error { return Errorf(KindForbidden, format, args...) }
 
+// ErrNoSpace tells a refusal for want of disk space from other refusals.
+var ErrNoSpace = errors.New("there is not enough space")
+
+// NoSpace returns an error of KindRefused that wraps ErrNoSpace.
+func NoSpace(format string, args ...any) *Error {
+	return Errorf(KindRefused, format, args...).WithCause(ErrNoSpace)
+}
+
 // Wrap adds a kind and a prefix such as "read config" to an error, unless it is nil.
 func Wrap(k Kind, err error, format string, args ...any) error {
 	if err == nil {
@@ -205,7 +213,7 @@ var ErrDiskAway = errors.New("the disk with the data is not mounted, or has fail
 
 // NothingLent returns the error of a peer that lends no space, and is asked to store data.
 func NothingLent() error {
-	return Errorf(KindRefused, "this computer lends no disk space, so it cannot store the data").
+	return NoSpace("this computer lends no disk space, so it cannot store the data").
 		WithHint("add it at another member, or lend some space: %s", DoConfigSetGive.With("SIZE"))
 }
 

@@ -69,7 +69,6 @@ func backUp(t *testing.T, folder string, kubo ...string) {
 	must(t, err)
 	note("saved")
 	kubotest.Eventually(t, time.Hour, "the friend has a copy", func() error {
-		time.Sleep(2 * time.Second)
 		if s, err := p.Client.Status(t.Context(), saved.Versions[0].CID, false); s.Copies < 2 {
 			return fmt.Errorf("%d copies, and the error %v", s.Copies, err)
 		}

@@ -52,6 +52,7 @@ func (p *Peer) command(args ...string) *exec.Cmd {
 
 	// The user's settings belong to a real peer, and can name its folders.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(entry string) bool { return strings.HasPrefix(strings.ToUpper(entry), "PINFOLD_") })
+	cmd.Env = append(cmd.Env, "PINFOLD_NOTIFY_DESKTOP=false")
 	return cmd
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -68,7 +69,13 @@ func TestPowerCutDuringAScanLeavesNoMissingBlock(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Join(folder, fmt.Sprint(i/20)), 0o700))
 		writeNoise(t, filepath.Join(folder, fmt.Sprint(i/20), fmt.Sprint(i)), 100*64)
 	}
-	time.Sleep(3 * time.Second)                                                                      // the index does not trust the date of a file that has just changed
+	written := time.Now()
+	kubotest.Eventually(t, time.Minute, "the index trusts the dates of the files", func() error {
+		if age := time.Since(written); age < 3*time.Second {
+			return fmt.Errorf("they are %s old", age)
+		}
+		return nil
+	})
 	source := follow.SourceRequest{Source: folder, Folder: follow.FolderOptions{Chunker: "size-64"}} // so that 50 files make a batch
 
 	for _, percent := range []uint64{30, 60, 80} {

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -128,6 +129,8 @@ func setSettings(c *cli.Context) error {
 	return changeConfig(c, change)
 }
 
+const webhookKey = "notify.webhook"
+
 // changeConfig changes settings of the selected peer, and returns once they apply.
 func changeConfig(c *cli.Context, change api.ConfigChange) error {
 	if c.String("api") == "" {
@@ -160,6 +163,11 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 		}
 		done += " pinfold has restarted."
 	}
+	if change.Set[webhookKey] != "" {
+		running.Notify = nil
+		test, _ := client.Call(c.Context, running, events.TestWebhook, api.None{}) // an error counts as no answer
+		done += " " + test.String()
+	}
 	return printDone(c, done, changed.Warnings...)
 }
 
@@ -181,6 +189,9 @@ func savedText(change api.ConfigChange) string {
 func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) error {
 	if err := daemon.ChangeConfig(c.Context, daemon.Options{Dir: dir, Log: logger(c)}, change); err != nil {
 		return err
+	}
+	if address := change.Set[webhookKey]; address != "" {
+		fmt.Fprintln(c.App.ErrWriter, events.SendTest(c.Context, address))
 	}
 	if anyPeer(dir) == nil {
 		return printDone(c, fmt.Sprintf("Saved for the next start: %s", dir.Do(pinset.DoUp)))

@@ -207,6 +207,9 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	} else if s.ReadsAll != "" {
 		has += "\n" + wrap(s.ReadsAll, 2)
 	}
+	if len(s.Freed) > 0 {
+		has += "\n" + follow.DescribeFreed(s.Freed)
+	}
 	if s.IsFirst && s.Kind == follow.KindFolder {
 		has += "\nit does not keep hard links, extended attributes or owners"
 	}
@@ -446,6 +449,14 @@ func printSources(c *cli.Context, sources []follow.Source) {
 	t.Flush()
 	for _, note := range notes {
 		fmt.Fprintln(c.App.Writer, wrap(note, 2))
+	}
+	printFreed(c, sources[0])
+}
+
+func printFreed(c *cli.Context, s follow.Source) {
+	if len(s.Freed) > 0 {
+		fmt.Fprintln(c.App.Writer, follow.DescribeFreed(s.Freed))
+		fmt.Fprint(c.App.Writer, advise(c, "To keep one: %s\n", pinset.DoPinAdd.With("CID")))
 	}
 }
 

@@ -51,7 +51,7 @@ func up(c *cli.Context) error {
 	greeted := false
 	options.Autostart = newAutostart(options.Dir)
 	if !c.Bool("json") {
-		options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), text) }
+		options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), wrap(text, 7)) }
 	}
 	if err := joinFromEnvironment(c, options); err != nil || mustIdle(options.Dir) {
 		return err
@@ -214,7 +214,7 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 
 	fmt.Fprintln(w, "\nnext, in another terminal:")
 	next.Flush()
-	fmt.Fprintln(w, "\nCtrl-C stops pinfold. Until then, you see here which members come and go.")
+	fmt.Fprintln(w, "\nCtrl-C stops pinfold. Until then, you see here alarms, and who comes and goes.")
 	fmt.Fprintf(w, "To keep pinfold running without this terminal, stop it and type:\n  %s\n", dir.Do(pinset.DoService, "install"))
 }
 

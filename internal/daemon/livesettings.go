@@ -231,5 +231,5 @@ func (a apiDaemon) Queue(ctx context.Context, most int) (pinset.Queue, error) {
 
 func (o *liveSettings) notify() events.Notify {
 	n := o.config().Notify
-	return events.Notify{Webhook: n.Webhook, Command: o.command, Severity: n.Severity}
+	return events.Notify{Webhook: n.Webhook, Command: o.command, Desktop: n.Desktop, Severity: n.Severity}
 }

@@ -157,6 +157,7 @@ const (
 	EventSolved   EventCode = "problem-solved"
 	EventMuted    EventCode = "problem-muted"
 	EventUnmuted  EventCode = "problem-unmuted"
+	EventTest     EventCode = "test" // only a webhook gets this, when it is set
 )
 
 // Severities lists all severities, the least urgent first.

@@ -72,6 +72,7 @@ func (t *Tracker) News(m Moment, judged []Finding, isLost func(Severity, time.Ti
 		}
 		if r.isNews(m.Now) || !r.Told.IsDelivered && isLost(e.Severity, r.Told.At) {
 			r.Told = &message{level: f.level(), Title: f.Title, At: m.Now}
+			r.Watched = 0
 			out = append(out, e)
 		}
 	}
@@ -84,12 +85,12 @@ func (r *record) hasLasted(m Moment) bool {
 	firing := m.Now.Sub(r.Fired)
 	awake := m.Now.Sub(m.Awake)
 	switch {
-	case kind.Message == Never, kind.For > 0 && !m.isSettled():
+	case kind.Message == Never, kind.For > 0 && !r.isWatched(m):
 		return false
 	case kind.Message == AtOnce: // a peer that catches up can take a handover for a claim, but only for a moment
 		return min(firing, awake) >= 2*time.Second
 	case kind.Severity == Unknown:
-		return firing >= time.Hour && m.isSettled()
+		return firing >= time.Hour && r.isWatched(m)
 	}
 	return min(firing, awake) >= time.Minute
 }

@@ -14,6 +14,15 @@ import (
 // settleTime is how long a peer must be awake before it trusts what it sees, or does not see.
 const settleTime = time.Duration(TenMinutes)
 
+// wakeTime is how long a computer that has just woken up gets to find its network and its disks.
+const wakeTime = 2 * time.Minute
+
+// HasWatched reports whether a peer may trust that something is overdue. awake is the length of this waking
+// so far, and sinceDue the sum of all wakings since it became due.
+func HasWatched(awake, sinceDue time.Duration) bool {
+	return awake >= wakeTime && max(awake, sinceDue) >= settleTime
+}
+
 // Tracker decides which problems are alarms, and which are news. It has no clock, disk or network. The
 // zero value knows no problems. It is safe for concurrent use.
 //
@@ -41,6 +50,8 @@ type record struct {
 	Told      *message  `json:"told,omitempty"`
 	Mute      *mute     `json:"mute,omitempty"`
 	IsUnmuted bool      `json:"unmuted,omitempty"` // whether a person has ended a mute, so that no command begins another
+
+	Watched time.Duration `json:"watched,omitempty"` // for how long short wakings have seen it since its next message became due
 
 	last    Finding       // as its check has last returned it; zero after a restart
 	gone    time.Duration // for how long the checks could have found it since then
@@ -84,7 +95,7 @@ func (t *Tracker) Observe(m Moment, found []Finding) {
 		}
 	}
 	for _, f := range current {
-		t.see(m, f)
+		t.see(m, f, passed)
 	}
 
 	isUnheard := func(id peer.ID) bool { return slices.Contains(m.Unheard, id) }
@@ -107,7 +118,7 @@ func (f Finding) outweighs(other Finding) bool {
 }
 
 // see updates the record of a problem that exists now.
-func (t *Tracker) see(m Moment, f Finding) {
+func (t *Tracker) see(m Moment, f Finding, passed time.Duration) {
 	r := t.records[f.Problem()]
 	if r != nil && f.LastGood.After(r.Began) && !f.LastGood.After(m.Now) {
 		t.forget(r)
@@ -130,12 +141,24 @@ func (t *Tracker) see(m Moment, f Finding) {
 	if age >= settleTime {
 		r.Witnesses = f.Witnesses
 	}
-	isDue := f.Kind.For == 0 || age >= time.Duration(f.Kind.For) && m.isSettled()
-	if isDue && r.Fired.IsZero() {
+	isDue := age >= time.Duration(f.Kind.For)
+	if isDue && r.awaitsWatching(m) {
+		r.Watched += passed
+	}
+	if isDue && r.Fired.IsZero() && (f.Kind.For == 0 || r.isWatched(m)) {
 		r.Fired = m.Now
 	}
 	r.noteImprovement(m)
 	t.updateMute(r, m.Now)
+}
+
+func (r *record) isWatched(m Moment) bool { return HasWatched(m.Now.Sub(m.Awake), r.Watched) }
+
+// awaitsWatching reports whether only time awake stands between a problem that is due and its message.
+func (r *record) awaitsWatching(m Moment) bool {
+	isDelayed := r.last.Kind.For > 0 || r.last.Kind.Severity == Unknown
+	isUntold := r.isNews(m.Now) || !r.Told.IsDelivered
+	return isDelayed && isUntold && r.Watched < settleTime && !m.isSettled()
 }
 
 // setBackTo keeps a clock that was once ahead from postponing an alarm.

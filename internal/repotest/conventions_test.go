@@ -78,6 +78,7 @@ var contextValues = map[string]string{
 	"internal/network/httpserver/rules.go":   "what the caller of a request may do without a token",
 	"internal/network/kuborpc/path.go":       "the linked clusters through which a request has come",
 	"internal/stall/stall.go":                "the watched work to which a call belongs, like a span in a trace",
+	"internal/progress/progress.go":          "the shown work to which a call belongs, likewise",
 	"internal/ipfsnode/fetcher.go":           "that a read is offline, which passes through boxo's DAG service",
 	"pinset/upload.go":                       "who waits for an upload, which passes through boxo's importer",
 	"internal/frontend/web/session.go":       "the session prefix with which a request has come",

@@ -42,6 +42,8 @@ type Config struct {
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error
+	// ExplainShortage adds the members that are missing to the advice for a refused upload. It can be nil.
+	ExplainShortage func(pinset.Todo) pinset.Todo
 	// These parts can be nil.
 	Checks   Checks   // without it, the node's pins are enough to confirm a copy
 	Splits   Splits   // without it, the whole copy of a split pin stays

@@ -119,7 +119,7 @@ func (f *Fake) fetch(ctx context.Context, call Call, opts pinset.PinOptions) (pi
 }
 
 func noRoom(call Call) error {
-	return pinset.Errorf(pinset.KindRefused, "pin %s (fake): not enough disk quota", call.CID)
+	return pinset.NoSpace("pin %s (fake): not enough disk quota", call.CID)
 }
 
 func (f *Fake) fetchSimulated(ctx context.Context, call Call, size pinset.Progress, opts pinset.PinOptions) (pinned, error) {

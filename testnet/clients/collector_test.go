@@ -3,20 +3,25 @@
 package clients
 
 import (
+	"context"
 	"io"
 	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
+
+var uploadRate = rate.NewLimiter(100, 1)
 
 // slowReader takes a second for about 3 MB.
 type slowReader struct{ io.Reader }
 
 func (r slowReader) Read(p []byte) (int, error) {
-	time.Sleep(10 * time.Millisecond)
+	_ = uploadRate.Wait(context.Background())
 	return r.Reader.Read(p[:min(len(p), 32<<10)])
 }
 

@@ -59,7 +59,9 @@ func (ft *Fetcher) OwnNode(ctx context.Context) NodeInfo {
 func (ft *Fetcher) KnownNode(id peer.ID) pinset.NodeID { return ft.nodes.get(id).NodeID }
 
 // LearnNode stores what a member has just reported about its IPFS node.
-func (ft *Fetcher) LearnNode(id peer.ID, n NodeInfo) { ft.nodes.learn(id, n.ID(), ft.members.Now()) }
+func (ft *Fetcher) LearnNode(id peer.ID, n NodeInfo) {
+	ft.nodes.learn(id, n.ID(), ft.members.Monotonic())
+}
 
 func (ft *Fetcher) askNode(ctx context.Context, id peer.ID) (pinset.NodeID, error) {
 	n, err := members.Ask(ctx, ft.members, id, nodeRequest, ask.None{})
@@ -85,7 +87,7 @@ func (ft *Fetcher) identifyNode(ctx context.Context) (pinset.NodeID, error) {
 		return ft.nodes.get(ft.self).NodeID, err
 	}
 
-	ft.nodes.learn(ft.self, id, ft.members.Now())
+	ft.nodes.learn(ft.self, id, ft.members.Monotonic())
 	return id, nil
 }
 

@@ -72,7 +72,7 @@ func (ms *Members) ListNewcomers(context.Context) ([]NewMember, error) {
 	a := ms.state.Authority()
 	out := []NewMember{}
 	for _, n := range ms.Newcomers() {
-		if a.IsMember(n.ID) && ms.Now().Sub(n.At) < ms.cfg.Keep {
+		if a.IsMember(n.ID) && ms.Monotonic().Sub(n.At) < ms.cfg.Keep {
 			out = append(out, NewMember{ID: n.ID, Name: n.Name, ConfirmedBy: lastName(a, n.By), Since: n.At})
 		}
 	}
@@ -116,7 +116,7 @@ func (ms *Members) Newcomers() []pinset.Newcomer {
 		ownChoice[id] = true
 	}
 	for _, v := range a.Vouchers() {
-		n := pinset.Newcomer{ID: v.Peer, Name: lastName(a, v.Peer), By: v.Author, At: ms.arrivals.timeOf(v.ID, ms.Now())}
+		n := pinset.Newcomer{ID: v.Peer, Name: lastName(a, v.Peer), By: v.Author, At: ms.arrivals.timeOf(v.ID, ms.Monotonic())}
 		if old, known := first[v.Peer]; !known || n.At.Before(old.At) {
 			first[v.Peer] = n
 		}

@@ -31,7 +31,7 @@ func (ms *Members) Connected() map[peer.ID]bool {
 // connected for a while after it counts as offline, and no view should wait for it.
 func (ms *Members) Answering() map[peer.ID]bool {
 	out := ms.Connected()
-	limit := ms.Now().Add(-ms.cfg.OnlineTimeout)
+	limit := ms.Monotonic().Add(-ms.cfg.OnlineTimeout)
 	if ms.AwakeSince().After(limit) { // this peer has not listened for long enough
 		return out
 	}
@@ -96,7 +96,7 @@ func (ms *Members) LastSeen(id peer.ID) time.Time {
 // isOnline reports whether a member is online, even if it is not connected to this peer
 // directly.
 func (ms *Members) isOnline(s pinset.PeerState, anyConnected bool) bool {
-	return !s.LastSeen.IsZero() && ms.Now().Sub(s.LastSeen) <= ms.cfg.OnlineTimeout &&
+	return !s.LastSeen.IsZero() && ms.since(s.LastSeen) <= ms.cfg.OnlineTimeout &&
 		(s.Connected || anyConnected && s.LastSeen.After(ms.presence.of(s.ID).unlinked) && !ms.Doubted()[s.ID])
 }
 
@@ -183,7 +183,7 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 func (ms *Members) SyncLag() (longest time.Duration) {
 	for _, id := range ms.Count().Behind {
 		if since := ms.lags.since(id); !since.IsZero() {
-			longest = max(longest, ms.Now().Sub(since))
+			longest = max(longest, ms.Monotonic().Sub(since))
 		}
 	}
 	return longest
@@ -260,7 +260,7 @@ const startTime = 30 * time.Second
 
 // Starting reports whether this peer has just started or woken up, and still connects to the
 // others.
-func (ms *Members) Starting() bool { return ms.Now().Sub(ms.AwakeSince()) < startTime }
+func (ms *Members) Starting() bool { return ms.Monotonic().Sub(ms.AwakeSince()) < startTime }
 
 // FirstHeads returns, for each other member, the heads that it had when this peer heard from it
 // again. It leaves out those that are still apart: not heard since the connection was lost, or out of
@@ -268,7 +268,7 @@ func (ms *Members) Starting() bool { return ms.Now().Sub(ms.AwakeSince()) < star
 func (ms *Members) FirstHeads() map[peer.ID][]cid.Cid {
 	out := map[peer.ID][]cid.Cid{}
 	for id, s := range ms.States() {
-		if seen := ms.presence.of(id); s.FirstHeads != nil && !seen.isLong(ms.Now()) {
+		if seen := ms.presence.of(id); s.FirstHeads != nil && !seen.isLong(ms.Monotonic()) {
 			out[id] = s.FirstHeads
 		}
 	}
@@ -286,7 +286,7 @@ func (ms *Members) clockAhead() time.Duration {
 func (ms *Members) clockOffsets() map[peer.ID]time.Duration {
 	offsets := map[peer.ID]time.Duration{}
 	for _, s := range ms.network.Peers() {
-		if s.ID != ms.self && ms.IsMember(s.ID) && !s.LastSeen.IsZero() && ms.Now().Sub(s.LastSeen) < ms.cfg.OnlineTimeout {
+		if s.ID != ms.self && ms.IsMember(s.ID) && !s.LastSeen.IsZero() && ms.since(s.LastSeen) < ms.cfg.OnlineTimeout {
 			offsets[s.ID] = s.ClockAhead
 		}
 	}
@@ -304,7 +304,7 @@ func lowerMedian(offsets []time.Duration) time.Duration {
 func (ms *Members) CorrectedNow() time.Time { return ms.Now().Add(-max(0, ms.clockAhead())) }
 
 // AwakeSince returns when this peer has started, or its computer has last woken up.
-func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince(ms.Now()) }
+func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince(ms.Monotonic()) }
 
 // CannotWrite returns the members that can store nothing new, according to their last heartbeats, each
 // with the reason. It includes this peer. Do not modify the map.

@@ -246,7 +246,7 @@ func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error)
 	}
 
 	by := p.newcomer(a)
-	if !a.IsMember(by) || len(ms.Answering()) == 0 || ms.Now().Sub(ms.AwakeSince()) < listenTime {
+	if !a.IsMember(by) || len(ms.Answering()) == 0 || ms.Monotonic().Sub(ms.AwakeSince()) < listenTime {
 		return false, nil
 	}
 	if step, _ := ms.stepFor(a, p.Old, by); step != p.Step {

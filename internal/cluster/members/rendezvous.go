@@ -117,7 +117,7 @@ func (ms *Members) fetchKey(ctx context.Context) error {
 	case len(answers) == 0: // the others may well have the rendezvous key, and would not find this peer under a new one
 		ms.rendezvous.missing.Store(nil)
 	case m == nil || !bytes.Equal(m.hash, a.RendezvousHash()):
-		ms.rendezvous.missing.Store(&missingKey{a.RendezvousHash(), ms.Now()})
+		ms.rendezvous.missing.Store(&missingKey{a.RendezvousHash(), ms.Monotonic()})
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (ms *Members) adoptKeys(theirs []identity.RendezvousKey) error {
 // keyTimeout.
 func (ms *Members) lostKey() *missingKey {
 	m := ms.rendezvous.missing.Load()
-	if m == nil || ms.Now().Sub(m.since) < keyTimeout || !bytes.Equal(m.hash, ms.state.Authority().RendezvousHash()) {
+	if m == nil || ms.Monotonic().Sub(m.since) < keyTimeout || !bytes.Equal(m.hash, ms.state.Authority().RendezvousHash()) {
 		return nil
 	}
 	return m

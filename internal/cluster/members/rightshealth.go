@@ -69,7 +69,7 @@ func (ms *Members) checkBehind() []health.Finding {
 	behind := map[peer.ID]bool{}
 	for id, line := range lines {
 		isBehind := len(line) < len(a.Line()) && a.Line().BeginsWith(line)
-		if isBehind && a.IsMember(id) && !slices.Contains(offline, id) && ms.presence.of(id).disagrees(ms.Now(), settleTime) {
+		if isBehind && a.IsMember(id) && !slices.Contains(offline, id) && ms.presence.of(id).disagrees(ms.Monotonic(), settleTime) {
 			behind[id] = true
 		}
 	}
@@ -77,7 +77,7 @@ func (ms *Members) checkBehind() []health.Finding {
 	if a.Steward() == ms.self {
 		for _, id := range ms.yetToAccept(a) {
 			seen := ms.presence.of(id)
-			if lines[id] != nil || seen.isLong(ms.Now()) { // a newcomer's first heartbeat may be on its way
+			if lines[id] != nil || seen.isLong(ms.Monotonic()) { // a newcomer's first heartbeat may be on its way
 				behind[id] = true
 			}
 		}

@@ -240,7 +240,7 @@ func (ms *Members) isAway(a *identity.Authority, id peer.ID) bool {
 	}
 	limit := cmp.Or(a.Policy().Absent, identity.DefaultPolicy().Absent)
 	awake := ms.AwakeSince()
-	hasLooked := ms.Now().Sub(awake) >= min(limit, ms.cfg.Outage)
+	hasLooked := ms.Monotonic().Sub(awake) >= min(limit, ms.cfg.Outage)
 	isSilent := hasLooked && ms.Now().Sub(cmp.Or(ms.LastSeen(id), awake)) >= limit
 	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)
 }

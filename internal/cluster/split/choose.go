@@ -66,7 +66,7 @@ func CheckRoom(view *allocation.View, p pinset.Pin, size uint64) error {
 		return nil
 	}
 
-	return pinset.Errorf(pinset.KindRefused, "the data has %s, but the members lend room for only %s %s", pinset.FormatSize(size), pinset.FormatSize(usable), how).
+	return pinset.NoSpace("the data has %s, but the members lend room for only %s %s", pinset.FormatSize(size), pinset.FormatSize(usable), how).
 		WithHint("lend more disk space with %q, or invite somebody", pinset.DoConfigSetGive.With("SIZE"))
 }
 

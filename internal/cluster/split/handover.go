@@ -430,8 +430,8 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 		if slices.ContainsFunc(s.Holdings, isFetching) || slices.ContainsFunc(awaited, isWilling) {
 			fullSince = time.Now()
 		} else if time.Since(fullSince) > fullTime {
-			return false, pinset.Errorf(pinset.KindRefused, "the members cannot take a part: %s", s.Reason).
-				WithHint("lend more disk space with %q, or invite somebody; parts that have arrived are not sent again", pinset.DoConfigSetGive.With("SIZE"))
+			advice := pinset.Advise("lend more disk space with %q, or invite somebody; parts that have arrived are not sent again", pinset.DoConfigSetGive.With("SIZE"))
+			return false, pinset.NoSpace("the members cannot take a part: %s", s.Reason).WithHint("%s", h.members.ExplainShortage(advice))
 		}
 
 		h.waits.note(h.name, s)

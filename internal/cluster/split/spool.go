@@ -126,7 +126,7 @@ func (s *Spool) claim(ctx context.Context, size uint64) error {
 		case fits:
 			return nil
 		case used == 0:
-			return pinset.Errorf(pinset.KindRefused, "a part needs %s in %s while it is handed over, but the disk has %s free, and %s must stay free",
+			return pinset.NoSpace("a part needs %s in %s while it is handed over, but the disk has %s free, and %s must stay free",
 				pinset.FormatSize(size), s.dir, pinset.FormatSize(free), pinset.FormatSize(s.reserve)).WithHint("free some space on that disk")
 		}
 

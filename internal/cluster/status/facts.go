@@ -30,6 +30,7 @@ func (rp *Reporter) CircumstancesNow() judge.Circumstances {
 		Name: func(id peer.ID) string { return membership.Name(a, id) },
 	}
 	c.Offline, _ = rp.members.OfflineSince()
+	_, c.Uncounted, _ = rp.members.Away()
 
 	maps.DeleteFunc(c.Silent, func(_ peer.ID, since time.Time) bool { return c.Now.Sub(since) < judge.MaxFailing })
 	for _, m := range a.Members() {

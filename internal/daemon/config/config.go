@@ -127,8 +127,9 @@ type Config struct {
 	}
 
 	Notify struct {
-		Webhook  string `key:"notify.webhook" options:"live,secret" doc:"URL to which this computer sends each event as JSON"`
+		Webhook  string `key:"notify.webhook" options:"live,secret" doc:"URL to which this computer sends each event, as a message for ntfy, Slack or Discord, or else as JSON"`
 		Command  string `key:"notify.command" doc:"command that this computer runs for each event; the variable PINFOLD_EVENT_TEXT contains its description"`
+		Desktop  bool   `key:"notify.desktop" options:"live" doc:"show alarms on the desktop, unless a webhook or a command is set"`
 		Severity string `key:"notify.severity" options:"live" doc:"which events to send: 'error', 'warning' (also errors) or 'info' (all)"`
 	}
 
@@ -188,6 +189,7 @@ func Defaults() Config {
 
 	c.State.Store = "badger"
 	c.State.Compact = true
+	c.Notify.Desktop = true
 	c.Notify.Severity = string(health.Warning)
 	c.Tracker.Reserve = 1 << 30
 	c.Tracker.Outage = 10 * time.Minute

@@ -108,5 +108,5 @@ func (m *Meter) Received() uint64 {
 
 // NoSpace returns the error for a fetch that does not fit.
 func (m *Meter) NoSpace() error {
-	return pinset.Errorf(pinset.KindRefused, "fetch %s: not enough space left in the disk quota", m.root)
+	return pinset.NoSpace("fetch %s: not enough space left in the disk quota", m.root)
 }

@@ -173,7 +173,6 @@ func (au *Auditor) challengeAll(ctx context.Context, a *Audit, pins []reportedPi
 
 	_ = g.Wait()
 	for i, t := range tests {
-		au.record(t)
 		if !t.Met && !t.Inconclusive {
 			a.Members[pins[i].row].Failed++
 		}
@@ -210,7 +209,7 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	switch {
 	case t.Met:
 	case au.reports.Covered(ctx, p.pin, p.member) || au.reports.Disputed(p.member, copies.ItemHash(p.pin.CID)):
-		au.openDispute(dispute{p.member, p.pin.CID, last})
+		au.openDispute(dispute{p.member, p.pin.CID, last}, t)
 	default:
 		t.Inconclusive = true
 		t.Error = "since the request, this member has reported that it does not hold the item"

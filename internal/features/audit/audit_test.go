@@ -263,7 +263,20 @@ func TestFailedChallengeStopsTheCopyFromCounting(t *testing.T) {
 		alarm := healthtest.Raised(t, "failed-challenge", r.auditors[0].Health())
 		go func() { _ = r.auditors[0].Run(t.Context()) }()
 		time.Sleep(25 * time.Minute) // the pause between two requests is a tenth of the dispute's age
-		want("after the repair", 1, 0)
+		want("after the repair", 1, 1)
+		if r.auditors[0].Health()[0].IsAlarm() {
+			t.Error("a repaired block is an alarm")
+		}
+
+		me.Net.Set(1, replacedBy([]byte("else")))
+		time.Sleep(25 * time.Hour)
+		me.Net.Set(1, nil)
+		time.Sleep(2 * time.Hour)
+		want("after the second repair", 1, 1)
+		if !r.auditors[0].Health()[0].IsAlarm() {
+			t.Error("a second loss is no alarm")
+		}
+		time.Sleep(25 * time.Hour)
 		alarm.Ended(r.auditors[0].Health())
 	})
 }

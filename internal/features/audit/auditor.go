@@ -42,15 +42,13 @@ type Auditor struct {
 	self    peer.ID
 	state   State
 
-	failures sync.Map // maps the ID of each member to its latest failure
-
 	disputing sync.Mutex
-	disputes  map[dispute]disputeTimes
+	disputes  map[dispute]disputeState
 }
 
 // New returns an Auditor, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Auditor {
-	au := &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State, disputes: map[dispute]disputeTimes{}}
+	au := &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State, disputes: map[dispute]disputeState{}}
 	ask.Handle(ms.Mux(), inventoryRequest, au.signInventory)
 	return au
 }

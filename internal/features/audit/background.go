@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -31,30 +30,4 @@ func (au *Auditor) Run(ctx context.Context) error {
 		}
 		return jitter(), err
 	})
-}
-
-// failure is a member's latest failed challenge.
-type failure struct {
-	Challenge
-	at time.Time
-}
-
-// record keeps a failed challenge for the health check, until its dispute is settled.
-func (au *Auditor) record(t Challenge) {
-	if !t.Met && !t.Inconclusive {
-		au.failures.Store(t.Peer, failure{t, au.members.Now()})
-	}
-}
-
-// Health reports the members that have failed a challenge within the last day.
-func (au *Auditor) Health() (out []health.Finding) {
-	for _, m := range au.state.Authority().Members() {
-		last, _ := au.failures.Load(m.Peer)
-		if f, ok := last.(failure); ok && au.members.Now().Sub(f.at) < 24*time.Hour {
-			out = append(out, kindFailedChallenge.Found(health.Args{
-				"member": f.Name,
-			}).About(m.Peer.String()).From(f.at).Because(f.Subject()+": "+f.Error))
-		}
-	}
-	return out
 }

@@ -1,14 +1,18 @@
 package audit
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // After a failed challenge, this peer does not count the copy until the member sends the block
@@ -22,14 +26,22 @@ type dispute struct {
 	root, block cid.Cid
 }
 
-// disputeTimes says when a dispute began, and when to ask for its block again.
-type disputeTimes struct{ since, next time.Time }
+// rereadAfter is the time after which a repaired block is asked for once more.
+const rereadAfter = 24 * time.Hour
 
-func (au *Auditor) openDispute(d dispute) {
+// disputeState is what this peer knows of a block, until it has lasted for rereadAfter since its repair.
+type disputeState struct {
+	failed      Challenge
+	since, next time.Time // when the block was found missing, and when to ask for it again
+	isRepaired  bool
+	isRepeated  bool // whether it was lost again after a repair
+}
+
+func (au *Auditor) openDispute(d dispute, failed Challenge) {
 	au.disputing.Lock()
 	defer au.disputing.Unlock()
-	if _, ok := au.disputes[d]; !ok {
-		au.disputes[d] = disputeTimes{since: time.Now()}
+	if old, ok := au.disputes[d]; !ok || old.isRepaired {
+		au.disputes[d] = disputeState{failed: failed, since: au.members.Now(), isRepeated: ok}
 	}
 	au.reports.SetDisputed(d.member, copies.ItemHash(d.root), true)
 }
@@ -37,47 +49,92 @@ func (au *Auditor) openDispute(d dispute) {
 // retestAlways asks for the blocks of all disputes, less often as they get older, until ctx ends.
 func (au *Auditor) retestAlways(ctx context.Context) {
 	for wait.Sleep(ctx, retestInterval) == nil {
-		for _, d := range au.dueDisputes(time.Now()) {
-			if au.isSettled(ctx, d) {
-				au.closeDispute(d)
-			}
+		for d, state := range au.dueDisputes(au.members.Now()) {
+			au.retest(ctx, d, state)
 		}
 	}
 }
 
-func (au *Auditor) dueDisputes(now time.Time) (due []dispute) {
+func (au *Auditor) dueDisputes(now time.Time) map[dispute]disputeState {
 	connected := au.members.Connected()
 	au.disputing.Lock()
 	defer au.disputing.Unlock()
-	for d, at := range au.disputes {
-		if connected[d.member] && !now.Before(at.next) {
-			due = append(due, d)
-			au.disputes[d] = disputeTimes{at.since, now.Add(min(now.Sub(at.since)/10, challengeInterval))}
+	due := map[dispute]disputeState{}
+	for d, state := range au.disputes {
+		wasSetBack := now.Before(state.since)
+		if connected[d.member] && (!now.Before(state.next) || wasSetBack) {
+			state.next = now.Add(min(now.Sub(state.since)/10, challengeInterval))
+			au.disputes[d] = state
+			due[d] = state
 		}
 	}
 	return due
 }
 
-// isSettled reports whether the member now sends the block, or no longer has to hold the item.
-func (au *Auditor) isSettled(ctx context.Context, d dispute) bool {
+func (au *Auditor) retest(ctx context.Context, d dispute, state disputeState) {
 	if a, err := au.reports.AssignmentOf(ctx, d.root); err == nil && !a.Includes(d.member) {
-		return true
+		au.settleDispute(d, nil)
+		return
 	}
-	_, err := au.cfg.Blocks.From(ctx, d.member, d.root, d.block)
-	return err == nil
+
+	switch _, err := au.cfg.Blocks.From(ctx, d.member, d.root, d.block); {
+	case err == nil && state.isRepaired:
+		au.settleDispute(d, nil)
+	case err == nil:
+		state.isRepaired = true
+		state.next = au.members.Now().Add(rereadAfter)
+		au.settleDispute(d, &state)
+	case pinset.KindOf(err) == pinset.KindNotFound:
+		au.openDispute(d, state.failed)
+	}
 }
 
-func (au *Auditor) closeDispute(d dispute) {
+// settleDispute lets a copy count again, unless it lacks another block. repaired is what to remember, or nil.
+func (au *Auditor) settleDispute(d dispute, repaired *disputeState) {
 	au.disputing.Lock()
 	defer au.disputing.Unlock()
 	delete(au.disputes, d)
-	for other := range au.disputes {
-		if other.member == d.member && other.root == d.root {
+	if repaired != nil {
+		au.disputes[d] = *repaired
+	}
+
+	for other, state := range au.disputes {
+		if other.member == d.member && other.root == d.root && !state.isRepaired {
 			return
 		}
 	}
 	au.reports.SetDisputed(d.member, copies.ItemHash(d.root), false)
-	if last, ok := au.failures.Load(d.member); ok && last.(failure).CID == d.root.String() {
-		au.failures.Delete(d.member)
+}
+
+// Health reports the worst dispute of each member.
+func (au *Auditor) Health() (out []health.Finding) {
+	au.disputing.Lock()
+	defer au.disputing.Unlock()
+	kinds := []*health.Kind{kindRepairedBlock, kindFailedChallenge, kindLostAgain}
+	worst := map[peer.ID]disputeState{}
+	for d, state := range au.disputes {
+		other, isKnown := worst[d.member]
+		order := cmp.Or(slices.Index(kinds, state.kind())-slices.Index(kinds, other.kind()), state.since.Compare(other.since))
+		if !isKnown || order > 0 {
+			worst[d.member] = state
+		}
 	}
+
+	for _, m := range au.state.Authority().Members() {
+		if state, ok := worst[m.Peer]; ok {
+			f := state.kind().Found(health.Args{"member": state.failed.Name}).About(m.Peer.String())
+			out = append(out, f.From(state.since).Because(state.failed.Subject()+": "+state.failed.Error))
+		}
+	}
+	return out
+}
+
+func (s disputeState) kind() *health.Kind {
+	switch {
+	case s.isRepeated:
+		return kindLostAgain
+	case s.isRepaired:
+		return kindRepairedBlock
+	}
+	return kindFailedChallenge
 }

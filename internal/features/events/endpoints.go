@@ -15,6 +15,8 @@ var (
 		Doc: "List what has happened, the oldest event first."}
 	GetSamples = api.Endpoint[api.None, []Sample]{Method: "GET", Path: "/history", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the size and the safety of all items for each hour of the last weeks, the oldest first. The last element describes the present."}
+	TestWebhook = api.Endpoint[api.None, WebhookTest]{Method: "POST", Path: "/events/test", Scope: pinset.ScopeAdmin,
+		Doc: "Send a test message to notify.webhook, and return its HTTP status."}
 )
 
 // Query selects events. The zero value selects all past events.
@@ -29,6 +31,7 @@ type Query struct {
 type service interface {
 	Events(ctx context.Context, q Query) iter.Seq2[health.Event, error]
 	Samples(ctx context.Context) ([]Sample, error)
+	TestWebhook(ctx context.Context) (WebhookTest, error)
 }
 
 // Routes returns the endpoints of this package with their handlers.
@@ -40,5 +43,6 @@ func Routes(s service) []api.Route {
 			return api.Filter(s.Events(ctx, q), func(e *health.Event) bool { return !only || e.Count == 0 && e.Problem == "" })
 		}),
 		api.Answer(GetSamples, s.Samples),
+		api.Answer(TestWebhook, s.TestWebhook),
 	}
 }

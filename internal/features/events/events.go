@@ -31,7 +31,8 @@ type Config struct {
 	Totals   func() (pinset.Totals, bool) // returns false if the copies have not been counted yet
 	Space    func() (used, lent uint64)   // returns the disk space of all members in bytes
 	Notify   func() Notify                // returns the settings, which can change at any time
-	Print    func(text string)            // called when a member joins, leaves, comes online or goes offline; may be nil
+	Print    func(text string)            // gets the alarms, and which members come and go; may be nil
+	Desktop  Desktop                      // may be nil
 }
 
 // Problems knows which problems are news; see package overview.
@@ -44,11 +45,12 @@ type Problems interface {
 type Notify struct {
 	Webhook  string // URL, or ""
 	Command  string // shell command, or ""
+	Desktop  bool   // whether to use the desktop if both are empty
 	Severity string // least severity of the events to send
 }
 
 func (n Notify) wants(s health.Severity) bool {
-	return (n.Webhook != "" || n.Command != "") && s.AtLeast(health.Severity(n.Severity))
+	return n.hasReceiver() && s.AtLeast(health.Severity(n.Severity))
 }
 
 // Log records events and sends notifications. It is safe for concurrent use.
@@ -61,19 +63,23 @@ type Log struct {
 	watch     watch // only recordEvents uses it
 	samples   *journal.Journal[Sample]
 	notifiers []*notifier
+	desktop   *desktopNotifier
+	lastOld   int             // ID of the last event before the start
 	versions  chan newVersion // those that wait for their comparison
 }
 
 // New reads the stored events. Call Run to record new ones.
 func New(ctx context.Context, ms *members.Members, cfg Config) (_ *Log, err error) {
 	ev := &Log{cfg: cfg, members: ms, self: ms.ID(), log: ms.Log(), notifiers: []*notifier{{send: callWebhook}, {send: runCommand}}}
+	ev.desktop = newDesktopNotifier(cfg.Desktop)
 	ev.versions = make(chan newVersion, maxWaitingVersions)
-	if ev.recorder, err = openRecorder(ctx, cfg.Store, ms.Now()); err == nil {
+	if ev.recorder, err = openRecorder(ctx, cfg.Store, ms.Monotonic()); err == nil {
 		ev.samples, err = journal.Open[Sample](ctx, cfg.Store, "/samples", maxSamples)
 	}
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored events")
 	}
+	ev.lastOld = int(ev.recorder.Latest().ID)
 	return ev, nil
 }
 
@@ -85,18 +91,24 @@ func (ev *Log) Run(ctx context.Context) error {
 	for _, n := range ev.notifiers {
 		g.Go(func() error { return ev.runNotifier(ctx, n) })
 	}
+	g.Go(func() error { return ev.runNotifier(ctx, &ev.desktop.notifier) })
+	g.Go(func() error { return ev.watchDesktop(ctx) })
 	if ev.cfg.Print != nil {
+		g.Go(func() error { return ev.printAlarms(ctx) })
 		g.Go(func() error { return ev.watchMembers(ctx) })
 	}
 	err := g.Wait()
-	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Now(), ev.members.LastNameOf, true) // if the disk fails now, these events are lost
+	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Monotonic(), ev.members.LastNameOf, true) // if the disk fails now, these events are lost
 	return err
 }
 
 // Health reports notifications that cannot be sent.
 func (ev *Log) Health() (out []health.Finding) {
 	for _, n := range ev.notifiers {
-		out = append(out, n.Health(ev.cfg.Notify())...)
+		out = append(out, n.Health(ev.receivers())...)
+	}
+	if ev.tellsNobody() {
+		out = append(out, kindNoReceiver.Found(nil))
 	}
 	return out
 }

@@ -43,7 +43,7 @@ func (ev *Log) problemEvents(ctx context.Context) []health.Event {
 	}
 	w.looked = now
 
-	if notify := ev.cfg.Notify(); notify != w.notify {
+	if notify := ev.receivers(); notify != w.notify {
 		w.notify = notify
 		w.notifying = now
 	}

@@ -22,8 +22,8 @@ func (ev *Log) recordEvents(ctx context.Context) error {
 		ev.log.Warn("cannot save events, will retry", "err", err)
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
-		err := ev.recorder.Flush(ctx, ev.members.Now(), ev.members.LastNameOf, false)
-		err = errors.Join(err, ev.recorder.Update(ctx, ev.members.Now(), ev.eventState(ctx)))
+		err := ev.recorder.Flush(ctx, ev.members.Monotonic(), ev.members.LastNameOf, false)
+		err = errors.Join(err, ev.recorder.Update(ctx, ev.members.Monotonic(), ev.eventState(ctx)))
 		if err == nil {
 			err = ev.recordSample(ctx)
 		}
@@ -100,7 +100,7 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 
 	for _, change := range []Change{added, removed, oldVersions, expired} {
 		if change.Count > 0 {
-			ev.recorder.Changed(ev.members.Now(), change)
+			ev.recorder.Changed(ev.members.Monotonic(), change)
 		}
 	}
 }

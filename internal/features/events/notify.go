@@ -6,9 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
-	"net/url"
 	"os"
 	"os/user"
 	"runtime"
@@ -47,14 +44,20 @@ var (
 )
 
 func (ev *Log) runNotifier(ctx context.Context, n *notifier) error {
-	start := time.Now().Truncate(time.Second)
-	for e, err := range ev.Events(ctx, Query{Follow: true}) {
+	return ev.eachNewEvent(ctx, func(e health.Event) {
+		if n.notify(ctx, ev.receivers, e) {
+			ev.cfg.Problems.Delivered(ctx, e)
+		}
+	})
+}
+
+// eachNewEvent handles the events since the start, until ctx ends.
+func (ev *Log) eachNewEvent(ctx context.Context, handle func(health.Event)) error {
+	for e, err := range ev.Events(ctx, Query{After: ev.lastOld, Follow: true}) {
 		if err != nil {
 			return err
 		}
-		if !e.Time.Before(start) && n.notify(ctx, ev.cfg.Notify, e) {
-			ev.cfg.Problems.Delivered(ctx, e)
-		}
+		handle(e)
 	}
 	return nil
 }
@@ -98,57 +101,6 @@ func (n *notifier) Health(cfg Notify) []health.Finding {
 		return nil
 	}
 	return []health.Finding{kindNotifications.Found(nil).From(n.since).Because(n.failure.Error())}
-}
-
-// webhookTransport keeps a webhook away from the APIs that trust every program on this computer.
-// Whoever has an admin token can choose the URL, but has no right to use those. It also sees redirects.
-type webhookTransport struct{}
-
-func (webhookTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if strings.Contains(r.URL.Path, "/api/v0/") {
-		if r.Body != nil {
-			r.Body.Close()
-		}
-		return nil, fmt.Errorf("%w: the URL is one of Kubo's RPC API", errRejected)
-	}
-	host := strings.ToLower(strings.TrimSuffix(r.URL.Hostname(), "."))
-	if ip := net.ParseIP(host); ip.IsLoopback() || ip.IsUnspecified() || host == "" || strings.HasSuffix(host, "localhost") {
-		r = r.Clone(r.Context())
-		r.Header.Set("Sec-Fetch-Site", "cross-site") // pinfold's own APIs refuse that, as they refuse other host names
-	}
-	return http.DefaultTransport.RoundTrip(r)
-}
-
-func callWebhook(ctx context.Context, cfg Notify, e health.Event) error {
-	if cfg.Webhook == "" {
-		return errUnset
-	}
-	body, err := json.Marshal(e)
-	if err != nil {
-		return err
-	}
-
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, cfg.Webhook, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-
-	r.Header.Set("Content-Type", "application/json")
-	r.Header.Set("User-Agent", "pinfold")
-	resp, err := (&http.Client{Transport: webhookTransport{}}).Do(r)
-	var failed *url.Error
-	if errors.As(err, &failed) {
-		return fmt.Errorf("notify.webhook: %w", failed.Err) // leave out the URL, because it can contain a secret
-	}
-
-	resp.Body.Close()
-	switch {
-	case resp.StatusCode < 300:
-		return nil
-	case resp.StatusCode < 500 && resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusRequestTimeout:
-		return fmt.Errorf("notify.webhook: %w: %s", errRejected, resp.Status)
-	}
-	return fmt.Errorf("notify.webhook: the server answers %s", resp.Status)
 }
 
 func runCommand(ctx context.Context, cfg Notify, e health.Event) error {

@@ -1,9 +1,16 @@
 package events
 
 import (
+	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
 )
@@ -26,5 +33,54 @@ func TestWebhookCannotUseTheAPIsOfThisComputer(t *testing.T) {
 		if err := callWebhook(t.Context(), Notify{Webhook: srv.URL + path}, health.Event{}); (err == nil) != allowed {
 			t.Errorf("%s: error = %v, want success: %t", path, err, allowed)
 		}
+	}
+}
+
+func TestKnownServicesGetAMessage(t *testing.T) {
+	e := health.Event{Severity: health.Warning, Text: "<!all>", Detail: "why"}
+	for address, want := range map[string]string{
+		"https://ntfy.sh/topic":                "pinfold warning: <!all>\nwhy",
+		"https://ntfy.sh/topic?tpl=yes":        `"detail":"why"`,
+		"https://hooks.slack.com/services/a":   `"text":"pinfold warning: \u0026lt;!all`,
+		"https://discord.com/api/webhooks/1/a": `{"allowed_mentions":{"parse":[]},"content":"pinfold warning`,
+		"https://example.org/":                 `"detail":"why"`,
+	} {
+		u, _ := url.Parse(address)
+		if _, body := encodeFor(u, e); !strings.Contains(string(body), want) {
+			t.Errorf("%s gets %s, want %s", address, body, want)
+		}
+	}
+}
+
+type fakeDesktop struct{ checkErr, notifyErr error }
+
+func (d fakeDesktop) Check(context.Context) error { return d.checkErr }
+
+func (d fakeDesktop) Notify(context.Context, string, string) error { return d.notifyErr }
+
+func TestAlarmIsDeliveredOrThereIsATip(t *testing.T) {
+	for name, tc := range map[string]struct {
+		settings        Notify
+		desktop         fakeDesktop
+		isShown, hasTip bool
+	}{
+		"a desktop":             {Notify{Desktop: true}, fakeDesktop{}, true, false},
+		"no desktop":            {Notify{Desktop: true}, fakeDesktop{checkErr: io.EOF}, false, true},
+		"the desktop fails":     {Notify{Desktop: true}, fakeDesktop{notifyErr: io.EOF}, false, true},
+		"it is turned off":      {Notify{}, fakeDesktop{}, false, true},
+		"a command comes first": {Notify{Desktop: true, Command: "true"}, fakeDesktop{}, false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ev := &Log{cfg: Config{Notify: func() Notify { return tc.settings }}, desktop: newDesktopNotifier(tc.desktop)}
+			go ev.watchDesktop(t.Context())
+			synctest.Wait()
+
+			if got := ev.desktop.notify(t.Context(), ev.receivers, health.Event{Time: time.Now()}); got != tc.isShown {
+				t.Errorf("%s: shown = %t", name, got)
+			}
+			if found := ev.Health(); (len(found) > 0) != tc.hasTip || slices.ContainsFunc(found, health.Finding.IsAlarm) {
+				t.Errorf("%s: findings = %v", name, found)
+			}
+		})
 	}
 }

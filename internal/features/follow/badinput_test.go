@@ -48,7 +48,7 @@ func tree(t *testing.T, dag ipld.DAGService, file string, depth int) cid.Cid {
 func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source, *clustertest.Peer) {
 	p := clustertest.New(t, 1).Peers[0]
 	f := memberstest.Value(New(p.Members, Config{
-		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board),
+		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {},
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster,
 		Reader: func(context.Context, cid.Cid) ipld.DAGService { return dag },

@@ -44,6 +44,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 
 	s, added, err := s.prepare(ctx, r)
 	force := r.Force && !s.at.Fetched.Root.Defined() // nobody has seen yet which files differ
+	freed := s.watchFreed(ctx, force && err == nil)
 	switch {
 	case err != nil:
 		unlock()
@@ -60,6 +61,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	}
 
 	described, err := s.describe(ctx)
+	described.Freed = freed()
 	described.IsFirst = added.IsFirst
 	described.Earlier = added.Earlier
 	return described, err
@@ -307,10 +309,17 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 		s.def.Renews = uint32(q.Renews)
 		s.at.Renews = s.def.Renews
 	}
+	freed := s.watchFreed(ctx, q.Force)
 	if err := s.ask(ctx, unlock, func(ctx context.Context) error { return s.sync(ctx, q) }); err != nil {
+		if all := freed(); len(all) > 0 {
+			err = fmt.Errorf("%w. %s", err, DescribeFreed(all))
+		}
 		return Source{}, fmt.Errorf("look at %q: %w", s.name, err)
 	}
-	return s.describe(ctx)
+
+	described, err := s.describe(ctx)
+	described.Freed = freed()
+	return described, err
 }
 
 func (s source) sync(ctx context.Context, q SyncQuery) error {

@@ -28,24 +28,24 @@ func TestWhatLeavesANode(t *testing.T) {
 		return all
 	}
 
-	const warns, notes = "warning source-held", "note source-shrunk"
+	const warns, shrunk = "warning source-held", "warning source-shrunk"
 	for name, tc := range map[string]struct {
 		passes []contents
 		every  time.Duration
 		held   int
 		says   string // the first finding
 	}{
-		"one of a few goes":             {[]contents{span(0, 4), span(1, 4)}, time.Hour, 1, notes},
+		"one of a few goes":             {[]contents{span(0, 4), span(1, 4)}, time.Hour, 1, shrunk},
 		"one of many goes":              {[]contents{span(0, 5), span(1, 5)}, time.Hour, 0, ""},
 		"two are replaced":              {[]contents{span(0, 2), span(2, 4)}, time.Hour, 0, ""},
 		"four are replaced":             {[]contents{span(0, 4), span(4, 8)}, time.Hour, 4, warns},
-		"it is empty, and gets a pin":   {[]contents{span(0, 2), {}, span(2, 3)}, time.Hour, 2, "warning source-shrunk"},
+		"it is empty, and gets a pin":   {[]contents{span(0, 2), {}, span(2, 3)}, time.Hour, 2, shrunk},
 		"it is empty, and all return":   {[]contents{span(0, 8), {}, span(0, 8)}, time.Hour, 0, ""},
 		"all return after two weeks":    {[]contents{span(0, 8), {}, {}, {}, span(0, 8)}, week, 0, ""},
 		"nine of ten go":                {[]contents{span(0, 10), span(9, 10)}, time.Hour, 9, warns},
 		"a third goes at once":          {[]contents{span(0, 30), span(10, 30)}, time.Hour, 10, warns},
 		"a few go in each hour":         {[]contents{span(0, 30), span(5, 30), span(10, 30), span(20, 30), span(28, 30)}, time.Hour, 28, warns},
-		"a few go in each month":        {[]contents{span(0, 30), span(5, 30), span(9, 30), span(12, 30)}, 30 * day, 12, notes},
+		"a few go in each month":        {[]contents{span(0, 30), span(5, 30), span(9, 30), span(12, 30)}, 30 * day, 12, shrunk},
 		"one pin is replaced each hour": {moving(1, 1, 30), time.Hour, 0, ""},
 		"three dumps rotate":            {moving(3, 1, 20), day, 0, ""},
 		"a week of dumps rotates":       {moving(7, 1, 20), day, 0, ""},
@@ -174,7 +174,9 @@ func TestShrunkSourceIsKeptUntilItIsAccepted(t *testing.T) {
 		f.wait(day)
 
 		f.live(contents{1: 20 * megabyte}, 1)
-		f.expectSays("at once", "note source-shrunk")
+		if f.def.kind() != KindName { // its version is held at once
+			f.expectSays("at once", "note source-shrunk")
+		}
 		for range 3 {
 			f.wait(week)
 			f.live(contents{1: 20 * megabyte}, 1)
@@ -192,7 +194,7 @@ func TestShrunkSourceIsKeptUntilItIsAccepted(t *testing.T) {
 		if slices.ContainsFunc(got.Versions, func(v SourceVersion) bool { return v.LastGood }) {
 			t.Error("the advice is to restore the held version")
 		}
-		f.expectSays("after weeks", "note source-shrunk")
+		f.expectSays("after weeks", "warning source-shrunk")
 
 		f.look(grown, true)
 		f.expectSays("when that is accepted", "")

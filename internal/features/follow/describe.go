@@ -268,20 +268,21 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 	if !s.isWatchedHere() {
 		seen.delay = Delay{}
 	}
-	note, differs := s.differingNote(ctx)
-	if differs {
-		add(note)
-	}
 	surplus := s.currentSurplus(ctx)
-	isExplained := differs && surplus.shrunk.Files == 1 && !surplus.Marks.IsShort()
+	if note, differs := s.differingNote(ctx); differs {
+		add(note)
+		surplus.differing = 1
+	}
 	for _, f := range surplus.Findings(s.acceptance(), seen.delay, s.members.Now()) {
-		if f.Kind != kindShrunk || !isExplained {
-			add(f)
-		}
+		add(f)
 	}
 
 	if detail, advice := s.describeOmitted(ctx); detail != "" {
-		add(kindIncomplete.Found(args).Because(detail).WithCure(advice))
+		kind := kindChanging
+		if slices.ContainsFunc(s.omitted(), func(o folder.Omission) bool { return o.Reason == folder.Unreadable }) {
+			kind = kindIncomplete
+		}
+		add(kind.Found(args).Because(detail).WithCure(advice))
 	}
 	return out
 }

@@ -91,7 +91,8 @@ type Source struct {
 
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
 
-	Kept *Kept `json:"kept,omitempty"` // what the cluster keeps although the source no longer has it
+	Kept  *Kept   `json:"kept,omitempty"`  // what the cluster keeps although the source no longer has it
+	Freed []Freed `json:"freed,omitempty"` // only in the answer to a request with force
 
 	State  SourceState `json:"state"`
 	Detail string      `json:"detail,omitempty"` // explains the state

@@ -73,6 +73,8 @@ type Config struct {
 	PlanSplit func(p pinset.Pin, size uint64, fitsHere bool) (bool, error)
 	// Room returns how large data may be on this peer; see cluster.Cluster.Room.
 	Room func(isVersion bool) uint64
+	// PublishSize tells the members the size of a DAG; see package fetch.
+	PublishSize func(k cid.Cid, bytes uint64, rank int)
 	// Reader reads a DAG from the members; see package fetch.
 	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
 	// Removed yields the pins that can be restored; see package history.
@@ -136,8 +138,9 @@ type watcher struct {
 	wake chan struct{}
 	work stall.Watch
 
-	first  *firstScan
-	cancel atomic.Pointer[context.CancelCauseFunc] // ends the latest pass
+	measured sync.Map // maps the CIDs of a node's pins to the sizes that this peer has found
+	first    *firstScan
+	cancel   atomic.Pointer[context.CancelCauseFunc] // ends the latest pass
 
 	// These fields belong to the holder of turn.
 	next        time.Time // when the next pass is due

@@ -286,7 +286,7 @@ type member struct {
 
 func newMember(t *testing.T, p *clustertest.Peer) member {
 	f := memberstest.Value(New(p.Members, Config{
-		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board),
+		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {},
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node, Removed: p.History.Removed,
 		Reader:    func(ctx context.Context, _ cid.Cid) ipld.DAGService { return p.Node.Reader(ctx) },

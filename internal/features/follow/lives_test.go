@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -166,7 +167,7 @@ func (o *oracle) checkExpiries(n int, before []pinset.Pin) {
 			continue
 		}
 		end := endOf(before[slices.IndexFunc(before, func(b pinset.Pin) bool { return b.CID == p.CID })])
-		if !slices.ContainsFunc(o.looks, func(l pastLook) bool { return !l.at.Before(end) && o.isComplete(l) }) {
+		if !slices.ContainsFunc(o.looks, func(l pastLook) bool { return !l.at.Before(end) && (o.isComplete(l) || o.def.hasVersions()) }) {
 			o.t.Fatalf("look %d: %s expires, but no look has been complete since its end", n, p.CID)
 		}
 	}
@@ -175,7 +176,7 @@ func (o *oracle) checkExpiries(n int, before []pinset.Pin) {
 // The invariants hold without acceptance and --renews:
 //
 //  1. For files and for bytes, some complete look is stored whole, and has 80 % of the most that any had.
-//  2. Nothing expires in a look that is not complete.
+//  2. Nothing expires in a look that fails. No pin of a node does in one that is not complete.
 //  3. With the guard on, nothing expires sooner.
 func TestBackupNeverShrinksByItself(t *testing.T) {
 	looks := tiertest.Pick(t, 50, 150) // 150 are about a year
@@ -195,5 +196,83 @@ func TestBackupNeverShrinksByItself(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The fourth invariant: if the kept versions and a new one fit together, the backup goes on.
+func TestOldVersionsNeverBlockTheBackup(t *testing.T) {
+	for seed := range tiertest.Seeds(uint64(0), tiertest.Pick[uint64](t, 2, 12)) {
+		dice := rand.New(rand.NewPCG(seed, 105))
+		f := newFollowed(t, KindFolder, 100)
+		f.def.Keep = 2
+		f.isFull = true
+		f.restart()
+		room := 3 + dice.IntN(5) // in versions
+		isOwnDisk := seed%2 == 0
+
+		hasRoom := func() bool {
+			return len(slices.DeleteFunc(f.pins(), func(p pinset.Pin) bool { return !f.arrived[p.CID] })) < room
+		}
+		save := func(dump int) (isSaved bool) {
+			if isOwnDisk && !hasRoom() {
+				f.fail(pinset.NoSpace("full"))
+				return false
+			}
+			version := f.look(span(dump, dump+1), false)
+			if hasRoom() {
+				f.deliver(version)
+			}
+			return f.arrived[version[0]]
+		}
+
+		last := room + dice.IntN(5)
+		for dump := range last {
+			save(dump)
+			f.wait(time.Duration(1+dice.IntN(3)) * time.Hour)
+		}
+		for days := 0; !save(last); days++ {
+			if days > 20 {
+				t.Fatalf("seed %d: %d versions still block the new one", seed, len(f.pins()))
+			}
+			f.wait(day)
+		}
+	}
+}
+
+// fail makes a pass that ends with an error.
+func (f *followed) fail(err error) {
+	_ = f.s.passVersions(f.t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{}, err })
+}
+
+func TestOtherRefusalsFreeNothing(t *testing.T) {
+	f := newFollowed(t, KindFolder, 100)
+	for dump := range 6 {
+		f.deliver(f.look(span(dump, dump+1), false))
+		f.wait(time.Minute)
+	}
+	for range 3 {
+		f.wait(30 * day)
+		f.fail(pinset.Errorf(pinset.KindRefused, "the code needs more members"))
+	}
+	if got := len(f.pins()); got != 6 {
+		t.Errorf("%d versions are left, want 6", got)
+	}
+}
+
+func TestLateVersionIsHeldUntilForceNamesIt(t *testing.T) {
+	f := newFollowed(t, KindFolder, 100)
+	f.live(span(0, 2), 1)
+	large := f.look(span(0, 20), false)
+	f.deliver(f.look(span(0, 3), false))
+	f.deliver(large)
+	f.live(span(0, 3), 9)
+
+	freed := f.s.watchFreed(t.Context(), true)
+	if !slices.ContainsFunc(f.pins(), isHeldByMark) {
+		t.Fatal("the large version is not held")
+	}
+	f.look(span(0, 3), true)
+	if got := freed(); len(got) != 1 || got[0].CID != large[0] {
+		t.Errorf("freed %v, want %s", got, large[0])
 	}
 }

@@ -13,7 +13,8 @@ import (
 
 // A backup never shrinks by itself. The rule never asks why something has left a source:
 //
-//   - Only a complete look, whose data has arrived, lets anything expire or moves a mark.
+//   - Only a complete look, whose data has arrived, moves a mark, or lets the pin of a set expire. Among
+//     the versions that have arrived, the retention always applies, and the last of them stays.
 //   - A mark is the most files, or the most bytes, that a complete look has had. Under four fifths of
 //     either mark, the source is short, and nothing expires.
 //   - After a week of that, the last look that was not short is held, and a new mark begins. The hold
@@ -137,6 +138,18 @@ func (m *Marks) note(look Look, level Extent, now time.Time) {
 	m.Last = look
 	m.move(&m.Files, look.Files, level.Files, now)
 	m.move(&m.Bytes, look.Bytes, level.Bytes, now)
+}
+
+// noteLate raises the marks for a look that has become complete after a later one.
+func (m *Marks) noteLate(look Look, r Pass) {
+	raise := func(one *mark, size, last uint64) {
+		if size > one.Size && r.Renews == 0 { // otherwise, spikes are to be expected
+			one.Full = look
+			m.move(one, last, size, r.Now)
+		}
+	}
+	raise(&m.Files, look.Files, m.Last.Files)
+	raise(&m.Bytes, look.Bytes, m.Last.Bytes)
 }
 
 func (m *Marks) move(one *mark, size, level uint64, now time.Time) {

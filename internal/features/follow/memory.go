@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,6 +21,8 @@ type memory struct {
 	// For a source with versions. Both are values of Pin.Number.
 	Next     uint64 `json:"next,omitempty"`     // the marks are done with the versions before this one
 	Accepted uint64 `json:"accepted,omitempty"` // the last value in acceptances that has reset the marks
+
+	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the marks passed them
 
 	// For a node.
 	Waiting time.Time       `json:"waiting,omitzero"`  // since when no look has been complete; zero if the last one is

@@ -54,7 +54,7 @@ func (s source) readName(ctx context.Context, versions []pinset.Pin) (content, e
 	}
 
 	root, err := s.resolvePath(lookup, resolved.Path)
-	if r := resolved.Record; r != nil && (names.nodeIsBehind || s.members.Now().Sub(s.renewed) >= renewInterval) {
+	if r := resolved.Record; r != nil && (names.nodeIsBehind || s.members.Now().Sub(s.renewed).Abs() >= renewInterval) {
 		s.renew(ctx, names, *r)
 	}
 	return content{root: root, record: resolved.Record, unordered: resolved.Record == nil}, err

@@ -41,7 +41,7 @@ func (s source) openNode() (ipfsclient.Node, func() error, error) {
 // nodeHasChanged reports whether the pins of a node should be listed now. Kubo has no feed of
 // changes, but each change of its pins changes the size of its repository.
 func (s source) nodeHasChanged(ctx context.Context) bool {
-	now := s.members.Now()
+	now := s.members.Monotonic()
 	if now.Before(s.nextListing) {
 		return false
 	}
@@ -61,7 +61,7 @@ func (s source) nodeHasChanged(ctx context.Context) bool {
 
 // passNode gives the cluster a pin for each pin of a node's owner.
 func (s source) passNode(ctx context.Context, force bool) error {
-	began := s.members.Now()
+	began := s.members.Monotonic()
 	listed, template, err := s.readNode(ctx)
 	var existing []pinset.Pin
 	if err == nil {
@@ -99,7 +99,7 @@ func (s source) passNode(ctx context.Context, force bool) error {
 
 // pauseAfter keeps the watcher of a large node idle for most of the time.
 func (s source) pauseAfter(began time.Time) {
-	now := s.members.Now()
+	now := s.members.Monotonic()
 	s.nextListing = now.Add(pauseFactor * min(now.Sub(began), time.Minute))
 	if !s.settleAt.IsZero() && s.settleAt.Before(s.nextListing) {
 		s.settleAt = s.nextListing
@@ -108,7 +108,7 @@ func (s source) pauseAfter(began time.Time) {
 
 // settleNode finds out whether a look at a node is complete, and lets expire what had ended by then.
 func (s source) settleNode(ctx context.Context) error {
-	defer s.pauseAfter(s.members.Now())
+	defer s.pauseAfter(s.members.Monotonic())
 	pins, err := s.pins(ctx)
 	if err != nil {
 		return err
@@ -116,6 +116,7 @@ func (s source) settleNode(ctx context.Context) error {
 
 	m := s.local.loadMarks(s.name)
 	facts := &pinFacts{source: s, ctx: ctx}
+	facts.measure(pins)
 	changed, missing := s.looks.settle(pins, s.goodPass(false), &m, facts)
 	delay := facts.delayOf(missing, m.Waiting)
 	if err := s.commitWithMarks(ctx, pins, changed, m, facts.err); err != nil {
@@ -139,6 +140,9 @@ type pinFacts struct {
 func (f *pinFacts) size(p pinset.Pin) uint64 {
 	size, err := f.cfg.State.Size(f.ctx, p.CID)
 	f.err = cmp.Or(f.err, err)
+	if measured, ok := f.measured.Load(p.CID); ok && size == 0 {
+		return measured.(uint64)
+	}
 	return size
 }
 
@@ -149,19 +153,45 @@ func (f *pinFacts) reported(p pinset.Pin) pinset.Summary {
 	return status
 }
 
-// sizeTime is how long a look waits for the size of a pin that has a copy. Only confirmed members
-// publish sizes, so there may never be one.
+// sizeTime is how long a watcher waits for a holder to publish the size of a pin.
 const sizeTime = 10 * time.Minute
 
-func (f *pinFacts) hasArrived(p pinset.Pin) bool {
-	return f.reported(p).Copies > 0 && (f.size(p) > 0 || f.members.Now().Sub(p.Created).Abs() > sizeTime)
+// measure finds the sizes that no holder publishes, as for a pin of the node's owner that nobody has fetched.
+func (f *pinFacts) measure(pins []pinset.Pin) {
+	node, closeNode, err := f.openNode()
+	if err != nil {
+		return
+	}
+	defer closeNode()
+
+	for _, p := range pins {
+		if !f.isUnmeasured(p) || f.members.Now().Sub(p.Created).Abs() <= sizeTime {
+			continue
+		}
+		size, err := node.DAGSize(f.ctx, p.CID, p.Mode)
+		if err != nil && f.at.Path != "" {
+			size, err = f.cfg.Node.DAGSize(f.ctx, p.CID, p.Mode)
+		}
+		if err != nil {
+			continue // nothing expires, and the delay becomes a warning
+		}
+
+		f.measured.Store(p.CID, max(size.Bytes, 1))
+		if p.Mode == pinset.Recursive {
+			f.cfg.PublishSize(p.CID, size.Bytes, 0)
+		}
+	}
 }
+
+func (f *pinFacts) isUnmeasured(p pinset.Pin) bool { return f.size(p) == 0 && f.reported(p).Copies > 0 }
+
+func (f *pinFacts) hasArrived(p pinset.Pin) bool { return f.size(p) > 0 && f.reported(p).Copies > 0 }
 
 // delayOf says why some pins have not arrived.
 func (f *pinFacts) delayOf(missing []pinset.Pin, since time.Time) Delay {
 	d := Delay{Since: since}
 	for _, p := range missing {
-		if status := f.reported(p); status.Copies == 0 && !f.waitsForSleepers(status) {
+		if status := f.reported(p); !f.waitsForSleepers(status) {
 			d.Add(cmp.Or(p.Name, p.CID.String()))
 			d.LacksSpace = d.LacksSpace || lacksRoom(status)
 		}

@@ -29,6 +29,7 @@ type goal struct {
 type arrivals interface {
 	size(pinset.Pin) uint64 // as measured, in bytes; 0 if not known
 	hasArrived(pinset.Pin) bool
+	isUnmeasured(pinset.Pin) bool // whether it has a copy, but no size
 }
 
 // isListed reports whether the node had a pin at the last look.
@@ -122,7 +123,9 @@ func (l *nodeLooks) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals)
 	if len(missing) > 0 {
 		m.Waiting = cmp.Or(m.Waiting, r.Now)
 	}
-	r.Keep(&m.Marks, left, func(d Departure) bool { return hasEndedBy(*d.Pin, arrived) })
+	r.Keep(&m.Marks, left, func(d Departure) bool {
+		return hasEndedBy(*d.Pin, arrived) && (d.isAccepted() || !facts.isUnmeasured(*d.Pin))
+	})
 	return changesOf(pins, next), missing
 }
 

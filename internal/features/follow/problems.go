@@ -88,6 +88,13 @@ var (
 		Cure:  pinset.Advise("make the entries readable, or leave them out. Then: %s", pinset.DoFollowSync.With("{source}")),
 	})
 
+	kindChanging = health.Declare(health.Kind{
+		Code: "source-incomplete", Severity: health.Warning, For: health.Day,
+		Title:   `source "{source}" is not saved completely`,
+		Cure:    pinset.Advise("close the program that writes the files, or leave them out. Then: %s", pinset.DoFollowSync.With("{source}")),
+		Meaning: "files change during each scan, or only another computer knows why they are missing",
+	})
+
 	kindWaiting = health.Declare(health.Kind{
 		Code: "source-waiting", Severity: health.Warning,
 		Title:   `the new data of source "{source}" does not arrive{stays}`,
@@ -104,13 +111,13 @@ var (
 		Meaning: "the new data of a source has found no space for a day",
 	})
 
-	kindShrunkCostly = health.Declare(health.Kind{
-		Code: "source-shrunk", Severity: health.Warning,
+	kindShrunkHeld = health.Declare(health.Kind{
+		Code: "source-shrunk", Severity: health.Warning, CountsLosses: true,
 		Title:   `source "{source}" has shrunk{stays}`,
 		Cure:    pinset.Advise("get the files back. If the loss was intended: %s", pinset.DoFollowSyncForce.With("{source}")),
-		Meaning: "what a source has lost is more than it still has, or its space is needed",
+		Meaning: "a source has been short for a week, and the cluster keeps what it had",
 	})
-	kindShrunk = kindShrunkCostly.Milder(health.Note, "a source has shrunk, so nothing of it expires")
+	kindShrunk = kindShrunkHeld.Milder(health.Note, "a source has shrunk, so nothing of it expires")
 
 	kindDiffering = health.Declare(health.Kind{
 		Code: "source-shrunk", Severity: health.Note,

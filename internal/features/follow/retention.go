@@ -208,7 +208,7 @@ type expiryRules struct {
 	copies  func(version int) copies
 
 	isShort bool      // see Marks.IsShort
-	arrived time.Time // of the last complete look
+	arrived time.Time // of the last good look, even if its version has not arrived
 }
 
 // planExpiry returns a copy of the versions with the right ends, and whether one of them waits for

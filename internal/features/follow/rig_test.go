@@ -80,7 +80,7 @@ func newFollowed(t *testing.T, kind string, percent uint64) *followed {
 // restart replaces the watcher by one that knows only what is stored.
 func (f *followed) restart() {
 	follower := memberstest.Value(New(f.peer.Members, Config{
-		Batches: batch.NewRegistry("peer", f.peer.Node, noAccount{}), Work: new(progress.Board),
+		Batches: batch.NewRegistry("peer", f.peer.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {},
 		Removed: func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error] {
 			return func(func(history.Removed, error) bool) {}
 		},

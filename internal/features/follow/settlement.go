@@ -59,6 +59,7 @@ func (s source) settleVersions(ctx context.Context) error {
 	own := st.measureSurplus(ctx, next)
 	s.observe(s.watcher, func(o *observation) { o.delay, o.own = delay, own })
 	isArriving := !st.copiesOf(ctx, len(next)-1).reached
+	isArriving = isArriving || len(st.memory.Late) > 0
 	if waits || isArriving || slices.ContainsFunc(next[:len(next)-1], awaitsComparison) {
 		s.settleLater(newest.Created)
 	}
@@ -150,7 +151,7 @@ func (st *settlement) delay(ctx context.Context) (d Delay) {
 }
 
 // noteVersions gives the marks each version that has reached its holders, also those that another
-// watcher has made. It returns the time of the last complete look, or zero.
+// watcher has made. It returns the time of the last good look, or zero if no version has arrived.
 func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err error) {
 	m := &st.memory
 	st.resetIfAccepted(ctx)
@@ -176,17 +177,19 @@ func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err 
 		}
 	}
 
-	if last < len(st.versions)-1 {
-		return st.versions[last].Created, nil
-	}
 	return st.lookedAt, nil
 }
 
 // noteNewVersions moves the marks. The newest version counts in each pass, so that the week can end.
 func (st *settlement) noteNewVersions(ctx context.Context) error {
 	m := &st.memory
+	first := st.firstToNote()
+	if err := st.noteLateVersions(ctx, first); err != nil {
+		return err
+	}
+
 	var complete []int
-	for i := st.firstToNote(); i < len(st.versions); i++ {
+	for i := first; i < len(st.versions); i++ {
 		c := st.copiesOf(ctx, i)
 		if c.reached && c.isAsleep { // its files cannot be counted now
 			break
@@ -204,6 +207,41 @@ func (st *settlement) noteNewVersions(ctx context.Context) error {
 		m.Marks.Note(look, st.rules)
 		m.Next = max(m.Next, st.versions[complete[n]].Number+1)
 	}
+
+	for i := first; i < len(st.versions); i++ {
+		v := st.versions[i]
+		isAccepted := m.Accepted > 0 && v.Number <= m.Accepted
+		if v.Number < m.Next && !slices.Contains(complete, i) && !isAccepted {
+			m.Late = append(m.Late, v.CID)
+		}
+	}
+	return nil
+}
+
+// noteLateVersions raises the marks for the versions that have arrived after their successors. It leaves
+// those from the position first on to its caller.
+func (st *settlement) noteLateVersions(ctx context.Context, first int) error {
+	var arrived []int
+	var late []cid.Cid
+	for i, v := range st.versions[:first] {
+		if !slices.Contains(st.memory.Late, v.CID) {
+			continue
+		}
+		if c := st.copiesOf(ctx, i); c.reached && !c.isAsleep {
+			arrived = append(arrived, i)
+		} else {
+			late = append(late, v.CID)
+		}
+	}
+
+	looks, err := st.measure(ctx, arrived)
+	if err != nil {
+		return err
+	}
+	for _, look := range looks {
+		st.memory.Marks.noteLate(look, st.rules)
+	}
+	st.memory.Late = late
 	return nil
 }
 
@@ -303,6 +341,7 @@ func (m *memory) accept(number uint64) {
 	m.Marks.Reset()
 	m.Accepted = number
 	m.Next = number
+	m.Late = nil
 }
 
 // acceptLosses leaves the held ones among the given versions to the retention. The newest of them then

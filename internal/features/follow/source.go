@@ -108,12 +108,12 @@ func (s source) step(ctx context.Context) time.Duration {
 	s.adoptOmittedFile(ctx)
 	if s.isPassDue(ctx) {
 		_ = s.pass(ctx, false) // health shows the error
-	} else if !s.settleAt.IsZero() && !s.members.Now().Before(s.settleAt) {
+	} else if !s.settleAt.IsZero() && !s.members.Monotonic().Before(s.settleAt) {
 		s.noteResult(ctx, s.settle(ctx))
 		s.noteSurplus(ctx)
 	}
 
-	now := s.members.Now()
+	now := s.members.Monotonic()
 	delay := s.next.Sub(now)
 	if s.def.Every == Never {
 		s.noteSurplus(ctx) // health must know of held pins before the first pass
@@ -132,7 +132,9 @@ func (s source) isPassDue(ctx context.Context) bool {
 	if s.def.Every == Never { // not even after a start or a failure, because the source may be half written
 		return false
 	}
-	return !s.members.Now().Before(s.next) || s.def.kind() == KindNode && s.nodeHasChanged(ctx)
+	left := s.next.Sub(s.members.Now())
+	wasSetBack := left > s.def.every()
+	return left <= 0 || wasSetBack || s.def.kind() == KindNode && s.nodeHasChanged(ctx)
 }
 
 // pass reads the source, and brings its pins up to date. With force, it accepts what the source
@@ -200,7 +202,7 @@ func (s source) settle(ctx context.Context) error {
 
 // settleLater plans the next call of settle, which waits for data of the given age.
 func (s source) settleLater(since time.Time) {
-	now := s.members.Now()
+	now := s.members.Monotonic()
 	s.settleAt = now.Add(min(max(now.Sub(since).Abs()/4, 2*time.Second), 10*time.Minute))
 }
 

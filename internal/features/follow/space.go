@@ -41,7 +41,7 @@ func (s source) lacksSpace(newest pinset.Pin, passErr error) bool {
 }
 
 func isForWantOfSpace(err error) bool {
-	return err != nil && pinset.KindOf(err) == pinset.KindRefused || errors.Is(err, pinset.ErrDiskFull)
+	return errors.Is(err, pinset.ErrNoSpace) || errors.Is(err, pinset.ErrDiskFull)
 }
 
 func (s source) measureOld(ctx context.Context, versions []pinset.Pin) oldVersions {

@@ -42,10 +42,8 @@ const nounVersion = "version"
 
 // Surplus adds up the pins that stay beyond their source. In its extents, Files counts pins.
 type Surplus struct {
-	Noun       string // "item" or "version"
-	Marks      Marks  // zero unless this peer watches the source
-	Outweighs  bool   // whether the marks hold more than the source still has
-	LacksSpace bool   // whether the space that the surplus takes is needed
+	Noun  string // "item" or "version"
+	Marks Marks  // zero unless this peer watches the source
 
 	lost    Extent  // held by the guard
 	shrunk  Extent  // held by a mark
@@ -53,6 +51,7 @@ type Surplus struct {
 	ending  Extent  // before their end
 	example cid.Cid // one of those that a mark holds
 
+	differing    int  // how many of those in shrunk have the note kindDiffering instead
 	isUpperBound bool // whether some versions count with their whole size
 }
 
@@ -71,11 +70,6 @@ func (s *Surplus) Add(p pinset.Pin, bytes uint64, isOverdue bool) {
 	}
 	sum.Add(Extent{1, bytes})
 }
-
-// Compare sets Outweighs for a source that is a set of pins.
-func (s *Surplus) Compare(source Extent) { s.Outweighs = s.shrunk.exceeds(source) }
-
-func (e Extent) exceeds(other Extent) bool { return e.Files > other.Files || e.Bytes > other.Bytes }
 
 // amount returns a text such as "3 items (12 MB)".
 func (s Surplus) amount(e Extent) string {
@@ -118,11 +112,16 @@ func (a Acceptance) advice(options ...any) pinset.Todo {
 
 // Accept returns the end of a sentence with the command that ends the guard's holds.
 func (s Surplus) Accept(a Acceptance) pinset.Todo {
+	advice := a.advice()
+	if s.shrunk.Files > 0 {
+		advice = pinset.Advise("%s\nThat also frees %s from before the source shrank", advice, s.amount(s.shrunk))
+	}
+
 	n := s.Marks.offer()
 	if n == 0 {
-		return a.advice()
+		return advice
 	}
-	return pinset.Advise("%s\nIf the source replaces that much on most days, as with nightly dumps, %s", a.advice(), a.advice("--renews", n))
+	return pinset.Advise("%s\nIf the source replaces that much on most days, as with nightly dumps, %s", advice, a.advice("--renews", n))
 }
 
 // fall says how a short source has shrunk.
@@ -209,25 +208,19 @@ func (s Surplus) Findings(a Acceptance, d Delay, now time.Time) (out []health.Fi
 	if d.Count > 0 && now.Sub(d.Since) >= day {
 		out = append(out, d.finding(a, kept, s.Stays()))
 	}
-	if s.shrunk.Files == 0 && !s.Marks.IsShort() {
-		return out
-	}
 
-	kind := kindShrunkCostly
-	detail := kept.Detail
+	holds := int(s.shrunk.Files) - s.differing
+	kind := kindShrunkHeld
 	switch {
-	case s.shrunk.Files > 0 && s.LacksSpace:
-		detail += ". Space is short"
-	case s.Outweighs:
-		detail += ". That is more than the source still has"
-	case s.lost.Files > 0: // the guard's warning says it all
+	case holds > 0:
+	case !s.Marks.IsShort(), s.lost.Files > 0: // the guard's warning says it all
 		return out
 	default:
 		kind = kindShrunk
 	}
 
 	args := health.Args{"source": a.Source, "stays": cmp.Or(s.Stays(), ", so nothing of it expires")}
-	return append(out, kind.Found(args).About(a.Source).Because(detail).WithCure(kept.Todo))
+	return append(out, kind.Found(args).About(a.Source).Counting(max(holds, 0)).Because(kept.Detail).WithCure(kept.Todo))
 }
 
 func (d Delay) finding(a Acceptance, kept *Kept, stays string) health.Finding {
@@ -277,19 +270,6 @@ func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, erro
 			surplus.Add(*d.Pin, d.Bytes, r.IsOverdue(*d.Pin))
 		}
 	}
-
-	held := slices.IndexFunc(pins, isHeldByMark)
-	if held < 0 {
-		return surplus, facts.err
-	}
-	surplus.LacksSpace = s.lacksSpace(pins[held], nil)
-	if !s.def.hasVersions() {
-		var source Extent
-		for _, a := range amountsOf(pins, facts) {
-			source.Add(a.Extent)
-		}
-		surplus.Compare(source)
-	}
 	return surplus, facts.err
 }
 
@@ -307,23 +287,65 @@ func (s source) addVersions(surplus *Surplus, versions []pinset.Pin, facts arriv
 
 	r := s.goodPass(false)
 	measured := s.observed().own
-	sizeOf := func(i int) uint64 { return cmp.Or(versions[i].Size, facts.size(versions[i])) }
-	var held Extent
-	for i, v := range versions[:len(versions)-1] {
+	for _, v := range versions[:len(versions)-1] {
 		if !isSurplusVersion(v, r, &surplus.Marks) {
 			continue
 		}
 		own, isMeasured := measured[v.CID]
-		if isMeasured {
-			surplus.Add(v, own.Bytes, true)
-		} else {
-			surplus.Add(v, sizeOf(i), true)
+		if !isMeasured {
+			own.Bytes = cmp.Or(v.Size, facts.size(v))
 			surplus.isUpperBound = true
-			own.Bytes = sizeOf(i) - min(sizeOf(i), sizeOf(i+1)) // the least that it can take
 		}
-		if isHeldByMark(v) {
-			held.Add(own)
+		surplus.Add(v, own.Bytes, true)
+	}
+}
+
+// Freed is a version or an item that an acceptance has left to expire.
+type Freed struct {
+	CID     cid.Cid   `json:"cid"`
+	Name    string    `json:"name,omitempty"`
+	Created time.Time `json:"created"`
+}
+
+// FreedBy compares the pins of a source before and after an acceptance. marks are those from before.
+func FreedBy(before, after []pinset.Pin, marks Marks) (freed []Freed) {
+	old := map[string]pinset.Pin{}
+	for _, p := range before {
+		old[p.Key()] = p
+	}
+
+	for _, p := range after {
+		was := old[p.Key()]
+		isFreed := !endOf(p).IsZero() && (isHeld(was) || p.Noted().Compared && !was.Noted().Compared)
+		if marks.Last.Root.Defined() { // a version has no end while the retention keeps it
+			isFreed = isSurplusVersion(was, Pass{}, &marks) && p.CID != after[len(after)-1].CID
+		}
+		if isFreed && !isHeld(p) {
+			freed = append(freed, Freed{p.CID, p.Name, p.Created})
 		}
 	}
-	surplus.Outweighs = held.exceeds(Extent{surplus.Marks.Last.Files, sizeOf(len(versions) - 1)})
+	return freed
+}
+
+// watchFreed returns a function that names what a pass with force has freed since this call.
+func (s source) watchFreed(ctx context.Context, force bool) func() []Freed {
+	if !force {
+		return func() []Freed { return nil }
+	}
+
+	before, _ := s.pins(ctx) // the pass reports the error
+	marks := s.local.loadMarks(s.name).Marks
+	return func() []Freed {
+		after, _ := s.pins(ctx)
+		return FreedBy(before, after, marks)
+	}
+}
+
+// DescribeFreed returns a line for each one, after a line that says what happens to them.
+func DescribeFreed(all []Freed) string {
+	lines := []string{"These no longer wait for you, and expire unless a rule keeps them:"}
+	for _, f := range all {
+		lines = append(lines, fmt.Sprintf("  %s  %s  %q", f.Created.Local().Format(time.DateOnly), f.CID, f.Name))
+	}
+	return strings.Join(lines, "\n")
 }

@@ -41,6 +41,10 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	if err == nil && isEmpty(found.root) {
 		err = pinset.NotFound("the source is empty")
 	}
+	if isForWantOfSpace(err) { // the source works, and versions that no rule keeps may be what takes the space
+		s.lookedAt = s.members.CorrectedNow()
+		_ = s.settle(ctx) // the next attempt repeats this
+	}
 	if err != nil {
 		return err
 	}

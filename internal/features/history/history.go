@@ -193,14 +193,14 @@ func (h *History) recordHistory(ctx context.Context) error {
 		select {
 		case <-saveIsDue:
 		case <-ctx.Done():
-			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Now(), h.state.Authority().Policy().MassRemoval, h.trashTime())
+			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Monotonic(), h.state.Authority().Policy().MassRemoval, h.trashTime())
 			return ctx.Err()
 		case <-h.wake:
 		case <-tick.C:
 		case <-h.late.nextLook():
 		}
 
-		err := h.merges.finish(ctx, h.members.Now().Add(-mergeIdle))
+		err := h.merges.finish(ctx, h.members.Monotonic().Add(-mergeIdle))
 		if err == nil {
 			err = h.readLog(ctx)
 		}
@@ -210,13 +210,13 @@ func (h *History) recordHistory(ctx context.Context) error {
 		if err == nil {
 			err = h.undoLateChanges(ctx)
 		}
-		if now := h.members.Now(); err == nil && now.Sub(saved) >= massSaveInterval {
+		if now := h.members.Monotonic(); err == nil && now.Sub(saved) >= massSaveInterval {
 			h.mass.dropPinned(ctx, h.state)
 			h.mass.measure(h.cfg.Totals)
 			err = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime())
 			saved = now
 		}
-		if now := h.members.Now(); err == nil && now.Sub(pruned) >= pruneInterval {
+		if now := h.members.Monotonic(); err == nil && now.Sub(pruned) >= pruneInterval {
 			err = errors.Join(h.removed.prune(ctx, now.Add(-h.retention())), h.pruneWeakened(ctx))
 			pruned = now
 		}
@@ -273,7 +273,7 @@ func (h *History) readLog(ctx context.Context) error {
 }
 
 func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
-	now := h.members.Now()
+	now := h.members.Monotonic()
 	if err := h.late.note(ctx, e, now); err != nil {
 		return err
 	}

@@ -223,7 +223,7 @@ func (l *lateChanges) due(now time.Time) map[string]lateValue {
 func (h *History) undoLateChanges(ctx context.Context) error {
 	h.reading.Lock()
 	defer h.reading.Unlock()
-	values := h.late.due(h.members.Now())
+	values := h.late.due(h.members.Monotonic())
 	keys := slices.Sorted(maps.Keys(values))
 	if len(keys) == 0 || !h.state.Authority().IsWriter(h.self) {
 		return h.late.finish(ctx, keys)

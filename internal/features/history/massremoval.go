@@ -25,7 +25,7 @@ import (
 // their own, so what they drop adds up only while it comes without a pause.
 
 const (
-	fewestRemoved = 3                // fewer items are no mass removal, unless they are all
+	fewestRemoved = 3                // fewer items are no mass removal, unless they are all, or large
 	fewestDropped = 5                // the same for what sources drop
 	dropPause     = 10 * time.Minute // after a longer pause, what sources drop no longer adds up
 	maxRecent     = 200_000          // when recent has more entries, it is cleared, and more removals count
@@ -359,7 +359,7 @@ func (r *removalRun) isMass(percent uint64) bool {
 		return items >= fewestDropped && hasManyItems
 	}
 	hasManyBytes := m.OfBytes > 0 && float64(min(m.Bytes, m.OfBytes))*100 > float64(m.OfBytes)*float64(percent)
-	return items >= min(fewestRemoved, m.Of) && (hasManyItems || hasManyBytes)
+	return hasManyBytes || hasManyItems && items >= min(fewestRemoved, m.Of)
 }
 
 // isConfirmed reports whether a run is a mass removal only through what the person at this computer has confirmed.

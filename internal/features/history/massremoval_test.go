@@ -73,7 +73,7 @@ func TestRemovalsAddUp(t *testing.T) {
 	}{
 		"all four items":            {4, 4, 1, time.Minute, plain, true},
 		"the only item":             {1, 1, 1, time.Minute, plain, true},
-		"two of three":              {3, 2, 1, time.Minute, plain, false},
+		"two small ones of three":   {3, 2, 1, time.Minute, func(p *takenPin) { p.bytes = 0 }, false},
 		"three of ten":              {10, 3, 1, time.Minute, plain, true},
 		"a fifth":                   {100, 20, 1, time.Minute, plain, false},
 		"15 % every 11 minutes":     {100, 15, 2, 11 * time.Minute, plain, true},
@@ -81,7 +81,7 @@ func TestRemovalsAddUp(t *testing.T) {
 		"5 % a week":                {100, 5, 8, trashWeek - time.Hour, plain, false},
 		"all, over a week ago":      {4, 4, 1, trashWeek + time.Hour, plain, false},
 		"three with most bytes":     {100, 3, 1, time.Minute, large, true},
-		"two with most bytes":       {100, 2, 1, time.Minute, large, false},
+		"one with most bytes":       {5, 1, 1, time.Minute, large, true},
 		"versions of one item":      {20, 10, 1, time.Minute, func(p *takenPin) { p.Pin = p.AsNewItem(1) }, false},
 		"planned expiry":            {4, 4, 1, time.Minute, func(p *takenPin) { p.ExpireAt = time.Unix(1e9, 0) }, false},
 		"own pins of today":         {4, 4, 1, time.Minute, func(p *takenPin) { p.setBy, p.Created = ann, time.Unix(2e9-3600, 0) }, false},

@@ -83,7 +83,7 @@ func (rs *Rules) read(ctx context.Context) (map[string]Rule, error) {
 
 // NoteRead counts that a user of this peer reads a path below root.
 func (rs *Rules) NoteRead(root cid.Cid, path string) {
-	if rs.demand.note(root, path, rs.members.Now()) && rs.onDemand.Load() {
+	if rs.demand.note(root, path, rs.members.Monotonic()) && rs.onDemand.Load() {
 		rs.loop.Notify(pinset.Changes{CIDs: []cid.Cid{pinset.V1(root)}})
 	}
 }
@@ -139,7 +139,7 @@ func (rs *Rules) ListRules(ctx context.Context) ([]Listed, error) {
 		return out, err
 	}
 
-	now := rs.members.Now()
+	now := rs.members.Monotonic()
 	for _, id := range slices.Sorted(maps.Keys(rules)) {
 		var matched pinset.Amount
 		for p, err := range rs.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: pinset.RuleOwner + id, Owned: true, Sized: true}) {

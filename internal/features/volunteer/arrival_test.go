@@ -96,13 +96,13 @@ func TestFullVolunteerWarnsIfItsHoldTakesTheSpace(t *testing.T) {
 	h.percent = 100
 	h.live(h.list(0, 30, 0), 1)
 	h.live(h.list(10, 30, 0), 9)
-	if got := h.says(); got != "note source-shrunk" {
+	if got := h.says(); got != "warning source-shrunk" {
 		t.Errorf("while nothing needs the space, health has %q", got)
 	}
 
 	grown := h.list(10, 60, 0)
 	h.live(grown, 1)
-	if got := h.says(); got != "warning source-waiting, note source-shrunk" || !h.delay.LacksSpace {
+	if got := h.says(); got != "warning source-waiting, warning source-shrunk" || !h.delay.LacksSpace {
 		t.Errorf("a day after the list has grown, health has %q", got)
 	}
 

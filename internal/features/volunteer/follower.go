@@ -242,7 +242,6 @@ func (fl *Follower) guessSurplus(ctx context.Context) {
 			surplus.Add(p, p.Size, pass.IsOverdue(p))
 		}
 	}
-	surplus.Compare(m.Marks.Last.Extent)
 	fl.observe(func(o *outcome) { o.surplus = surplus })
 }
 

@@ -469,7 +469,6 @@ func (p *plan) surplus(pass follow.Pass, marks follow.Marks) follow.Surplus {
 			s.Add(f.Pin, f.bytes, f.waits || pass.IsOverdue(f.Pin))
 		}
 	}
-	s.Compare(p.extent)
 	return s
 }
 

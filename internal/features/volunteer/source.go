@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -112,10 +113,17 @@ func (fl *Follower) Counts() (out []follow.Count) {
 }
 
 func (fl *Follower) syncSource(ctx context.Context, q follow.SyncQuery) (follow.Source, error) {
+	before, _ := fl.pins(ctx) // the pass reports the error
 	if err := fl.Sync(ctx, q); err != nil {
 		return follow.Source{}, err
 	}
-	return fl.asSource(ctx)
+
+	s, err := fl.asSource(ctx)
+	if q.Force {
+		after, _ := fl.pins(ctx)
+		s.Freed = follow.FreedBy(slices.Collect(maps.Values(before)), slices.SortedFunc(maps.Values(after), pinset.CompareVersions), follow.Marks{})
+	}
+	return s, err
 }
 
 func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {

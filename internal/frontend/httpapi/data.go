@@ -393,7 +393,7 @@ func (s *Server) verify(c *call) error {
 	})
 }
 
-// beginWork shows the progress of the request in GET /work, until end is called.
+// beginWork shows the progress of the request in GET /progress, until end is called.
 func (c *call) beginWork(kind, step string, totalBytes uint64) (end func()) {
 	ctx, end := c.daemon.Work().Begin(c.ctx(), kind, "")
 	progress.Step(ctx, step, 0, totalBytes)

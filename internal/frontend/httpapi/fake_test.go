@@ -933,3 +933,7 @@ func (f *fake) Unmute(_ context.Context, r overview.MuteRequest) (health.Finding
 }
 
 func (f *fake) Work() *progress.Board { return new(progress.Board) }
+
+func (f *fake) TestWebhook(context.Context) (events.WebhookTest, error) {
+	return events.WebhookTest{Status: 200}, nil
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health"
@@ -31,6 +32,7 @@ type overviewData struct {
 	Elsewhere        []health.Finding // problems on the computers of other members
 	Notes            []health.Finding // worth knowing, although nothing is wrong
 	Muted            []health.Finding
+	TellsNobody      bool // whether alarms have no receiver
 	AsksAboutRemoval bool // whether one of the Removals is not muted
 	Removals         []history.MassRemoval
 	Request          *health.Finding // an admin's request to empty the trash, or nil
@@ -111,6 +113,8 @@ func (d *overviewData) addProblems(o *overview.Overview) {
 			d.Muted = append(d.Muted, f)
 		case f.Code == history.MassRemovalCode:
 			d.AsksAboutRemoval = true
+		case f.Code == events.NoReceiverCode:
+			d.TellsNobody = true
 		case f.Severity == health.Info || f.InOverview || slices.Contains(ownSections, f.Code):
 		case slices.Contains(rightsReports, f.Code):
 		case f.Peer != "" && f.Code != health.FirstScanCode:

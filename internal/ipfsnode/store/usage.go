@@ -176,15 +176,15 @@ func (s *Store) reserve(key ds.Key, n int64) error {
 		return pinset.NothingLent()
 	}
 	if uint64(taken) > limit {
-		return pinset.Errorf(pinset.KindRefused, "%w: %s lent, %s", pinset.ErrDiskLimit, pinset.FormatSize(limit), u.describe()).
+		return pinset.NoSpace("%w: %s lent, %s", pinset.ErrDiskLimit, pinset.FormatSize(limit), u.describe()).
 			WithHint("lend more disk space with %q, or remove something and then run: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoGC)
 	}
 	if free < s.cfg.KeepFree+uint64(n) {
-		return pinset.Errorf(pinset.KindRefused, "%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(free), pinset.FormatSize(s.cfg.KeepFree)).
+		return pinset.NoSpace("%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(free), pinset.FormatSize(s.cfg.KeepFree)).
 			WithHint("free some disk space, or remove something and then run: %s", pinset.DoGC)
 	}
 	if inodes.Lack(1) {
-		return pinset.Errorf(pinset.KindRefused, "%w: %s", pinset.ErrDiskFull, inodes.Shortage()).WithHint(inode.Advice)
+		return pinset.NoSpace("%w: %s", pinset.ErrDiskFull, inodes.Shortage()).WithHint(inode.Advice)
 	}
 	if total+padding > u.saved.Bound+u.saved.Padding {
 		if err := u.save(usageRecord{Bound: total + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced}); err != nil {

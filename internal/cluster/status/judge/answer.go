@@ -123,6 +123,8 @@ type MissingCopy struct {
 	Error    string          `json:"error,omitempty"` // the message of the member's IPFS node
 	Progress pinset.Progress `json:"progress,omitzero"`
 	Left     time.Duration   `json:"left,omitempty"` // estimated time until the copy is complete in nanoseconds, 0 if not known
+
+	IsUncounted bool `json:"uncounted,omitempty"` // whether the member's copies no longer count, so that nobody expects this one
 }
 
 // AwaitsTurn reports whether the member is not known to have tried this copy yet.

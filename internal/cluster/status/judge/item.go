@@ -25,6 +25,7 @@ type Circumstances struct {
 	CutOff      bool                      // whether this peer lacks news from the others
 	Offline     map[peer.ID]time.Time     // members that are offline, with the time of their last message
 	Silent      map[peer.ID]time.Time     // members that are online, but have not reported for MaxFailing, with the time since which they should have
+	Uncounted   map[peer.ID]bool          // offline members whose copies no longer count
 	DiskAway    map[peer.ID]bool          // members whose disk is not mounted or has failed
 	CannotWrite map[peer.ID]pinset.Reason // members that keep their copies, but can make no new one
 	Busy        map[peer.ID]bool          // members that are fetching something

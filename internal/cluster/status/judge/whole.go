@@ -129,7 +129,7 @@ func wasNeverFound(s pinset.Summary) bool { return s.Copies == 0 && !s.Had && s.
 
 // offlineCopy returns the copy that an offline member lacks.
 func (c Circumstances) offlineCopy(id peer.ID, name string) MissingCopy {
-	m := MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: c.Offline[id]}
+	m := MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: c.Offline[id], IsUncounted: c.Uncounted[id]}
 	if c.DiskAway[id] { // switching a computer off does not mend its disk
 		m.Cause = CauseDiskAway
 	} else if why := c.CannotWrite[id]; why != pinset.NoReason {
@@ -184,7 +184,7 @@ func comesLater(m MissingCopy, now time.Time) bool {
 	case CauseFetching, CauseUnconfirmed, CauseQueued, CausePaused, CauseNoNetwork:
 		return true
 	case CauseOffline:
-		return now.Sub(m.Since) < MaxOffline
+		return !m.IsUncounted && now.Sub(m.Since) < MaxOffline
 	case CauseError:
 		return now.Sub(m.Since) < MaxFailing
 	}

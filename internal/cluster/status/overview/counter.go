@@ -224,6 +224,7 @@ func (sv *Surveyor) circumstancesOfCatalog(c *counter) judge.Circumstances {
 	now := sv.status.CircumstancesNow()
 	now.Offline = c.watcher.Offline()
 	now.CutOff = false
+	now.Uncounted = c.members.Uncounted
 	now.Silent = c.members.Silent
 	now.CannotWrite = c.members.CannotWrite
 	return now
@@ -240,7 +241,7 @@ func (c *counter) noteEvents(now judge.Circumstances, fetches judge.Fetches, man
 			c.catalog.TouchMember(id)
 		}
 	}
-	for _, id := range slices.Concat(differingKeys(before.Silent, now.Silent), differingKeys(before.CannotWrite, now.CannotWrite)) {
+	for _, id := range slices.Concat(differingKeys(before.Silent, now.Silent), differingKeys(before.CannotWrite, now.CannotWrite), differingKeys(before.Uncounted, now.Uncounted)) {
 		c.catalog.TouchMember(id)
 	}
 

@@ -31,7 +31,7 @@ var (
 	})
 
 	kindLost = health.Declare(health.Kind{
-		Code: judge.CodeLost, Severity: health.Error, InOverview: true,
+		Code: judge.CodeLost, Severity: health.Error, CountsLosses: true, InOverview: true,
 		Title:   "{summary}",
 		Detail:  "a member has had the data, and now nobody finds it; the members keep searching",
 		Cure:    pinset.Advise("to see which: %s\nIf you have the files, add them again. To give one up: %s", show(pinset.StateLost), pinset.DoPinRm.With("NAME")),

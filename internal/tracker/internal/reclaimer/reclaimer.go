@@ -52,9 +52,10 @@ type Config struct {
 	Trash      *trash.Trash
 	Reconciler *reconciler.Reconciler
 
-	CollectGarbage func(context.Context) error // see tracker.Config
-	Resync         chan struct{}               // gets a signal when the method CollectGarbage should be called soon
-	Log            *slog.Logger
+	CollectGarbage  func(context.Context) error   // see tracker.Config
+	ExplainShortage func(pinset.Todo) pinset.Todo // likewise
+	Resync          chan struct{}                 // gets a signal when the method CollectGarbage should be called soon
+	Log             *slog.Logger
 }
 
 // Reclaimer frees disk space. It is safe for concurrent use.

@@ -165,14 +165,14 @@ func bytesFor(n inode.Inodes) uint64 {
 func (u *Upload) belowReserve(free, reserve uint64, inodes inode.Inodes) error {
 	u.r.account.Demand.ForUpload(max(2*u.read, UploadStep)) // so that the next attempt gets further
 	if inodes.Lack(1) {
-		return pinset.Errorf(pinset.KindRefused, "%w: %s", account.ErrDiskReserve, inodes.Shortage()).WithHint(inode.Advice)
+		return pinset.NoSpace("%w: %s", account.ErrDiskReserve, inodes.Shortage()).WithHint(inode.Advice)
 	}
-	return pinset.Errorf(pinset.KindRefused, "%w: %s are free, but %s must stay free", account.ErrDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
+	return pinset.NoSpace("%w: %s are free, but %s must stay free", account.ErrDiskReserve, pinset.FormatSize(free), pinset.FormatSize(reserve)).
 		WithHint("free some disk space")
 }
 
 func (u *Upload) refused() error {
-	return pinset.Errorf(pinset.KindRefused, "the data does not fit into the disk space lent to pinfold, of which %s were left", pinset.FormatSize(u.left)).
+	return pinset.NoSpace("the data does not fit into the disk space lent to pinfold, of which %s were left", pinset.FormatSize(u.left)).
 		WithHint("%s", u.r.RefusedAddHint())
 }
 
@@ -263,6 +263,9 @@ func (r *Reclaimer) RefusedAddHint() pinset.Todo {
 	if r.node.KeepsUnpinned() && r.cfg.CollectGarbage == nil {
 		hint = pinset.Advise("%s. Kubo keeps what it has already received until you run %q, which also deletes everything that you have not pinned yourself. To let pinfold do this when it needs space, type: %s",
 			hint, pinset.DoOtherProgram.With("ipfs", "repo", "gc"), pinset.DoConfigSet.With("ipfs.gc", "true"))
+	}
+	if r.cfg.ExplainShortage != nil {
+		return r.cfg.ExplainShortage(hint)
 	}
 	return hint
 }

@@ -96,7 +96,7 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 	if !g.lease.Entry().Exists() && im.rc.node.KeepsUnpinned() {
 		err = errors.Join(err, g.lease.Write(ctx, ledger.GarbageEntry(e.V0, dag.Size, time.Now())))
 	}
-	return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("%s", im.room.RefusedAddHint())
+	return pinset.NoSpace("%w", err).WithHint("%s", im.room.RefusedAddHint())
 }
 
 // Adopt turns a pin that the node's owner made into a pin by pinfold.
@@ -143,7 +143,7 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, si
 	if e.External == ledger.Nothing {
 		defer im.rc.account.Release(&g.lease.Space)
 		if g.lease.Entry().Actual < x && !im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
-			return pinset.Errorf(pinset.KindRefused, "the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
+			return pinset.NoSpace("the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
 				WithHint("%s", im.room.RefusedAddHint())
 		}
 		if pin {

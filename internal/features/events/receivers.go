@@ -1,0 +1,95 @@
+package events
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
+)
+
+// Every alarm has a receiver, or pinfold says that it has none.
+
+// Desktop shows notifications; see package desktop.
+type Desktop interface {
+	Check(context.Context) error
+	Notify(ctx context.Context, title, text string) error
+}
+
+// desktopInterval is how often a peer looks whether its user has logged in or out.
+const desktopInterval = 2 * time.Minute
+
+// desktopNotifier is the receiver of a peer that has no other.
+type desktopNotifier struct {
+	notifier
+	desktop Desktop // can be nil
+	exists  atomic.Bool
+}
+
+func newDesktopNotifier(desktop Desktop) *desktopNotifier {
+	d := &desktopNotifier{desktop: desktop}
+	d.send = func(ctx context.Context, cfg Notify, e health.Event) error {
+		if !cfg.Desktop {
+			return errUnset
+		}
+		return desktop.Notify(ctx, "pinfold: "+string(e.Severity), message(e))
+	}
+	return d
+}
+
+// receivers returns the settings, without a desktop that is not needed or not there.
+func (ev *Log) receivers() Notify {
+	n := ev.cfg.Notify()
+	n.Desktop = n.needsDesktop() && ev.desktop.exists.Load()
+	return n
+}
+
+func (n Notify) needsDesktop() bool { return n.Desktop && n.Webhook == "" && n.Command == "" }
+
+func (n Notify) hasReceiver() bool { return n.Desktop || n.Webhook != "" || n.Command != "" }
+
+func (ev *Log) tellsNobody() bool {
+	n := ev.receivers()
+	return !n.hasReceiver() || len(ev.desktop.Health(n)) > 0
+}
+
+// watchDesktop finds out whether there is a desktop, and says once if nobody will be told.
+func (ev *Log) watchDesktop(ctx context.Context) error {
+	d := ev.desktop
+	mustSay := ev.cfg.Print != nil
+	return wait.Loop{}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		if d.desktop != nil && ev.cfg.Notify().needsDesktop() {
+			d.exists.Store(d.desktop.Check(ctx) == nil)
+		}
+		if mustSay && ev.tellsNobody() && wait.Sleep(ctx, time.Second) == nil { // after the greeting
+			mustSay = false
+			tip := ev.members.Present([]health.Finding{kindNoReceiver.Found(nil)})[0]
+			ev.cfg.Print("tip: " + tip.Title + "\n" + tip.Advice)
+		}
+		return desktopInterval, nil
+	})
+}
+
+// printAlarms shows each alarm and its end. Nobody may be looking, so that does not deliver it.
+func (ev *Log) printAlarms(ctx context.Context) error {
+	return ev.eachNewEvent(ctx, func(e health.Event) {
+		if e.Severity.AtLeast(health.Warning) {
+			ev.cfg.Print(string(e.Severity) + ": " + message(e))
+		} else if e.Code == health.EventSolved {
+			ev.cfg.Print(e.Text)
+		}
+	})
+}
+
+// message returns an event for people, with a line each for what has happened, why, and what to do.
+func message(e health.Event) string {
+	text := e.Text
+	if e.Detail != "" {
+		text += "\n" + e.Detail
+	}
+	if e.Advice != "" {
+		text += "\nto do: " + e.Advice
+	}
+	return text
+}
