@@ -7,6 +7,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Every alarm has a receiver, or pinfold says that it has none.
@@ -32,6 +33,9 @@ func newDesktopNotifier(desktop Desktop) *desktopNotifier {
 	d.send = func(ctx context.Context, cfg Notify, e health.Event) error {
 		if !cfg.Desktop {
 			return errUnset
+		}
+		if e.Advice != "" { // nobody can copy a command from a notification
+			e.Todo = pinset.Advise("open pinfold's page, or run: %s", pinset.DoHealth)
 		}
 		return desktop.Notify(ctx, "pinfold: "+string(e.Severity), message(e))
 	}

@@ -107,13 +107,16 @@ type WebhookTest struct {
 	Status int `json:"status"` // the HTTP status; 0 if there was no answer
 }
 
+// HasArrived reports whether the server has accepted the message.
+func (t WebhookTest) HasArrived() bool { return t.Status/100 == 2 }
+
 // String returns a sentence for the person who has set the webhook.
 func (t WebhookTest) String() string {
 	switch {
 	case t.Status == 0:
-		return "A test message got no answer, so check the address."
-	case t.Status >= 300:
-		return "A test message got " + statusText(t.Status) + ", so check the address."
+		return "A test message got no answer, so alarms may reach nobody. Check the address."
+	case !t.HasArrived():
+		return "A test message got " + statusText(t.Status) + ", so alarms may reach nobody. Check the address."
 	}
 	return "A test message was sent: " + statusText(t.Status) + "."
 }

@@ -345,7 +345,7 @@ func (s source) watchFreed(ctx context.Context, force bool) func() []Freed {
 func DescribeFreed(all []Freed) string {
 	lines := []string{"These no longer wait for you, and expire unless a rule keeps them:"}
 	for _, f := range all {
-		lines = append(lines, fmt.Sprintf("  %s  %s  %q", f.Created.Local().Format(time.DateOnly), f.CID, f.Name))
+		lines = append(lines, fmt.Sprintf("  %s  %s  %q", f.Created.Local().Format("2006-01-02 15:04"), f.CID, f.Name))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -313,6 +313,9 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 	warnings, err := s.API.Set(r.Context(), changes)
 	if err == nil && strings.TrimSpace(r.PostForm.Get("notify.webhook")) != "" {
 		test, _ := client.Call(r.Context(), s.API, events.TestWebhook, api.None{}) // an error counts as no answer
+		if !test.HasArrived() {
+			return nil, pinset.Invalid("the address is saved. %s", test)
+		}
 		warnings = append(warnings, test.String())
 	}
 	return &notice{Text: sentence(strings.Join(append([]string{"Saved"}, warnings...), ". "))}, err
