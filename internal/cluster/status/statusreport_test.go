@@ -28,6 +28,7 @@ func TestStatusReportsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
 		p := r.Peers[0]
+		memberstest.Must(t, 0, p.Monitor(t.Context(), 0)) // its first duties change the state, and so the report
 		p.Holds()
 		stop := r.Run(t, 0)
 		time.Sleep(time.Hour)

@@ -70,12 +70,20 @@ func post(ctx context.Context, address string, e health.Event) (int, error) {
 
 	r.Header.Set("Content-Type", contentType)
 	r.Header.Set("User-Agent", "pinfold")
-	resp, err := (&http.Client{Transport: webhookTransport{}}).Do(r)
+	resp, err := (&http.Client{Transport: webhookTransport{}, CheckRedirect: keepsMessage}).Do(r)
 	if err != nil {
 		return 0, errors.Unwrap(err) // leave out the URL, because it can contain a secret
 	}
 	resp.Body.Close()
 	return resp.StatusCode, nil
+}
+
+// keepsMessage follows only the redirects that send the message again.
+func keepsMessage(r *http.Request, earlier []*http.Request) error {
+	if r.Method != http.MethodPost || len(earlier) >= 10 {
+		return http.ErrUseLastResponse
+	}
+	return nil
 }
 
 // escapeSlack keeps a name from becoming a link or a mention.

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -103,8 +104,8 @@ func (r Pass) Accept(m *Marks, left []Departure) {
 func (r Pass) Rebuild(m *Marks, kept []Amount, left []Departure) {
 	var known time.Time
 	if !m.isMissing() {
-		known = m.Last.Until
-		if r.Renews > 0 { // the marks ignore spikes
+		known = cmp.Or(m.Known, m.Last.Until) // earlier builds have stored only the second
+		if r.Renews > 0 {                     // the marks ignore spikes
 			return
 		}
 	}

@@ -36,6 +36,7 @@ func TestWhatLeavesANode(t *testing.T) {
 		says   string // the first finding
 	}{
 		"one of a few goes":             {[]contents{span(0, 4), span(1, 4)}, time.Hour, 1, shrunk},
+		"the newest goes":               {[]contents{span(0, 3), span(0, 4), span(0, 3)}, time.Hour, 1, shrunk},
 		"one of many goes":              {[]contents{span(0, 5), span(1, 5)}, time.Hour, 0, ""},
 		"two are replaced":              {[]contents{span(0, 2), span(2, 4)}, time.Hour, 0, ""},
 		"four are replaced":             {[]contents{span(0, 4), span(4, 8)}, time.Hour, 4, warns},

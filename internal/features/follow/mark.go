@@ -107,6 +107,8 @@ type Marks struct {
 	Bytes mark `json:"bytes,omitzero"`
 	Last  Look `json:"last,omitzero"` // the last complete look
 
+	Known time.Time `json:"known,omitzero"` // the latest Look.Until so far
+
 	// These say which looks are held.
 	Frozen time.Time `json:"frozen,omitzero"`  // each pin that was created until then is held when it leaves
 	Unheld []cid.Cid `json:"unheld,omitempty"` // versions whose hold is not yet in the cluster's state
@@ -136,6 +138,9 @@ func (m *Marks) Note(look Look, r Pass) {
 // note is like Note. The marks rise no higher than level.
 func (m *Marks) note(look Look, level Extent, now time.Time) {
 	m.Last = look
+	if look.Until.After(m.Known) {
+		m.Known = look.Until
+	}
 	m.move(&m.Files, look.Files, level.Files, now)
 	m.move(&m.Bytes, look.Bytes, level.Bytes, now)
 }

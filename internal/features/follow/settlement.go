@@ -227,7 +227,9 @@ func (st *settlement) noteLateVersions(ctx context.Context, first int) error {
 		if !slices.Contains(st.memory.Late, v.CID) {
 			continue
 		}
-		if c := st.copiesOf(ctx, i); c.reached && !c.isAsleep {
+		c := st.copiesOf(ctx, i)
+		isLastChance := c.exist && st.rules.HasEnded(v) // it may never fit its other holders
+		if (c.reached || isLastChance) && !c.isAsleep {
 			arrived = append(arrived, i)
 		} else {
 			late = append(late, v.CID)
