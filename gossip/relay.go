@@ -93,7 +93,7 @@ func (n *Network) throughMembers(p peer.ID) (out []ma.Multiaddr) {
 func preferMembers(gater *gater) network.DialRanker {
 	isMember := func(a ma.Multiaddr) bool { return gater.Status(relayOf(a)) == memberPeer }
 	return func(addrs []ma.Multiaddr) []network.AddrDelay {
-		ranked := preferQUIC(addrs)
+		ranked := publicaddr.PreferLocalTCP(preferQUIC(addrs))
 		if slices.ContainsFunc(addrs, isMember) {
 			for i, a := range ranked {
 				if isRelayed(a.Addr) && !isMember(a.Addr) {

@@ -255,6 +255,9 @@ func (c *benchCluster) addIPFSCluster(b *testing.B) {
 	c.founder = c.rivals[0].Cmd
 }
 
+// defaultTransports are those on which users listen.
+const defaultTransports = "/ip4/127.0.0.1/tcp/0,/ip4/127.0.0.1/udp/0/quic-v1"
+
 var invitePattern = regexp.MustCompile(`\S{100,}`)
 
 // addPinfold starts a peer. It does not use package testnet, which writes a configuration
@@ -269,12 +272,12 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 		cmd := exec.Command(c.exe, append([]string{"--dir", dir}, args...)...)
 		cmd.Env = append(os.Environ(), fmt.Sprint("PINFOLD_NAME=p", c.peers+1), "PINFOLD_GIVE=1TB",
 			"PINFOLD_API_LISTEN="+rest, "PINFOLD_PROXY_LISTEN="+proxy,
-			"PINFOLD_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/0", "PINFOLD_NETWORK_BOOTSTRAP=", "PINFOLD_NETWORK_MDNS=false",
-			"PINFOLD_NETWORK_PORT_MAP=false", "PINFOLD_NETWORK_RELAY=false")
+			"PINFOLD_NETWORK_LISTEN="+defaultTransports, "PINFOLD_NETWORK_BOOTSTRAP=", "PINFOLD_NETWORK_MDNS=false",
+			"PINFOLD_NETWORK_PORT_MAP=false", "PINFOLD_NETWORK_RELAY=false", "PINFOLD_NOTIFY_DESKTOP=false")
 		if len(c.kubos) > 0 {
 			cmd.Env = append(cmd.Env, "PINFOLD_IPFS_NODE=kubo", "PINFOLD_IPFS_API="+c.kubos[c.peers])
 		} else {
-			cmd.Env = append(cmd.Env, "PINFOLD_IPFS_NODE=embedded", "PINFOLD_IPFS_LISTEN=/ip4/127.0.0.1/tcp/0")
+			cmd.Env = append(cmd.Env, "PINFOLD_IPFS_NODE=embedded", "PINFOLD_IPFS_LISTEN="+defaultTransports)
 		}
 		return cmd
 	}

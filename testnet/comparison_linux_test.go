@@ -34,13 +34,15 @@ type comparisonRow struct {
 	runs        map[string][]float64 // by contender
 }
 
-// add records one run. All runs have the same rows.
+// add records one run.
 func (c *comparison) add(contender string, run []figure) {
 	if !slices.Contains(c.contenders, contender) {
 		c.contenders = append(c.contenders, contender)
 	}
-	for i, f := range run {
-		if i == len(c.rows) {
+	for _, f := range run {
+		i := slices.IndexFunc(c.rows, func(r comparisonRow) bool { return r.title == f.title })
+		if i < 0 {
+			i = len(c.rows)
 			c.rows = append(c.rows, comparisonRow{f.title, f.unit, map[string][]float64{}})
 		}
 		c.rows[i].runs[contender] = append(c.rows[i].runs[contender], f.value)
@@ -61,6 +63,9 @@ func (r comparisonRow) cell(contender string) string {
 		return humanize.Commaf(math.Round(v))
 	}
 	runs := r.runs[contender]
+	if len(runs) == 0 {
+		return "–"
+	}
 	return fmt.Sprintf("%s %s (%s–%s)", number(median(runs)), r.unit, number(slices.Min(runs)), number(slices.Max(runs)))
 }
 
@@ -104,8 +109,8 @@ func (c *comparison) write(b *testing.B, docs string) {
 
 // chart draws a panel for each row, as SVG. It has its own background, so that it can be read on dark pages.
 func (c *comparison) chart(b *testing.B) []byte {
-	const panelWidth, legend, footer = 440, 36, 56
-	panelHeight := 56 + 24*len(c.contenders)
+	const panelWidth, legend, footer = 440, 36, 74
+	panelHeight := 56 + 24*len(c.rows[0].runs)
 	bottom := legend + (len(c.rows)+1)/2*panelHeight
 	p := charts.NewPainter(charts.PainterOptions{OutputFormat: charts.ChartOutputSVG, Width: 2 * panelWidth, Height: bottom + footer})
 	p.FilledRect(0, 0, p.Width(), p.Height(), charts.ColorWhite, charts.ColorWhite, 0)
@@ -125,6 +130,7 @@ func (c *comparison) chart(b *testing.B) []byte {
 	}
 	p.Text(caption(), 16, bottom+22, 0, chartFont(9.5))
 	p.Text("ipfs-cluster uses batching, except for the single pin and add. Its newcomer waits up to 10 s for a broadcast.", 16, bottom+40, 0, chartFont(9.5))
+	p.Text("A backup with pinfold makes two copies, and counts both peers. rsync and restic make one local copy.", 16, bottom+58, 0, chartFont(9.5))
 
 	svg, err := p.Bytes()
 	must(b, err)
@@ -134,7 +140,12 @@ func (c *comparison) chart(b *testing.B) []byte {
 func (c *comparison) panel(row comparisonRow) charts.BarChartOption {
 	var bars charts.BarSeriesList
 	var longest float64
-	for _, who := range c.contenders {
+	var colors []charts.Color
+	for i, who := range c.contenders {
+		if len(row.runs[who]) == 0 {
+			continue
+		}
+		colors = append(colors, chartTheme.GetSeriesColor(i))
 		value := median(row.runs[who])
 		longest = max(longest, value)
 		label := charts.SeriesLabel{Show: new(true), FontStyle: chartFont(10), ValueFormatter: func(float64) string { return row.cell(who) }}
@@ -144,7 +155,7 @@ func (c *comparison) panel(row comparisonRow) charts.BarChartOption {
 	return charts.BarChartOption{
 		SeriesList:   bars,
 		Horizontal:   true,
-		Theme:        chartTheme,
+		Theme:        chartTheme.WithSeriesColors(colors),
 		Padding:      charts.NewBox(16, 16, 8, 0),
 		Title:        charts.TitleOption{Text: row.title, FontStyle: chartFont(12)},
 		CategoryAxis: charts.CategoryAxisOption{Show: new(false)},

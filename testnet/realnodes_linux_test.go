@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -52,6 +53,7 @@ func BenchmarkRealNodes(b *testing.B) {
 				b.ReportMetric(0, "ns/op") // hide ns/op, which includes the time to start the peers
 			})
 		}
+		b.Run(fmt.Sprintf("run=%d/folders", run+1), func(b *testing.B) { measureFolders(b, &table) })
 	}
 
 	fmt.Print("\n", table.markdown(), "\n")
@@ -140,7 +142,7 @@ func (c *realCluster) measureAll() []figure {
 // startNodes starts the Kubos for that many members. They are connected, because there is no DHT.
 func (c *realCluster) startNodes(members int) {
 	for !c.embedded && len(c.nodes) < members {
-		k := kubotest.Start(c.b, kubotest.Set("Internal.Bitswap.BroadcastControl.Enable", false))
+		k := kubotest.Start(c.b, kubotest.Set("Internal.Bitswap.BroadcastControl.Enable", false), kubotest.Set("Addresses.Swarm", strings.Split(defaultTransports, ",")))
 		k.Run("swarm", "connect", c.origin)
 		for _, earlier := range c.nodes {
 			kubotest.Connect(c.b, k, earlier)

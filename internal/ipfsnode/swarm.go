@@ -26,6 +26,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/routing"
 	"github.com/libp2p/go-libp2p/p2p/net/conngater"
+	p2pswarm "github.com/libp2p/go-libp2p/p2p/net/swarm"
 	noisesec "github.com/libp2p/go-libp2p/p2p/security/noise"
 	quic "github.com/libp2p/go-libp2p/p2p/transport/quic"
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
@@ -35,6 +36,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
 	"github.com/pinfold/pinfold/internal/network/portmap"
+	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -139,7 +141,7 @@ func (s *swarm) newHost() (host.Host, error) {
 		libp2p.Transport(tcp.NewTCPTransport), libp2p.Security(noisesec.ID, noisesec.New),
 		libp2p.Transport(quic.NewTransport), libp2p.Transport(websocket.New),
 		libp2p.ConnectionManager(askedConns{conns, s.isAlwaysAsked}), libp2p.ConnectionGater(gater{s.gater, s.cfg}), libp2p.BandwidthReporter(s.bandwidth),
-		libp2p.DisableMetrics(),
+		libp2p.DisableMetrics(), libp2p.SwarmOpts(p2pswarm.WithDialRanker(rankAddresses)),
 	}
 	if s.cfg.usesPublicNetwork() {
 		opts = append(opts, s.publicOptions()...)
@@ -153,6 +155,10 @@ func (s *swarm) newHost() (host.Host, error) {
 		opts = append(opts, libp2p.NATManager(portmap.New))
 	}
 	return libp2p.New(opts...)
+}
+
+func rankAddresses(addrs []ma.Multiaddr) []network.AddrDelay {
+	return publicaddr.PreferLocalTCP(p2pswarm.DefaultDialRanker(addrs))
 }
 
 func (s *swarm) close() error {

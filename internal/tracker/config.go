@@ -42,6 +42,8 @@ type Config struct {
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error
+	// IsSpooled reports whether this peer itself is handing over a part, so that the node need not search. It can be nil.
+	IsSpooled func(cid.Cid) bool
 	// ExplainShortage adds the members that are missing to the advice for a refused upload. It can be nil.
 	ExplainShortage func(pinset.Todo) pinset.Todo
 	// These parts can be nil.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/pinfold/pinfold/internal/dag/parts"
 	"github.com/pinfold/pinfold/internal/health"
@@ -50,6 +51,7 @@ type handover struct {
 	cutter *parts.Cutter
 	shared map[cid.Cid]bool // parts whose pins finished versions need, with the same options
 	unread []parts.Listing  // parts whose own blocks are not in an index part yet
+	own    ownParts
 
 	mu       sync.Mutex
 	progress pinset.Handover
@@ -72,6 +74,7 @@ func (s *Splitter) HandOver(ctx context.Context, unfinished pinset.Pin, report f
 	g, ctx := errgroup.WithContext(outer)
 	g.SetLimit(maxWaiting + 1)
 	h := &handover{Splitter: s, parent: unfinished, name: name, report: report, fail: fail}
+	h.own.room = semaphore.NewWeighted(maxInMemory)
 	h.cutter = parts.NewCutter(unfinished, func(unit []parts.Part) error { return h.put(ctx, g, unit) })
 	if err := h.findVersions(ctx); err != nil {
 		return out, err
@@ -194,12 +197,19 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	if h.keep(ctx, listed) {
 		return h.writeNew(ctx, parent, indexed)
 	}
-	remove, err := h.offer(ctx, unit)
+	if err := h.prepareLoads(unit); err != nil {
+		return err
+	}
+	pin := func() error { return h.writeNew(ctx, parent, slices.Concat(listed, indexed)) }
+	if h.staysHere(parent, unit) {
+		return h.putOwn(ctx, g, unit, pin)
+	}
+
+	remove, err := h.spool.put(ctx, unit)
 	if err != nil {
 		return err
 	}
-
-	if err := h.writeNew(ctx, parent, slices.Concat(listed, indexed)); err != nil {
+	if err := pin(); err != nil {
 		remove()
 		return err
 	}
@@ -279,11 +289,11 @@ func (h *handover) currentParent(ctx context.Context) (pinset.Pin, error) {
 	return parent, nil
 }
 
-// offer puts parts into the spool. If a block cannot be read when a holder asks for it, the handover fails.
-func (h *handover) offer(ctx context.Context, unit []parts.Part) (remove func(), err error) {
+// prepareLoads readies parts for the spool. If a block cannot be read when a holder asks for it, the handover fails.
+func (h *handover) prepareLoads(unit []parts.Part) (err error) {
 	if unit[0].Index { // its functions Load ask this peer first, and so would call themselves
 		if unit[0].Entries, err = parts.Loaded(unit[0].Entries); err != nil {
-			return nil, err
+			return err
 		}
 	}
 
@@ -299,7 +309,7 @@ func (h *handover) offer(ctx context.Context, unit []parts.Part) (remove func(),
 			return data, err
 		}
 	}
-	return h.spool.put(ctx, unit)
+	return nil
 }
 
 // checkPinned returns an error if a part has lost its pin during a handover. A member can do that

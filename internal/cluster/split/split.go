@@ -54,6 +54,7 @@ type Feed interface {
 // Pins contains methods of package cluster.
 type Pins interface {
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
+	Allocate(p pinset.Pin) []peer.ID
 	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 }
 

@@ -32,19 +32,30 @@ type Spool struct {
 	blocks map[string][]extent // by multihash
 }
 
-// extent is the position of a block in a file, or the function that reads it from elsewhere.
+// extent is the position of a block in a file, its data, or the function that reads it from elsewhere.
 type extent struct {
-	file         *os.File
+	unit         *spooled
 	offset, size int64
+	data         []byte
 	load         func() ([]byte, error)
 }
 
+// spooled is a part or a stripe in the spool.
+type spooled struct {
+	file   *os.File // nil if the blocks are in memory
+	size   uint64   // of the file, in bytes
+	hashes []string
+}
+
 func (e extent) read() ([]byte, error) {
+	if e.data != nil {
+		return e.data, nil
+	}
 	if e.load != nil {
 		return e.load()
 	}
 	data := make([]byte, e.size)
-	_, err := e.file.ReadAt(data, e.offset) // fails if the file was removed meanwhile
+	_, err := e.unit.file.ReadAt(data, e.offset) // fails if the file was removed meanwhile
 	return data, err
 }
 
@@ -73,37 +84,59 @@ func (s *Spool) Get(k cid.Cid) ([]byte, bool) {
 	return nil, false
 }
 
+// InMemory is like Get for the blocks that were never on the disk, and so need no check.
+func (s *Spool) InMemory(k cid.Cid) ([]byte, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.blocks[string(k.Hash())] {
+		if e.data != nil {
+			return e.data, true
+		}
+	}
+	return nil, false
+}
+
+// HasOwnPart reports whether a part waits in memory for this peer's node.
+func (s *Spool) HasOwnPart(k cid.Cid) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	hash := string(k.Hash())
+	return slices.ContainsFunc(s.blocks[hash], func(e extent) bool { return e.unit.file == nil && e.unit.hashes[0] == hash })
+}
+
+// lend is like put, but leaves the blocks in memory.
+func (s *Spool) lend(unit []parts.Part) (remove func()) {
+	return s.index(new(spooled), entriesOf(unit))
+}
+
+func entriesOf(unit []parts.Part) (entries []parts.Entry) {
+	for _, p := range unit {
+		entries = append(append(entries, parts.Entry{CID: p.CID, Data: p.Block}), p.Entries...)
+	}
+	return slices.DeleteFunc(entries, func(e parts.Entry) bool { return e.Data == nil && e.Load == nil })
+}
+
 // put stores the blocks of parts in one file. It waits while the spool is full. The caller must
 // call remove. The error is KindRefused if the disk has no space even for this file alone.
 // An entry with a function Load takes no space, and is read whenever somebody asks for it.
 func (s *Spool) put(ctx context.Context, unit []parts.Part) (remove func(), err error) {
-	var entries []parts.Entry
-	var size uint64
-	for _, p := range unit {
-		entries = append(append(entries, parts.Entry{CID: p.CID, Data: p.Block}), p.Entries...)
-	}
-
-	entries = slices.DeleteFunc(entries, func(e parts.Entry) bool { return e.Data == nil && e.Load == nil })
+	entries := entriesOf(unit)
+	u := new(spooled)
 	for _, e := range entries {
-		size += uint64(len(e.Data))
+		u.size += uint64(len(e.Data))
 	}
 
-	if err := s.claim(ctx, size); err != nil {
+	if err := s.claim(ctx, u.size); err != nil {
 		return nil, err
 	}
-	f, err := os.CreateTemp(s.dir, "part-")
+	if u.file, err = os.CreateTemp(s.dir, "part-"); err == nil {
+		err = write(u.file, entries)
+	}
 	if err != nil {
-		s.release(nil, nil, size)
+		s.release(u)
 		return nil, fmt.Errorf("write to the spool: %w", err)
 	}
-
-	hashes, err := s.write(f, entries)
-	remove = sync.OnceFunc(func() { s.release(f, hashes, size) })
-	if err != nil {
-		remove()
-		return nil, fmt.Errorf("write to the spool: %w", err)
-	}
-	return remove, nil
+	return s.index(u, entries), nil
 }
 
 // claim waits until the spool has room for a file.
@@ -138,43 +171,47 @@ func (s *Spool) claim(ctx context.Context, size uint64) error {
 	}
 }
 
-func (s *Spool) write(f *os.File, entries []parts.Entry) (hashes []string, err error) {
+func write(f *os.File, entries []parts.Entry) error {
 	out := bufio.NewWriter(f)
 	for _, e := range entries {
 		_, _ = out.Write(e.Data) // Flush returns the error
 	}
+	return out.Flush()
+}
 
-	if err := out.Flush(); err != nil {
-		return nil, err
-	}
+// index lets Get find the blocks of a unit, until remove is called.
+func (s *Spool) index(u *spooled, entries []parts.Entry) (remove func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	offset := int64(0)
 	for _, e := range entries {
+		at := extent{unit: u, offset: offset, size: int64(len(e.Data)), load: e.Load}
+		if u.file == nil {
+			at.data = e.Data
+		}
 		hash := string(e.CID.Hash())
-		size := int64(len(e.Data))
-		s.blocks[hash] = append(s.blocks[hash], extent{f, offset, size, e.Load})
-		hashes = append(hashes, hash)
-		offset = offset + size
+		s.blocks[hash] = append(s.blocks[hash], at)
+		u.hashes = append(u.hashes, hash)
+		offset += at.size
 	}
-	return hashes, nil
+	return sync.OnceFunc(func() { s.release(u) })
 }
 
-func (s *Spool) release(f *os.File, hashes []string, size uint64) {
-	if f != nil {
-		_ = errors.Join(f.Close(), os.Remove(f.Name())) // the next start removes what is left
+func (s *Spool) release(u *spooled) {
+	if u.file != nil {
+		_ = errors.Join(u.file.Close(), os.Remove(u.file.Name())) // the next start removes what is left
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	for _, hash := range hashes {
-		if s.blocks[hash] = slices.DeleteFunc(s.blocks[hash], func(e extent) bool { return e.file == f }); len(s.blocks[hash]) == 0 {
+	for _, hash := range u.hashes {
+		if s.blocks[hash] = slices.DeleteFunc(s.blocks[hash], func(e extent) bool { return e.unit == u }); len(s.blocks[hash]) == 0 {
 			delete(s.blocks, hash)
 		}
 	}
 
-	s.bytes -= size
+	s.bytes -= u.size
 	close(s.freed)
 	s.freed = make(chan struct{})
 }

@@ -141,7 +141,11 @@ func (w *watchdog) State() scheduler.FetchState {
 	hasUnpinnedBlocks := w.mayKeep && !w.complete && (w.resumes || w.progress.Bytes > 0)
 	s.HasRareBlocks = hasUnpinnedBlocks && (w.neverHad || w.standsStill())
 
-	isSearching := time.Since(w.lastProgress) > stallTimeout && w.slot.IsSearching()
+	patience := stallTimeout
+	if !w.neverHad { // on a full line, it takes this long to find the member that has the data
+		patience = nextBlockTime + answerTimeout
+	}
+	isSearching := time.Since(w.lastProgress) > patience && w.slot.IsSearching()
 	isIdle := !w.idleSince.IsZero() && time.Since(w.idleSince) > nextBlockTime
 	if isSearching || isIdle || w.lost || w.searchesAtGateway() {
 		s.WaitsFor = cmp.Or(w.missing, errStalled.Error())

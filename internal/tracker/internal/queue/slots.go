@@ -34,13 +34,17 @@ const idle = 4
 // maxRepeats is how many jobs from the lane NoProvider run at a time, however many wait.
 const maxRepeats = 2
 
+// maxOvertaking is how many jobs from the lane Urgent run even if all download slots are taken. On a full
+// line, it can take hours until one is free.
+const maxOvertaking = 4
+
 // Slot is the permission to run a job.
 type Slot struct {
 	Job    *Job
 	Class  Class
 	Cached any // copy of Job.Cached
 
-	isRepeat bool // the job came from the lane NoProvider
+	lane Lane // from which the job came
 }
 
 // Allowed says which fetches the traffic limits allow now.
@@ -72,13 +76,16 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 			}
 		}
 	}
+	if j := q.next(Urgent); j != nil && q.fromLane[Urgent] < min(maxOvertaking, q.limits.Downloading) {
+		return q.begin(j, Starting)
+	}
 	if q.runs[Asking] < q.limits.Searching {
 		if j := q.next(Unasked); j != nil {
 			return q.begin(j, Asking)
 		}
 	}
 	if q.runs[Searching] < q.limits.Searching {
-		if j := q.next(NoProvider); j != nil && q.repeats < maxRepeats {
+		if j := q.next(NoProvider); j != nil && q.fromLane[NoProvider] < maxRepeats {
 			return q.begin(j, Searching)
 		}
 		for _, l := range q.searchOrder() {
@@ -136,10 +143,8 @@ func (q *Queue) next(l Lane) *Job {
 }
 
 func (q *Queue) begin(j *Job, c Class) *Slot {
-	s := &Slot{j, c, j.Cached, j.Lane == NoProvider}
-	if s.isRepeat {
-		q.repeats++
-	}
+	s := &Slot{j, c, j.Cached, j.Lane}
+	q.fromLane[s.lane]++
 
 	q.Take(j)
 	q.started++
@@ -203,9 +208,7 @@ func (q *Queue) Stalled(s *Slot) (goesOn bool) {
 func (q *Queue) Free(s *Slot) {
 	q.runs[s.Class]--
 	q.ownerOf(s.Job).running--
-	if s.isRepeat {
-		q.repeats--
-	}
+	q.fromLane[s.lane]--
 }
 
 // Runs returns the number of running jobs of a class.
