@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -71,7 +72,7 @@ type View struct {
 	replication pinset.Replication // default number of copies
 	index       map[peer.ID]int32
 	digest      [32]byte
-	plans       *lru.Cache[planKey, *plan]
+	plans       cache.LRU[planKey, *plan]
 
 	household          []int // for each member, a number that it shares with the others in its household
 	hasSharedHousehold bool

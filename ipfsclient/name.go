@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"time"
 
 	"github.com/ipfs/boxo/ipns"
-	"github.com/ipfs/boxo/namesys"
 	boxopath "github.com/ipfs/boxo/path"
-	routinghelpers "github.com/libp2p/go-libp2p-routing-helpers"
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -110,11 +110,14 @@ type Resolved struct {
 	Record *NameRecord
 }
 
+// maxNames is how many names may point to each other, as in Kubo.
+const maxNames = 32
+
 // ResolveName resolves "/ipns/KEY" or "/ipns/DOMAIN", which a path can follow. It uses no cache,
 // and checks every record. This process looks up DNSLinks itself.
 func ResolveName(ctx context.Context, n Namer, name string) (r Resolved, err error) {
 	r.Path = name
-	for range namesys.DefaultDepthLimit {
+	for range maxNames {
 		p, err := boxopath.NewPath(r.Path)
 		if err != nil {
 			return Resolved{}, pinset.Wrap(pinset.KindInvalid, err, "resolve %s", name)
@@ -147,19 +150,29 @@ func resolveOnce(ctx context.Context, n Namer, name string) (string, *NameRecord
 		return record.Value, &record, err
 	}
 
-	p, err := boxopath.NewPath("/ipns/" + name)
-	if err != nil {
-		return "", nil, pinset.Wrap(pinset.KindInvalid, err, "resolve /ipns/%s", name)
+	var value string
+	records, err := net.DefaultResolver.LookupTXT(ctx, "_dnslink."+strings.TrimSuffix(name, ".")+".")
+	if err == nil {
+		value, err = dnsLink(records)
+	}
+	return value, nil, pinset.Wrap(pinset.KindNotFound, err, "resolve /ipns/%s", name)
+}
+
+// dnsLink returns the path in the TXT records of a domain; see dnslink.dev. boxo's resolver would link the DHT.
+func dnsLink(records []string) (string, error) {
+	var paths []string
+	for _, record := range records {
+		value := strings.TrimPrefix(record, "dnslink=")
+		if _, err := cid.Decode(value); err == nil { // Kubo accepts this old form, too
+			value = "/ipfs/" + value
+		}
+		if p, err := boxopath.NewPath(value); err == nil {
+			paths = append(paths, p.String())
+		}
 	}
 
-	dns, err := namesys.NewNameSystem(routinghelpers.Null{})
-	if err != nil {
-		return "", nil, err
+	if len(paths) != 1 {
+		return "", fmt.Errorf("want one DNSLink record, but the domain has %d", len(paths))
 	}
-
-	result, err := dns.Resolve(ctx, p, namesys.ResolveWithDepth(1))
-	if err != nil && !errors.Is(err, namesys.ErrResolveRecursion) {
-		return "", nil, pinset.Wrap(pinset.KindNotFound, err, "resolve /ipns/%s", name)
-	}
-	return result.Path.String(), nil, nil
+	return paths[0], nil
 }

@@ -208,6 +208,9 @@ type StateInfo struct {
 	Digest    string `json:"digest"`             // digest of the pinset in hex; peers that agree have the same
 	Bytes     uint64 `json:"bytes"`              // size of the state on disk, in bytes
 
+	// Heads has the CIDs of the newest deltas of the Merkle-CRDT. There are several after concurrent changes.
+	Heads []cid.Cid `json:"heads,omitempty"`
+
 	// Compacting shows whether this peer compacts its history automatically.
 	Compacting AutoCompaction `json:"compacting"`
 	// Next is the progress of the next epoch, or nil if no member has proposed one.

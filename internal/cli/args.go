@@ -1,14 +1,12 @@
 package cli
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/spelling"
 )
 
@@ -32,9 +30,12 @@ func reorderFlags(a *cli.App, args []string) []string {
 			return slices.Concat(args[:1], global, path, local, []string{"--"}, positional, rest)
 		}
 		if len(word) < 2 || word[0] != '-' {
+			words, isListing := listings[strings.Join(path, " ")]
 			if next := findCommand(command.Subcommands, word); next != nil && len(positional) == 0 {
 				path = append(path, word)
 				command = next
+			} else if word == "ls" && isListing && len(positional) == 0 {
+				rest = slices.Concat(words, rest)
 			} else {
 				positional = append(positional, word)
 			}
@@ -111,35 +112,13 @@ func similarFlag(flags []cli.Flag, word string) string {
 	for _, f := range flags {
 		names = append(names, f.Names()...)
 	}
+	if other := otherFlags[flagName(word)]; slices.Contains(names, other) {
+		return "--" + other
+	}
 	if near := spelling.Nearest(flagName(word), names); len(near) > 1 {
 		return "--" + near
 	}
 	return ""
-}
-
-// otherNames maps commands of similar programs, and words that people try, to commands of pinfold.
-var otherNames = map[string]string{
-	"unpin": "pin rm", "rm": "pin rm", "remove": "pin rm", "delete": "pin rm", "undo": "pin restore", "restore": "pin restore", "list": "pin ls",
-	"members": "peers", "nodes": "peers", "start": "up", "run": "up", "daemon": "up", "stop": "down", "upload": "add", "download": "get",
-	"evict": "peers evict", "role": "peers role", "confirm": "peers confirm", "replace": "peers replace", "undrain": "drain --stop",
-}
-
-// retyped returns a command with the arguments that the user has given to one of its otherNames. If it
-// lacks one of the flags, the result asks for its help instead.
-func retyped(a *cli.App, name string, args []string) string {
-	command := &cli.Command{Subcommands: a.Commands}
-	for word := range strings.FieldsSeq(name) {
-		command = cmp.Or(findCommand(command.Subcommands, word), command)
-	}
-
-	line := name
-	for _, arg := range args {
-		if len(arg) > 1 && arg[0] == '-' && findFlag(command.Flags, arg) == nil {
-			return name + " --help"
-		}
-		line += " " + shell.Word(arg)
-	}
-	return line
 }
 
 func similarCommand(commands []*cli.Command, given string) string {

@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -60,6 +61,7 @@ func connect(c *cli.Context) (*client.Client, error) {
 		if err != nil {
 			return nil, err
 		}
+		awaitStart(c, dir)
 		address = dir.Socket()
 		token = ""
 		if !listening(address) {
@@ -80,6 +82,23 @@ func connect(c *cli.Context) (*client.Client, error) {
 		fmt.Fprintln(c.App.ErrWriter, "still waiting for an answer from pinfold (Ctrl-C stops waiting)")
 	}
 	return running, nil
+}
+
+// launchTime is how long `pinfold up &` can take to reach its directory. Main sets it, because only a
+// shell runs two commands at once.
+var launchTime time.Duration
+
+// awaitStart waits briefly for a peer that is starting.
+func awaitStart(c *cli.Context, dir datadir.Dir) {
+	needsCluster := !c.Bool("alive") // a peer that waits for other hosts answers that check
+	for began := time.Now(); ; {
+		isStarting := dir.IsStarting()
+		isUp := listening(dir.Socket()) && !(isStarting && needsCluster)
+		isDown := !isStarting && time.Since(began) >= launchTime
+		if isUp || isDown || wait.Sleep(c.Context, 50*time.Millisecond) != nil {
+			return
+		}
+	}
 }
 
 // listening reports whether a daemon listens on the socket. It also returns true if the

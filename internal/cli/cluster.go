@@ -217,6 +217,7 @@ func printOnline(w io.Writer, dir datadir.Dir, g daemon.StartInfo, first, verbos
 
 	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
 	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))
+	printServices(w, g)
 	if verbose {
 		printAddresses(w, g)
 	}

@@ -105,7 +105,7 @@ func healthError(h api.Health) error {
 	case h.Verdict == pinset.VerdictDanger:
 		text = "some items are lost, or have no copy online"
 	case h.Verdict == pinset.VerdictAlone:
-		text = "you have the only copy of your items"
+		text = "no other member has a copy of your items"
 	case h.Verdict == pinset.VerdictUnknown:
 		text = "it is not known whether everything is all right"
 	case slices.ContainsFunc(h.Entries, isHere):

@@ -29,27 +29,25 @@ const exitCodes = "Exit codes: 0 done, 1 failed, 2 wrong arguments, 3 not found,
 	"6 not allowed, 7 not available, 8 not finished in time, 130 interrupted."
 
 // firstCommands are the commands that `pinfold --help` shows. It must fit on 24 lines.
-var firstCommands = []struct {
-	title string
-	names []string
-}{
-	{"Start", []string{"up", "web", "invite", "join", "service"}},
-	{"Keep", []string{"add", "follow", "pin", "list", "mirror", "volunteer"}},
-	{"Read", []string{"ls", "get", "share"}},
-	{"Check", []string{"status", "peers"}},
+var firstCommands = []string{
+	"up", "web", "invite", "join", "service", "add", "follow", "pin", "list", "mirror", "volunteer",
+	"ls", "get", "share", "status", "peers", "policy",
 }
 
 // furtherCommands are only named there. The two lists together have all commands of the README.
-const furtherCommands = "health, audit, token, testnet; `pinfold help --all` lists all"
+const furtherCommands = "health, state, audit, down, testnet; `pinfold help --all` lists all"
 
 func printProgramHelp(out io.Writer, a *cli.App) {
 	fmt.Fprintf(out, "%s\nUsage: pinfold COMMAND [OPTIONS]\n\n", a.Description)
-	for _, group := range firstCommands {
-		title := group.title + ":"
-		for _, name := range group.names {
-			fmt.Fprintf(out, "%-7s %-10s %s\n", title, name, findCommand(a.Commands, name).Usage)
-			title = ""
+	group := ""
+	for _, name := range firstCommands {
+		c := findCommand(a.Commands, name)
+		title := ""
+		if c.Category != group {
+			group = c.Category
+			title = group + ":"
 		}
+		fmt.Fprintf(out, "%-7s %-10s %s\n", title, name, c.Usage)
 	}
 	fmt.Fprintf(out, "More:   %s\n\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
 }

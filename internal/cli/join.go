@@ -31,7 +31,7 @@ func joinCommand() *cli.Command {
 			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
 			"items and other members is replaced. --cluster gives the new one a name.\n\n" +
 			"With --again, a member forgets what it knows about its cluster, and takes the\n" +
-			"admins and the list of items from the maker of the invite. It keeps its key and\n" +
+			"admins and the pinset from the maker of the invite. It keeps its key and\n" +
 			"its data. Use that if `pinfold health` or a new steward tells you to.\n\n" +
 			"If pinfold is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
 		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
@@ -50,6 +50,9 @@ func joinCommand() *cli.Command {
 				if invite, err = readInvite(c, identity.ParseInvite); err != nil {
 					return err
 				}
+			}
+			if _, err := identity.ParseSecret(invite); err == nil {
+				return pinset.Invalid("this is a shared secret, and not an invite").WithHint(secretHint, pinset.DoUp)
 			}
 			if c.Bool("again") {
 				return joinAgain(c, options, invite)

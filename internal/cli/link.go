@@ -16,7 +16,7 @@ import (
 
 func linkCommand() *cli.Command {
 	return &cli.Command{
-		Name: "link", Usage: "use another cluster as the IPFS node of a member",
+		Name: "link", Usage: "compose clusters: use another one as the IPFS node of a member",
 		Description: "An admin of one cluster creates a link with `pinfold link invite`. A member of\n" +
 			"another cluster then uses the first cluster as its IPFS node, with\n" +
 			"`pinfold link join`.",

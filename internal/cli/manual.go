@@ -43,7 +43,7 @@ func programPage(a *cli.App) string {
 	p.section("ENVIRONMENT")
 	p.text("Each setting has a variable, such as PINFOLD_API_LISTEN for api.listen. `pinfold config show` lists the settings.")
 	p.section("FILES")
-	p.item("~/.pinfold", "the keys, the list of items and the data of the embedded IPFS node")
+	p.item("~/.pinfold", "the keys, the pinset and the data of the embedded IPFS node")
 	p.item("~/.pinfold/config.toml", "the settings")
 	p.section("EXIT STATUS")
 	p.text(exitCodes)

@@ -334,7 +334,7 @@ func mirrorCommand() *cli.Command {
 	return &cli.Command{
 		Name: "mirror", Usage: "also keep all that another member holds or has added",
 		Description: "A mirror keeps its own share, and these copies in addition. They count like all\n" +
-			"others. If the space that it lends is used up, they give way to needed copies.\n\nExample: pinfold mirror add bob",
+			"others. A full peer drops mirrored copies to make room for under-replicated\npins.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
 			change("add", "mirror a member, or with --all the whole cluster", "mirror all items of the cluster",
 				"This computer now makes the copies that fit. `pinfold mirror ls` shows the progress.",

@@ -27,7 +27,7 @@ import (
 func pinCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "pin",
-		Usage: "pin CIDs; list, remove and restore items",
+		Usage: "pin CIDs; list the pinset; remove and restore items",
 		Subcommands: []*cli.Command{{
 			Name: "add", Usage: "pin CIDs", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
 			Description: "Returns when the item is saved on this computer's disk. The members then fetch\n" +
@@ -95,7 +95,7 @@ func originsFlag() cli.Flag {
 func pinFlags() []cli.Flag {
 	return []cli.Flag{
 		emptiable{&cli.StringFlag{Name: "name", Usage: "name the item `NAME`"}},
-		&cli.StringFlag{Name: "replication", Aliases: []string{"r-factor"}, Usage: "number of `COPIES`, as in 3, 2..3 or all; 0 for the default", DefaultText: "the cluster's"},
+		&cli.StringFlag{Name: "replication", Aliases: []string{"r-factor"}, Usage: "replication factor: the number of `COPIES`, as in 3, 2..3 or all; 0 for the default", DefaultText: "the cluster's"},
 		&cli.IntFlag{Name: "replication-min", Usage: "report a problem if there are fewer than `N` copies", DefaultText: "the cluster's"},
 		&cli.IntFlag{Name: "replication-max", Usage: "make up to `N` copies", DefaultText: "the cluster's"},
 		emptiable{&cli.StringFlag{Name: "tags", Usage: "keep copies only on members with all these `TAGS`"}},

@@ -24,7 +24,7 @@ import (
 
 func pinListCommand() *cli.Command {
 	return &cli.Command{
-		Name: "ls", Usage: "list items", ArgsUsage: "[CID …]",
+		Name: "ls", Usage: "list the pinset", ArgsUsage: "[CID …]",
 		Description: "Lists the name, size and CID of all items, or of those that match the options.\n" +
 			"The line of an item that is not safe also has its state.\n" +
 			"With --json or --quiet, the items come in the order of their CIDs, by default.\n\n" +

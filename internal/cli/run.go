@@ -24,6 +24,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -55,6 +56,9 @@ func Main() int {
 	defer stop()
 	if len(os.Args) == 1 && hasOwnConsole() && onTerminal(s.Out) {
 		return runDoubleClick(ctx, s)
+	}
+	if !slices.Contains(os.Args, completeRequest) {
+		launchTime = time.Second
 	}
 	return Run(ctx, os.Args, s)
 }
@@ -174,15 +178,15 @@ func app(s Streams) *cli.App {
 			cli.HelpFlag, // urfave/cli adds this flag only together with its own help command
 		},
 		Commands: slices.Concat(
-			section("Every day", upCommand(), inviteCommand(), joinCommand(), addCommand(), pinCommand(), followCommand(), getCommand(),
-				statusCommand(), webCommand(), peersCommand(), networkCommand(), queueCommand(), healthCommand(), eventsCommand()),
-			section("Read files", lsCommand(), catCommand(), shareCommand()),
-			section("Manage this computer", configCommand(), trashCommand(), unlistedCommand(), gcCommand(), verifyCommand(),
-				clusterCommand(), volunteerCommand(), idCommand(), initCommand(), serviceCommand(), downCommand()),
-			section("Manage members", drainCommand(), leaveCommand(), stewardCommand(), policyCommand()),
-			section("Check and plan copies", addressListCommand(), ruleCommand(), planCommand(), mirrorCommand(), auditCommand()),
-			section("Backup and access", stateCommand(), keyCommand(), tokenCommand(), linkCommand()),
-			section("Other", relayCommand(), testnetCommand(), completionCommand(), versionCommand(), helpCommand()),
+			section("Start", upCommand(), webCommand(), inviteCommand(), joinCommand(), serviceCommand(), initCommand(), downCommand(), testnetCommand()),
+			section("Keep", addCommand(), followCommand(), pinCommand(), addressListCommand(), mirrorCommand(), volunteerCommand(),
+				ruleCommand(), trashCommand(), unlistedCommand()),
+			section("Read", lsCommand(), getCommand(), shareCommand(), catCommand()),
+			section("Check", statusCommand(), peersCommand(), healthCommand(), eventsCommand(), queueCommand(), networkCommand(), idCommand(),
+				auditCommand(), verifyCommand(), planCommand()),
+			section("Manage", policyCommand(), stateCommand(), configCommand(), tokenCommand(), keyCommand(), stewardCommand(), drainCommand(), leaveCommand(),
+				clusterCommand(), linkCommand(), gcCommand()),
+			section("More", relayCommand(), completionCommand(), versionCommand(), helpCommand()),
 		),
 		Reader: s.In, Writer: plain{W: s.Out}, ErrWriter: plain{W: s.Err},
 		EnableBashCompletion:   true,
@@ -244,7 +248,7 @@ func checkArguments(c *cli.Context) error {
 	switch {
 	case n >= least && (n <= len(words) || strings.Contains(usage, "…")):
 		return nil
-	case usage == "" && similarCommand(c.Command.Subcommands, c.Args().First()) != "":
+	case usage == "" && cmp.Or(otherName(c), similarCommand(c.Command.Subcommands, c.Args().First())) != "":
 		return commandMissing(c)
 	case usage == "":
 		return pinset.Invalid("%s %s: this command takes no arguments", c.Command.HelpName, c.Args().First()).WithHint("%s --help", c.Command.HelpName)
@@ -262,6 +266,9 @@ func usageError(c *cli.Context, err error, _ bool) error {
 	}
 	if flag, unknown := strings.CutPrefix(text, "flag provided but not defined: "); unknown {
 		text = "unknown flag " + flag
+		if slices.Contains([]string{"--secret", "--peers", "--bootstrap"}, flag) {
+			return pinset.Invalid("%s", text).WithHint(secretHint, pinset.DoUp)
+		}
 		if near := similarFlag(slices.Concat(c.Command.Flags, c.App.Flags), flag); near != "" {
 			return pinset.Invalid("%s", text).WithHint("did you mean %s?", near)
 		}
@@ -283,8 +290,8 @@ func commandMissing(c *cli.Context) error {
 	given := c.Args().First()
 	parent := c.Command.HelpName
 	e := pinset.Invalid("unknown command %q", strings.TrimPrefix(parent+" "+given, "pinfold "))
-	if other := otherNames[given]; other != "" && strings.HasPrefix("pinfold "+other, parent+" ") {
-		return e.WithHint("%s %s", c.App.HelpName, retyped(c.App, other, c.Args().Tail()))
+	if other := otherName(c); other != "" {
+		return e.WithHint("%s %s", c.App.HelpName, other)
 	}
 	if near := similarCommand(c.Command.Subcommands, given); near != "" {
 		return e.WithHint("%s %s", parent, near)

@@ -142,6 +142,7 @@ func (s *screen) verdict() string {
 	switch {
 	case o.Items == 0 && !o.Volunteer && o.FirstScan() == nil:
 		lines = append(lines, "Next, add a file or folder: pinfold add PATH")
+	case o.Verdict == pinset.VerdictAlone && o.Linked: // its warning has the advice
 	case o.Verdict == pinset.VerdictAlone:
 		if o.Holes {
 			lines = append(lines, "To see what is missing: pinfold status --all")

@@ -93,7 +93,7 @@ func policyKeyError(key string) *pinset.Error {
 
 func policyCommand() *cli.Command {
 	return &cli.Command{
-		Name: "policy", Usage: "show or change the rules for the whole cluster",
+		Name: "policy", Usage: "show or change the replication factor and other rules",
 		Subcommands: []*cli.Command{{
 			Name: "show", Usage: "print the policy",
 			Action: shows(members.GetPolicy, printRules),

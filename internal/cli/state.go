@@ -26,9 +26,9 @@ import (
 
 func stateCommand() *cli.Command {
 	return &cli.Command{
-		Name: "state", Usage: "export, import or compact the list of items",
+		Name: "state", Usage: "export, import or compact the pinset",
 		Subcommands: []*cli.Command{{
-			Name: "export", Usage: "save the list of items", ArgsUsage: "[FILE]",
+			Name: "export", Usage: "save the pinset", ArgsUsage: "[FILE]",
 			Description: "Writes a new FILE, or to standard output. The format is JSON lines, signed by\n" +
 				"this computer, which ipfs-cluster can also import. The data is not exported.\n" +
 				"It also works while pinfold is stopped.\n\n" +
@@ -36,7 +36,7 @@ func stateCommand() *cli.Command {
 			Flags:  []cli.Flag{&cli.BoolFlag{Name: "car", Usage: "write a CAR file instead"}},
 			Action: stateExport,
 		}, {
-			Name: "publish", Usage: "keep the list of items under an IPNS name (admins only)",
+			Name: "publish", Usage: "keep the pinset under an IPNS name (admins only)",
 			Description: shownToStrangers() + "\n" +
 				"This computer publishes again each hour after a change. The cluster must\n" +
 				"be public: pinfold policy set public=true",
@@ -60,10 +60,10 @@ func stateCommand() *cli.Command {
 			},
 			Action: stateImport,
 		}, takeOverCommand(), {
-			Name: "info", Usage: "show the length of the history and when it is compacted",
+			Name: "info", Usage: "show the pinset's digest, and the heads and history of its CRDT",
 			Action: withPeer(stateInfo),
 		}, {
-			Name: "compact", Usage: "replace the history by a snapshot of the current items",
+			Name: "compact", Usage: "replace the history by a snapshot of the pinset",
 			Description: "This needs an answer from every member and from the steward, even if the steward\n" +
 				"has been away for long. Nobody has to stop working.\n" +
 				"`pinfold state info` shows who has not answered. If a member will not return, an\n" +
@@ -359,6 +359,11 @@ func printState(out io.Writer, info pinset.StateInfo, steward members.Steward) {
 		history += " since the last snapshot"
 	}
 
+	label := "heads"
+	for _, head := range info.Heads {
+		t.Row(label, head.String())
+		label = ""
+	}
 	t.Row("history", history)
 	t.Row("disk space", pinset.FormatSize(info.Bytes))
 	t.Row("snapshots", fmt.Sprint(info.Epoch))

@@ -16,7 +16,7 @@ import (
 
 func tokenCommand() *cli.Command {
 	return &cli.Command{
-		Name: "token", Usage: "manage access tokens for this computer's APIs",
+		Name: "token", Usage: "manage access tokens for the proxy and the other APIs",
 		Description: "A token gives access to the REST API and to the IPFS API:\n" +
 			"  pinfold --api HOST:9094 --token TOKEN COMMAND\n" +
 			"  ipfs --api /dns4/HOST/tcp/9095 --api-auth bearer:TOKEN COMMAND",

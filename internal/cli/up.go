@@ -24,7 +24,7 @@ import (
 func upCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "up",
-		Usage: "start pinfold",
+		Usage: "start pinfold, with its proxy for IPFS tools",
 		Description: "The first start creates a key and a new cluster. Data goes into Kubo if it runs\n" +
 			"on this computer, otherwise into an embedded IPFS node. Unless you use --give,\n" +
 			"this computer lends half of the free disk space.\n\n" +
@@ -33,9 +33,13 @@ func upCommand() *cli.Command {
 			"If the variable PINFOLD_INVITE contains an invite, pinfold first joins that\n" +
 			"cluster, unless it is a member already.\n\n" +
 			"With PINFOLD_SECRET and PINFOLD_PEERS, a new host forms one cluster with those\n" +
-			"hosts. It waits until they answer.\n\n" +
+			"hosts. It waits until they answer. If they are all on localhost, each new peer\n" +
+			"takes the first of their ports that is free.\n\n" +
+			"Each peer keeps the whole pinset as a Merkle-CRDT. Its proxy has Kubo's RPC API,\n" +
+			"so that IPFS tools can use the cluster as one node:\n" +
+			"  ipfs --api /ip4/127.0.0.1/tcp/9095 pin add CID\n\n" +
 			"If you have installed the service, this starts the service and returns.\n\n" +
-			"With --verbose, it also prints its addresses, and those of the APIs and gateway.\n\n" +
+			"With --verbose, it also prints the addresses at which members reach it.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
 		Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: upOrIdle,
@@ -190,6 +194,7 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 		fmt.Fprintf(w, "  web page   %s\n", webLine(dir, g.Web))
 	}
 
+	printServices(w, g)
 	fmt.Fprintf(w, "  lends      %s\n", pinset.FormatSize(g.Give))
 	fmt.Fprintf(w, "  IPFS node  %s\n", wrap(g.Node, 13))
 	fmt.Fprintf(w, "  readers    %s\n", wrap(g.Readers, 13))
@@ -218,21 +223,16 @@ func printGreeting(w io.Writer, dir datadir.Dir, g daemon.StartInfo, verbose boo
 	fmt.Fprintf(w, "To keep pinfold running without this terminal, stop it and type:\n  %s\n", dir.Do(pinset.DoService, "install"))
 }
 
+func printServices(w io.Writer, g daemon.StartInfo) {
+	for _, s := range g.Services() {
+		fmt.Fprintf(w, "  %-10s %s\n", s.Name, s.Address)
+	}
+}
+
 func printAddresses(w io.Writer, g daemon.StartInfo) {
 	for _, a := range g.Addresses {
 		fmt.Fprintf(w, "  address    %s\n", a)
 	}
-	for _, a := range g.API {
-		fmt.Fprintf(w, "  REST API   %s\n", a)
-	}
-
-	for _, a := range g.Proxy {
-		fmt.Fprintf(w, "  IPFS API   %s\n", a)
-	}
-	if g.Gateway != "" {
-		fmt.Fprintf(w, "  gateway    %s\n", g.Gateway)
-	}
-
 	fmt.Fprintf(w, "  peer ID    %s\n", g.Peer)
 	fmt.Fprintf(w, "  cluster    %s\n", g.Cluster)
 }

@@ -17,9 +17,9 @@ import (
 func vouchCommand() *cli.Command {
 	return &cli.Command{
 		Name: "vouch", Usage: "let this computer rely on the copies of new members", ArgsUsage: "[NAME...]",
-		Description: "The thief of an admin's key could let in computers of its own. So for the time\n" +
-			"in tracker.keep, pinfold keeps copies that have moved to new members. If you\n" +
-			"know these members, vouch for them, and pinfold frees that space.\n\n" +
+		Description: "Trust the copies of new members now, instead of after 7 days (tracker.keep).\n" +
+			"Until then, pinfold keeps the copies that were reallocated to them, because\n" +
+			"somebody with a stolen admin key could have let them in.\n\n" +
 			"This counts only on this computer, and not for members who join later.\n\n" +
 			"Example: pinfold peers vouch --all",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "list all new members, and vouch for them"}, yesFlag("do not ask")},

@@ -274,7 +274,7 @@ func (d *Daemon) newWeb(api *client.Client) *web.Server {
 		API:      api,
 		AddToken: apiDaemon{d: d}.AddToken, ClusterLogin: apiDaemon{d: d}.ClusterLogin,
 		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: hex.EncodeToString(dir[:4]), Log: d.log,
-		InContainer: d.cfg.LacksLocalIP(),
+		InContainer: d.cfg.LacksLocalIP(), Services: d.services,
 	})
 }
 

@@ -71,6 +71,7 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 		return api.ConfigChanged{}, errReplacing()
 	}
 
+	d.confirmNewNode(ctx, &change, next)
 	d.change.Store(&change)
 	d.stopWith(ErrRestart)
 	return api.ConfigChanged{Restarts: true}, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -78,6 +79,8 @@ type Options struct {
 
 	savedKey     []byte // contents of the key file with which the peer joins; nil for its own key
 	takesOldName bool   // whether the peer joins as a new computer, so that it need not ask for a name
+
+	unsaved map[string]string // what this start has chosen, and saves once it has succeeded
 
 	undone error // why the peer could not start with the last change of its settings, or nil
 
@@ -212,13 +215,17 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	}
 
 	d.closers = append(d.closers, lock.Unlock)
+	defer o.Dir.BeginStart()()
 	if d.cfg, err = o.configure(ctx); err != nil {
 		return nil, err
 	}
 	if err := o.checkNodeChange(ctx, d.cfg); err != nil {
 		return nil, err
 	}
-	if err := d.choosePorts(); err != nil {
+
+	var ports config.PortLocks
+	defer ports.Release()
+	if o.unsaved, err = d.choosePorts(&ports); err != nil {
 		return nil, err
 	}
 	if err := o.findClusterBySecret(ctx, &d.cfg); err != nil {
@@ -239,20 +246,28 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 		}
 	}
 
+	if len(o.unsaved) > 0 {
+		if err := d.settings.choose(o.unsaved); err != nil {
+			return nil, err
+		}
+	}
+
 	d.warnOfOverruled()
 	d.opts.daemon = d
 	d.recordNode()
 	return d, nil
 }
 
-// choosePorts returns an error if ports are in use. The first start replaces those that the user has not chosen.
-func (d *Daemon) choosePorts() (err error) {
+// choosePorts locks the peer's ports, and returns an error if some are in use. The first start replaces
+// those that the user has not chosen, and returns the settings that this has changed.
+func (d *Daemon) choosePorts(locks *config.PortLocks) (changed map[string]string, err error) {
+	before := d.cfg
 	if !d.opts.Dir.Has(nodeFile) { // no start has succeeded yet
-		if d.movedPorts, err = d.opts.Dir.ReplaceBusyPorts(&d.cfg); err != nil {
-			return err
+		if d.movedPorts, err = d.opts.Dir.ChoosePorts(&d.cfg, locks); err != nil {
+			return nil, err
 		}
 	}
-	return d.cfg.CheckPorts(d.opts.Dir.Program())
+	return config.Diff(before, d.cfg), d.cfg.CheckPorts(d.opts.Dir.Program(), locks)
 }
 
 func movedPortsNote(moved []config.MovedPort) string {
@@ -260,7 +275,7 @@ func movedPortsNote(moved []config.MovedPort) string {
 	for _, m := range moved {
 		each = append(each, fmt.Sprintf("%d in place of %d (%s)", m.To, m.From, m.Key))
 	}
-	return "some of the usual ports are in use, so pinfold keeps these: " + strings.Join(each, ", ")
+	return "pinfold does not have the usual ports, and keeps these: " + strings.Join(each, ", ")
 }
 
 // StartInfo describes this peer and the problems that were found when it started.
@@ -369,4 +384,33 @@ func (d *Daemon) leave(ctx context.Context) error {
 	}
 	d.stopWith(errLeft)
 	return nil
+}
+
+// Services returns the addresses of the proxy, the REST API and the gateway, without those of sockets.
+func (g StartInfo) Services() (all []web.Service) {
+	for _, addr := range g.Proxy {
+		if at, err := netip.ParseAddrPort(strings.TrimPrefix(addr, "http://")); err == nil {
+			multi, _ := manet.FromNetAddr(net.TCPAddrFromAddrPort(at)) // any TCP address converts
+			all = append(all, web.Service{Name: "proxy", Address: "ipfs --api " + multi.String()})
+		} else if strings.HasPrefix(addr, "http") {
+			all = append(all, web.Service{Name: "proxy", Address: addr})
+		}
+	}
+	for _, addr := range g.API {
+		if strings.HasPrefix(addr, "http") {
+			all = append(all, web.Service{Name: "REST API", Address: addr})
+		}
+	}
+	if g.Gateway != "" {
+		all = append(all, web.Service{Name: "gateway", Address: g.Gateway})
+	}
+	return all
+}
+
+func (d *Daemon) services() []web.Service {
+	g := StartInfo{API: d.api.Addrs(), Gateway: d.gateway.URL()}
+	if d.proxy != nil {
+		g.Proxy = d.proxy.Addrs()
+	}
+	return g.Services()
 }

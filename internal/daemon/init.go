@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -39,7 +40,7 @@ func (o Options) lockDir() (*flock.Flock, error) {
 // configure returns the configuration, and saves the settings from the command line. The
 // first start also chooses the disk space to lend and the IPFS node, and keeps these choices.
 func (o Options) configure(ctx context.Context) (config.Config, error) {
-	cfg, err := o.Dir.LoadConfig(o.Flags)
+	cfg, err := o.Dir.SavedConfig(o.unsaved, o.Dir.Environment(), o.Flags)
 	if err != nil {
 		return cfg, err
 	}
@@ -53,6 +54,7 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 		return cfg, err
 	}
 
+	o.awaitKubo(ctx, cfg)
 	if o.AskText != nil {
 		if err := o.checkGiveFlag(ctx, cfg); err != nil {
 			return cfg, err
@@ -163,6 +165,25 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (config.Opti
 		return err
 	})
 	return give, nil
+}
+
+// awaitKubo gives a Kubo that starts together with a new peer the time to open its API.
+func (o Options) awaitKubo(ctx context.Context, cfg config.Config) {
+	isOpen := cfg.IPFS.Node == "auto" && o.Node == nil && cfg.IPFS.Path == "" && cfg.IPFS.API == ""
+	if !isOpen || !ipfsclient.IsInstalled() {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; pause = time.Second / 4 {
+		if _, err := ipfsclient.Detect(ctx, cfg.IPFS.Auth); !errors.Is(err, ipfsclient.ErrNotRunning) {
+			return
+		}
+		if pause == 0 && o.Event != nil {
+			o.Event("Kubo is installed; waiting a few seconds in case it is starting")
+		}
+	}
 }
 
 // chooseNode selects Kubo if it runs or the user wants it, and otherwise the embedded

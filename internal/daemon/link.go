@@ -284,7 +284,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 		}
 	}
 
-	if err := o.checkLeavingNode(ctx, o.withLastNode(cfg), idOf(ctx, l.client)); err != nil {
+	if err := o.checkLeavingNode(ctx, o.withLastNode(cfg), idOf(ctx, l.client), false); err != nil {
 		return nil, err
 	}
 

@@ -8,7 +8,9 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/crdtstate"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
 	"github.com/pinfold/pinfold/internal/storage/disk"
@@ -68,12 +70,12 @@ func (o Options) checkNodeChange(ctx context.Context, next config.Config) error 
 	if isSame || next.IPFS.Node == "auto" { // the start replaces "auto", and checks again
 		return nil
 	}
-	return o.checkLeavingNode(ctx, last, o.nodeID(ctx, next))
+	return o.checkLeavingNode(ctx, last, o.nodeID(ctx, next), next.IPFS.Node == "kubo")
 }
 
 // checkLeavingNode is checkNodeChange for a new node with the given ID, which is "" if it is not known.
 // A dead node can be replaced. The tracker then asks the user to confirm the new one with ipfs.id.
-func (o Options) checkLeavingNode(ctx context.Context, last config.Config, next peer.ID) error {
+func (o Options) checkLeavingNode(ctx context.Context, last config.Config, next peer.ID, isKubo bool) error {
 	clusters, _, err := o.Dir.ReadClusters()
 	if err != nil || len(clusters) == 0 || !o.Dir.Has("ledger") {
 		return err
@@ -100,10 +102,27 @@ func (o Options) checkLeavingNode(ctx context.Context, last config.Config, next 
 		return nil
 	}
 
+	when := pinset.Advise("Copies of removed items stay until an admin types %q. Once it holds nothing, change the node", pinset.DoTrashEmpty)
+	if last.NodeKind().BuiltIn && isKubo {
+		when = pinset.Advise("Once %q says that the others have all data, and while pinfold and Kubo run, type %q", pinset.DoStatus, pinset.DoConfigSet.With("ipfs.node", "kubo"))
+	}
 	return pinset.Errorf(pinset.KindConflict, "this computer would lose sight of the copies on its present IPFS node (%s), which has %d", last.IPFS.Node, copies).
-		WithHint("while it runs with that node, hand the copies over with %q. Copies of removed items stay until an admin types %q. Once it holds nothing, change the node, and type %q. "+
-			"If no other member can take them, give the new node a member of its own: %s",
-			pinset.DoDrain, pinset.DoTrashEmpty, pinset.DoDrainStop, pinset.DoWithDir.With("OTHER", "join"))
+		WithHint("while it runs with that node, hand the copies over with %q. %s. Then type %q. If no other member can take them, give the new node a member of its own: %s",
+			pinset.DoDrain, when, pinset.DoDrainStop, pinset.DoWithDir.With("OTHER", "join"))
+}
+
+// confirmNewNode adds ipfs.id to a change that leads away from the embedded node, if the others have
+// confirmed all that they need of it. It may still have copies, but nothing deletes them.
+func (d *Daemon) confirmNewNode(ctx context.Context, change *api.ConfigChange, next config.Config) {
+	own, _ := d.state.Authority().Member(d.key.ID())
+	if !d.node.BuiltIn || change.Set["ipfs.node"] != "kubo" || own.State != identity.Draining {
+		return
+	}
+
+	preview, err := d.tracker.PreviewLeave(ctx)
+	if id := d.opts.nodeID(ctx, next); err == nil && preview.Needed.Copies == 0 && id != "" {
+		change.Set["ipfs.id"] = id.String()
+	}
 }
 
 // nodeID returns the ID of the IPFS node in a configuration, or "" if the node is dead or new.

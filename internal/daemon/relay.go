@@ -29,7 +29,9 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 
 	var ports config.Config // check only network.listen, because a relay opens no other ports
 	ports.Network.Listen = cfg.Network.Listen
-	if err := ports.CheckPorts(o.Dir.Program()); err != nil {
+	var locks config.PortLocks
+	defer locks.Release()
+	if err := ports.CheckPorts(o.Dir.Program(), &locks); err != nil {
 		return err
 	}
 

@@ -53,9 +53,6 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 			WithHint("to join again, ask for an invite, and type: %s. Or, if you need no data from it, delete %s", o.Dir.Do(pinset.DoJoin), o.Dir)
 	}
 
-	release := cfg.ReservePorts()
-	defer release()
-
 	waiting, err := o.beginWaiting()
 	if err != nil {
 		return err

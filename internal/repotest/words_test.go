@@ -25,7 +25,7 @@ var retiredWords = []struct {
 	{word: `different homes|homes? or region`, instead: "household"},
 	{word: `members? (can |must )?takes? over`, instead: "become the steward, or get the copies"},
 	{word: `\b(a|the|this) (peer|pin)\b|\bpinset\b`, instead: "computer or item", in: "internal/frontend/web/templates/"},
-	{word: `\b(an?|each|every|all|no|only|new|removed|split|unnamed|list|list of) pins?\b|\bthe pinset\b`, instead: "item", in: "internal/cli/"},
+	{word: `\b(an?|each|every|all|no|only|new|removed|split|unnamed|list|list of) pins?\b`, instead: "item", in: "internal/cli/"},
 	{word: `\b(a|each|every|list of) \*?pins?\b`, instead: "item", in: "README.md"},
 	{word: `list [“*]Removed`, instead: "trash"},
 }
@@ -60,7 +60,8 @@ func TestViewsHaveOneVocabulary(t *testing.T) {
 		for path, text := range texts {
 			isGuide := strings.HasSuffix(path, ".md")
 			helpsArchive := old.instead == "cluster" && (strings.Contains(path, "/volunteer/") || strings.Contains(path, "/listname/"))
-			if isGuide || helpsArchive || !word.MatchString(text) {
+			isHelp := old.instead == "list of items" && (strings.HasPrefix(path, "internal/cli/") || path == "internal/daemon/config/config.go")
+			if isGuide || isHelp || helpsArchive || !word.MatchString(text) {
 				continue
 			}
 			if found := word.FindString(allowed.ReplaceAllString(text, "")); found != "" {

@@ -64,7 +64,7 @@ func fill(t *testing.T, dir string) (free func()) {
 func becomesWell(t *testing.T, p testnettest.Peer) {
 	t.Helper()
 	kubotest.Eventually(t, testnettest.Timeout, "no problems", func() error {
-		if code, out, problem := p.Run("health"); code != 0 && !strings.Contains(problem, "you have the only copy") {
+		if code, out, problem := p.Run("health"); code != 0 && !strings.Contains(problem, "no other member has a copy") {
 			return fmt.Errorf("health exits with %d, want 0:\n%s", code, out)
 		}
 		return nil

@@ -75,6 +75,10 @@ var (
 func commandsIn(text string) (commands []string) {
 	for _, m := range codeBlock.FindAllStringSubmatch(text, -1) {
 		block := strings.TrimSpace(continued.ReplaceAllString(m[1]+m[2], ""))
+		if strings.HasPrefix(block, "(") { // a script, to be pasted in one piece
+			commands = append(commands, block)
+			continue
+		}
 		prompts := strings.HasPrefix(block, "$ ")
 		if !prompts && !program.MatchString(strings.SplitN(block, "\n", 2)[0]) {
 			continue

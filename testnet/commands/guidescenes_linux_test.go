@@ -5,9 +5,11 @@ package commands
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -17,16 +19,13 @@ import (
 var scenes = map[string]func(*reader){
 	"README": func(r *reader) {
 		r.alice.env = slices.DeleteFunc(r.alice.env, func(v string) bool { return v == "PINFOLD_NAME=alice" }) // it would name all peers of the testnet
-		r.bob.run("export PINFOLD_NETWORK_HEARTBEAT=3s")                                                       // so that his death is noticed soon
-		r.alice.run("export PINFOLD_NETWORK_HEARTBEAT=3s")
+		r.threePeers()
 		r.before("pinfold join")
 		r.at = r.bob
 		r.through("pinfold up")
 		r.bob.await("pinfold status holiday")
-		r.before("pinfold invite --replace")
-		r.replaceBob()
+		r.through("pinfold status")
 		r.withKubo()
-		r.withSecret()
 		r.alice.run("pinfold config set name alice")
 		r.bob.await("pinfold peers | grep alice")
 		r.at = r.bob
@@ -196,19 +195,22 @@ var scenes = map[string]func(*reader){
 	},
 }
 
-// replaceBob runs the README's commands for a computer that has died.
-func (r *reader) replaceBob() {
-	r.alice.await(`pinfold --json status Photos | grep '"copies":2'`)
-	r.bob.stopPeer()
-	r.alice.await("pinfold health | grep 'bob is offline'")
+// threePeers runs the README's script beside Alice's peer and a Kubo, and again without the command ipfs.
+func (r *reader) threePeers() {
+	tiertest.Program(r.t, "openssl")
+	tiertest.Program(r.t, "curl")
+	r.before("(")
+	script := r.left[0]
+	r.left = r.left[1:]
 
-	r.bob = r.anotherComputer("second", "")
-	r.bob.run("rm -r Photos")
-	r.at = r.alice
-	r.through("pinfold invite --replace")
-	r.at = r.bob
-	r.through("pinfold follow add")
-	r.bob.run("diff -r Photos ../bob/Photos")
+	dave := r.newComputer(filepath.Dir(r.alice.home), "dave")
+	dave.startKubo()
+	for _, prefix := range []string{"", "ipfs() { false; }\n"} {
+		out := dave.run(prefix + script)
+		if n := len(regexp.MustCompile(`(?m)^(Qm|baf)\w+$`).FindAllString(out, -1)); n != 3*2 {
+			r.t.Errorf("the peers list %d pins together, want 6", n)
+		}
+	}
 }
 
 // withKubo runs the README's commands for a computer that has a Kubo with a pin. Alice's peer has

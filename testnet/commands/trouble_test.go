@@ -162,7 +162,7 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 		}
 		return nil
 	})
-	p.Expect(testnettest.Command{Args: "health", Code: 7, Text: []string{"warning: you are the only member", "you have the only copy"}}) // and no other problem
+	p.Expect(testnettest.Command{Args: "health", Code: 7, Text: []string{"warning: you are the only member", "no other member has a copy"}}) // and no other problem
 }
 
 func TestJoinWithoutOnlineMembers(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cache"
 )
 
 // ErrUnknown means that a block is not in the log.
@@ -24,8 +25,8 @@ type Reader struct {
 	db         store.DB
 	compressor compressor
 	snapshot   *snapshot // nil if the log does not begin with a snapshot
-	sources    *lru.Cache[uint64, Source]
-	sizes      *lru.Cache[uint64, blockSizes]
+	sources    cache.LRU[uint64, Source]
+	sizes      cache.LRU[uint64, blockSizes]
 }
 
 // cachedSources is enough for the deltas that have published a million sizes.

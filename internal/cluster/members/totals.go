@@ -2,6 +2,7 @@ package members
 
 import (
 	"math"
+	"slices"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
@@ -42,4 +43,13 @@ func (t *Totals) lentBy(r identity.Record) uint64 {
 // Share returns a member's part of all lent disk space, in hundredths of a percent.
 func (t *Totals) Share(r identity.Record) uint32 {
 	return uint32(float64(t.lentBy(r)) / float64(max(t.Lent, 1)) * 10000)
+}
+
+// ShareLowerCluster reports whether this peer and all members that lend space store in one linked cluster.
+// The copies are then made there.
+func (ms *Members) ShareLowerCluster() bool {
+	a := ms.state.Authority()
+	own, _ := a.Member(ms.self)
+	storesElsewhere := func(r identity.Record) bool { return r.Lent > 0 && r.IPFSPeer != own.IPFSPeer }
+	return ms.cfg.IsLinked && own.IPFSPeer != "" && !slices.ContainsFunc(a.Members(), storesElsewhere)
 }

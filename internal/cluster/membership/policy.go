@@ -72,7 +72,7 @@ func policyKeys() []policyKey {
 			func(p *identity.Policy) *identity.Writers { return &p.Writers }),
 		key("only_admins_invite", "whether only admins may invite; otherwise writers may, too",
 			"true or false", strconv.ParseBool, func(p *identity.Policy) *bool { return &p.AdminsInvite }),
-		{"replication", "default number of copies of an item: a range such as 2..3, a single number, 'all' for a copy on every member, or 'per-region' for a copy in each region",
+		{"replication", "default replication factor, which is the number of copies of an item: a range such as 2..3, a single number, 'all' for a copy on every member, or 'per-region' for a copy in each region",
 			func(p identity.Policy) string { return pinset.Replication{Min: p.Min, Max: p.Max}.String() }, setReplication},
 		key("absent", "time offline after which the others can remove a member, if more than half of them agree; 0s means never",
 			seconds, parseSeconds, func(p *identity.Policy) *time.Duration { return &p.Absent }),

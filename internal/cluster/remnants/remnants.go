@@ -23,6 +23,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/derived"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -70,7 +71,7 @@ type Controller struct {
 	cfg     Config
 	loop    *derived.Loop
 
-	prepared *lru.Cache[cid.Cid, offer] // the latest results of Prepare, by item
+	prepared cache.LRU[cid.Cid, offer] // the latest results of Prepare, by item
 
 	mu   sync.Mutex       // guards held
 	held map[cid.Cid]bool // CIDs whose status on this peer has changed

@@ -100,7 +100,7 @@ type Config struct {
 	}
 
 	Proxy struct {
-		Listen      string   `key:"proxy.listen" doc:"address of the API for Kubo clients; empty turns it off"`
+		Listen      string   `key:"proxy.listen" doc:"address of the proxy, which is the API for Kubo clients; empty turns it off"`
 		Socket      string   `key:"proxy.socket" doc:"unix socket for Kubo clients, with full access for your user account"`
 		AllowRemote bool     `key:"proxy.allow_remote" doc:"allow connections of Kubo clients from other computers, without encryption"`
 		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this computer may do without a token; empty by default in an isolated cluster, and without effect if api.url is set"`
@@ -122,7 +122,7 @@ type Config struct {
 	}
 
 	State struct {
-		Store   string `key:"state.store" doc:"database for the list of items: 'badger' or 'pebble'; fixed after the first start"`
+		Store   string `key:"state.store" doc:"database for the pinset: 'badger' or 'pebble'; fixed after the first start"`
 		Compact bool   `key:"state.compact" doc:"ask the members to compact the history when it has become long"`
 	}
 

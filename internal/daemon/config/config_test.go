@@ -111,7 +111,9 @@ func TestAllUsedPortsAreNamed(t *testing.T) {
 	}
 
 	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
-	err := cfg.CheckPorts("pinfold --dir /second")
+	var locks PortLocks
+	defer locks.Release()
+	err := cfg.CheckPorts("pinfold --dir /second", &locks)
 	for _, want := range []string{"api.listen " + cfg.API.Listen, "proxy.listen " + cfg.Proxy.Listen} {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "network.listen") {
 			t.Errorf("got %v, want only the used ports, such as %s", err, want)

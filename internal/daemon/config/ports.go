@@ -32,8 +32,8 @@ var OtherPorts = map[string]string{
 }
 
 // CheckPorts returns an error that names all configured ports that other programs use. Its
-// hint contains a command that begins with program, such as "pinfold --dir DIR".
-func (c Config) CheckPorts(program string) error {
+// hint contains a command that begins with program, such as "pinfold --dir DIR". It locks the others.
+func (c Config) CheckPorts(program string, locks *PortLocks) error {
 	var used []string
 	var instead []any
 	for _, s := range Settings() {
@@ -41,7 +41,7 @@ func (c Config) CheckPorts(program string) error {
 		if !hasPorts {
 			continue
 		}
-		if addrs := c.busyAddrs(s); len(addrs) > 0 {
+		if addrs := slices.DeleteFunc(c.listenAddrs(s), locks.take); len(addrs) > 0 {
 			used = append(used, s.Key+" "+strings.Join(addrs, ", "))
 			instead = append(instead, s.Key, unusedFrom(other))
 		}
@@ -56,10 +56,10 @@ func (c Config) CheckPorts(program string) error {
 
 // unusedFrom returns the addresses with the first port that is not in use, in steps of ten.
 func unusedFrom(addrs string) string {
-	port := slices.Min(slices.Collect(maps.Keys(PortsIn(addrs))))
-	for tries := 0; tries < 100 && slices.ContainsFunc(strings.Split(addrs, ","), PortInUse); tries++ {
+	port := firstPort(addrs)
+	for tries := 0; tries < 100 && !areFree(addrs); tries++ {
 		port += 10
-		addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
+		addrs = withPort(addrs, port)
 	}
 	return addrs
 }
@@ -97,28 +97,6 @@ var finishPidfdCheck = sync.OnceFunc(func() {
 	}
 })
 
-// ReservePorts occupies the ports of all listeners except the members', until release is called. So
-// another peer on this computer does not choose them while this one waits for its cluster.
-func (c *Config) ReservePorts() (release func()) {
-	var held []io.Closer
-	for _, s := range settings {
-		if !IsListenSetting(s) || s.Key == "network.listen" {
-			continue
-		}
-		for _, addr := range c.listenAddrs(s) {
-			if l, err := listen(addr); err == nil { // the real listener reports an error
-				held = append(held, l)
-			}
-		}
-	}
-
-	return func() {
-		for _, l := range held {
-			l.Close()
-		}
-	}
-}
-
 func listen(addr string) (io.Closer, error) {
 	network := "tcp"
 	at := addr
@@ -155,37 +133,87 @@ func (c *Config) PickPorts(taken map[int]bool) error {
 		if !IsListenSetting(s) || len(PortsIn(s.Text(c))) == 0 {
 			continue
 		}
-		if _, err := c.movePort(s, taken); err != nil {
+		if _, err := c.movePort(s, taken, areFree); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// MovedPort describes a listener whose default port was in use.
+// MovedPort describes a listener that does not have its default port.
 type MovedPort struct {
 	Setting
 	From, To int
 }
 
-// ReplaceBusyDefaults is like PickPorts, but moves only listeners whose port is in use, and whose keys
-// are not among the chosen ones. With the setting peers, the others expect the members' port, so it stays.
-func (c *Config) ReplaceBusyDefaults(chosen map[string]string, taken map[int]bool) (moved []MovedPort, err error) {
-	for _, s := range settings {
+// ChoosePorts gives the listeners of a new peer ports that are free, and locks these. It leaves those whose
+// keys are among the chosen ones, and never moves one to a port that is taken.
+//
+// If all hosts in the setting peers are on this computer, the members' port is the first free one of
+// theirs, and the others move by as much. Other hosts expect the usual port, so then it stays.
+func (c *Config) ChoosePorts(chosen map[string]string, taken map[int]bool, locks *PortLocks) (moved []MovedPort, err error) {
+	isMovable := func(s Setting) bool {
 		_, isChosen := chosen[s.Key]
-		isExpected := s.Key == "network.listen" && len(c.Peers) > 0
-		if !IsListenSetting(s) || isChosen || isExpected || len(c.busyAddrs(s)) == 0 {
+		return IsListenSetting(s) && !isChosen && len(c.listenAddrs(s)) > 0 && len(PortsIn(s.Text(c))) > 0
+	}
+	members := settings[slices.IndexFunc(settings, func(s Setting) bool { return s.Key == "network.listen" })]
+	listed := c.loopbackPorts()
+
+	shift := 0
+	if isMovable(members) {
+		addrs := members.Text(c)
+		if i := slices.IndexFunc(listed, func(port int) bool { return locks.take(withPort(addrs, port)) }); i >= 0 {
+			shift = listed[i] - firstPort(addrs)
+		}
+	}
+	for _, port := range listed {
+		taken[port] = true
+	}
+
+	for _, s := range settings {
+		isMembers := s.Key == members.Key
+		if !isMovable(s) || isMembers && len(listed) < len(c.Peers) {
 			continue
 		}
 
-		m, err := c.movePort(s, taken)
+		m := MovedPort{Setting: s, From: firstPort(s.Text(c))}
+		m.To = m.From + shift
+		isAllowed := isMembers || m.To >= 1024 && m.To <= 65535 && !slices.Contains(listed, m.To)
+		if addrs := withPort(s.Text(c), m.To); isAllowed && locks.take(addrs) {
+			err = s.Set(c, addrs)
+		} else {
+			m, err = c.movePort(s, taken, locks.take)
+		}
 		if err != nil {
 			return nil, err
 		}
-		moved = append(moved, m)
+		if m.To != m.From {
+			moved = append(moved, m)
+		}
 	}
 	return moved, nil
 }
+
+// loopbackPorts returns the ports of the hosts, or nil if one of them is on another computer.
+func (c *Config) loopbackPorts() (ports []int) {
+	for _, host := range c.Hosts() {
+		name, text, _ := net.SplitHostPort(host) // Hosts has added the ports
+		port, err := strconv.Atoi(text)
+		if err != nil || name != "localhost" && !net.ParseIP(name).IsLoopback() {
+			return nil
+		}
+		ports = append(ports, port)
+	}
+	return ports
+}
+
+func firstPort(addrs string) int { return slices.Min(slices.Collect(maps.Keys(PortsIn(addrs)))) }
+
+func withPort(addrs string, port int) string {
+	return portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
+}
+
+func areFree(addrs string) bool { return !slices.ContainsFunc(strings.Split(addrs, ","), PortInUse) }
 
 // listenAddrs returns the addresses of a listener that the peer would open.
 func (c *Config) listenAddrs(s Setting) []string {
@@ -195,15 +223,10 @@ func (c *Config) listenAddrs(s Setting) []string {
 	return strings.Split(s.Text(c), ",")
 }
 
-// busyAddrs returns those of listenAddrs that are in use.
-func (c *Config) busyAddrs(s Setting) []string {
-	return slices.DeleteFunc(c.listenAddrs(s), func(addr string) bool { return !PortInUse(addr) })
-}
-
 // movePort gives a listener the next free port, and marks that as taken.
-func (c *Config) movePort(s Setting, taken map[int]bool) (MovedPort, error) {
+func (c *Config) movePort(s Setting, taken map[int]bool, isFree func(addrs string) bool) (MovedPort, error) {
 	addrs := s.Text(c)
-	from := slices.Min(slices.Collect(maps.Keys(PortsIn(addrs))))
+	from := firstPort(addrs)
 	port := from
 	for range 1000 {
 		port += 10
@@ -211,8 +234,8 @@ func (c *Config) movePort(s Setting, taken map[int]bool) (MovedPort, error) {
 			port -= 50000
 		}
 
-		addrs = portInAddress.ReplaceAllString(addrs, "${1}${3}"+strconv.Itoa(port))
-		if !taken[port] && !slices.ContainsFunc(strings.Split(addrs, ","), PortInUse) {
+		addrs = withPort(addrs, port)
+		if !taken[port] && isFree(addrs) {
 			taken[port] = true
 			return MovedPort{s, from, port}, s.Set(c, addrs)
 		}

@@ -33,7 +33,9 @@ func TestOnlyBusyDefaultPortsAreReplaced(t *testing.T) {
 		cfg.API.Listen = l.Addr().String()
 		cfg.Network.Listen = []string{fmt.Sprint("/ip4/127.0.0.1/tcp/", port)}
 
-		moved, err := cfg.ReplaceBusyDefaults(map[string]string{tc.chosen: ""}, map[int]bool{})
+		var locks PortLocks
+		moved, err := cfg.ChoosePorts(map[string]string{tc.chosen: ""}, map[int]bool{}, &locks)
+		locks.Release()
 		var got []string
 		for _, m := range moved {
 			if m.From == port && m.To != port && PortsIn(m.Text(&cfg))[m.To] {
@@ -46,20 +48,27 @@ func TestOnlyBusyDefaultPortsAreReplaced(t *testing.T) {
 	}
 }
 
-func TestReservedPortsAreInUse(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	l.Close()
+func TestPeersThatStartTogetherGetDifferentPorts(t *testing.T) {
+	for _, hosts := range [][]string{nil, {"localhost:17000", "localhost:17001", "127.0.0.1:17002"}} {
+		owners := map[int]string{}
+		for range 3 {
+			cfg := Config{Peers: hosts}
+			cfg.API.Listen = "127.0.0.1:17094"
+			cfg.Proxy.Listen = "127.0.0.1:17095"
+			cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/17096"}
+			var locks PortLocks
+			defer locks.Release()
+			if _, err := cfg.ChoosePorts(nil, map[int]bool{}, &locks); err != nil {
+				t.Fatal(err)
+			}
 
-	var c Config
-	c.API.Listen = addr
-	release := c.ReservePorts()
-	defer release()
-	if !PortInUse(addr) {
-		t.Error("another peer could choose", addr)
+			for _, addr := range []string{cfg.API.Listen, cfg.Proxy.Listen, cfg.Network.Listen[0]} {
+				owners[firstPort(addr)] = addr
+			}
+		}
+		if len(owners) != 9 {
+			t.Errorf("with the hosts %v, three peers have only these ports: %v", hosts, owners)
+		}
 	}
 }
 

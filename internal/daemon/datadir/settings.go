@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"time"
 
@@ -310,27 +311,31 @@ func (d Dir) SaveConfig(cfg config.Config) error {
 	return config.Save(d.Config(), d.defaults(), cfg, api.ConfigChange{})
 }
 
-// ReplaceBusyPorts moves listeners away from default ports that are in use, in cfg and for good.
-// The flags must be saved already.
-func (d Dir) ReplaceBusyPorts(cfg *config.Config) ([]config.MovedPort, error) {
+// ChoosePorts is Config.ChoosePorts for the ports that nobody has set. It saves nothing. The flags must be
+// saved already.
+//
+// A default name gets the members' port if that has moved, because a namesake would count as an old computer.
+func (d Dir) ChoosePorts(cfg *config.Config, locks *config.PortLocks) ([]config.MovedPort, error) {
 	file, all, err := d.readSettings()
 	if err != nil {
 		return nil, err
 	}
 	chosen := d.Environment()
 	maps.Copy(chosen, file)
+	hasDefaultName := chosen["name"] == "" && cfg.Name == config.Defaults().Name
 	for key, c := range all {
 		chosen[key] = c.Value
 	}
 
-	before := *cfg
 	taken := d.takenPorts()
 	maps.Copy(taken, d.ports())
-	moved, err := cfg.ReplaceBusyDefaults(chosen, taken)
-	if err != nil || len(moved) == 0 {
-		return nil, err
+	moved, err := cfg.ChoosePorts(chosen, taken, locks)
+	for _, m := range moved {
+		if m.Key == "network.listen" && hasDefaultName {
+			cfg.Name += fmt.Sprint("-", m.To)
+		}
 	}
-	return moved, d.Choose(config.Diff(before, *cfg))
+	return moved, err
 }
 
 // Settings lists all settings, and says where each value comes from.

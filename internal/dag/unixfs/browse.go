@@ -20,6 +20,7 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,7 +36,7 @@ const (
 
 // Browser lists folders page by page, in an order for people. It is safe for concurrent use.
 type Browser struct {
-	names *lru.Cache[cid.Cid, []*ipld.Link]
+	names cache.LRU[cid.Cid, []*ipld.Link]
 }
 
 // NewBrowser returns a Browser that remembers the names in the latest large folders.

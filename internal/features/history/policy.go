@@ -91,5 +91,5 @@ func (h *History) loweredPolicy() (MassRemoval, bool) {
 	h.policy.mu.Lock()
 	defer h.policy.mu.Unlock()
 	w := h.policy.state
-	return MassRemoval{Name: "an admin", Since: time.Unix(w.At, 0).UTC(), OldReplication: w.Before.String(), isConfirmed: w.IsConfirmed}, !w.Before.IsDefault()
+	return MassRemoval{Name: "an admin", Since: time.Unix(w.At, 0).UTC(), OldReplication: w.Before.String(), isConfirmed: w.IsConfirmed}, !w.Before.IsDefault() && !h.members.ShareLowerCluster()
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -87,7 +88,7 @@ type Gateway struct {
 	handler        http.Handler // boxo's gateway, which reads only within a visit
 	own, forOthers *Blockstore  // separate, so that strangers do not delay local readers
 	strangers      *strangers
-	reached        *lru.Cache[link, cid.Cid] // maps links in the blocks that were served to their allowed root
+	reached        cache.LRU[link, cid.Cid] // maps links in the blocks that were served to their allowed root
 	inside         inside
 	albums         albums
 	versions       *versionSearch

@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 )
 
@@ -55,7 +55,7 @@ type linkIndex struct {
 	// read returns the children of a block: those that can have links, and the others.
 	read func(context.Context, cid.Cid) (inner, leaves []dagwalk.Ref, err error)
 
-	recent *lru.Cache[blockID, cid.Cid] // a root above a block, which shortens the next search
+	recent cache.LRU[blockID, cid.Cid] // a root above a block, which shortens the next search
 }
 
 // add records the links of a DAG.

@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -124,7 +125,7 @@ func (g *Gateway) showsOlder(ctx context.Context, s madeShare, timeout time.Dura
 type versionSearch struct {
 	dag     ipld.DAGService
 	turn    chan struct{} // full during a search
-	results *lru.Cache[question, bool]
+	results cache.LRU[question, bool]
 }
 
 // question asks whether a folder contains some data. path is where that is expected, or "".

@@ -168,7 +168,6 @@ func TestAddFromIPFS(t *testing.T) {
 	a := harbourStreet()
 	id := a.items[0].Pin.CID.String()
 	b := open(t, a, "/web/add", desktop)
-	b.unfold("from-ipfs")
 	b.enter("input[name=address]", "lake house")
 	b.press("Add")
 	b.sees("This is not an address on IPFS.")
@@ -182,7 +181,6 @@ func TestAddFromIPFS(t *testing.T) {
 		a.requests = nil
 		a.mu.Unlock()
 		b.do(chromedp.Navigate(b.address + "/web/add"))
-		b.unfold("from-ipfs")
 		b.enter("input[name=address]", address)
 		b.press("Add")
 		b.await("document.getElementById('notice') !== null")

@@ -161,6 +161,10 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Icon = "wifi-off"
 		a.Short = "No member answers"
 		a.Text = fmt.Sprintf("Either they are offline, or this computer is. At %s, %s. This page updates itself when one answers.", o.At.Local().Format("15:04"), lastKnown(o))
+	case o.Verdict == pinset.VerdictAlone && o.Linked:
+		a.Icon = "users"
+		a.Short = "One linked cluster"
+		a.Text = firstProblem(o)
 	case o.Verdict == pinset.VerdictAlone:
 		a.Icon = "users"
 		a.Short = "Only your copy"
@@ -211,6 +215,10 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Short = "Share arrived"
 		a.Text = "You keep one copy of each item for a public archive."
 		a.Actions = []action{{"Show your share", "/web/sources"}}
+	case o.Linked:
+		a.Icon = "circle-check"
+		a.Short = "All kept"
+		a.Text = "Each item has the copies that the policy of that cluster asks for."
 	case o.Fewest == 1:
 		a = oneCopy(a, o.Items)
 	default:

@@ -29,6 +29,7 @@ type computerData struct {
 	Disk     lentDisk
 	Hours    []string // times of day at which fetching of large items begins and ends; nil if there are several such periods
 	Node     string
+	Services []Service
 	AsNode   gateway.NodeInfo // the cluster as one IPFS node
 	Network  pinset.Connectivity
 	Others   []memberConnection
@@ -98,6 +99,9 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 
 	d.AsNode, _ = client.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
+	if s.Services != nil {
+		d.Services = s.Services()
+	}
 	d.Pinning = s.newPinningService(r)
 	if d.Access, err = s.access(r, v, "/web/computer"); err != nil {
 		return "", err

@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,7 +23,7 @@ const (
 // file without an extension.
 type icons struct {
 	api      *client.Client
-	isFolder *lru.Cache[cid.Cid, bool]
+	isFolder cache.LRU[cid.Cid, bool]
 	ctx      context.Context
 	deadline time.Time
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
@@ -24,6 +25,9 @@ import (
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// Service is an address at which other programs use this peer.
+type Service struct{ Name, Address string }
 
 // Config contains what a Server needs from the daemon.
 type Config struct {
@@ -34,6 +38,8 @@ type Config struct {
 	Key       func() ([]byte, error) // returns the contents of this peer's key file, for the user to save
 	KeyFile   string                 // the name under which the browser saves that file
 	Log       *slog.Logger
+
+	Services func() []Service // may be nil
 
 	InContainer bool // whether pinfold runs in a container, and does not know the address of the computer
 
@@ -63,7 +69,7 @@ type Server struct {
 	deleted      resultCache[cluster.DeletedFiles]
 	compared     resultCache[[]cluster.Version]
 	thumbnails   *thumbnail.Maker
-	isFolder     *lru.Cache[cid.Cid, bool] // see icons
+	isFolder     cache.LRU[cid.Cid, bool] // see icons
 }
 
 // New returns a Server with all pages of the web interface.

@@ -12,8 +12,6 @@ import (
 	"runtime"
 	"syscall"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // WriteFile creates or replaces a file that only the owner can read. After a crash or a
@@ -98,14 +96,14 @@ var ErrNoSize = errors.New("the disk reports no size")
 
 // Free returns how many bytes the current user can still write to the file system of dir.
 func Free(dir string) (uint64, error) {
-	usage, err := vfs.Default.GetDiskUsage(dir)
-	if err == nil && usage.TotalBytes == 0 && usage.AvailBytes == 0 {
+	free, total, err := space(dir)
+	if err == nil && total == 0 && free == 0 {
 		err = ErrNoSize
 	}
 	if err != nil {
 		return 0, fmt.Errorf("get the free disk space of %s: %w", dir, err)
 	}
-	return usage.AvailBytes, nil
+	return free, nil
 }
 
 // Exists reports whether a file or directory is at the path. It returns false if it cannot tell.

@@ -200,7 +200,9 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	}
 
 	current := situation{now: sv.members.Now(), unheard: sv.members.Offline(), queues: c.queues.moved, refusing: sv.reports.Declined}
-	if len(sv.state.Authority().EverMembers()) == 1 {
+	if sv.members.ShareLowerCluster() {
+		current.lone = kindOnlyLinked
+	} else if len(sv.state.Authority().EverMembers()) == 1 {
 		current.lone = kindOnlyFounder
 	} else if isAlone {
 		current.lone = kindOnlyMember

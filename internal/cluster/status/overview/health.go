@@ -36,7 +36,7 @@ func (sv *Surveyor) checkNotes(s *snapshot) (out []health.Finding) {
 	if s.held > 0 {
 		out = append(out, kindHeld.Found(health.Args{"items": countItems(s.held)}))
 	}
-	if s.rest.count.Copies == 1 && !sv.isVolunteer() { // the archive of a volunteer has the other copies
+	if s.rest.count.Copies == 1 && !sv.isVolunteer() && !sv.members.ShareLowerCluster() { // the archive of a volunteer, or the lower cluster, has the other copies
 		out = append(out, kindOneCopy.Found(nil))
 	}
 	return out

@@ -160,6 +160,7 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 func (sv *Surveyor) finishOverview(t *tally, count countResult, findings []health.Finding) Overview {
 	t.finish()
 	t.Volunteer = sv.isVolunteer()
+	t.Linked = sv.members.ShareLowerCluster()
 	t.New = len(sv.state.Authority().EverMembers()) == 1
 	t.At = sv.members.Now().UTC()
 	t.Copies = sv.reports.View().Replication().Min

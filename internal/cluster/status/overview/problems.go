@@ -69,6 +69,12 @@ var (
 		Meaning: "the same in a cluster that never had a second member",
 	})
 
+	kindOnlyLinked = health.Declare(health.Kind{
+		Code: judge.CodeOnlyMember, Severity: health.Warning,
+		Title: "all data is in one linked cluster, which counts as one copy here",
+		Cure:  pinset.Advise("that cluster makes its own copies. If they are enough: %s", pinset.DoPolicySet.With("replication=1")),
+	})
+
 	kindNotFound = health.Declare(health.Kind{
 		Code: "not-found", Severity: health.Note, InOverview: true,
 		Title:   "{summary}",

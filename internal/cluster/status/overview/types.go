@@ -90,6 +90,7 @@ type Overview struct {
 
 	Reasons map[pinset.Reason]Affected `json:"reasons,omitempty"` // what the obstacles with each reason affect together
 
+	Linked    bool `json:"linked,omitempty"`    // whether all data is stored in one lower cluster, which makes the copies
 	New       bool `json:"new,omitempty"`       // whether the cluster has never had a second member
 	Volunteer bool `json:"volunteer,omitempty"` // whether the items belong to another cluster, so that one copy is enough
 

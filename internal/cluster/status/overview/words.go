@@ -68,6 +68,9 @@ func (o *Overview) setTitle() {
 func (o *Overview) aboutItems() (title string, about []pinset.State) {
 	if o.Verdict == pinset.VerdictAlone {
 		title = "You have the only copy of " + countItems(o.Counts[pinset.StateShortOfCopies])
+		if o.Linked {
+			title = "The linked cluster keeps " + countItems(o.Counts[pinset.StateShortOfCopies]) + ", which counts as one copy"
+		}
 		if o.Holes {
 			title += ", and some data was not found"
 		}
@@ -108,6 +111,8 @@ func (o *Overview) allSafe() string {
 		return "The cluster is empty"
 	case o.Volunteer:
 		return "Your share has arrived"
+	case o.Linked:
+		return "The linked cluster keeps " + countItems(o.Items)
 	case o.Fewest == 1 && o.Items == 1:
 		return "Your item has only one copy"
 	case o.Fewest == 1:
