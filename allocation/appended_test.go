@@ -84,7 +84,7 @@ func TestMirrorHoldsWhatTheOtherHoldsOrHasAdded(t *testing.T) {
 			{ID: "mirror", Cap: 1, Mirrors: []peer.ID{"alice"}}, {ID: "echo", Cap: 1, Mirrors: []peer.ID{"mirror"}},
 		}, Policy{Replication: pinset.Replication{Min: 1, Max: 1}})
 
-		it := Item{Place: 1, Size: 10 << 30, Include: []peer.ID{tc.holder}, By: pinset.AddersOf(tc.adder)}
+		it := Item{PlacementKey: 1, Size: 10 << 30, Include: []peer.ID{tc.holder}, By: pinset.AddersOf(tc.adder)}
 		if v.Holds("mirror", it) != tc.want || v.Holds("echo", it) != tc.want || v.InPinsetOf("alice")(it) != tc.want {
 			t.Errorf("%s: the holders are %q", name, v.Allocate(it).Holders)
 		}
@@ -113,7 +113,7 @@ func TestOffSiteCopy(t *testing.T) {
 		}
 		v := NewView(members, Policy{Replication: pinset.Replication{Min: 2, Max: 2}})
 
-		tc.item.Place = 1
+		tc.item.PlacementKey = 1
 		pl := v.Allocate(tc.item)
 		if isAppended := pl.Appended == 1; isAppended != tc.want {
 			t.Errorf("%s: Appended = %d; want one appended holder: %v", name, pl.Appended, tc.want)
@@ -167,7 +167,7 @@ func TestDrawAvoidsTheRegionOfANamedMemberWithoutAHousehold(t *testing.T) {
 		{ID: "far", Cap: 1},
 	}, Policy{Replication: pinset.Replication{Min: 2, Max: 2}})
 
-	got := v.Allocate(Item{Place: 1, Include: []peer.ID{"named"}}).Holders
+	got := v.Allocate(Item{PlacementKey: 1, Include: []peer.ID{"named"}}).Holders
 	if want := []peer.ID{"named", "far"}; !slices.Equal(got, want) {
 		t.Errorf("holders = %q, want %q", got, want)
 	}
@@ -193,7 +193,7 @@ func TestWhoMirrorsAPin(t *testing.T) {
 		{ID: "ann", Cap: 1000},
 	}, Policy{})
 	for id, want := range map[peer.ID]bool{"all": true, "of ann": true, "of ben": false, "ann": false} {
-		if got := v.Mirrors(id, Item{Place: 1}); got != want {
+		if got := v.Mirrors(id, Item{PlacementKey: 1}); got != want {
 			t.Errorf("%s: Mirrors = %t, want %t", string(id), got, want)
 		}
 	}

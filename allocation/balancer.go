@@ -24,7 +24,7 @@ type Balancer struct {
 // members that this salt selects.
 func (c *Balancer) ChooseSalt(v *View, it Item) uint8 {
 	q := v.query(&it)
-	if q.every || q.copies() == 0 || it.Place != 0 {
+	if q.every || q.copies() == 0 || it.PlacementKey != 0 {
 		return 0
 	}
 

@@ -167,7 +167,7 @@ func naivePlan(eligible []Member, r int, days uint64) (map[peer.ID]naiveRow, int
 		}
 		total.Sub(total, groups[0].share)
 		groups = groups[1:]
-		r = r - 1
+		r--
 	}
 
 	var lambda []float64

@@ -104,8 +104,8 @@ func key[T ~string | ~[]byte](domain string, b T) uint64 {
 }
 
 func (it *Item) key() uint64 {
-	if it.Place != 0 {
-		return uint64(it.Place)
+	if it.PlacementKey != 0 {
+		return uint64(it.PlacementKey)
 	}
 	if it.Salt == 0 {
 		return key(itemDomain, it.Hash)
@@ -131,7 +131,7 @@ func negLog(x float64) float64 {
 	f, exp := math.Frexp(x)
 	if f < math.Sqrt2/2 {
 		f = 2 * f
-		exp = exp - 1
+		exp--
 	}
 	s := (f - 1) / (f + 1)
 	square := float64(s * s)

@@ -20,7 +20,7 @@ func viewInHomes(members, homes int) *View {
 }
 
 func shardItem(stripe, shard int) Item {
-	return Item{Place: placeFor(fmt.Sprint(stripe)), Raid: pinset.UsualRaid, Shard: uint8(shard + 1), Replication: pinset.Replication{Min: 1, Max: 1}}
+	return Item{PlacementKey: placementKeyFor(fmt.Sprint(stripe)), Raid: pinset.UsualRaid, Shard: uint8(shard + 1), Replication: pinset.Replication{Min: 1, Max: 1}}
 }
 
 func stripeHolders(v *View, stripe int) (out []peer.ID) {
@@ -128,7 +128,7 @@ func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
 		"a tag of nobody":    {Item{Replication: two, Tags: []string{"ssd"}}, 0},
 	} {
 		part := c.item
-		part.Place = placeFor(name)
+		part.PlacementKey = placementKeyFor(name)
 		index := part
 		index.Index = true
 		got, want := v.Allocate(index), v.Allocate(part)
@@ -149,7 +149,7 @@ func TestIndexIsOnEveryMemberThatCanGetAPart(t *testing.T) {
 func TestShardsGoToTheBestFreePairs(t *testing.T) {
 	v := viewInHomes(8, 8)
 	for stripe := range 10 {
-		place := uint64(shardItem(stripe, 0).Place)
+		placementKey := uint64(shardItem(stripe, 0).PlacementKey)
 		want := make([]peer.ID, 6)
 		for range want {
 			var best float64
@@ -157,7 +157,7 @@ func TestShardsGoToTheBestFreePairs(t *testing.T) {
 			var bestMember peer.ID
 			for shard, holder := range want {
 				for _, m := range v.members {
-					x := draw(place+uint64(shard)*0x9e3779b97f4a7c15, key(memberDomain, m.ID))
+					x := draw(placementKey+uint64(shard)*0x9e3779b97f4a7c15, key(memberDomain, m.ID))
 					isFree := holder == "" && !slices.Contains(want, m.ID)
 					if isFree && x > best {
 						best = x
@@ -190,7 +190,7 @@ func TestSixMembersAreEnoughForFourPlusTwo(t *testing.T) {
 func TestSplitPinLacksAllItsCopies(t *testing.T) {
 	v := viewInHomes(6, 6)
 	for raid, want := range map[pinset.Raid]pinset.Replication{0: {Min: 2, Max: 3}, pinset.UsualRaid: {Min: 3, Max: 3}} {
-		it := Item{Place: 1, Split: true, Raid: raid}
+		it := Item{PlacementKey: 1, Split: true, Raid: raid}
 		if got := v.CopiesOf(it); got != want {
 			t.Errorf("code %q: CopiesOf = %s, want %s", raid, got, want)
 		}
@@ -205,7 +205,7 @@ func TestSplitPinLacksAllItsCopies(t *testing.T) {
 	}
 }
 
-// placeFor returns a place that depends only on a text.
-func placeFor(text string) pinset.Place {
-	return pinset.Place(max(1, key("pinfold place ", []byte(text))))
+// placementKeyFor returns a placement key that depends only on a text.
+func placementKeyFor(text string) pinset.PlacementKey {
+	return pinset.PlacementKey(max(1, key("pinfold place ", []byte(text))))
 }

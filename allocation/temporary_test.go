@@ -91,8 +91,8 @@ func TestNetworkPartitionMovesNothing(t *testing.T) {
 		if reachable < before.Required || len(stands) > 0 && reachable != before.Required {
 			t.Fatalf("%d copies on side %d, %d of them interim: want %d", reachable, side, len(stands), before.Required)
 		}
-		canonical = canonical + len(before.Holders)
-		interim = interim + len(stands)
+		canonical += len(before.Holders)
+		interim += len(stands)
 		if left := v.TemporaryHolders(it, nil); len(left) > 0 { // after the network has healed
 			t.Fatalf("%v go on standing in", left)
 		}
@@ -118,7 +118,7 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 	got := [][]string{fields(Member{}), fields(Item{}), fields(Policy{})}
 	want := [][]string{
 		{"ID", "Cap", "DailyCap", "Domains", "Tags", "Mirror", "Mirrors", "State", "Incarnation", "Replaces", "SharesNode"},
-		{"Hash", "Salt", "Place", "Replication", "Tags", "Include", "By", "Size", "Split", "Raid", "Shard", "Index"},
+		{"Hash", "Salt", "PlacementKey", "Replication", "Tags", "Include", "By", "Size", "Split", "Raid", "Shard", "Index"},
 		{"FillDays", "Replication"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -16,6 +16,6 @@ func NextVersion(old pinset.Pin, to cid.Cid, versions []pinset.Pin, by peer.ID, 
 		versions = []pinset.Pin{old}
 	}
 	p := old.ForCID(to).After(versions, by, now)
-	p.Place = PlaceOf(old)
+	p.PlacementKey = PlacementKeyOf(old)
 	return p
 }

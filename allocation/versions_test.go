@@ -21,7 +21,7 @@ func TestNextVersionComesAfterAllOthers(t *testing.T) {
 	if len(items) != 1 || items[0].Newest().CID != third.CID || len(items[0].Conflicts) > 0 {
 		t.Errorf("items: %v", items)
 	}
-	if allocation.PlaceOf(third) != allocation.PlaceOf(first) {
+	if allocation.PlacementKeyOf(third) != allocation.PlacementKeyOf(first) {
 		t.Error("the new version has other holders")
 	}
 }

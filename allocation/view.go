@@ -15,32 +15,32 @@ import (
 
 // Item contains the fields of a pin that affect which members hold it.
 type Item struct {
-	Hash        multihash.Multihash // multihash of the root; the CID's version and codec do not matter
-	Salt        uint8               // selects one of several possible placements; see Balancer
-	Place       pinset.Place        // if it is not 0, it replaces Hash and Salt
-	Replication pinset.Replication  // minimum and maximum number of copies; zero means the policy's default
-	Tags        []string            // only members with all of these tags can hold the pin
-	Include     []peer.ID           // members that the user chose for the pin
-	By          pinset.Adders       // members that have added the pin
-	Size        uint64              // size in bytes, 0 if unknown
-	Split       bool                // the pin itself has no holders, because the data is in parts or not known yet
-	Raid        pinset.Raid         // erasure code of a split pin or a shard
-	Shard       uint8               // number of a shard in its stripe, counted from 1; 0 for other pins
-	Index       bool                // a part without which the other parts cannot be read
+	Hash         multihash.Multihash // multihash of the root; the CID's version and codec do not matter
+	Salt         uint8               // selects one of several possible placements; see Balancer
+	PlacementKey pinset.PlacementKey // if it is not 0, it replaces Hash and Salt
+	Replication  pinset.Replication  // minimum and maximum number of copies; zero means the policy's default
+	Tags         []string            // only members with all of these tags can hold the pin
+	Include      []peer.ID           // members that the user chose for the pin
+	By           pinset.Adders       // members that have added the pin
+	Size         uint64              // size in bytes, 0 if unknown
+	Split        bool                // the pin itself has no holders, because the data is in parts or not known yet
+	Raid         pinset.Raid         // erasure code of a split pin or a shard
+	Shard        uint8               // number of a shard in its stripe, counted from 1; 0 for other pins
+	Index        bool                // a part without which the other parts cannot be read
 }
 
 // ItemOf returns the Item of a pin. size is the published size of the DAG, or 0. It replaces the
 // size in the pin, which nobody may have measured.
 func ItemOf(p pinset.Pin, size uint64) Item {
-	return Item{Hash: p.CID.Hash(), Salt: p.Salt, Place: p.Place, Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Size: cmp.Or(size, p.Size),
+	return Item{Hash: p.CID.Hash(), Salt: p.Salt, PlacementKey: p.PlacementKey, Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Size: cmp.Or(size, p.Size),
 		Split: !p.Type().HasHolders(), Raid: p.Raid, Shard: p.Shard, Index: p.IsIndex()}
 }
 
-// PlaceOf returns the key from which a pin's holders are computed. A pin of another CID with this
-// Place and the same options gets the same holders.
-func PlaceOf(p pinset.Pin) pinset.Place {
+// PlacementKeyOf returns the key from which a pin's holders are computed. A pin of another CID with this
+// PlacementKey and the same options gets the same holders.
+func PlacementKeyOf(p pinset.Pin) pinset.PlacementKey {
 	it := ItemOf(p, 0)
-	return pinset.Place(it.key())
+	return pinset.PlacementKey(it.key())
 }
 
 // Placement lists the members that hold a pin.

@@ -91,7 +91,7 @@ func newYear(d *dice, members, items, octaves int, fill float64) *year {
 	for range 6 {
 		y.fetch()
 		y.records()
-		y.place()
+		y.placementKey()
 		y.now += 2 * day
 		y.release()
 	}
@@ -145,8 +145,8 @@ func (y *year) allocate() [][yearMax]int32 {
 	return out
 }
 
-// place computes the placements again if the members' records have changed.
-func (y *year) place() {
+// placementKey computes the placements again if the members' records have changed.
+func (y *year) placementKey() {
 	view := NewView(y.members, Policy{})
 	if view.Digest() == y.view.Digest() {
 		return
@@ -511,7 +511,7 @@ func (y *year) run(t testing.TB, weeks int) {
 			}
 
 			y.records()
-			y.place()
+			y.placementKey()
 			y.fetch()
 			y.check(t)
 			y.outages(days)
@@ -522,7 +522,7 @@ func (y *year) run(t testing.TB, weeks int) {
 	for range 2 { // all members come back online
 		y.now += 8 * day
 		y.evictions()
-		y.place()
+		y.placementKey()
 		y.fetch()
 		y.release()
 	}

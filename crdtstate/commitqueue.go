@@ -48,8 +48,8 @@ func (q *commitQueue) nextGroup(ctx context.Context) (group []*request, ok bool)
 
 	timeout := time.After(min(gatherFactor*q.lastTook, maxGather))
 	for changes, bytes := 0, 0; ; {
-		changes = changes + len(r.ops)
-		bytes = bytes + r.bytes
+		changes += len(r.ops)
+		bytes += r.bytes
 		if len(group) > 0 && (changes > MaxOps || bytes > maxGroupBytes || r.isControl()) {
 			q.next = r
 			return group, true

@@ -127,7 +127,7 @@ func squeezed(spec string) {
 	signal.Ignore(syscall.SIGXFSZ)
 	limit(1 << 19)
 	n := 0
-	failed := error(nil)
+	var failed error
 	for failed == nil && n < 100_000 {
 		_, failed = s.Commit(context.Background(), crdtstatetest.PinOp(crdtstatetest.Pin(n)))
 		n++

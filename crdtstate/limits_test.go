@@ -61,7 +61,7 @@ func (f *flooder) chain(n, size int) (out []*blocklog.Block) {
 	for range n {
 		b := f.delta(size, height, at)
 		at = b.CID
-		height = height + 1
+		height++
 		out = append(out, b)
 	}
 	return out
@@ -161,7 +161,7 @@ func TestDelayedDeliveryEnds(t *testing.T) {
 	_, err := s[0].Receive(context.Background(), []cid.Cid{f.root}, func() ([]byte, error) {
 		b := f.delta(15_000, height, at)
 		at = b.CID
-		height = height + 1
+		height++
 		yielded += len(b.Raw)
 		if yielded > 64<<20 {
 			return nil, errCut // otherwise, a failing test would never end

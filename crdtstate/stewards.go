@@ -10,33 +10,33 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Stewards returns the stewards that this peer has accepted. It is the Line of the Authority, or
+// Stewards returns the stewards that this peer has accepted. It is the Succession of the Authority, or
 // continues it if a charter has not arrived yet.
-func (s *State) Stewards() identity.Line { return s.cfg.Stewards.Line() }
+func (s *State) Stewards() identity.Succession { return s.cfg.Stewards.Succession() }
 
-// AcceptStewards makes this peer admit the charters of a line from now on. The error has
+// AcceptStewards makes this peer admit the charters of a succession from now on. The error has
 // KindConflict if the log has the charter of a rival.
-func (s *State) AcceptStewards(line identity.Line) error {
+func (s *State) AcceptStewards(line identity.Succession) error {
 	s.write.Lock()
 	defer s.write.Unlock()
-	if !line.BeginsWith(s.Authority().Line()) {
+	if !line.BeginsWith(s.Authority().Succession()) {
 		return pinset.Errorf(pinset.KindConflict, "this computer has already obeyed another steward in the same term")
 	}
 	return pinset.Wrap(pinset.KindUnavailable, s.cfg.Stewards.Accept(line), "accept the steward")
 }
 
 // IfAccepted previews AcceptStewards: it returns the Authority that would result, judging by the
-// changes that have arrived. It returns false if the charter of the line's last steward has not
+// changes that have arrived. It returns false if the charter of the succession's last steward has not
 // arrived.
-func (s *State) IfAccepted(line identity.Line) (*identity.Authority, bool) {
-	entries := slices.DeleteFunc(s.claims.of(line), func(e identity.Entry) bool { return !line.BeginsWith(identity.CharterLine(e)) })
+func (s *State) IfAccepted(line identity.Succession) (*identity.Authority, bool) {
+	entries := slices.DeleteFunc(s.claims.of(line), func(e identity.Entry) bool { return !line.BeginsWith(identity.CharterSuccession(e)) })
 	a := s.Authority().With(entries...)
-	return a, slices.Equal(a.Line(), line)
+	return a, slices.Equal(a.Succession(), line)
 }
 
-// lineWith returns the line that this peer obeys once it has followed the handovers among the
+// successionWith returns the succession that this peer obeys once it has followed the handovers among the
 // control entries of a snapshot. The error is identity.ErrOtherSteward unless it obeys all their charters.
-func (s *State) lineWith(entries []identity.Entry) (identity.Line, error) {
+func (s *State) successionWith(entries []identity.Entry) (identity.Succession, error) {
 	term := func(e identity.Entry) uint64 {
 		n, _ := identity.CharterTerm(e.Key)
 		return n
@@ -47,7 +47,7 @@ func (s *State) lineWith(entries []identity.Entry) (identity.Line, error) {
 	known := s.Authority()
 	own := s.founding()
 	for _, e := range charters {
-		named := identity.CharterLine(e)
+		named := identity.CharterSuccession(e)
 		if named == nil {
 			return nil, fmt.Errorf("%w: a charter is malformed", ErrRefused)
 		}
@@ -62,10 +62,10 @@ func (s *State) lineWith(entries []identity.Entry) (identity.Line, error) {
 		own = own.With(e)
 	}
 
-	if accepted.BeginsWith(known.Line()) {
+	if accepted.BeginsWith(known.Succession()) {
 		return accepted, nil
 	}
-	return known.Line(), nil
+	return known.Succession(), nil
 }
 
 func isCharter(e identity.Entry) bool {
@@ -88,10 +88,10 @@ const (
 	maxClaimBytes = 4 << 20
 )
 
-// claims contains signed control entries that were not admitted, for each line of stewards.
+// claims contains signed control entries that were not admitted, for each succession of stewards.
 type claims struct {
 	mu      sync.Mutex
-	entries map[string][]identity.Entry // by the result of Line.Marshal
+	entries map[string][]identity.Entry // by the result of Succession.Marshal
 }
 
 // limitClaim returns the first entries, up to a total size of maxClaimBytes.
@@ -106,11 +106,11 @@ func limitClaim(entries []identity.Entry) []identity.Entry {
 	return entries
 }
 
-// add stores entries under the line of their latest charter.
+// add stores entries under the succession of their latest charter.
 func (c *claims) add(entries []identity.Entry) {
-	var latest identity.Line
+	var latest identity.Succession
 	for _, e := range entries {
-		if line := identity.CharterLine(e); len(line) >= len(latest) {
+		if line := identity.CharterSuccession(e); len(line) >= len(latest) {
 			latest = line
 		}
 	}
@@ -127,7 +127,7 @@ func (c *claims) add(entries []identity.Entry) {
 	c.entries[string(latest.Marshal())] = entries
 }
 
-func (c *claims) of(line identity.Line) []identity.Entry {
+func (c *claims) of(line identity.Succession) []identity.Entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.entries[string(line.Marshal())])

@@ -65,7 +65,7 @@ func TestClaimWaitsUntilItIsAccepted(t *testing.T) {
 
 	c.Pull(holdout, follower)
 	agree(t, holdout, follower)
-	if err := holdout.AcceptStewards(identity.Line{c.ID(0), c.ID(2)}); pinset.KindOf(err) != pinset.KindConflict {
+	if err := holdout.AcceptStewards(identity.Succession{c.ID(0), c.ID(2)}); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("accept a rival: %v", err)
 	}
 }
@@ -83,10 +83,10 @@ func TestTrueCharterDoesNotCountBehindFalsePredecessor(t *testing.T) {
 	entry := identity.Entry{Author: c.ID(2), Key: trueCharter.Key, Value: trueCharter.Value}
 
 	claim(c, mallory, 3)
-	falseLine := mallory.Stewards().Then(c.ID(2))
-	must(t, victim.AcceptStewards(falseLine))
+	falseSuccession := mallory.Stewards().Then(c.ID(2))
+	must(t, victim.AcceptStewards(falseSuccession))
 	c.Pull(victim, mallory)
-	if victim.Authority().Obeys(falseLine, identity.CharterLine(entry)) {
+	if victim.Authority().Obeys(falseSuccession, identity.CharterSuccession(entry)) {
 		t.Error("the peer would take Bob's charter from a snapshot")
 	}
 	if err := victim.Authority().Check(c.ID(2), []identity.Element{trueCharter}); err == nil {

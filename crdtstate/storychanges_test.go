@@ -128,7 +128,7 @@ func (s *story) inviteOf(maker *computer) identity.Invite {
 func (s *story) rightsChange(c *computer, st step) ([]identity.Element, error) {
 	a := c.state.Authority()
 	one := func(e identity.Element, err error) ([]identity.Element, error) { return []identity.Element{e}, err }
-	nextTerm := func() identity.SignedLine { return valueOf(a.NextTerm(s.cluster.Keys[c.key])) }
+	nextTerm := func() identity.SignedSuccession { return valueOf(a.NextTerm(s.cluster.Keys[c.key])) }
 
 	switch st.verb {
 	case "copies":
@@ -181,7 +181,7 @@ func (s *story) rightsChange(c *computer, st step) ([]identity.Element, error) {
 	case "declare-absent":
 		return one(a.LastingAbsence(target, c.id))
 	case "hand-over":
-		return one(a.NewCharter(a.SignedLine(), append(a.AllAdmins(), target), target))
+		return one(a.NewCharter(a.SignedSuccession(), append(a.AllAdmins(), target), target))
 	}
 	panic(interruption(fmt.Sprintf("unknown step %q", st.verb)))
 }

@@ -93,7 +93,7 @@ func (s *story) receiveInOrder(order []namedDelta, model *computer) (log []strin
 	state, err := crdtstate.Open(s.t.Context(), cfg)
 	s.must(err)
 	defer state.Close()
-	s.must(state.AcceptStewards(model.stewards.Line()))
+	s.must(state.AcceptStewards(model.stewards.Succession()))
 
 	name := fmt.Sprint("the receiver of ", order)
 	var pending [][]byte // the deltas of former members come again, until a member's delta confirms them

@@ -21,18 +21,18 @@ type histories struct {
 }
 
 type seenSnapshot struct {
-	line  identity.Line // of the computer that has installed it first
+	line  identity.Succession // of the computer that has installed it first
 	epoch uint64
 	hash  string
 }
 
 // seenTerm has the epoch of a steward at the beginning of its term.
 type seenTerm struct {
-	line  identity.Line
+	line  identity.Succession
 	epoch uint64
 }
 
-func (h *histories) noteCharter(author *computer, line identity.Line) {
+func (h *histories) noteCharter(author *computer, line identity.Succession) {
 	if !slices.ContainsFunc(h.terms, func(seen seenTerm) bool { return slices.Equal(seen.line, line) }) {
 		h.terms = append(h.terms, seenTerm{line, author.epoch})
 	}

@@ -58,7 +58,7 @@ func (s *story) reportDelta(c *computer, verb string, b *blocklog.Block) {
 	var changes []string
 	for _, e := range b.Delta.Elements {
 		changes = append(changes, s.describeEntry(e))
-		if line := identity.CharterLine(identity.Entry{Author: b.Author, Key: e.Key, Value: e.Value}); line != nil {
+		if line := identity.CharterSuccession(identity.Entry{Author: b.Author, Key: e.Key, Value: e.Value}); line != nil {
 			s.histories.noteCharter(c, line)
 		}
 	}
@@ -273,7 +273,7 @@ func standing(a *identity.Authority, id peer.ID) string {
 		return role
 	case a.IsEvicted(id):
 		return "evicted"
-	case !a.HasPlace(id):
+	case !a.IsEntitled(id):
 		return "without a place"
 	case a.HasLeft(id):
 		return "has left"
@@ -285,7 +285,7 @@ func standing(a *identity.Authority, id peer.ID) string {
 	return "removed"
 }
 
-// stewards shows the line that a computer has accepted.
+// stewards shows the succession that a computer has accepted.
 func (s *story) stewards(state *crdtstate.State) string {
 	var names []string
 	for _, id := range state.Stewards() {

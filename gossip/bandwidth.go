@@ -25,9 +25,9 @@ type protocolTraffic struct {
 func (p *protocolTraffic) add(in, out int64) {
 	now := time.Now()
 	decay := math.Exp(-now.Sub(p.at).Seconds() / rateTime.Seconds())
-	p.TotalIn = p.TotalIn + uint64(in)
+	p.TotalIn += uint64(in)
 	p.RateIn = p.RateIn*decay + float64(in)/rateTime.Seconds()
-	p.TotalOut = p.TotalOut + uint64(out)
+	p.TotalOut += uint64(out)
 	p.RateOut = p.RateOut*decay + float64(out)/rateTime.Seconds()
 	p.at = now
 }

@@ -158,7 +158,7 @@ type Answerer interface {
 	Answer(ctx context.Context, from peer.ID, request []byte, yield func([]byte) error) error
 }
 
-// Deps contains the other parts of pinfold that a Network uses.
+// Deps contains the other components of pinfold that a Network uses.
 type Deps struct {
 	Blocks        Blocks
 	Summary       func() pinset.StateSummary

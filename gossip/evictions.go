@@ -18,7 +18,7 @@ import (
 // nothing for other peers.
 func (n *Network) explainRefusal(p peer.ID, resp *wire.JoinResponse) {
 	switch a := n.deps.Authority(); {
-	case !a.EverMember(p) || a.HasPlace(p):
+	case !a.EverMember(p) || a.IsEntitled(p):
 		return
 	case a.IsEvicted(p):
 		resp.Excluded = string(identity.Evicted)
@@ -66,15 +66,15 @@ func (n *Network) Refusals() map[peer.ID]identity.Exclusion {
 func (n *Network) Excluded() identity.Exclusion {
 	refusals := n.Refusals()
 	a := n.deps.Authority()
-	own := n.cfg.Stewards.Line()
+	own := n.cfg.Stewards.Succession()
 	if len(refusals) == 0 || own.Steward() == n.ID() {
 		return ""
 	}
 
 	for _, p := range slices.Sorted(maps.Keys(refusals)) {
-		isSteward := p == a.Steward() || p == own.Steward() // an evicted peer never gets a new steward's charter, so the accepted line counts, too
+		isSteward := p == a.Steward() || p == own.Steward() // an evicted peer never gets a new steward's charter, so the accepted succession counts, too
 		couldEvict := isSteward || a.IsAdmin(p) && !a.IsAdmin(n.ID())
-		isBehind := !identity.Line(n.state(p).Stewards).BeginsWith(own)
+		isBehind := !identity.Succession(n.state(p).Stewards).BeginsWith(own)
 		if couldEvict && !isBehind {
 			return refusals[p]
 		}

@@ -363,7 +363,7 @@ func TestOutdatedEvictionIsIgnored(t *testing.T) {
 		admin := c.keys[1].ID()
 		evicted := c.keys[2]
 		var own atomic.Pointer[identity.Authority]
-		charter, err := c.Authority().NewCharter(c.Authority().SignedLine(), []peer.ID{admin}, "")
+		charter, err := c.Authority().NewCharter(c.Authority().SignedSuccession(), []peer.ID{admin}, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -110,14 +110,14 @@ func writeFault(number uint64) pinset.Reason {
 }
 
 // setStewards stores the stewards after the founder that p has accepted, the name of the last
-// one, and whether that one has signed the line. It stores nothing if they are malformed.
+// one, and whether that one has signed the succession. It stores nothing if they are malformed.
 func (t *peerTable) setStewards(p peer.ID, later []peer.ID, name string, signature []byte) (ok bool) {
-	if identity.Line(later).Validate() != nil || name != "" && !identity.IsMemberName(name) {
+	if identity.Succession(later).Validate() != nil || name != "" && !identity.IsMemberName(name) {
 		return false
 	}
 
-	line := append(identity.Line{t.founding.Founder()}, later...)
-	isSigned := identity.SignedLine{Line: line, Signature: signature}.IsValid(t.founding)
+	line := append(identity.Succession{t.founding.Founder()}, later...)
+	isSigned := identity.SignedSuccession{Succession: line, Signature: signature}.IsValid(t.founding)
 	t.update(p, func(info *peerInfo) {
 		info.Stewards = line
 		info.StewardsSigned = isSigned
@@ -127,14 +127,14 @@ func (t *peerTable) setStewards(p peer.ID, later []peer.ID, name string, signatu
 }
 
 // ownStewards returns the stewards after the founder that this peer has accepted. It also returns
-// the name of the last one and its signature of the line, if they are known.
+// the name of the last one and its signature of the succession, if they are known.
 func (n *Network) ownStewards() (later []peer.ID, name string, signature []byte) {
 	a := n.deps.Authority()
-	line := n.cfg.Stewards.Line()
+	line := n.cfg.Stewards.Succession()
 	if m, ok := a.LastRecord(line.Steward()); ok && len(line) > 1 {
 		name = m.Name
 	}
-	if signed := a.SignedLine(); slices.Equal(signed.Line, line) {
+	if signed := a.SignedSuccession(); slices.Equal(signed.Succession, line) {
 		signature = signed.Signature
 	}
 	return line[1:], name, signature
@@ -146,7 +146,7 @@ func (n *Network) StewardName(steward peer.ID) (name string) {
 	for _, p := range n.others() {
 		n.peers.update(p, func(info *peerInfo) {
 			isBetter := name == "" || info.StewardsSigned && info.stewardName != ""
-			if isBetter && identity.Line(info.Stewards).Steward() == steward {
+			if isBetter && identity.Succession(info.Stewards).Steward() == steward {
 				name = info.stewardName
 			}
 		})

@@ -57,7 +57,7 @@ func (r *refusedSnapshots) current(epoch uint64) map[peer.ID]refusedSnapshot {
 
 func (n *Network) snapshotFindings() (out []health.Finding) {
 	a := n.deps.Authority()
-	steward := n.cfg.Stewards.Line().Steward()
+	steward := n.cfg.Stewards.Succession().Steward()
 	name := func(id peer.ID) string {
 		if r, ok := a.LastRecord(id); ok {
 			return r.Name

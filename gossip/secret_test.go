@@ -80,7 +80,7 @@ func TestPeerJoinsOnlyIfTheHostsAgree(t *testing.T) {
 		"a twin":                 {said("b", "other", keyInUse), "has the key"},
 		"another cluster":        {invites(identity.Invite{Cluster: "other"}), "another cluster"},
 		"another rendezvous key": {invites(identity.Invite{RendezvousKey: identity.RendezvousKey{1}}), "another history"},
-		"other stewards":         {invites(identity.Invite{Stewards: identity.Line{"other"}}), "another history"},
+		"other stewards":         {invites(identity.Invite{Stewards: identity.Succession{"other"}}), "another history"},
 		"another snapshot":       {invites(identity.Invite{Snapshot: []byte{1}}), "another history"},
 	} {
 		invite, vetoes := agreedInvite([]hostAnswer{invites(identity.Invite{}), tc.other})

@@ -193,7 +193,7 @@ type publisher struct {
 	addrs        string              // signed peer record in the last heartbeat that contained addresses
 	regular      time.Time           // time of the next regular heartbeat
 	soon         bool                // true if an event requires a heartbeat before the regular one
-	stewards     identity.Line       // line in the last heartbeat
+	stewards     identity.Succession // succession in the last heartbeat
 	hadReceivers bool                // whether any peer was subscribed to the topic when this peer sent its last message
 }
 
@@ -251,7 +251,7 @@ func (n *Network) publish(ctx context.Context, topic *pubsub.Topic) {
 // nextMessage returns the message to send now, or nil if there is nothing to send.
 func (n *Network) nextMessage(p *publisher, now time.Time) *wire.Message {
 	s := n.deps.Summary()
-	stewards := n.cfg.Stewards.Line()
+	stewards := n.cfg.Stewards.Succession()
 	p.soon = p.soon || p.stewards != nil && !slices.Equal(p.stewards, stewards)
 	due := p.heartbeatDue(now, s, n.scaled(changeInterval))
 

@@ -79,7 +79,7 @@ const postponeTime = 10 * time.Minute
 // another steward.
 type postponement struct {
 	until      time.Time
-	own, other identity.Line
+	own, other identity.Succession
 }
 
 // postpone begins a pause if the error of a transfer from p calls for one, and reports that.
@@ -87,7 +87,7 @@ func (n *Network) postpone(p peer.ID, err error) bool {
 	if !errors.Is(err, identity.ErrOtherSteward) {
 		return false
 	}
-	own := n.cfg.Stewards.Line()
+	own := n.cfg.Stewards.Succession()
 	n.peers.update(p, func(info *peerInfo) {
 		if !own.BeginsWith(info.Stewards) { // otherwise, the user has accepted during the transfer
 			info.postponed = postponement{time.Now().Add(postponeTime), own, info.Stewards}
@@ -97,7 +97,7 @@ func (n *Network) postpone(p peer.ID, err error) bool {
 }
 
 func (n *Network) isPostponed(p peer.ID) (yes bool) {
-	own := n.cfg.Stewards.Line()
+	own := n.cfg.Stewards.Succession()
 	n.peers.update(p, func(info *peerInfo) {
 		w := info.postponed
 		yes = time.Now().Before(w.until) && slices.Equal(w.own, own) && slices.Equal(w.other, info.Stewards)

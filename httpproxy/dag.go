@@ -188,8 +188,8 @@ func (c *call) dagStat() error {
 			if i < len(c.args)-1 { // so a single DAG needs no memory
 				earlier.Visit(b.Cid())
 			}
-			sum.UniqueBlocks = sum.UniqueBlocks + 1
-			sum.TotalSize = sum.TotalSize + size
+			sum.UniqueBlocks++
+			sum.TotalSize += size
 		}
 		sum.DagStats = append(sum.DagStats, stat)
 	}

@@ -59,7 +59,7 @@ func parseOptions(command string, query url.Values) (options, error) {
 		}
 
 		kind := ""
-		err := error(nil)
+		var err error
 		if slices.Contains(boolOptions, name) && values[0] != "" {
 			kind = "bool"
 			_, err = strconv.ParseBool(values[0])

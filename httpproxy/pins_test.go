@@ -96,7 +96,7 @@ func TestExpiredPinCountsAsRemoved(t *testing.T) {
 		{"what is over moves nowhere", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{ExpireAt: past},
 			map[string]pinset.Pin{held.String(): {CID: held, ExpireAt: past}}, 500},
 		{"a member that is gone is not named anew", "pin/update?arg=" + held.String() + "&arg=" + other.String(), "", pinset.Pin{Name: "a", ExpireAt: future, Include: both},
-			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}, Place: allocation.PlaceOf(pinset.Pin{CID: held}), Item: pinset.Pin{CID: held}.ID(), Number: 1, Rescued: true}}, 200},
+			map[string]pinset.Pin{other.String(): {CID: other, Name: "a", ExpireAt: future, Include: []peer.ID{here}, PlacementKey: allocation.PlacementKeyOf(pinset.Pin{CID: held}), Item: pinset.Pin{CID: held}.ID(), Number: 1, Rescued: true}}, 200},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.old.CID = held

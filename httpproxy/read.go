@@ -156,9 +156,9 @@ func (c *call) sendFiles(args []string, length int64) error {
 		}
 
 		take := min(size-skip, length)
-		offset = offset - skip
-		length = length - take
-		total = total + take
+		offset -= skip
+		length -= take
+		total += take
 		parts = append(parts, io.LimitReader(f, take))
 	}
 

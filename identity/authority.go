@@ -178,7 +178,7 @@ func (a *Authority) findOutvoted() {
 
 // hasValidRecord reports whether a peer is a member, or would be without votes that it is absent.
 func (a *Authority) hasValidRecord(id peer.ID) bool {
-	if !a.EverMember(id) || !a.HasPlace(id) {
+	if !a.EverMember(id) || !a.IsEntitled(id) {
 		return false
 	}
 	p := a.peers[id]
@@ -384,7 +384,7 @@ func (a *Authority) Reinstated(id peer.ID) *Authority {
 	delete(b.outvoted, id)
 	delete(b.absentBelow, id)
 	delete(b.evictedBelow, id)
-	if !b.HasPlace(id) {
+	if !b.IsEntitled(id) {
 		b.confirmed[id] = &grant{what: confirmation(RoleDefault)}
 	}
 	return b

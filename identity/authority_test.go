@@ -54,7 +54,7 @@ func randomEntries(c *identitytest.Cluster, rnd *rand.Rand) []identity.Entry {
 			e := identity.Confirmation(c.ID(j), identity.Role(rnd.Intn(4)))
 			add(i/2, e.Key, e.Value)
 		case 9:
-			line := identity.Line{c.ID(0)}[:rnd.Intn(2)].Then(c.ID(i))
+			line := identity.Succession{c.ID(0)}[:rnd.Intn(2)].Then(c.ID(i))
 			e := must1(identity.NewAuthority(c.Founding, all...).NewCharter(must1(line.Sign(c.Founding, c.Keys[i])), []peer.ID{c.ID(j)}, ""))
 			add(i, e.Key, e.Value)
 		case 7:

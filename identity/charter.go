@@ -60,8 +60,8 @@ type charter struct {
 	Keep   [][]byte  `cbor:"keep,omitempty"`   // IDs of entries that count although their authors are no admins; sorted
 	Next   peer.ID   `cbor:"next,omitempty"`   // admin who may begin the next term, or ""
 
-	Before    Line   `cbor:"before,omitempty"` // the stewards of all earlier terms
-	Signature []byte `cbor:"sig,omitempty"`    // of the line, so that members can show it without the charter
+	Before    Succession `cbor:"before,omitempty"` // the stewards of all earlier terms
+	Signature []byte     `cbor:"sig,omitempty"`    // of the succession, so that members can show it without the charter
 
 	term    uint64
 	steward peer.ID
@@ -89,9 +89,9 @@ func decodeCharter(author peer.ID, e Element) (charter, error) {
 	return c, nil
 }
 
-// CharterLine returns the line that a charter names, which ends with its author. It returns nil for
+// CharterSuccession returns the succession that a charter names, which ends with its author. It returns nil for
 // any other entry, and for a charter that is malformed.
-func CharterLine(e Entry) Line {
+func CharterSuccession(e Entry) Succession {
 	if prefix(e.Key) != 'o' {
 		return nil
 	}
@@ -99,10 +99,10 @@ func CharterLine(e Entry) Line {
 	if err != nil {
 		return nil
 	}
-	return c.line()
+	return c.succession()
 }
 
-func (c charter) line() Line { return c.Before.Then(c.steward) }
+func (c charter) succession() Succession { return c.Before.Then(c.steward) }
 
 func (c charter) validate() error {
 	if uint64(len(c.Before)) != c.term {
@@ -152,8 +152,8 @@ func (a *Authority) Term() uint64 { return a.charter.term }
 // NextSteward returns the admin to whom the steward is handing over, or "".
 func (a *Authority) NextSteward() peer.ID { return a.charter.Next }
 
-// Line returns the steward of each term so far. The caller must not change it.
-func (a *Authority) Line() Line { return a.line }
+// Succession returns the steward of each term so far. The caller must not change it.
+func (a *Authority) Succession() Succession { return a.succession }
 
 // IsAdmin reports whether the charter makes a peer an admin. It may be absent, or have left.
 func (a *Authority) IsAdmin(id peer.ID) bool { return a.charter.hasAdmin(id) }
@@ -170,15 +170,15 @@ func (a *Authority) Admins() []peer.ID {
 	return slices.DeleteFunc(a.AllAdmins(), func(id peer.ID) bool { return !a.IsMember(id) })
 }
 
-// NewCharter returns the change with which the last steward of a line lists the admins. next is the
+// NewCharter returns the change with which the last steward of a succession lists the admins. next is the
 // admin who shall begin the following term, or "". Changes by admins who are not listed stay in
 // effect if they are in effect now, except their invites. An open secret goes on giving its rights.
 //
 // An admin who is left out needs a Confirmation in the same block, to stay a member.
-func (a *Authority) NewCharter(signed SignedLine, admins []peer.ID, next peer.ID) (Element, error) {
-	steward := signed.Line.Steward()
-	term := uint64(len(signed.Line) - 1)
-	c := charter{Next: next, Before: signed.Line[:term], Signature: signed.Signature, steward: steward}
+func (a *Authority) NewCharter(signed SignedSuccession, admins []peer.ID, next peer.ID) (Element, error) {
+	steward := signed.Succession.Steward()
+	term := uint64(len(signed.Succession) - 1)
+	c := charter{Next: next, Before: signed.Succession[:term], Signature: signed.Signature, steward: steward}
 	c.Admins = slices.DeleteFunc(slices.Clone(admins), func(id peer.ID) bool { return id == steward })
 	slices.Sort(c.Admins)
 	c.Admins = slices.Compact(c.Admins)
@@ -232,9 +232,9 @@ func (a *Authority) checkCharter(author peer.ID, e Element) error {
 		return fmt.Errorf("%s: the current term is %d", e.Key, a.Term())
 	case !a.EverMember(author):
 		return fmt.Errorf("%s: %s was never a member", e.Key, author)
-	case !a.line.BeginsWith(c.Before):
+	case !a.succession.BeginsWith(c.Before):
 		return fmt.Errorf("%s: it names other stewards than those before it", e.Key)
-	case !SignedLine{c.line(), c.Signature}.IsValid(a.founding):
+	case !SignedSuccession{c.succession(), c.Signature}.IsValid(a.founding):
 		return fmt.Errorf("%s: the line of stewards: %w", e.Key, ErrForged)
 	}
 	return nil

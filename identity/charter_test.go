@@ -43,7 +43,7 @@ func TestCharterMustBeWellFormed(t *testing.T) {
 
 // handingOver returns the circle in a later term of theSteward, who has named theAdmin as the next.
 func (g *ground) handingOver(term int) *ground {
-	line := must1(slices.Repeat(identity.Line{g.ID(theSteward)}, term+1).Sign(g.Founding, g.Keys[theSteward]))
+	line := must1(slices.Repeat(identity.Succession{g.ID(theSteward)}, term+1).Sign(g.Founding, g.Keys[theSteward]))
 	return g.after(writes(theSteward, must1(g.a.NewCharter(line, g.a.AllAdmins(), g.ID(theAdmin)))))
 }
 
@@ -53,28 +53,28 @@ func TestPeerObeysOnlyAHandoverOrItsUser(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		term     int
-		accepted identity.Line // after the current steward
-		author   peer.ID       // of the next term's charter
+		accepted identity.Succession // after the current steward
+		author   peer.ID             // of the next term's charter
 		want     bool
 	}{
 		{"a handover", 0, nil, heir, true},
 		{"a claim", 0, nil, claimant, false},
-		{"an accepted claim", 0, identity.Line{claimant}, claimant, true},
-		{"a handover after an accepted claim", 0, identity.Line{claimant}, heir, false},
+		{"an accepted claim", 0, identity.Succession{claimant}, claimant, true},
+		{"a handover after an accepted claim", 0, identity.Succession{claimant}, heir, false},
 		{"a handover to term 128", 127, nil, heir, true},
 		{"a handover to term 129", 128, nil, heir, false},
 	} {
 		a := g.handingOver(tc.term).a
-		if got := a.Obeys(slices.Concat(a.Line(), tc.accepted), a.Line().Then(tc.author)); got != tc.want {
+		if got := a.Obeys(slices.Concat(a.Succession(), tc.accepted), a.Succession().Then(tc.author)); got != tc.want {
 			t.Errorf("%s: Obeys = %t, want %t", tc.name, got, tc.want)
 		}
 	}
 }
 
-func TestLineHasAtMost256Stewards(t *testing.T) {
+func TestSuccessionHasAtMost256Stewards(t *testing.T) {
 	for stewards, valid := range map[int]bool{256: true, 257: false} {
 		g := newCircle(t).handingOver(stewards - 2)
-		line := g.a.Line().Then(g.ID(theAdmin))
+		line := g.a.Succession().Then(g.ID(theAdmin))
 		if err := line.Validate(); (err == nil) != valid {
 			t.Errorf("line of %d: error = %v, want valid = %t", stewards, err, valid)
 		}
@@ -84,21 +84,21 @@ func TestLineHasAtMost256Stewards(t *testing.T) {
 	}
 }
 
-func TestEachStewardInALineMustHaveAKey(t *testing.T) {
-	if (identity.Line{newCircle(t).ID(theSteward), "nobody"}).Validate() == nil {
+func TestEachStewardInASuccessionMustHaveAKey(t *testing.T) {
+	if (identity.Succession{newCircle(t).ID(theSteward), "nobody"}).Validate() == nil {
 		t.Error("a line with an invalid peer ID is valid")
 	}
 }
 
-func TestAcceptedLineSurvivesARestart(t *testing.T) {
+func TestAcceptedSuccessionSurvivesARestart(t *testing.T) {
 	g := newCircle(t)
 	path := filepath.Join(t.TempDir(), "stewards")
-	want := g.a.Line().Then(g.ID(theAdmin))
+	want := g.a.Succession().Then(g.ID(theAdmin))
 	stewards := must1(identity.LoadStewards(path, g.Founding))
 	if err := stewards.Accept(want); err != nil {
 		t.Fatal(err)
 	}
-	if got := must1(identity.LoadStewards(path, g.Founding)).Line(); !slices.Equal(got, want) {
+	if got := must1(identity.LoadStewards(path, g.Founding)).Succession(); !slices.Equal(got, want) {
 		t.Errorf("line = %v, want %v", got, want)
 	}
 }

@@ -205,10 +205,10 @@ func TestCheck(t *testing.T) {
 			return []identity.Element{g.charter(2, 2)}
 		}, want: "current term"},
 		{name: "a claim names another steward before it", author: 2, elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.charterOf(identity.Line{g.ID(1), g.ID(2)}, 2)}
+			return []identity.Element{g.charterOf(identity.Succession{g.ID(1), g.ID(2)}, 2)}
 		}, want: "other stewards"},
 		{name: "a claim has another's signature of its line", author: 2, elems: func(g *ground) []identity.Element {
-			return []identity.Element{g.charterOf(identity.Line{g.ID(0), g.ID(2)}, 1)}
+			return []identity.Element{g.charterOf(identity.Succession{g.ID(0), g.ID(2)}, 1)}
 		}, want: "the line of stewards"},
 		{name: "a stranger claims the next term", author: 4, elems: func(g *ground) []identity.Element {
 			return []identity.Element{g.charter(4, 1)}
@@ -370,11 +370,11 @@ func keeper(r identity.Role) func(*ground) { return func(g *ground) { g.add(0, g
 
 // charter returns a charter in which the steward is the only admin.
 func (g *ground) charter(steward int, term uint64) identity.Element {
-	return g.charterOf(slices.Repeat(identity.Line{g.ID(0)}, int(term)).Then(g.ID(steward)), steward)
+	return g.charterOf(slices.Repeat(identity.Succession{g.ID(0)}, int(term)).Then(g.ID(steward)), steward)
 }
 
-// charterOf returns a charter that names a line, with some peer's signature of that line.
-func (g *ground) charterOf(line identity.Line, signer int) identity.Element {
+// charterOf returns a charter that names a succession, with some peer's signature of that succession.
+func (g *ground) charterOf(line identity.Succession, signer int) identity.Element {
 	return must1(g.a.NewCharter(must1(line.Sign(g.Founding, g.Keys[signer])), nil, ""))
 }
 

@@ -10,7 +10,7 @@
 //
 // An author chooses its ancestors, so that check cannot end a right. The Authority therefore
 // counts an entry only while its author has the right, or while the steward's charter keeps the
-// entry. Each peer stores the Line of the stewards that it obeys.
+// entry. Each peer stores the Succession of the stewards that it obeys.
 //
 // Every signed value has exactly one encoding. Signatures are libp2p signed envelopes
 // that name the cluster and the kind of value, so a signature cannot be reused elsewhere.

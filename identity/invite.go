@@ -39,8 +39,8 @@ type Invite struct {
 	Replaces      peer.ID         // the member for whose new computer the invite is, or ""
 
 	// The newcomer trusts the maker of its invite, and so takes these from it.
-	Stewards Line   // the stewards after the founder
-	Snapshot []byte // hash of the snapshot with which the maker's history begins, or nil
+	Stewards Succession // the stewards after the founder
+	Snapshot []byte     // hash of the snapshot with which the maker's history begins, or nil
 }
 
 // The text of an invite is one word of lower-case letters and digits:
@@ -71,7 +71,7 @@ type inviteBody struct {
 	Peers         []invitePeer `cbor:"p"`
 
 	Nodes    []ma.Multiaddr `cbor:"b,omitempty"`
-	Stewards Line           `cbor:"o,omitempty"`
+	Stewards Succession     `cbor:"o,omitempty"`
 	Snapshot []byte         `cbor:"h,omitempty"`
 	Replaces peer.ID        `cbor:"r,omitempty"`
 }

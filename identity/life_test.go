@@ -188,7 +188,7 @@ func (l *life) charter(h *history, base history, author peer.ID, term uint64, ad
 		}
 	}
 
-	line := h.SignedLine()
+	line := h.SignedSuccession()
 	if term > h.Term() {
 		line = must1(h.NextTerm(l.keys[author]))
 	}
@@ -339,8 +339,8 @@ func (l *life) checkMerge(old history, id peer.ID, said, firm []wish) {
 	asked := func(role identity.Role) bool {
 		return id != "" && slices.ContainsFunc(firm, func(w wish) bool { return w.role == role })
 	}
-	hasLostPlace := id != "" && !l.now.HasPlace(id) && !l.now.IsEvicted(id)
-	isLostGuest := hasLostPlace && !old.IsConfirmed(id)
+	hasLostEntitlement := id != "" && !l.now.IsEntitled(id) && !l.now.IsEvicted(id)
+	isLostGuest := hasLostEntitlement && !old.IsConfirmed(id)
 	isUnopposed := len(said) == 1 && len(firm) == 1
 	switch {
 	case isLostGuest:
@@ -358,7 +358,7 @@ func (l *life) checkMerge(old history, id peer.ID, said, firm []wish) {
 }
 
 func (l *life) roleNow(id peer.ID) identity.Role {
-	if !l.now.HasPlace(id) {
+	if !l.now.IsEntitled(id) {
 		return evicted
 	}
 	return l.now.Role(id)
@@ -371,10 +371,10 @@ func (l *life) hadEviction(id peer.ID) bool {
 	})
 }
 
-// evictTheLost evicts those who have no place, so that a later command cannot bring them back.
+// evictTheLost evicts those who are not entitled, so that a later command cannot bring them back.
 func (l *life) evictTheLost() {
 	for _, id := range l.now.EverMembers() {
-		if !l.now.HasPlace(id) && !l.now.IsEvicted(id) {
+		if !l.now.IsEntitled(id) && !l.now.IsEvicted(id) {
 			l.sign(&l.now, l.steward, identity.Eviction(id, l.steward))
 			l.note(wish{peer: id, role: evicted})
 		}
@@ -392,7 +392,7 @@ func (l *life) handOverTo(heir peer.ID) {
 		return
 	}
 	h := &l.now
-	line := l.now.Line()
+	line := l.now.Succession()
 	l.charter(h, *h, l.steward, h.Term(), append(h.AllAdmins(), heir), heir)
 	if !h.Obeys(line, line.Then(heir)) || h.Obeys(line, line.Then(l.steward)) {
 		l.t.Fatal("(d) peers do not follow the handover, and only that")
@@ -405,7 +405,7 @@ func (l *life) handOverTo(heir peer.ID) {
 // claim is `pinfold steward claim`, with the admins and the kept entries of base.
 func (l *life) claim(base history, heir peer.ID) {
 	h := &l.now
-	if h.Obeys(h.Line(), h.Line().Then(heir)) && h.NextSteward() != heir {
+	if h.Obeys(h.Succession(), h.Succession().Then(heir)) && h.NextSteward() != heir {
 		l.t.Fatal("(c) peers obey a claim that their users have not accepted")
 	}
 	l.charter(h, base, heir, h.Term()+1, without(base.AllAdmins(), l.steward), "", identity.Eviction(l.steward, heir))
@@ -486,7 +486,7 @@ func (l *life) replaceAll() {
 
 	l.handOverTo(last)
 	for _, id := range old {
-		if l.now.HasPlace(id) {
+		if l.now.IsEntitled(id) {
 			l.giveRole(&l.now, last, id, evicted)
 		}
 		l.note(wish{peer: id, role: evicted})
@@ -523,7 +523,7 @@ func (l *life) anything(h history, author peer.ID, keys []peer.ID) identity.Elem
 	}
 	switch l.dice.Intn(8) {
 	case 0:
-		line := h.Line()[:l.dice.Intn(len(h.Line()))].Then(author)
+		line := h.Succession()[:l.dice.Intn(len(h.Succession()))].Then(author)
 		signed := must1(line.Sign(l.c.Founding, l.keys[author]))
 		return must1(identity.NewAuthority(l.c.Founding).NewCharter(signed, []peer.ID{own}, ""))
 	case 1:
@@ -573,7 +573,7 @@ func (l *life) backdate() {
 // the attacker does not have.
 func (l *life) obeyed(entries []identity.Entry) []identity.Entry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e identity.Entry) bool {
-		return !l.now.Obeys(l.now.Line(), identity.CharterLine(e))
+		return !l.now.Obeys(l.now.Succession(), identity.CharterSuccession(e))
 	})
 }
 
@@ -634,7 +634,7 @@ func (l *life) addPuppet(keys []peer.ID, add func(peer.ID, identity.Element)) {
 
 // rightsOf returns all that an attacker wants to change.
 func rightsOf(a *identity.Authority) map[string]any {
-	out := map[string]any{"line": a.Line(), "next": a.NextSteward(), "admins": a.AllAdmins(), "policy": string(must1(a.Policy().Encode()))}
+	out := map[string]any{"line": a.Succession(), "next": a.NextSteward(), "admins": a.AllAdmins(), "policy": string(must1(a.Policy().Encode()))}
 	for _, m := range a.Members() {
 		out[m.Peer.String()] = fmt.Sprint(a.Role(m.Peer), " confirmed: ", a.IsConfirmed(m.Peer))
 	}
@@ -651,7 +651,7 @@ func TestLastClaimSkipsHandovers(t *testing.T) {
 	}{{1, true, 0}, {2, false, 2}, {0, true, 2}, {1, false, 4}} {
 		next := c.ID(step.steward)
 		if step.handover {
-			a = a.After(a.Steward(), must1(a.NewCharter(a.SignedLine(), []peer.ID{next}, next)))
+			a = a.After(a.Steward(), must1(a.NewCharter(a.SignedSuccession(), []peer.ID{next}, next)))
 		}
 		a = a.After(next, must1(a.NewCharter(must1(a.NextTerm(c.Keys[step.steward])), nil, "")))
 		if got := a.LastClaim(); got != step.want {
@@ -664,9 +664,9 @@ func TestThiefCannotUseUpTheTerms(t *testing.T) {
 	c := identitytest.New(t, 3)
 	a := c.Authority(3)
 	for heir := 1; ; heir = 1 - heir {
-		a = a.After(a.Steward(), must1(a.NewCharter(a.SignedLine(), []peer.ID{c.ID(heir)}, c.ID(heir))))
+		a = a.After(a.Steward(), must1(a.NewCharter(a.SignedSuccession(), []peer.ID{c.ID(heir)}, c.ID(heir))))
 		first := must1(a.NewCharter(must1(a.NextTerm(c.Keys[heir])), nil, ""))
-		if !a.Obeys(a.Line(), a.Line().Then(c.ID(heir))) || a.Check(c.ID(heir), []identity.Element{first}) != nil {
+		if !a.Obeys(a.Succession(), a.Succession().Then(c.ID(heir))) || a.Check(c.ID(heir), []identity.Element{first}) != nil {
 			break
 		}
 		a = a.After(c.ID(heir), first)

@@ -166,8 +166,8 @@ func (r Record) Validate() error {
 		return fmt.Errorf("state %q: want active or draining", r.State)
 	}
 
-	places := slices.DeleteFunc(r.Domains(), func(name string) bool { return name == "" })
-	if err := checkWords("region or household", places, false); err != nil {
+	entitled := slices.DeleteFunc(r.Domains(), func(name string) bool { return name == "" })
+	if err := checkWords("region or household", entitled, false); err != nil {
 		return err
 	}
 	if err := checkWords("tag", r.Tags, true); err != nil {

@@ -23,8 +23,8 @@ func (a *Authority) Original(id peer.ID) peer.ID {
 // StewardHasNewComputer reports whether the current steward is the previous one on a new computer,
 // according to their own records.
 func (a *Authority) StewardHasNewComputer() bool {
-	terms := len(a.line)
-	return terms > 1 && a.Original(a.line[terms-1]) == a.Original(a.line[terms-2])
+	terms := len(a.succession)
+	return terms > 1 && a.Original(a.succession[terms-1]) == a.Original(a.succession[terms-2])
 }
 
 // JoinHeight returns the height of the first entry that has let a peer in, or 0 for the founder. It

@@ -219,7 +219,7 @@ func TestListedWriterInvitesNoWriters(t *testing.T) {
 	}
 }
 
-func TestGuestThatLostItsPlaceCanBeAdmittedAgain(t *testing.T) {
+func TestGuestThatIsNoLongerEntitledCanBeAdmittedAgain(t *testing.T) {
 	before := newCircle(t).after(invites(theAdmin, identity.Terms{}), newcomerJoins)
 	g := before.after(evicts(theWriter))
 	if got, want := before.a.Stranded(g.a), []peer.ID{g.ID(theNewcomer)}; !slices.Equal(got, want) {

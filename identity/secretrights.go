@@ -43,7 +43,7 @@ func (a *Authority) deriveSecret() {
 	for _, g := range a.grants {
 		j, _ := g.what.(admission)
 		role, isOpen := roles[j.Invite]
-		if !isOpen || !a.HasPlace(g.Author) {
+		if !isOpen || !a.IsEntitled(g.Author) {
 			continue
 		}
 

@@ -126,7 +126,7 @@ func TestRightsOfASecretBeginWithTheLevel(t *testing.T) {
 		for what, got := range map[string]bool{
 			"an earlier host is confirmed":           a.IsConfirmed(host),
 			"it may admit others":                    a.Check(host, []identity.Element{admission}) == nil,
-			"its admission outlives the secret":      closed.After(host, admission).HasPlace(newcomer),
+			"its admission outlives the secret":      closed.After(host, admission).IsEntitled(newcomer),
 			"it may remove a member":                 hostsRemoval == nil,
 			"an admin may repeat a removal":          repeatedRemoval == nil,
 			"an admin ratifies":                      len(a.Ratify(admin, closed)) > 0,
@@ -209,7 +209,7 @@ func TestUndoneHostTakesItsOwnHostsWithIt(t *testing.T) {
 	undone := l.now.Without(func(_ identity.EntryID, author peer.ID) bool { return author == thief })
 	eviction := identity.Eviction(thief, l.steward)
 	l.sign(&l.now, l.steward, append(undone.Ratify(l.steward, l.now.After(l.steward, eviction)), eviction)...)
-	if l.now.HasPlace(second) {
+	if l.now.IsEntitled(second) {
 		t.Error("the thief's second key stays")
 	}
 }

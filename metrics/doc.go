@@ -1,4 +1,4 @@
-// Package metrics exports metrics of this peer to Prometheus. The parts in internal/daemon/parts.go
+// Package metrics exports metrics of this peer to Prometheus. The components in internal/daemon/components.go
 // define most of them.
 //
 // A label must never have many different values, even if clients send unusual requests,

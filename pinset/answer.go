@@ -108,7 +108,7 @@ func valueNamed[T ~uint8](what string, names []string, name string) (T, error) {
 // good pass after that time.
 func (p Pin) Until() time.Time {
 	end := unix(p.ExpireAt)
-	if end == 0 && p.Notes != nil && p.Notes.Held == "" {
+	if end == 0 && p.Notes != nil && p.Notes.Locked == "" {
 		end = p.Notes.Ends
 	}
 

@@ -23,9 +23,9 @@ type Notes struct {
 
 	// The pins of followed sources.
 
-	Held     string  `cbor:"held,omitempty" json:"held,omitempty"`         // why the pin never expires by itself
+	Locked   string  `cbor:"held,omitempty" json:"held,omitempty"`         // why the pin never expires by itself
 	Compared bool    `cbor:"compared,omitempty" json:"compared,omitempty"` // whether the version was compared with the next one
-	Loss     bool    `cbor:"loss,omitempty" json:"loss,omitempty"`         // whether an earlier version was held because of this one
+	Loss     bool    `cbor:"loss,omitempty" json:"loss,omitempty"`         // whether an earlier version was locked because of this one
 	Damaged  bool    `cbor:"damaged,omitempty" json:"damaged,omitempty"`   // whether the version comes after a loss that nobody has accepted
 	Ends     int64   `cbor:"ends,omitempty" json:"ends,omitempty"`         // when a version that is no longer kept may go, in Unix seconds
 	Earlier  []int64 `cbor:"earlier,omitempty" json:"earlier,omitempty"`   // the times of creation that the version has had before, in Unix seconds

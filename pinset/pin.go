@@ -171,38 +171,38 @@ func (r Replication) Validate() error {
 // To add an option, add a field here and a flag in internal/cli/pin.go, and describe it in
 // docs/protocol.md.
 type Pin struct {
-	CID         cid.Cid           `cbor:"-" json:"-"`                           // CIDv0 or CIDv1, as the user gave it
-	Owner       string            `cbor:"-" json:"owner,omitempty"`             // name of the owner; "" is the default owner
-	Name        string            `cbor:"name,omitempty" json:"-" query:"name"` // name of the pin for people, at most 200 bytes
-	Mode        Mode              `cbor:"-" json:"-" query:"mode"`              // recursive or direct
-	Replication Replication       `cbor:"-" json:"-"`
-	Tags        []string          `cbor:"tags,omitempty" json:"tags,omitempty" query:"tags"`          // only members that have all of these tags hold the pin
-	Include     []peer.ID         `cbor:"include,omitempty" json:"-" query:"user-allocations"`        // members that always hold the pin
-	By          Adders            `cbor:"by,omitempty" json:"-"`                                      // members that have added the pin; no request can set it
-	Size        uint64            `cbor:"size,omitempty" json:"size,omitempty"`                       // size in bytes, with repeated blocks counted once; 0 if not known
-	Salt        uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                       // number that influences which members hold the pin; set when the CID is pinned for the first time
-	Rescued     bool              `cbor:"rescued,omitempty" json:"rescued,omitempty"`                 // whether a member has pinned the CID without bringing its data, so that nobody may have an original
-	Place       Place             `cbor:"place,omitempty" json:"place,omitempty"`                     // selects the holders in place of CID and salt; all versions of an item have the same one
-	Item        ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                       // ID of the item of which the pin is a version; first versions from other programs have none
-	Number      uint64            `cbor:"n,omitempty" json:"number,omitempty"`                        // orders the versions of an item; higher than in the version before
-	Seen        map[string]uint64 `cbor:"seen,omitempty" json:"seen,omitempty"`                       // for the hash of each member, the highest number of its versions that this one includes
-	Origins     []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                 // addresses of peers that have the data, as multiaddresses with /p2p/
-	Gateway     string            `cbor:"gateway,omitempty" json:"gateway,omitempty" query:"gateway"` // address of an HTTPS gateway that has the data
-	Address     string            `cbor:"addr,omitempty" json:"address,omitempty"`                    // ROOT/PATH, if the user has asked for the pin under an address with a path
-	AlsoAt      []string          `cbor:"also,omitempty" json:"also_at,omitempty"`                    // further addresses under which the user has asked for the same CID
-	Resolution  *Resolution       `cbor:"res,omitempty" json:"resolution,omitempty"`                  // only in exports: where the address leads
-	Linked      string            `cbor:"linked,omitempty" json:"linked,omitempty"`                   // for a folder block that is pinned under its raw CID, the CID by which it is linked
-	Metadata    map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                     // key-value pairs that the user can choose freely
-	Priority    Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"`  // high, normal or bulk
-	Split       bool              `cbor:"split,omitempty" json:"split,omitempty" query:"split"`       // keep the data in parts, on different members
-	Raid        Raid              `cbor:"raid,omitempty" json:"raid,omitempty" query:"raid"`          // erasure code of the parts, such as 4+2
-	Scale       uint8             `cbor:"scale,omitempty" json:"scale,omitempty"`                     // the parts of a split pin are smaller than usual by the factor 2^(scale-1); 0 if that is not decided yet
-	Parts       uint32            `cbor:"parts,omitempty" json:"parts,omitempty"`                     // number of parts of a split pin; 0 until all are made
-	Manifest    string            `cbor:"manifest,omitempty" json:"manifest,omitempty"`               // CID of the part that lists the others; "" until all are made
-	PartSet     string            `cbor:"partset,omitempty" json:"part_set,omitempty"`                // split pins with the same text and options share the pins of their parts
-	Shard       uint8             `cbor:"shard,omitempty" json:"shard,omitempty"`                     // for a shard, its number in the stripe, counted from 1
-	Created     time.Time         `cbor:"-" json:"-"`                                                 // when the pin was created, in whole seconds and UTC
-	ExpireAt    time.Time         `cbor:"-" json:"-" query:"expire-at"`                               // when the pin expires, in whole seconds and UTC; zero means never
+	CID          cid.Cid           `cbor:"-" json:"-"`                           // CIDv0 or CIDv1, as the user gave it
+	Owner        string            `cbor:"-" json:"owner,omitempty"`             // name of the owner; "" is the default owner
+	Name         string            `cbor:"name,omitempty" json:"-" query:"name"` // name of the pin for people, at most 200 bytes
+	Mode         Mode              `cbor:"-" json:"-" query:"mode"`              // recursive or direct
+	Replication  Replication       `cbor:"-" json:"-"`
+	Tags         []string          `cbor:"tags,omitempty" json:"tags,omitempty" query:"tags"`          // only members that have all of these tags hold the pin
+	Include      []peer.ID         `cbor:"include,omitempty" json:"-" query:"user-allocations"`        // members that always hold the pin
+	By           Adders            `cbor:"by,omitempty" json:"-"`                                      // members that have added the pin; no request can set it
+	Size         uint64            `cbor:"size,omitempty" json:"size,omitempty"`                       // size in bytes, with repeated blocks counted once; 0 if not known
+	Salt         uint8             `cbor:"salt,omitempty" json:"salt,omitempty"`                       // number that influences which members hold the pin; set when the CID is pinned for the first time
+	Rescued      bool              `cbor:"rescued,omitempty" json:"rescued,omitempty"`                 // whether a member has pinned the CID without bringing its data, so that nobody may have an original
+	PlacementKey PlacementKey      `cbor:"place,omitempty" json:"place,omitempty"`                     // selects the holders in place of CID and salt; all versions of an item have the same one
+	Item         ItemID            `cbor:"item,omitempty" json:"item,omitempty"`                       // ID of the item of which the pin is a version; first versions from other programs have none
+	Number       uint64            `cbor:"n,omitempty" json:"number,omitempty"`                        // orders the versions of an item; higher than in the version before
+	Seen         map[string]uint64 `cbor:"seen,omitempty" json:"seen,omitempty"`                       // for the hash of each member, the highest number of its versions that this one includes
+	Origins      []string          `cbor:"origins,omitempty" json:"-" query:"origins"`                 // addresses of peers that have the data, as multiaddresses with /p2p/
+	Gateway      string            `cbor:"gateway,omitempty" json:"gateway,omitempty" query:"gateway"` // address of an HTTPS gateway that has the data
+	Address      string            `cbor:"addr,omitempty" json:"address,omitempty"`                    // ROOT/PATH, if the user has asked for the pin under an address with a path
+	AlsoAt       []string          `cbor:"also,omitempty" json:"also_at,omitempty"`                    // further addresses under which the user has asked for the same CID
+	Resolution   *Resolution       `cbor:"res,omitempty" json:"resolution,omitempty"`                  // only in exports: where the address leads
+	Linked       string            `cbor:"linked,omitempty" json:"linked,omitempty"`                   // for a folder block that is pinned under its raw CID, the CID by which it is linked
+	Metadata     map[string]string `cbor:"meta,omitempty" json:"-" query:"meta-*"`                     // key-value pairs that the user can choose freely
+	Priority     Priority          `cbor:"prio,omitempty" json:"priority,omitempty" query:"priority"`  // high, normal or bulk
+	Split        bool              `cbor:"split,omitempty" json:"split,omitempty" query:"split"`       // keep the data in parts, on different members
+	Raid         Raid              `cbor:"raid,omitempty" json:"raid,omitempty" query:"raid"`          // erasure code of the parts, such as 4+2
+	Scale        uint8             `cbor:"scale,omitempty" json:"scale,omitempty"`                     // the parts of a split pin are smaller than usual by the factor 2^(scale-1); 0 if that is not decided yet
+	Parts        uint32            `cbor:"parts,omitempty" json:"parts,omitempty"`                     // number of parts of a split pin; 0 until all are made
+	Manifest     string            `cbor:"manifest,omitempty" json:"manifest,omitempty"`               // CID of the part that lists the others; "" until all are made
+	PartSet      string            `cbor:"partset,omitempty" json:"part_set,omitempty"`                // split pins with the same text and options share the pins of their parts
+	Shard        uint8             `cbor:"shard,omitempty" json:"shard,omitempty"`                     // for a shard, its number in the stripe, counted from 1
+	Created      time.Time         `cbor:"-" json:"-"`                                                 // when the pin was created, in whole seconds and UTC
+	ExpireAt     time.Time         `cbor:"-" json:"-" query:"expire-at"`                               // when the pin expires, in whole seconds and UTC; zero means never
 
 	Notes *Notes `cbor:"notes,omitempty" json:"notes,omitempty"` // what pinfold has recorded for its own use; copies of a pin share it
 
@@ -255,8 +255,8 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	if p.Size == 0 {
 		p.Size = old.Size
 	}
-	if p.Place == 0 {
-		p.Place = old.Place
+	if p.PlacementKey == 0 {
+		p.PlacementKey = old.PlacementKey
 	}
 	p = p.withAddressesOf(old)
 	if p.Item == 0 && !p.IsDerived() {
@@ -409,16 +409,16 @@ func hasRepeats[T comparable](sorted []T) bool {
 	return len(slices.Compact(slices.Clone(sorted))) != len(sorted)
 }
 
-// Place is the key by which the allocation chooses the holders of a pin. Pins with the same place
+// PlacementKey is the key by which the allocation chooses the holders of a pin. Pins with the same placement key
 // and options have the same holders. Zero means that the key comes from the CID and the salt.
-type Place uint64
+type PlacementKey uint64
 
 // MarshalText returns 16 hexadecimal digits, because JavaScript would round a number.
-func (p Place) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%016x", uint64(p)), nil }
+func (p PlacementKey) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%016x", uint64(p)), nil }
 
-func (p *Place) UnmarshalText(text []byte) error {
+func (p *PlacementKey) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 16, 64)
-	*p = Place(n)
+	*p = PlacementKey(n)
 	if err != nil {
 		return Invalid("place %q: want 16 hexadecimal digits", text)
 	}

@@ -21,11 +21,11 @@ func (p Pin) keyHash() string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte
 // IsParentOf reports whether another pin is a remnant of p.
 func (p Pin) IsParentOf(other Pin) bool { return other.Owner == p.OwnerOfRemnants() }
 
-// Remnant returns the pin of a remnant of p. place is p's place in the allocation, so that both have
+// Remnant returns the pin of a remnant of p. placementKey is p's key in the allocation, so that both have
 // the same holders.
-func (p Pin) Remnant(c cid.Cid, size uint64, place Place, kept Kept) Pin {
+func (p Pin) Remnant(c cid.Cid, size uint64, placementKey PlacementKey, kept Kept) Pin {
 	r := Pin{
-		CID: c, Owner: p.OwnerOfRemnants(), Size: size, Place: place, Name: p.Name, Created: p.Created,
+		CID: c, Owner: p.OwnerOfRemnants(), Size: size, PlacementKey: placementKey, Name: p.Name, Created: p.Created,
 		Tags: p.Tags, By: p.By, Priority: p.Priority, Rescued: p.Rescued,
 		Notes: &Notes{Parent: CIDText(p.CID), Kept: kept},
 	}

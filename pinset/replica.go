@@ -130,7 +130,7 @@ type PeerState struct {
 	CannotWrite Reason // why the member can store nothing new, or NoReason
 
 	Stewards       []peer.ID // stewards that the member has accepted, beginning with the founder; nil if not known
-	StewardsSigned bool      // whether the member has shown that the last of them has signed this line
+	StewardsSigned bool      // whether the member has shown that the last of them has signed this succession
 }
 
 // Newcomer is a peer that an admin has confirmed.

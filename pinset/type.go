@@ -150,7 +150,7 @@ func (p Pin) IsPart() bool { return PurposeOf(p.Owner) == PurposePart }
 
 // IsHole reports whether a pin is a part that stands for a link which could not be read when the DAG
 // was cut. Its CID is that of the link.
-func (p Pin) IsHole() bool { return p.IsPart() && p.Place == 0 }
+func (p Pin) IsHole() bool { return p.IsPart() && p.PlacementKey == 0 }
 
 // MayHaveRemnant reports whether the members keep what exists of a pin's DAG if it has holes. A
 // part with a size was complete when it was cut.

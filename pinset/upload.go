@@ -9,10 +9,10 @@ import (
 
 // ImportedDAG is a DAG that was just stored on the IPFS node, and is not in the pinset yet.
 type ImportedDAG struct {
-	CID   cid.Cid
-	Name  string // name of its pin on the IPFS node
-	Size  uint64 // in bytes, or 0 if unknown
-	Place Place  // place that its pin will have, or 0; blocks of an earlier version need no further space
+	CID          cid.Cid
+	Name         string       // name of its pin on the IPFS node
+	Size         uint64       // in bytes, or 0 if unknown
+	PlacementKey PlacementKey // placement key that its pin will have, or 0; blocks of an earlier version need no further space
 }
 
 // PendingUploads are uploads, one after the other, whose data may get no pin. They end together when

@@ -132,7 +132,7 @@ func RoleChange(t testing.TB, a *identity.Authority, id peer.ID, role identity.R
 		rest = append(rest, identity.Confirmation(id, role), identity.RoleChange(id, role))
 	}
 
-	charter, err := a.NewCharter(a.SignedLine(), admins, "")
+	charter, err := a.NewCharter(a.SignedSuccession(), admins, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,8 +26,8 @@ func (ins inputs) trees() (trees []*folder.Tree) {
 func (ins inputs) count() (files int, bytes int64) {
 	for _, t := range ins.trees() {
 		n, size := t.Count()
-		files = files + n
-		bytes = bytes + size
+		files += n
+		bytes += size
 	}
 	return files, bytes
 }

@@ -84,9 +84,9 @@ func connect(c *cli.Context) (*client.Client, error) {
 	return running, nil
 }
 
-// launchTime is how long `pinfold up &` can take to reach its directory. Main sets it, because only a
+// spawnTime is how long `pinfold up &` can take to reach its directory. Main sets it, because only a
 // shell runs two commands at once.
-var launchTime time.Duration
+var spawnTime time.Duration
 
 // awaitStart waits briefly for a peer that is starting.
 func awaitStart(c *cli.Context, dir datadir.Dir) {
@@ -94,7 +94,7 @@ func awaitStart(c *cli.Context, dir datadir.Dir) {
 	for began := time.Now(); ; {
 		isStarting := dir.IsStarting()
 		isUp := listening(dir.Socket()) && !(isStarting && needsCluster)
-		isDown := !isStarting && time.Since(began) >= launchTime
+		isDown := !isStarting && time.Since(began) >= spawnTime
 		if isUp || isDown || wait.Sleep(c.Context, 50*time.Millisecond) != nil {
 			return
 		}

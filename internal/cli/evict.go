@@ -80,7 +80,7 @@ func closedInvites(before, after members.InviteList, name string) string {
 	return "\n" + wrap(fmt.Sprintf("Closed %s that %s had made or used: %s", count(len(closed), "invite"), name, strings.Join(closed, ", ")), 0)
 }
 
-// stillLetIn returns lines about those whom an evicted member had let in, and who have kept their place.
+// stillLetIn returns lines about those whom an evicted member had let in, and who have kept their entitlement.
 func stillLetIn(c *cli.Context, running *client.Client, after members.InviteList, id peer.ID, name string) (text string) {
 	var present, former []string
 	for p, err := range running.KnownPeers(c.Context) {

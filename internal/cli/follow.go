@@ -48,10 +48,10 @@ func followCommand() *cli.Command {
 				periodFlag("monthly", "months", "12"), periodFlag("yearly", "years", "unlimited"),
 				&cli.StringFlag{Name: "keep-within", Usage: "keep all versions within this `TIME` before the newest, as in 1y6m (months) or 2d12h", DefaultText: "none"},
 				optionalDurationFlag("hold", "7 days", "keep older versions and removed items for this `TIME`, as in 30d"),
-				&cli.StringFlag{Name: "every", Usage: "look at the source after this `TIME`, as in 30m or 1d; never leaves it to follow sync",
+				&cli.StringFlag{Name: "every", Usage: "scan the source after this `TIME`, as in 30m or 1d; never leaves it to follow sync",
 					DefaultText: "names 10 minutes, folders 1 hour, MFS 1 minute"},
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
-				&cli.BoolFlag{Name: "once", Usage: "look only now, and do not remember the source"},
+				&cli.BoolFlag{Name: "once", Usage: "scan only now, and do not remember the source"},
 				&cli.StringFlag{Name: "from", Usage: "on a new computer, bring back the version with this `CID`", DefaultText: "the newest"},
 				&cli.BoolFlag{Name: "yes", Usage: "do not ask before files are brought back"},
 				force, renews,
@@ -61,7 +61,7 @@ func followCommand() *cli.Command {
 			Name: "ls", Usage: "list the sources",
 			Action: shows(follow.List, printSources),
 		}, {
-			Name: "sync", Usage: "look at a source now", ArgsUsage: "NAME",
+			Name: "sync", Usage: "scan a source now", ArgsUsage: "NAME",
 			Flags:  []cli.Flag{force, renews, &cli.BoolFlag{Name: "reread", Usage: "read all files of a folder, also those that seem unchanged"}},
 			Action: withPeer(followSync),
 		}, {
@@ -197,7 +197,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 		has += "\nwhat it no longer keeps goes after " + pinset.FormatDuration(c.Duration("hold"))
 	}
 	if s.OnRequest && !r.Once {
-		has += "\nit looks again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(shell.Quote(s.Name)))
+		has += "\nit scans again only when you run: " + advise(c, "%s", pinset.DoFollowSync.With(shell.Quote(s.Name)))
 	}
 	if s.Earlier != nil {
 		has += broughtBack(c, s, r.Source)
@@ -216,11 +216,11 @@ func followAdd(c *cli.Context, running *client.Client) error {
 
 	text := fmt.Sprintf("following %q: %s\nnext: %s", s.Name, has, inCluster(c.App, "pinfold follow ls"))
 	if r.Once {
-		text = fmt.Sprintf("looked at %q: %s", s.Name, has)
+		text = fmt.Sprintf("scanned %q: %s", s.Name, has)
 	}
 	switch {
 	case c.Bool("json"):
-	case s.State == follow.StateHeld, s.State == follow.StateShrunk, s.State == follow.StateWaiting:
+	case s.State == follow.StateLocked, s.State == follow.StateShrunk, s.State == follow.StateWaiting:
 		printProblem(c.App.ErrWriter, "warning", s.Detail)
 	case s.Earlier != nil && len(s.Earlier.Differing) > 0: // the text says why a version stays
 	case s.Kept != nil && s.Kept.Advice != "":
@@ -481,7 +481,7 @@ func sourceNotes(app *cli.App, s follow.Source) (notes []string) {
 		add("it may replace " + count(int(s.Renews), "file") + " a day without a warning")
 	}
 	if s.OnRequest {
-		add("it is looked at only on request")
+		add("it is scanned only on request")
 	}
 	if s.ReadsAll != "" {
 		add(s.ReadsAll)

@@ -104,7 +104,7 @@ func printLink(c *cli.Context, link api.Link) error {
 	id := ""
 	size := pinset.FormatSize(link.Size)
 	if link.Dir {
-		name = name + "/"
+		name += "/"
 		size = "-"
 	}
 	if link.Missing {

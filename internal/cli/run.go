@@ -58,7 +58,7 @@ func Main() int {
 		return runDoubleClick(ctx, s)
 	}
 	if !slices.Contains(os.Args, completeRequest) {
-		launchTime = time.Second
+		spawnTime = time.Second
 	}
 	return Run(ctx, os.Args, s)
 }

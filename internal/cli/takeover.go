@@ -122,8 +122,8 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 			switch out.Name = pins[done].Name; out.Outcome {
 			case pinset.PinTaken:
 				taken = append(taken, pins[done])
-				r.Taken = r.Taken + 1
-				r.Bytes = r.Bytes + out.Bytes
+				r.Taken++
+				r.Bytes += out.Bytes
 				if out.Spare {
 					r.Spare++
 				}

@@ -76,7 +76,7 @@ func TestMissingProofsEndWhenTheyArrive(t *testing.T) {
 		p := r.Peers[0]
 		p.MustPin(pinset.Pin{CID: memberstest.CID(1)})
 		p.Says()
-		uncounted := healthtest.Raised(t, "not-counted", p.Surveyor.Health())
+		uncounted := healthtest.Raised(t, "not-counted", p.Aggregator.Health())
 		defer r.Run(t, 0)()
 		uncounted.Ended(p.Health(t.Context()))
 

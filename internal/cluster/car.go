@@ -316,7 +316,7 @@ func (c *Cluster) pinRemnant(ctx context.Context, item cid.Cid, owner string, fo
 		return err
 	}
 
-	p := parent.Remnant(found.Root, found.Bytes, allocation.PlaceOf(parent), found.Kept)
+	p := parent.Remnant(found.Root, found.Bytes, allocation.PlacementKeyOf(parent), found.Kept)
 	value, err := p.Encode()
 	if err == nil {
 		_, err = c.state.Commit(ctx, pinset.Op{Key: p.Key(), Value: value})

@@ -24,7 +24,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Cluster uses.
+// Config contains the components that a Cluster uses.
 type Config struct {
 	Key     identity.Key
 	Version string // version of pinfold, shown to other members
@@ -122,10 +122,10 @@ type Tracker interface {
 	// Call settled once the pin is in the pinset, or has failed. dag.Name comes from PinName.
 	Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error)
 	PinName(name string) string
-	// BaseOf returns the version of a place on which a DAG can be pinned, or zero.
-	BaseOf(c cid.Cid, place pinset.Place) pinset.Base
+	// BaseOf returns the version of a placement key on which a DAG can be pinned, or zero.
+	BaseOf(c cid.Cid, placementKey pinset.PlacementKey) pinset.Base
 	// Measure returns the size of a DAG on the IPFS node, and reads little of a new version.
-	Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error)
+	Measure(ctx context.Context, c cid.Cid, placementKey pinset.PlacementKey) (pinset.Added, error)
 	// AwaitUnpins waits up to ten seconds until the IPFS node has unpinned all removed pins.
 	AwaitUnpins(ctx context.Context)
 	// KeepFetched pins what has arrived of the items that no member has.

@@ -195,7 +195,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 			return old, pinset.NotFound("this version was removed in the meantime")
 		}
 		p := old.After(item.Versions, f.cluster.self, f.cluster.members.Now())
-		p.Place = allocation.PlaceOf(last)
+		p.PlacementKey = allocation.PlacementKeyOf(last)
 		p.ExpireAt = last.ExpireAt
 		if !p.Split { // the copies of a split pin are those of its parts
 			p.Replication = last.Replication
@@ -397,19 +397,19 @@ func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.
 		return pinset.Added{}, err
 	}
 
-	size, err := f.cluster.Measure(ctx, next.CID, next.Place)
+	size, err := f.cluster.Measure(ctx, next.CID, next.PlacementKey)
 	if err == nil || !ipld.IsNotFound(err) && pinset.KindOf(err) != pinset.KindNotFound {
 		return size, err
 	}
 	if err := f.fetchRest(ctx, e.uploads, next, item); err != nil {
 		return pinset.Added{}, err
 	}
-	return f.cluster.Measure(ctx, next.CID, next.Place)
+	return f.cluster.Measure(ctx, next.CID, next.PlacementKey)
 }
 
 // fetchRest copies the blocks of a new version that only the holders of the older ones have.
 func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads, next pinset.Pin, item pinset.Item) error {
-	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.Place)}
+	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.PlacementKey)}
 	last := item.Newest()
 	room := f.cluster.Room(false)
 	published, err := f.cluster.state.Size(ctx, last.CID)
@@ -474,13 +474,13 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 
 	name := f.cluster.tracker.PinName(p.Name)
 	if err == nil {
-		err = f.cluster.node.PinAdded(ctx, p.CID, name, f.cluster.tracker.BaseOf(p.CID, p.Place))
+		err = f.cluster.node.PinAdded(ctx, p.CID, name, f.cluster.tracker.BaseOf(p.CID, p.PlacementKey))
 	}
 	if err != nil {
 		return "", err
 	}
 
-	settled, err := f.cluster.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, Place: p.Place})
+	settled, err := f.cluster.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, PlacementKey: p.PlacementKey})
 	if err != nil {
 		return "", err
 	}

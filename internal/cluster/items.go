@@ -13,7 +13,7 @@ import (
 // Adding never changes another item. If an item has the CID already, the new pin gets a further
 // owner; see pinset.IsFurtherOwner. The functions in this file choose that owner.
 
-// ItemFor returns p with the owner, the ID and the place under which a user of this peer can pin it. That is
+// ItemFor returns p with the owner, the ID and the placement key under which a user of this peer can pin it. That is
 // an existing item if p has no name, or if this member has pinned the CID with this name or none.
 // isOnly is false if p has no name and there are several items.
 func (c *Cluster) ItemFor(ctx context.Context, p pinset.Pin) (_ pinset.Pin, isOnly bool, err error) {
@@ -72,7 +72,7 @@ func (c *Cluster) itemsAmong(pins []pinset.Pin, owner string) (items []pinset.Pi
 	return items
 }
 
-// asNewItem makes p an item of its own beside the existing pins of its CID. It gets their place, so
+// asNewItem makes p an item of its own beside the existing pins of its CID. It gets their placement key, so
 // that the same members hold both, and store the data once.
 func (c *Cluster) asNewItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err error) {
 	items := c.itemsAmong(existing, p.Owner)
@@ -85,7 +85,7 @@ func (c *Cluster) asNewItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, 
 
 	p = p.AsNewItem(newItemID())
 	p.Owner = p.Item.FurtherOwner()
-	p.Place = cmp.Or(p.Place, allocation.PlaceOf(items[0]))
+	p.PlacementKey = cmp.Or(p.PlacementKey, allocation.PlacementKeyOf(items[0]))
 	return p, nil
 }
 

@@ -107,7 +107,7 @@ func TestOverviewCountsItems(t *testing.T) {
 
 func TestRequestsDoNotChangeNotes(t *testing.T) {
 	alice := clustertest.New(t, 1).Peers[0]
-	noted := pinset.Pin{CID: memberstest.CID(1), Notes: &pinset.Notes{From: "here", Held: "files are missing"}}
+	noted := pinset.Pin{CID: memberstest.CID(1), Notes: &pinset.Notes{From: "here", Locked: "files are missing"}}
 	memberstest.Value(alice.Repin(t.Context(), []pinset.Pin{noted}))
 
 	alice.MustPin(pinset.Pin{CID: noted.CID, Metadata: map[string]string{"from": "there", "held": ""}})

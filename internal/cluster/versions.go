@@ -317,6 +317,6 @@ func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 		next.Rescued = p.Rescued
 	}
 	next = next.After(item.Versions, a.c.self, a.c.members.Now())
-	next.Place = allocation.PlaceOf(last)
+	next.PlacementKey = allocation.PlacementKeyOf(last)
 	return withFrom(next, a.from, last.AddedFrom())
 }

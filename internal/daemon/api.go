@@ -74,7 +74,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	routes := httpapi.AdminRoutes(functions, d.web)
 	routes = append(routes, httpapi.ClusterRoutes(functions)...)
 	routes = append(routes, httpapi.ComputerRoutes(functions)...)
-	for _, p := range d.parts {
+	for _, p := range d.components {
 		routes = append(routes, p.routes...)
 	}
 
@@ -87,8 +87,8 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	d.closers = append(d.closers, d.api.Close)
-	d.parts = append(d.parts, part{name: "clients of ipfs-cluster", health: d.api.Health})
-	d.parts = append(d.parts, part{name: "wrong passwords", health: d.guesses.check})
+	d.components = append(d.components, component{name: "clients of ipfs-cluster", health: d.api.Health})
+	d.components = append(d.components, component{name: "wrong passwords", health: d.guesses.check})
 	return nil
 }
 

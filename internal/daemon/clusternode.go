@@ -16,19 +16,19 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient"
 )
 
-// openClusterNode returns the part that offers the cluster as one IPFS node.
-func (d *Daemon) openClusterNode() (part, error) {
+// openClusterNode returns the component that offers the cluster as one IPFS node.
+func (d *Daemon) openClusterNode() (component, error) {
 	key, err := d.rendezvousKeys.First().NodeKey()
 	if err != nil {
-		return part{}, err
+		return component{}, err
 	}
 	n, err := gateway.NewNode(d.members, gateway.NodeConfig{
 		Key: key.Private(), Listen: config.AddrsIn(d.cfg.Node.Listen), Announce: config.AddrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
 	})
 	if err != nil {
-		return part{}, err
+		return component{}, err
 	}
-	return part{name: "cluster's IPFS node", run: n.Run, routes: gateway.NodeRoutes(n.Info), health: n.Health}, nil
+	return component{name: "cluster's IPFS node", run: n.Run, routes: gateway.NodeRoutes(n.Info), health: n.Health}, nil
 }
 
 // servesStrangers reports whether strangers may have blocks of this peer's IPFS node. They

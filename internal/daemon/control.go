@@ -89,10 +89,10 @@ func writeProfiles(path string) error {
 
 // The following methods are for tests that run peers in their own process; see package daemontest.
 
-// Cluster returns the part that adds and removes pins.
+// Cluster returns the component that adds and removes pins.
 func (d *Daemon) Cluster() *cluster.Cluster { return d.cluster }
 
-// Tracker returns the part that pins and unpins on the IPFS node.
+// Tracker returns the component that pins and unpins on the IPFS node.
 func (d *Daemon) Tracker() *tracker.Tracker { return d.tracker }
 
 // State returns the replicated state.
@@ -101,10 +101,10 @@ func (d *Daemon) State() *crdtstate.State { return d.state }
 // Network returns the connections to the other members.
 func (d *Daemon) Network() *gossip.Network { return d.network }
 
-// Members returns the part that knows who is online.
+// Members returns the component that knows who is online.
 func (d *Daemon) Members() *members.Members { return d.members }
 
-// Fetcher returns the part that copies blocks from other members.
+// Fetcher returns the component that copies blocks from other members.
 func (d *Daemon) Fetcher() *fetch.Fetcher { return d.fetcher }
 
 // Node returns the IPFS node.

@@ -126,14 +126,14 @@ type StartInfo struct {
 	Notes       []string `json:"notes,omitempty"`
 }
 
-// Daemon contains all parts of a peer, such as its network and its IPFS node.
+// Daemon contains all components of a peer, such as its network and its IPFS node.
 type Daemon struct {
 	work     progress.Board
 	opts     Options
 	cfg      config.Config
 	settings *liveSettings
 	log      *slog.Logger
-	closers  []func() error // functions that close the open parts, in the order in which the parts were opened
+	closers  []func() error // functions that close the open components, in the order in which the components were opened
 	key      identity.Key
 	node     *ipfsNode
 
@@ -159,20 +159,20 @@ type Daemon struct {
 
 	paths *paths.Controller
 
-	status    *status.Reporter
-	remnants  *remnants.Controller
-	cluster   *cluster.Cluster
-	splitter  *split.Splitter
-	folders   *cluster.Folders
-	overview  *overview.Surveyor
-	history   *history.History
-	links     *link.Linker
-	sources   *follow.Follower
-	follower  *volunteer.Follower
-	publisher *publish.Publisher
-	gateway   *gateway.Gateway
-	disk      *diskWatch
-	parts     []part
+	status     *status.Reporter
+	remnants   *remnants.Controller
+	cluster    *cluster.Cluster
+	splitter   *split.Splitter
+	folders    *cluster.Folders
+	overview   *overview.Aggregator
+	history    *history.History
+	links      *link.Linker
+	sources    *follow.Follower
+	follower   *volunteer.Follower
+	publisher  *publish.Publisher
+	gateway    *gateway.Gateway
+	disk       *diskWatch
+	components []component
 
 	metrics  *metrics.Metrics
 	password apiPassword
@@ -191,13 +191,13 @@ type Daemon struct {
 
 func (d *Daemon) closeAll() error {
 	var errs []error
-	for _, closePart := range slices.Backward(d.closers) {
-		errs = append(errs, closePart())
+	for _, closeComponent := range slices.Backward(d.closers) {
+		errs = append(errs, closeComponent())
 	}
 	return errors.Join(errs...)
 }
 
-// New opens all parts of a peer. The caller must then call Run, which also closes them.
+// New opens all components of a peer. The caller must then call Run, which also closes them.
 func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	d := &Daemon{opts: o, log: o.Logger()}
 	defer func() {
@@ -325,35 +325,35 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	return g
 }
 
-// Run runs the peer until ctx ends or a part of the daemon fails. If it returns
+// Run runs the peer until ctx ends or a component of the daemon fails. If it returns
 // ErrRestart, the caller must open a new Daemon.
 func (d *Daemon) Run(ctx context.Context) error {
 	return errors.Join(d.Serve(ctx), d.Close())
 }
 
-// Close closes all parts after Serve has returned. If the peer has left its cluster, Close first
+// Close closes all components after Serve has returned. If the peer has left its cluster, Close first
 // unpins the data that other members hold.
 func (d *Daemon) Close() error { return errors.Join(d.unpinAfterLeave(), d.closeAll()) }
 
-// Serve is like Run, but leaves the parts open. The caller must then call Close.
+// Serve is like Run, but leaves the components open. The caller must then call Close.
 func (d *Daemon) Serve(ctx context.Context) error {
 	ctx, d.stop = context.WithCancelCause(ctx)
 	defer d.stop(nil)
 	g, ctx := errgroup.WithContext(ctx)
-	parts := map[string]func(context.Context) error{
+	components := map[string]func(context.Context) error{
 		"API": d.api.Run, "leaving": d.leave, "testnet": d.runControl,
 		"announcements": d.announce, "address book": d.saveAddresses, "public nodes": d.askKuboForNodes,
 	}
-	for _, p := range d.parts {
+	for _, p := range d.components {
 		if p.run != nil {
-			parts[p.name] = p.run
+			components[p.name] = p.run
 		}
 	}
 
 	if d.proxy != nil {
-		parts["proxy"] = d.proxy.Run
+		components["proxy"] = d.proxy.Run
 	}
-	for name, run := range parts {
+	for name, run := range components {
 		g.Go(func() error {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
 				return fmt.Errorf("%s: %w", name, err)

@@ -1,4 +1,4 @@
-// Package daemon opens, connects and runs all parts of a peer.
+// Package daemon opens, connects and runs all components of a peer.
 //
 // The replicated state, the network, the tracker and the IPFS node do not import each
 // other. Each declares small interfaces for what it needs, and this package connects
@@ -6,7 +6,7 @@
 // process that runs one peer for each cluster (program).
 //
 // New opens everything, so it reports mistakes in the configuration before anything runs.
-// Run blocks until its context ends or a part fails, and closes everything in reverse
+// Run blocks until its context ends or a component fails, and closes everything in reverse
 // order.
 //
 // A Daemon is one peer in one cluster, with its own key, ports, ledger and embedded node. It sees the

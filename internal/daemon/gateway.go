@@ -56,7 +56,7 @@ func (s gatewayState) Pins(ctx context.Context, after string) iter.Seq2[pinset.P
 
 func (s gatewayState) Policy() identity.Policy { return s.Authority().Policy() }
 
-func (s gatewayState) HasPlace(id peer.ID) bool { return s.Authority().HasPlace(id) }
+func (s gatewayState) IsEntitled(id peer.ID) bool { return s.Authority().IsEntitled(id) }
 
 // openGateway creates the HTTP gateway, which also keeps the share links.
 func (d *Daemon) openGateway(context.Context) (err error) {
@@ -72,8 +72,8 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 		return err
 	}
 	d.closers = append(d.closers, d.gateway.Close)
-	d.parts = append(d.parts, part{name: "gateway", run: d.gateway.Run, routes: gateway.Routes(d.gateway), health: d.gateway.Health})
-	d.parts = append(d.parts, part{name: "share port", run: d.gateway.RunSharePort, health: d.gateway.SharePortHealth})
+	d.components = append(d.components, component{name: "gateway", run: d.gateway.Run, routes: gateway.Routes(d.gateway), health: d.gateway.Health})
+	d.components = append(d.components, component{name: "share port", run: d.gateway.RunSharePort, health: d.gateway.SharePortHealth})
 	return nil
 }
 

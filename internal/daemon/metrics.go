@@ -63,7 +63,7 @@ func (d *Daemon) metricList() []metrics.Metric {
 
 func (d *Daemon) openMetrics(context.Context) error {
 	list := d.metricList()
-	for _, p := range d.parts {
+	for _, p := range d.components {
 		list = append(list, p.metrics...)
 	}
 	d.metrics = metrics.New(list)

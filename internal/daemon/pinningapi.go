@@ -14,7 +14,7 @@ func (d *Daemon) newPinningAPI() *pinningapi.Service {
 		Self: d.key.ID(), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Status: d.status, Members: d.members,
 		Authorise: d.authorise, NodeAddresses: d.fetcher.NodeAddresses, Log: d.log,
 	})
-	d.parts = append(d.parts, part{name: "Pinning Service API", run: service.Run})
+	d.components = append(d.components, component{name: "Pinning Service API", run: service.Run})
 	return service
 }
 

@@ -24,7 +24,7 @@ type proxyCluster struct {
 	*cluster.Cluster
 	*status.Reporter
 	*members.Members
-	*overview.Surveyor
+	*overview.Aggregator
 	*link.Linker
 	tracker *tracker.Tracker
 }

@@ -48,7 +48,7 @@ func (d *Daemon) joining() bool { return d.dir.Has("joining") }
 func (d *Daemon) joinRecord() ([]byte, error) {
 	a := d.state.Authority()
 	id := d.key.ID()
-	isDropped := !a.HasPlace(id) && !a.IsEvicted(id) && !a.HasLeft(id) // a guest that has lost its place needs a new invite anyway
+	isDropped := !a.IsEntitled(id) && !a.IsEvicted(id) && !a.HasLeft(id) // a guest that has lost its entitlement needs a new invite anyway
 	if a.EverMember(id) && !a.IsMember(id) && !isDropped && !d.joining() {
 		return nil, nil
 	}

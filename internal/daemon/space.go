@@ -73,7 +73,7 @@ func (o Options) sharedDisk(ctx context.Context, cfg config.Config) (s sharedDis
 				continue
 			}
 			counted[node] = true
-			s.room = s.room + repo.Used
+			s.room += repo.Used
 		}
 		s.others += cfg.Give.Bytes
 	}

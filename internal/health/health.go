@@ -1,7 +1,7 @@
 // Package health defines problems, and decides which of them a person must hear of.
 //
 // A Kind declares a problem once, with its severity, delay and cure. A check returns a Finding of that
-// kind for as long as it sees the problem. The Tracker remembers the findings, gives each its State, and
+// kind for as long as it sees the problem. The Alerter remembers the findings, gives each its State, and
 // turns news into an Event. Views, metrics and notifications only read its results.
 package health
 
@@ -43,14 +43,14 @@ type Finding struct {
 	MutedUntil time.Time `json:"muted_until,omitzero"`
 	InOverview bool      `json:"in_overview,omitempty"` // whether the overview's title, obstacles or members already say this
 
-	// Only the Tracker reads these.
+	// Only the Alerter reads these.
 	Kind        *Kind     `json:"-"`
 	LastGood    time.Time `json:"-"` // the latest evidence against the problem, after which its age begins again
 	Witnesses   []peer.ID `json:"-"` // while one of these members is not heard, the problem can be out of sight without being solved
 	IsConfirmed bool      `json:"-"` // whether the person at this computer has confirmed the command that has caused it
 }
 
-// State says what a Tracker makes of a problem. Pending and muted problems have the severity Note.
+// State says what an Alerter makes of a problem. Pending and muted problems have the severity Note.
 type State string
 
 const (

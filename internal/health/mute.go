@@ -17,7 +17,7 @@ type mute struct {
 
 // Mute accepts a problem until it ends or gets worse, or until a time if that is not zero. It does
 // nothing unless Observe has seen the problem.
-func (t *Tracker) Mute(p Problem, until time.Time) {
+func (t *Alerter) Mute(p Problem, until time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r := t.records[p]; r != nil {
@@ -26,7 +26,7 @@ func (t *Tracker) Mute(p Problem, until time.Time) {
 }
 
 // Unmute ends the mute of a problem, if it has one.
-func (t *Tracker) Unmute(p Problem) {
+func (t *Alerter) Unmute(p Problem) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r := t.records[p]; r != nil && r.Mute != nil {
@@ -35,7 +35,7 @@ func (t *Tracker) Unmute(p Problem) {
 	}
 }
 
-func (t *Tracker) updateMute(r *record, now time.Time) {
+func (t *Alerter) updateMute(r *record, now time.Time) {
 	switch f := r.last; {
 	case r.Mute == nil:
 		if f.IsConfirmed && !r.IsUnmuted {
@@ -51,12 +51,12 @@ func (t *Tracker) updateMute(r *record, now time.Time) {
 	}
 }
 
-func (t *Tracker) setMute(r *record, m mute) {
+func (t *Alerter) setMute(r *record, m mute) {
 	r.Mute = &m
 	t.note(r, EventMuted, "muted: "+r.last.Title)
 }
 
-func (t *Tracker) endMute(r *record, why string) {
+func (t *Alerter) endMute(r *record, why string) {
 	r.Mute = nil
 	t.note(r, EventUnmuted, "no longer muted, "+why+": "+r.last.Title)
 }

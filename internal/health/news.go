@@ -53,7 +53,7 @@ type message struct {
 // News returns an event for each alarm that is new, worse or due again, and for each problem that was
 // solved or muted since the last call. judged is the result of Judge. isLost reports whether an event
 // that was made at some time, and is not Delivered yet, should be made again.
-func (t *Tracker) News(m Moment, judged []Finding, isLost func(Severity, time.Time) bool) []Event {
+func (t *Alerter) News(m Moment, judged []Finding, isLost func(Severity, time.Time) bool) []Event {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := t.events
@@ -106,7 +106,7 @@ func (r *record) isNews(now time.Time) bool {
 }
 
 // Delivered records that a person has got an event. It ignores events that tell of no alarm.
-func (t *Tracker) Delivered(e Event) {
+func (t *Alerter) Delivered(e Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.records[Problem{e.Problem, e.Subject}]

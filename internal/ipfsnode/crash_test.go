@@ -56,7 +56,7 @@ func child(dir string) error {
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		verb, rest, _ := strings.Cut(in.Text(), " ")
 		out := ""
-		err := error(nil)
+		var err error
 		switch verb {
 		case "connect":
 			err = n.Connect(ctx, rest)

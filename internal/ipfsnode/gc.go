@@ -82,7 +82,7 @@ func (n *Node) neededBlocks(ctx context.Context) (*store.BlockSet, error) {
 // claimOfUnpinned says what the blocks are that are neither pinned nor found. If they are unknown,
 // it also returns why.
 func (n *Node) claimOfUnpinned() (claim deletion.Claim, why error) {
-	if err := n.CheckMark(); err != nil {
+	if err := n.CheckOwnerFile(); err != nil {
 		return deletion.Unknown, err
 	}
 	if must, err := n.pins.mustSearch(); err != nil || must {

@@ -36,7 +36,7 @@ import (
 type Config struct {
 	Dir        string                              // directory with the node's data; only one process at a time can use it
 	Blocks     string                              // directory with the blocks; its parent directory must exist
-	Member     string                              // name of the member, for the mark in Blocks
+	Member     string                              // name of the member, for the owner file in Blocks
 	Peer       string                              // peer ID of the member; if it changes, all pins become unlisted data
 	Listen     []ma.Multiaddr                      // TCP and QUIC addresses to listen on; if empty, other nodes cannot connect to this one
 	StorageMax func() uint64                       // returns how many bytes of the disk all blocks may take; called before each new block is stored
@@ -283,7 +283,7 @@ func (n *Node) CheckDisk() error {
 	if err := n.store.ProbeDisk(); err != nil {
 		return err
 	}
-	if err := n.CheckMark(); err != nil {
+	if err := n.CheckOwnerFile(); err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).WithHint("%s", pinset.TodoOf(err))
 	}
 	return nil

@@ -207,7 +207,7 @@ func TestPinFetchesFromAnotherNode(t *testing.T) {
 			t.Errorf("progress %+v after %+v", p, last)
 		}
 		last = p
-		calls = calls + 1
+		calls++
 	}})
 	if err != nil {
 		t.Fatal(err)

@@ -21,14 +21,14 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The block folder can outlive the node's database, or be newer than it. So the folder has a mark
-// of its owner, and its own list of the pins. Only if both fit the database, the node knows that
+// The block folder can outlive the node's database, or be newer than it. So the folder has an owner file
+// and its own list of the pins. Only if both fit the database, the node knows that
 // blocks without a pin are garbage. Otherwise, they become unlisted data; see unlisted.go.
 
-// folder is what the node knows about the mark and the list in its block folder.
+// folder is what the node knows about the owner file and the list in its block folder.
 type folder struct {
 	lock  *flock.Flock
-	start string // see blockdir.Mark; "" until the node owns the folder
+	start string // see blockdir.Owner; "" until the node owns the folder
 
 	mu       sync.RWMutex // held for reading while a pin changes, and for writing while the list is replaced
 	compact  int64        // size of the list in bytes when it was last replaced
@@ -42,7 +42,7 @@ var folderKey = []byte("folder")
 type folderRecord struct {
 	Peer     string // see Config.Peer
 	Start    string
-	Previous string // the start before Start, which stays in the mark if the node crashes while it starts
+	Previous string // the start before Start, which stays in the owner file if the node crashes while it starts
 	Closed   bool   // whether the node was closed with an up-to-date list, of ListSize bytes
 	ListSize int64
 	Compact  int64  // see folder.compact
@@ -57,9 +57,9 @@ func (n *Node) lockFolder() error {
 	n.folder.lock = flock.New(filepath.Join(n.cfg.Blocks, blockdir.LockFile))
 	locked, err := n.folder.lock.TryLock()
 	if err != nil || locked {
-		return nil // some file systems have no locks; there, only CheckMark notices another node
+		return nil // some file systems have no locks; there, only CheckOwnerFile notices another node
 	}
-	other, _ := blockdir.ReadMark(n.cfg.Blocks) // without a mark, the message lacks the directory
+	other, _ := blockdir.ReadOwnerFile(n.cfg.Blocks) // without an owner file, the message lacks the directory
 	return pinset.Errorf(pinset.KindConflict, "another pinfold is using the blocks in %s: the one with the IPFS node in %s", n.cfg.Blocks, other.Dir).
 		WithHint("stop that pinfold, or set ipfs.path to another folder, which can be on the same disk")
 }
@@ -73,8 +73,8 @@ func (n *Node) ownFolder() error {
 		}
 	}
 
-	mark, _ := blockdir.ReadMark(n.cfg.Blocks) // a missing or damaged mark fits no database
-	isOurs := mark.Start != "" && (mark.Start == last.Start || mark.Start == last.Previous)
+	owner, _ := blockdir.ReadOwnerFile(n.cfg.Blocks) // a missing or damaged owner file fits no database
+	isOurs := owner.Start != "" && (owner.Start == last.Start || owner.Start == last.Previous)
 	if err := n.compareList(isOurs); err != nil { // also after a clean stop, because damage can make pins vanish without an error
 		return err
 	}
@@ -86,10 +86,10 @@ func (n *Node) ownFolder() error {
 	}
 
 	start := rand.Text()
-	if err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: start, Previous: mark.Start}); err != nil {
+	if err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: start, Previous: owner.Start}); err != nil {
 		return err
 	}
-	if err := blockdir.WriteMark(n.cfg.Blocks, blockdir.Mark{Member: n.cfg.Member, Peer: n.cfg.Peer, Dir: n.cfg.Dir, Start: start}); err != nil {
+	if err := blockdir.WriteOwnerFile(n.cfg.Blocks, blockdir.Owner{Member: n.cfg.Member, Peer: n.cfg.Peer, Dir: n.cfg.Dir, Start: start}); err != nil {
 		return store.DiskError(n.cfg.Blocks, err)
 	}
 
@@ -169,14 +169,14 @@ func (n *Node) compareList(isOurs bool) error {
 	return errors.Join(n.pins.addUnlisted(unknown), n.checkPinsLater())
 }
 
-// CheckMark returns an error unless the block folder still has the mark that this node gave it.
-func (n *Node) CheckMark() error {
-	mark, err := blockdir.ReadMark(n.cfg.Blocks)
+// CheckOwnerFile returns an error unless the block folder still has the owner file that this node gave it.
+func (n *Node) CheckOwnerFile() error {
+	owner, err := blockdir.ReadOwnerFile(n.cfg.Blocks)
 	if err != nil {
-		return pinset.Errorf(pinset.KindUnavailable, "read the mark of the blocks: %w", err).WithHint("check that the disk is mounted, and restart pinfold")
+		return pinset.Errorf(pinset.KindUnavailable, "read the owner file of the blocks: %w", err).WithHint("check that the disk is mounted, and restart pinfold")
 	}
-	if mark.Start != n.folder.start {
-		return pinset.Errorf(pinset.KindUnavailable, "the IPFS node in %s has used the blocks in %s since this one started", mark.Dir, n.cfg.Blocks).
+	if owner.Start != n.folder.start {
+		return pinset.Errorf(pinset.KindUnavailable, "the IPFS node in %s has used the blocks in %s since this one started", owner.Dir, n.cfg.Blocks).
 			WithHint("stop the other pinfold, and restart this one")
 	}
 	return nil
@@ -210,7 +210,7 @@ func (n *Node) renewList() error {
 	if !f.outdated.Load() && blockdir.ListSize(n.cfg.Blocks) <= 2*f.compact+leastGrowth {
 		return nil
 	}
-	if err := n.CheckMark(); err != nil {
+	if err := n.CheckOwnerFile(); err != nil {
 		return err
 	}
 

@@ -149,8 +149,8 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 	}
 
 	n.folder.outdated.Store(true)
-	gaps, _ := n.gapsInUnlisted(ctx)      // a gap that is not recorded only leads to another search
-	if err := n.CheckMark(); err != nil { // a disk that is away seems to have no blocks
+	gaps, _ := n.gapsInUnlisted(ctx)           // a gap that is not recorded only leads to another search
+	if err := n.CheckOwnerFile(); err != nil { // a disk that is away seems to have no blocks
 		return err
 	}
 	return n.pins.endSearch(gaps)

@@ -59,7 +59,7 @@ func TestUnknownDataIsNeverGarbage(t *testing.T) {
 		{name: "backup of the stopped peer", dir: "stopped", wantName: "photos"},
 		{name: "snapshot of the running peer", dir: "running", wantName: "photos"},
 		{name: "snapshot and no list", dir: "running", remove: []string{blockdir.ListFile}},
-		{name: "no mark and no list", dir: "new", remove: []string{blockdir.MarkFile, blockdir.ListFile}},
+		{name: "no mark and no list", dir: "new", remove: []string{blockdir.OwnerFile, blockdir.ListFile}},
 		{name: "damaged list", dir: "new", list: "{\"cid\x00\x00\n"},
 		{name: "backup and empty list", dir: "stopped", list: "{"},
 	} {
@@ -178,7 +178,7 @@ func TestTwoNodesNeverShareABlockFolder(t *testing.T) {
 		t.Errorf("second node: %v", err)
 	}
 
-	check(t, blockdir.WriteMark(cfg.Blocks, blockdir.Mark{Start: "other"})) // as on a file system without locks
+	check(t, blockdir.WriteOwnerFile(cfg.Blocks, blockdir.Owner{Start: "other"})) // as on a file system without locks
 	for c, err := range first.GC(t.Context()) {
 		if err == nil {
 			t.Errorf("deleted %s in the folder of another node", c)

@@ -61,7 +61,7 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 
 func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
 	damaged := 0
-	unreadable := error(nil)
+	var unreadable error
 	for c, err := range n.store.All(ctx) {
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Watch knows the running work of one part of the program. The zero value is ready to use. It is
+// Watch knows the running work of one component of the program. The zero value is ready to use. It is
 // safe for concurrent use.
 type Watch struct {
 	running sync.Map // the keys are of type *work

@@ -59,12 +59,12 @@ func TestLastCopyOutsideAHouseholdWaitsForItsSuccessor(t *testing.T) {
 				}
 
 				// Anybody can take a sleeper's name.
-				r.sets.onlyDoubts.Store(true)
+				r.sets.onlyPresumes.Store(true)
 				r.sets.setOffline(map[peer.ID]bool{elsewhere: true})
 				settle(2 * time.Hour)
 				r.wantStatus(c, pinset.StatusPinned)
 				r.sets.setOffline(nil)
-				r.sets.onlyDoubts.Store(false)
+				r.sets.onlyPresumes.Store(false)
 
 				release(r)
 				settle(2 * time.Hour)

@@ -224,15 +224,15 @@ func (t *Tracker) AwaitUnpins(ctx context.Context) {
 
 // BaseOf returns the base for pinning a DAG that has the given placement key. It is zero if this peer has no
 // other version.
-func (t *Tracker) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
-	return t.account.BaseOf(c, place)
+func (t *Tracker) BaseOf(c cid.Cid, placementKey pinset.PlacementKey) pinset.Base {
+	return t.account.BaseOf(c, placementKey)
 }
 
 // Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
 // with the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
 // the declared size. The error is KindNotFound if the node lacks a block.
-func (t *Tracker) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
-	return t.account.Measure(ctx, c, place)
+func (t *Tracker) Measure(ctx context.Context, c cid.Cid, placementKey pinset.PlacementKey) (pinset.Added, error) {
+	return t.account.Measure(ctx, c, placementKey)
 }
 
 // Relayed counts data that this peer relays for other members. It reports whether the

@@ -108,7 +108,7 @@ type State interface {
 // Node is everything that the tracker needs from the IPFS node.
 type Node = node.Client
 
-// Deps are the parts of the program that the tracker uses. All fields are required.
+// Deps are the components of the program that the tracker uses. All fields are required.
 type Deps struct {
 	State     State
 	Feed      planner.Feed

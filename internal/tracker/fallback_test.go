@@ -94,7 +94,7 @@ func (r fallbackRig) wantPins(want ...string) {
 
 func (r fallbackRig) wantUsesSpace(want bool) {
 	r.t.Helper()
-	if used, _ := r.account.Held(); used > 0 != want {
+	if used, _ := r.account.Used(); used > 0 != want {
 		r.t.Errorf("used bytes = %d, want some: %t", used, want)
 	}
 }

@@ -154,7 +154,7 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 func (s *sets) downloadEmpty() {
 	s.set(func() {
 		clear(s.pins)
-		s.download = s.download + "x"
+		s.download += "x"
 		s.rescan = true
 	})
 	wait.Signal(s.wake)

@@ -105,7 +105,7 @@ func (h *quotaTest) watch(c cid.Cid, bytes uint64) {
 // tell logs items whose recorded size is less than the bytes on the node. The caller must
 // hold h.mu.
 func (h *quotaTest) tell() {
-	held, reserved := h.account.Held()
+	held, reserved := h.account.Used()
 	h.t.Logf("%d bytes held, %d reserved", held, reserved)
 	for it := range h.account.All(context.Background()) {
 		if c := it.CID; h.here[c] > it.Entry.UsedBytes() {

@@ -78,7 +78,7 @@ func (t *Tracker) Stats() Stats {
 		}
 	}
 
-	s.Used, s.Reserved = t.account.Held()
+	s.Used, s.Reserved = t.account.Used()
 	s.RequestedCut = totals.Cut
 	s.Trash = totals.Trash
 	s.Requested = totals.Requested

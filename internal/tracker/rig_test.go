@@ -48,7 +48,7 @@ func TestMain(m *testing.M) {
 
 // sets is a fake pinset with its feed, the members and their status reports, for one tracker.
 type sets struct {
-	onlyDoubts atomic.Bool // whether the members whose copies do not count are in doubt, and not absent
+	onlyPresumes atomic.Bool // whether the members whose copies do not count are presumed replaced, and not absent
 
 	mu               sync.Mutex
 	pins             map[string]pinset.Pin
@@ -152,7 +152,7 @@ func (s *sets) Unable() map[peer.ID]time.Time {
 func (s *sets) Asleep() map[peer.ID]time.Time { return nil }
 
 func (s *sets) Absent() map[peer.ID]bool {
-	if s.onlyDoubts.Load() {
+	if s.onlyPresumes.Load() {
 		return nil
 	}
 	_, absent, _ := s.Away()

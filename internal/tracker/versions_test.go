@@ -28,7 +28,7 @@ func TestVersionGetsAnotherBase(t *testing.T) {
 		add := func(contents ...byte) (root cid.Cid) {
 			root = r.storeFolder(size, contents...)
 			p := pinAt(root, "photos")
-			p.Place = 7
+			p.PlacementKey = 7
 			r.sets.pin(p)
 			settle(time.Minute)
 			r.wantStatus(root, pinset.StatusPinned)
@@ -110,7 +110,7 @@ func TestVersionDoesNotKeepABaseThatLacksABlock(t *testing.T) {
 
 		pin := func(root cid.Cid) {
 			p := pinAt(root, "photos")
-			p.Place = 7
+			p.PlacementKey = 7
 			r.sets.pin(p)
 			settle(10 * time.Minute)
 			r.wantStatus(root, pinset.StatusPinned)

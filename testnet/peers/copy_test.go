@@ -49,7 +49,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 		}
 
 		dir := files.NewMapDirectory(map[string]files.Node{"photos": files.NewMapDirectory(folder)})
-		template := pinset.Pin{Name: "photos", Place: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}
+		template := pinset.Pin{Name: "photos", PlacementKey: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}
 		for a, err := range p.Daemon.Cluster().Add(t.Context(), dir, pinset.AddOptions{CIDVersion: 1}, template) {
 			if err != nil {
 				t.Fatalf("add %d MB: %v", megabytes, err)
@@ -90,7 +90,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 	}
 
 	large := cid.MustParse(strings.TrimSpace(kubo.Run("add", "-Q", name)))
-	if _, err := clienttest.Pin(t.Context(), private, pinset.Pin{CID: large, Size: 1000, Place: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}, ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), private, pinset.Pin{CID: large, Size: 1000, PlacementKey: 7, Include: []peer.ID{embedded.ID(t), private.ID(t)}}, ""); err != nil {
 		t.Fatal(err)
 	}
 

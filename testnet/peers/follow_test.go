@@ -190,11 +190,11 @@ func TestFollowFolder(t *testing.T) {
 		writeOldFile(t, file(0), "ransom note")
 		syncSource(t, p, name)
 		awaitSource(t, p, name, "the last good version is held", func(s follow.Source) bool {
-			if s.State != follow.StateHeld || len(s.Versions) != 3 {
+			if s.State != follow.StateLocked || len(s.Versions) != 3 {
 				return false
 			}
 			lastGood := s.Versions[1]
-			return lastGood.Held != "" && lastGood.Expires.IsZero()
+			return lastGood.Locked != "" && lastGood.Expires.IsZero()
 		})
 		if !p.WarnsOf(t, "source-held") || p.WaitsToWarnOf(t, "source-failed") {
 			t.Errorf("health shows %+v", p.Warnings(t))

@@ -32,7 +32,7 @@ func joinAsNamesake(t *testing.T, r *daemontest.Rig, set map[string]string) *dae
 	return p
 }
 
-func TestNamesakeCastsDoubtUntilTheyHaveMet(t *testing.T) {
+func TestNamesakeIsPresumedReplacedUntilTheyHaveMet(t *testing.T) {
 	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
@@ -67,8 +67,8 @@ func TestNamesakeCastsDoubtUntilTheyHaveMet(t *testing.T) {
 		r.End(admin)
 		r.Run(admin)
 		time.Sleep(20 * time.Minute)
-		if doubted := admin.Daemon.Members().Doubted(); len(doubted) > 0 || admin.WarnsOf(t, "new-computer") {
-			t.Errorf("the two have met, but these are in doubt: %v", doubted)
+		if presumedReplaced := admin.Daemon.Members().PresumedReplaced(); len(presumedReplaced) > 0 || admin.WarnsOf(t, "new-computer") {
+			t.Errorf("the two have met, but these are presumed replaced: %v", presumedReplaced)
 		}
 
 		daemontest.NoError(t, sayYes(t, admin, oldID, next))
@@ -76,7 +76,7 @@ func TestNamesakeCastsDoubtUntilTheyHaveMet(t *testing.T) {
 	})
 }
 
-func TestItemsOfADoubtedMemberAreNotLost(t *testing.T) {
+func TestItemsOfAMemberPresumedReplacedAreNotLost(t *testing.T) {
 	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
@@ -266,8 +266,8 @@ func TestCopiesOfADeadHostAreReplacedAfterTheOutage(t *testing.T) {
 	dead := hosts[0].ID(t)
 	r.End(hosts[0])
 	r.await("each item has two copies online", func() bool { return slices.Min(held(t, hosts[1:], n)) == 2 })
-	if ms := hosts[1].Daemon.Members(); !ms.IsMember(dead) || ms.Absent()[dead] || ms.Doubted()[dead] {
-		t.Error("the host is removed, absent or in doubt, although only its copies should stop counting")
+	if ms := hosts[1].Daemon.Members(); !ms.IsMember(dead) || ms.Absent()[dead] || ms.PresumedReplaced()[dead] {
+		t.Error("the host is removed, absent or presumed replaced, although only its copies should stop counting")
 	}
 }
 

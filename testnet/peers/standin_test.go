@@ -111,7 +111,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 				}
 				if s.Copies == 0 {
 					short = s
-					without = without + 1
+					without++
 				}
 				for _, h := range s.Holdings {
 					if h.Status == pinset.StatusPinned {

@@ -163,7 +163,7 @@ func TestMemberBelowTheFeatureLevelStartsAndSaysWhy(t *testing.T) {
 		key := daemontest.Must(identity.LoadKey(string(p.Dir) + "/identity.key"))
 		s := daemontest.Must(openState(ctx, p.Dir))
 		record, _ := s.Authority().Member(key.ID())
-		record.Seq = record.Seq + 1
+		record.Seq++
 		record.Level = identity.OwnLevel + 1
 		daemontest.Must(s.Commit(ctx, pinset.Op{Key: identity.MemberKey(key.ID()), Value: daemontest.Must(record.Seal(key, s.Authority().Founding().ID()))}))
 		daemontest.Must(s.Commit(ctx, pinset.Op{Key: identity.FormatKey, Value: daemontest.Must(identity.EncodeFormat(record.Level))}))

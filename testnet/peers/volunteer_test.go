@@ -342,7 +342,7 @@ func TestVolunteerKeepsItsShareWhenTheArchiveReplacesItAndDies(t *testing.T) {
 		_, share := awaitShare(t, v, 2)
 
 		a.End(v)
-		a.pinItems(2, 4) // two a day are too few for the guard
+		a.pinItems(2, 4) // two a day are too few for the anomaly check
 		for i := range 2 {
 			daemontest.Must(a.Peers[0].Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(i), Force: true}))
 		}
@@ -386,7 +386,7 @@ func TestVolunteerMovesToARebuiltArchiveAndStops(t *testing.T) {
 		daemontest.NoError(t, client.Do(t.Context(), v, volunteer.Change, api.BodyOf(volunteer.Settings{Address: rebuilt.publish()})))
 		source := syncArchive(t, v, false)
 		share := daemontest.Must(client.Get(t.Context(), v, volunteer.GetShare))
-		if share.Items != 10 || share.Held != 20 || !v.WarnsOf(t, "source-held") {
+		if share.Items != 10 || share.Locked != 20 || !v.WarnsOf(t, "source-held") {
 			t.Errorf("share: %+v, want 10 items, 20 held ones and a warning", share)
 		}
 		if s := syncArchive(t, v, true); s.State != follow.StateFollowed {
@@ -497,7 +497,7 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 		if replaced <= len(before)/4 || fetched > share.Bytes/20 {
 			t.Error("want many new parts with few new bytes")
 		}
-		if now := daemontest.Must(client.Get(t.Context(), v, volunteer.GetShare)); now.Total > share.Total*3/2 || now.Held > 0 {
+		if now := daemontest.Must(client.Get(t.Context(), v, volunteer.GetShare)); now.Total > share.Total*3/2 || now.Locked > 0 {
 			t.Errorf("share: %+v, want only the newest version, and nothing held", now)
 		}
 		if warnings := v.Warnings(t); len(warnings) > 0 {
@@ -507,22 +507,22 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 }
 
 // largePartsAt returns the newest part in each unit of a volunteer, without manifests and index parts.
-func largePartsAt(t *testing.T, v *daemontest.Peer) map[pinset.Place]cid.Cid {
-	parts := map[pinset.Place]cid.Cid{}
-	newest := map[pinset.Place]uint64{}
+func largePartsAt(t *testing.T, v *daemontest.Peer) map[pinset.PlacementKey]cid.Cid {
+	parts := map[pinset.PlacementKey]cid.Cid{}
+	newest := map[pinset.PlacementKey]uint64{}
 	for p, err := range v.Pins(t.Context()) {
 		daemontest.NoError(t, err)
 		isListed := p.ExpireAt.IsZero() && p.Noted().Ends == 0
-		if isListed && p.Size >= 100_000 && p.Number >= newest[p.Place] {
-			parts[p.Place] = p.CID
-			newest[p.Place] = p.Number
+		if isListed && p.Size >= 100_000 && p.Number >= newest[p.PlacementKey] {
+			parts[p.PlacementKey] = p.CID
+			newest[p.PlacementKey] = p.Number
 		}
 	}
 	return parts
 }
 
 // blocksOf returns the sizes of the blocks of some parts, which must be on a peer's node.
-func blocksOf(t *testing.T, p *daemontest.Peer, parts map[pinset.Place]cid.Cid) map[cid.Cid]uint64 {
+func blocksOf(t *testing.T, p *daemontest.Peer, parts map[pinset.PlacementKey]cid.Cid) map[cid.Cid]uint64 {
 	sizes := map[cid.Cid]uint64{}
 	for _, root := range parts {
 		daemontest.NoError(t, dagwalk.InOrder(t.Context(), dagwalk.Set{}.Visit, root, func(k cid.Cid) ([]pinset.Link, error) {

@@ -233,7 +233,7 @@ func (p *simulation) signRemoval(ctx context.Context, o, signer *Peer) (bool, er
 	}
 
 	e := identity.Eviction(o.Key.ID(), signer.Key.ID())
-	err := error(nil)
+	var err error
 	if o == signer {
 		e, err = a.Departure(o.Key.ID())
 	}

@@ -149,7 +149,7 @@ func (c *crowd) links() (least int, average float64) {
 			}
 		}
 		least = min(least, n)
-		total = total + n
+		total += n
 	}
 	return least, float64(total) / float64(len(c.nodes))
 }

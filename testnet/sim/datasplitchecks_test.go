@@ -194,7 +194,7 @@ func (c *computer) expectOnly(want ...*file) {
 	for p, err := range c.api.Pins(c.w.t.Context()) {
 		c.w.must(err)
 		owners[p.OwnerOfParts()] = true
-		pins = pins + 1
+		pins++
 		if !slices.ContainsFunc(want, func(f *file) bool { return f.cid == p.CID }) {
 			c.w.t.Errorf("%s still has the pin %q", c, p.Name)
 		}

@@ -62,7 +62,7 @@ func (w *world) stripes() []stripe {
 		w.must(err)
 		for _, p := range s.Pins {
 			if p.Shard > 0 {
-				key := fmt.Sprint(p.Owner, p.Place)
+				key := fmt.Sprint(p.Owner, p.PlacementKey)
 				found[key] = stripe{p.Raid.Data(), append(found[key].shards, f)}
 			}
 		}

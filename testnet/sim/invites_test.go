@@ -38,7 +38,7 @@ func TestInvitesAndEvictionsOnBothSidesOfASplit(t *testing.T) {
 		}
 
 		founder := p.peers[0]
-		charter, err := founder.State.Authority().NewCharter(founder.State.Authority().SignedLine(), []peer.ID{p.peers[1].Key.ID()}, "")
+		charter, err := founder.State.Authority().NewCharter(founder.State.Authority().SignedSuccession(), []peer.ID{p.peers[1].Key.ID()}, "")
 		commit(founder, charter.Key, charter.Value, err)
 		confirm := func(admin, guest *Peer) {
 			t.Helper()

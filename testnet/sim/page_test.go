@@ -94,7 +94,7 @@ func TestOpenPagesAreCurrent(t *testing.T) {
 		want := pageContent{state: pinset.StateSafe, online: 3}
 		for range 4 {
 			f = a.add(1000, 3, 3)
-			want.items = want.items + 1
+			want.items++
 			want.newest = f.name
 			expectPages(t, pages, 2100*time.Millisecond, "all members have fetched "+f.name, want)
 		}

@@ -250,8 +250,8 @@ func TestFalseStewardCannotHideBeforeTheTrueOne(t *testing.T) {
 
 		c.mallory.does(takeover())
 		c.mallory.shutDown()
-		falseLine := identity.Line{c.founder.id, c.mallory.id, bob.id}
-		c.must(os.WriteFile(c.mallory.clusterDir().Path("stewards"), falseLine.Marshal(), 0o600))
+		falseSuccession := identity.Succession{c.founder.id, c.mallory.id, bob.id}
+		c.must(os.WriteFile(c.mallory.clusterDir().Path("stewards"), falseSuccession.Marshal(), 0o600))
 		c.mallory.start()
 
 		carol.start()

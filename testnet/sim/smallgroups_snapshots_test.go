@@ -232,7 +232,7 @@ func (g *snapshotGroup) lateNewcomers() {
 	g.awaitPins(g.running())
 }
 
-// The new steward has joined after the compaction, and is off. The old one has only its key and its line.
+// The new steward has joined after the compaction, and is off. The old one has only its key and its succession.
 func (g *snapshotGroup) amnesia() {
 	g.compact(g.running())
 	heir := g.join(50 * mb)

@@ -92,7 +92,7 @@ func TestUndoneEvictionLetsThePeerReturn(t *testing.T) {
 	})
 }
 
-func TestGuestLosesItsPlaceAndReturns(t *testing.T) {
+func TestGuestLosesItsEntitlementAndReturns(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	for name, bringBack := range map[string]func(admin, guest *computer){
 		"confirm": func(admin, guest *computer) {

@@ -78,7 +78,7 @@ func (l *Log) count(n uint32, b *Block, pos uint64) Author {
 	}
 
 	a.Seq = max(a.Seq, b.Seq)
-	a.Sum = a.Sum + Checksum(b.CID)
+	a.Sum += Checksum(b.CID)
 	a.End = pos + 1
 	return *a
 }

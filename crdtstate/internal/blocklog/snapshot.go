@@ -88,11 +88,11 @@ func (r *Reader) Covers(author peer.ID, seq uint64) bool {
 	return r.snapshot != nil && seq <= r.snapshot.seqs[author]
 }
 
-// Tombstone looks up a block that a compaction has dropped. It returns the block's
+// PrunedHeader looks up a block that a compaction has dropped. It returns the block's
 // height, and the log positions of its ancestors that change members, roles or the
 // policy.
-func (r *Reader) Tombstone(c cid.Cid) (height uint64, control []uint64, found bool, err error) {
-	t, found, err := r.findTombstone(c)
+func (r *Reader) PrunedHeader(c cid.Cid) (height uint64, control []uint64, found bool, err error) {
+	t, found, err := r.findPrunedHeader(c)
 	if !found {
 		return 0, nil, false, err
 	}
@@ -101,11 +101,11 @@ func (r *Reader) Tombstone(c cid.Cid) (height uint64, control []uint64, found bo
 
 // IsDropped reports whether a compaction has dropped a block.
 func (r *Reader) IsDropped(c cid.Cid) (bool, error) {
-	_, found, err := r.findTombstone(c)
+	_, found, err := r.findPrunedHeader(c)
 	return found, err
 }
 
-func (r *Reader) findTombstone(c cid.Cid) (first compaction.Tombstone, found bool, err error) {
+func (r *Reader) findPrunedHeader(c cid.Cid) (first compaction.PrunedHeader, found bool, err error) {
 	h := c.Hash()
 	if r.snapshot == nil || len(h) != 34 {
 		return first, false, nil
@@ -114,7 +114,7 @@ func (r *Reader) findTombstone(c cid.Cid) (first compaction.Tombstone, found boo
 	s := r.snapshot
 	b, err := r.db.Get(pieceKey(len(s.Counts) + compaction.Bucket(h[2:], s.Bits)))
 	if err == nil {
-		err = compaction.FindTombstones(b, h[2:], func(t compaction.Tombstone) bool {
+		err = compaction.FindPrunedHeaders(b, h[2:], func(t compaction.PrunedHeader) bool {
 			first = t
 			found = uint64(t.Set) < uint64(len(s.ControlSets()))
 			return false
@@ -144,7 +144,7 @@ func (r *Reader) Piece(s *compaction.Snapshot, n int) ([]byte, error) {
 }
 
 // PutPiece puts the n-th piece of a snapshot into a batch. A piece contains either blocks
-// (a chunk) or tombstones. Only chunks are compressed, because tombstones consist mostly
+// (a chunk) or pruned headers. Only chunks are compressed, because pruned headers consist mostly
 // of hashes, which would not get smaller.
 func (r *Reader) PutPiece(b *store.Batch, n int, raw []byte, isChunk bool) {
 	if isChunk {
@@ -206,12 +206,12 @@ func bucketKey(n int) []byte {
 type KeptIndexWriter struct {
 	row       []Meta
 	rows      uint32
-	positions []compaction.Tombstone // hash and position of each kept block; the position is in the field Height, which has no other use here
+	positions []compaction.PrunedHeader // hash and position of each kept block; the position is in the field Height, which has no other use here
 }
 
 // Add adds one block. It must be called for all blocks, in the order of the snapshot.
 func (x *KeptIndexWriter) Add(b *store.Batch, r compaction.KeptBlock, set SetID) {
-	x.positions = append(x.positions, compaction.Tombstone{Hash: compaction.ShortHash(r.Hash), Height: uint32(len(x.positions))})
+	x.positions = append(x.positions, compaction.PrunedHeader{Hash: compaction.ShortHash(r.Hash), Height: uint32(len(x.positions))})
 	x.row = append(x.row, Meta{CID: compaction.BlockCID(r.Hash), Height: r.Height, Author: uint32(r.Author), Seq: r.Seq, Set: set})
 	if len(x.row) == rowLen {
 		x.flush(b)
@@ -319,7 +319,7 @@ func (r *Reader) keptPosition(c cid.Cid) (int64, error) {
 	b, err := r.db.Get(bucketKey(compaction.Bucket(h[2:], r.snapshot.bits)))
 	if err == nil {
 		var metaErr error
-		err = compaction.FindTombstones(b, h[2:], func(t compaction.Tombstone) bool {
+		err = compaction.FindPrunedHeaders(b, h[2:], func(t compaction.PrunedHeader) bool {
 			var m Meta
 			if m, metaErr = r.Meta(uint64(t.Height)); metaErr == nil && m.CID == c {
 				pos = int64(t.Height)

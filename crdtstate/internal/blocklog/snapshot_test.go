@@ -42,7 +42,7 @@ func withSnapshot(t *testing.T, n int) (store.DB, []Meta) {
 	if err := chunker.End(&root); err != nil {
 		t.Fatal(err)
 	}
-	if err := compaction.PackTombstones(nil, &root, func([]byte) error { return nil }); err != nil {
+	if err := compaction.PackPrunedHeaders(nil, &root, func([]byte) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 

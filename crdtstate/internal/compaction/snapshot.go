@@ -62,16 +62,16 @@ type Author struct {
 // Root contains the metadata of a snapshot. The hash of the encoded Root identifies the
 // snapshot.
 type Root struct {
-	Version    uint64   `cbor:"v"`
-	Epoch      uint64   `cbor:"epoch"`
-	Prev       []byte   `cbor:"prev"`       // hash of the previous snapshot's root; empty in the first snapshot
-	Heads      []uint64 `cbor:"heads"`      // indexes of the heads in the list of kept blocks, in ascending order
-	Authors    []Author `cbor:"authors"`    // sorted by peer ID
-	Sets       []byte   `cbor:"sets"`       // control sets, encoded by PackSets; the control set of a block contains all control blocks among its ancestors, and the block itself if it is one
-	Chunks     []byte   `cbor:"chunks"`     // concatenated hashes of the chunks
-	Counts     []uint64 `cbor:"counts"`     // number of kept blocks in each chunk
-	Bits       uint64   `cbor:"bits"`       // number of hash bits that select the bucket of a tombstone
-	Tombstones []byte   `cbor:"tombstones"` // concatenated hashes of the buckets of tombstones
+	Version       uint64   `cbor:"v"`
+	Epoch         uint64   `cbor:"epoch"`
+	Prev          []byte   `cbor:"prev"`       // hash of the previous snapshot's root; empty in the first snapshot
+	Heads         []uint64 `cbor:"heads"`      // indexes of the heads in the list of kept blocks, in ascending order
+	Authors       []Author `cbor:"authors"`    // sorted by peer ID
+	Sets          []byte   `cbor:"sets"`       // control sets, encoded by PackSets; the control set of a block contains all control blocks among its ancestors, and the block itself if it is one
+	Chunks        []byte   `cbor:"chunks"`     // concatenated hashes of the chunks
+	Counts        []uint64 `cbor:"counts"`     // number of kept blocks in each chunk
+	Bits          uint64   `cbor:"bits"`       // number of hash bits that select the bucket of a pruned header
+	PrunedHeaders []byte   `cbor:"tombstones"` // concatenated hashes of the buckets of pruned headers
 }
 
 // Snapshot is the decoded root of a snapshot, together with its encoding.
@@ -120,7 +120,7 @@ func (s *Snapshot) check() error {
 		return fmt.Errorf("its format has version %d, want %d", s.Version, Version)
 	case s.Epoch == 0, len(s.Prev) != 0 && len(s.Prev) != sha256.Size, (s.Epoch == 1) != (len(s.Prev) == 0):
 		return errors.New("the epoch number or the hash of the previous snapshot is invalid")
-	case len(s.Chunks) != sha256.Size*len(s.Counts), s.Bits > MaxBits, len(s.Tombstones) != sha256.Size<<s.Bits:
+	case len(s.Chunks) != sha256.Size*len(s.Counts), s.Bits > MaxBits, len(s.PrunedHeaders) != sha256.Size<<s.Bits:
 		return errors.New("its list of pieces is incomplete")
 	}
 
@@ -208,7 +208,7 @@ func (s *Snapshot) CheckPiece(n int, raw []byte) error {
 	hashes := s.Chunks
 	i := n
 	if n >= len(s.Counts) {
-		hashes = s.Tombstones
+		hashes = s.PrunedHeaders
 		i = n - len(s.Counts)
 	}
 	if i < 0 || (i+1)*sha256.Size > len(hashes) {
@@ -261,8 +261,8 @@ func (c *Chunker) Add(r KeptBlock) error {
 		}
 	}
 	c.pending = append(c.pending, r)
-	c.bytes = c.bytes + size
-	c.entries = c.entries + len(r.Entries)
+	c.bytes += size
+	c.entries += len(r.Entries)
 	return nil
 }
 

@@ -23,7 +23,7 @@ func snapshotOf(t *testing.T, blocks ...KeptBlock) (_ *Snapshot, pieces [][]byte
 	}
 
 	root := Root{Epoch: 2, Prev: sum(0), Heads: []uint64{0}, Authors: []Author{{Peer: []byte("a")}, {Peer: []byte("b")}}, Sets: PackSets(NewSet(0))}
-	if err := errors.Join(chunker.End(&root), PackTombstones(nil, &root, emit)); err != nil {
+	if err := errors.Join(chunker.End(&root), PackPrunedHeaders(nil, &root, emit)); err != nil {
 		t.Fatal(err)
 	}
 	s, err := root.Encode()
@@ -57,11 +57,11 @@ func TestChunkEndsBeforeItExceedsALimit(t *testing.T) {
 }
 
 // The number of buckets is a part of the root, too. The average is rounded down.
-func TestBucketsHaveAtMost512TombstonesOnAverage(t *testing.T) {
+func TestBucketsHaveAtMost512PrunedHeadersOnAverage(t *testing.T) {
 	for n, want := range map[int]uint64{512: 0, 513: 1, 1025: 1, 1026: 2} {
-		bits, err := PackBuckets(make([]Tombstone, n), func(int, []byte) error { return nil })
+		bits, err := PackBuckets(make([]PrunedHeader, n), func(int, []byte) error { return nil })
 		if err != nil || bits != want {
-			t.Errorf("%d tombstones: bits = %d, %v, want %d", n, bits, err, want)
+			t.Errorf("%d pruned headers: bits = %d, %v, want %d", n, bits, err, want)
 		}
 	}
 }

@@ -68,8 +68,8 @@ func (b bench) admit(in blocklog.Checked) cid.Cid {
 }
 
 // compact builds a snapshot of the given heads and their ancestors, and installs it in a
-// new store. If tombstones are given, they replace those of the snapshot.
-func (b bench) compact(heads []cid.Cid, also ...compaction.Tombstone) *epoch.Epoch {
+// new store. If pruned headers are given, they replace those of the snapshot.
+func (b bench) compact(heads []cid.Cid, also ...compaction.PrunedHeader) *epoch.Epoch {
 	b.t.Helper()
 	var chunks, buckets [][]byte
 	source := func(f func(*epoch.Epoch) error) error { return f(b.old) }
@@ -92,7 +92,7 @@ func (b bench) compact(heads []cid.Cid, also ...compaction.Tombstone) *epoch.Epo
 	if len(also) > 0 {
 		root := g.Root
 		buckets = nil
-		if err := compaction.PackTombstones(also, &root, func(raw []byte) error { buckets = append(buckets, raw); return nil }); err != nil {
+		if err := compaction.PackPrunedHeaders(also, &root, func(raw []byte) error { buckets = append(buckets, raw); return nil }); err != nil {
 			b.t.Fatal(err)
 		}
 		if g, err = root.Encode(); err != nil {
@@ -135,7 +135,7 @@ func pinned(n int, name string) *pb.Delta {
 }
 
 // A new block is admitted if its parent is in the snapshot. This is also true if the
-// snapshot only has a tombstone of the parent.
+// snapshot only has a pruned header of the parent.
 func TestAdmitBlockOnDroppedParent(t *testing.T) {
 	b := newBench(t, storetest.NewMemory())
 	dead := b.sign(&pb.Delta{})
@@ -146,7 +146,7 @@ func TestAdmitBlockOnDroppedParent(t *testing.T) {
 	b.admit(b.sign(pinned(3, "top")))
 	next := b.compact([]cid.Cid{b.old.Heads()[0].CID})
 
-	height, set, found, err := next.Reader().Tombstone(dead.CID)
+	height, set, found, err := next.Reader().PrunedHeader(dead.CID)
 	switch {
 	case !found || err != nil:
 		t.Errorf("the tombstone of a dropped block is not found: %v", err)
@@ -155,7 +155,7 @@ func TestAdmitBlockOnDroppedParent(t *testing.T) {
 	case len(set) != 1:
 		t.Errorf("tombstone of a dropped block: set = %v, want one element", set)
 	}
-	if _, _, found, err := next.Reader().Tombstone(beside.CID); found || err != nil {
+	if _, _, found, err := next.Reader().PrunedHeader(beside.CID); found || err != nil {
 		t.Errorf("tombstone of a kept block: %v, %v", found, err)
 	}
 	if pos, err := next.Reader().Position(beside.CID); pos < 0 || err != nil {
@@ -183,7 +183,7 @@ func TestBlockLikeDroppedOneIsRefused(t *testing.T) {
 	if err := b.compact(heads).Admit(late); err != nil {
 		t.Fatalf("without a tombstone like it: %v", err)
 	}
-	likeness := compaction.Tombstone{Hash: compaction.ShortHash(late.CID.Hash()[2:]), Height: 1}
+	likeness := compaction.PrunedHeader{Hash: compaction.ShortHash(late.CID.Hash()[2:]), Height: 1}
 	if err := b.compact(heads, likeness).Admit(late); !errors.Is(err, blocklog.ErrRefused) {
 		t.Errorf("with it: %v", err)
 	}
@@ -230,7 +230,7 @@ func TestSnapshotMustProveItsControlEntries(t *testing.T) {
 		}
 
 		chunker := compaction.Chunker{Emit: func(raw []byte) error { return installer.Put(true, raw) }}
-		err = errors.Join(chunker.Add(kept), chunker.End(&root), compaction.PackTombstones(nil, &root, func(raw []byte) error { return installer.Put(false, raw) }))
+		err = errors.Join(chunker.Add(kept), chunker.End(&root), compaction.PackPrunedHeaders(nil, &root, func(raw []byte) error { return installer.Put(false, raw) }))
 		snapshot, encodeErr := root.Encode()
 		if err := errors.Join(err, encodeErr); err != nil {
 			t.Fatal(err)

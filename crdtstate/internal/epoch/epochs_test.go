@@ -47,7 +47,7 @@ func TestForgottenDeltaStaysOutBelowTheLevel(t *testing.T) {
 	b.admit(forgotten)
 	heads := []cid.Cid{b.admit(b.sign(pinned(1, "top")))}
 
-	next := b.compact(heads, compaction.Tombstone{})
+	next := b.compact(heads, compaction.PrunedHeader{})
 	if err := next.Admit(forgotten); !errors.Is(err, blocklog.ErrKnown) {
 		t.Errorf("error = %v, want ErrKnown", err)
 	}

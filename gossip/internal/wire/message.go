@@ -98,7 +98,7 @@ type Heartbeat struct {
 	CompactionDigest []byte    `cbor:"z,omitempty"`  // digest of the compaction records that the sender has
 	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted
 	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
-	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the line, if the sender has its charter
+	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the succession, if the sender has its charter
 	CannotWrite      uint64    `cbor:"cw,omitempty"` // why the sender can store nothing new, as a pinset.Reason
 }
 
@@ -176,13 +176,13 @@ type JoinResponse struct {
 	Unknown        bool     `cbor:"u,omitempty"` // true if the sender does not know the invite
 	Later          bool     `cbor:"l,omitempty"` // true if the invite is valid, but another member must admit the receiver
 	RendezvousKeys [][]byte `cbor:"s,omitempty"` // all rendezvous keys of the cluster, oldest first
-	Excluded       string   `cbor:"x,omitempty"` // "evicted" or "dropped" if the receiver was a member, and has no place now
+	Excluded       string   `cbor:"x,omitempty"` // "evicted" or "dropped" if the receiver was a member, and is not entitled now
 	Founding       []byte   `cbor:"f,omitempty"`
 	Addresses      [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
 
 	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted; only with Excluded
 	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
-	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the line, if the sender has its charter
+	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the succession, if the sender has its charter
 	CannotWrite      uint64    `cbor:"cw,omitempty"` // why the sender can store nothing new, as a pinset.Reason
 
 	Namesake     []byte `cbor:"n,omitempty"` // ID of an offline member with the same name as the receiver

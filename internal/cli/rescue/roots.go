@@ -89,7 +89,7 @@ func (d *Disks) scanBlock(hash multihash.Multihash, data []byte, b *block, progr
 	*b = block{cid: c, size: uint64(len(data)), isDir: isDir(c, data), isPart: isPart}
 	for _, l := range links {
 		b.links = append(b.links, string(l.Cid.Hash()))
-		b.size = b.size + l.Size
+		b.size += l.Size
 	}
 
 	shard, err := parts.DecodeShard(data)

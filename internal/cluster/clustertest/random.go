@@ -135,7 +135,7 @@ func (e *RandomEvents) newVersion(n int) []pinset.Pin {
 	parent := pinset.Pin{CID: memberstest.CID(300 + n), PartSet: "copies", Item: 2, Number: uint64(n)}
 	var listed []parts.Listing
 	for i := n / 2; i < n/2+3; i++ {
-		listed = append(listed, parts.Listing{CID: memberstest.CID(400 + i), Size: 1000, Place: pinset.Place(i + 1), Unread: i == 5})
+		listed = append(listed, parts.Listing{CID: memberstest.CID(400 + i), Size: 1000, PlacementKey: pinset.PlacementKey(i + 1), Unread: i == 5})
 	}
 	if n%2 == 0 {
 		parent.PartSet = "code"
@@ -143,7 +143,7 @@ func (e *RandomEvents) newVersion(n int) []pinset.Pin {
 		parent.Raid = 2<<8 | 1
 		listed = nil
 		for i := n / 4 * 3; i < n/4*3+6; i++ {
-			listed = append(listed, parts.Listing{CID: memberstest.CID(500 + i), Size: 1000, Place: pinset.Place(i/3 + 1), Shard: uint8(i%3 + 1)})
+			listed = append(listed, parts.Listing{CID: memberstest.CID(500 + i), Size: 1000, PlacementKey: pinset.PlacementKey(i/3 + 1), Shard: uint8(i%3 + 1)})
 		}
 	}
 

@@ -42,18 +42,18 @@ type Rig struct {
 	Peers []*Peer
 }
 
-// Peer is a peer of a rig. It has the methods of all parts.
+// Peer is a peer of a rig. It has the methods of all components.
 type Peer struct {
 	*memberstest.Peer
 	*fetch.Fetcher
 	*status.Reporter
 	*cluster.Cluster
-	*overview.Surveyor
+	*overview.Aggregator
 	*events.Log
 	*history.History
 
 	Tracker  *Tracker
-	Findings []health.Finding // problems of other parts, which Health includes
+	Findings []health.Finding // problems of other components, which Health includes
 
 	rig       *Rig
 	manifests sync.Map // their blocks by CID; see NewVersion
@@ -74,7 +74,7 @@ func NewWith(t testing.TB, n int, p identity.Policy, change func(i int, r *ident
 // Open replaces member i by a new instance, as after a restart with the given store.
 func (r *Rig) Open(i int, store ds.Datastore) *Peer { return r.complete(r.Rig.Open(i, store)) }
 
-// complete adds the other parts to a member.
+// complete adds the other components to a member.
 func (r *Rig) complete(member *memberstest.Peer) *Peer {
 	p := &Peer{
 		Peer: member, rig: r,
@@ -156,7 +156,7 @@ type anyNetwork interface {
 	cluster.Network
 }
 
-// build creates the parts that stand on the members, in the same way as package daemon.
+// build creates the components that stand on the members, in the same way as package daemon.
 func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe func() anyFeed) {
 	p.Tracker.node = p.Node
 	ctx := context.Background()
@@ -166,21 +166,21 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Status: p.Reporter.Status,
 		Exchange: func() *pinset.Exchange { return nil },
 	})
-	p.Surveyor = overview.New(p.Members, overview.Config{
+	p.Aggregator = overview.New(p.Members, overview.Config{
 		State: state, Feed: subscribe(), Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher, Store: p.Store,
 		Checks: p.checks, Probe: func(context.Context) []health.Finding { return nil },
 	})
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
 		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
-		Problems: p.Surveyor,
+		Problems: p.Aggregator,
 		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
 	}))
 	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker, Totals: p.Totals}))
 }
 
-// Run runs the background tasks of all parts until ctx ends or one of them fails.
+// Run runs the background tasks of all components until ctx ends or one of them fails.
 func (p *Peer) Run(ctx context.Context) error {
-	return runAll(ctx, p.runCore, p.Surveyor.Run, p.Log.Run, p.History.Run)
+	return runAll(ctx, p.runCore, p.Aggregator.Run, p.Log.Run, p.History.Run)
 }
 
 func (p *Peer) runCore(ctx context.Context) error {
@@ -199,7 +199,7 @@ func runAll(ctx context.Context, tasks ...func(context.Context) error) error {
 	return nil
 }
 
-// Health returns the problems of all parts, most severe first.
+// Health returns the problems of all components, most severe first.
 func (p *Peer) Health(ctx context.Context) []health.Finding {
 	o, _ := p.Overview(ctx) // it fails only if ctx ends
 	return o.Findings

@@ -23,10 +23,10 @@ func (r *Rig) PinSplit(parent pinset.Pin, n int) (pinset.Pin, []cid.Cid) {
 	ops := []pinset.Op{memberstest.PinOpOf(parent)}
 	cids := []cid.Cid{}
 	for i := range n {
-		l := parts.Listing{CID: memberstest.CID(1000 + i), Size: 1000, Place: pinset.Place(i + 1)}
+		l := parts.Listing{CID: memberstest.CID(1000 + i), Size: 1000, PlacementKey: pinset.PlacementKey(i + 1)}
 		if shards := parent.Raid.Shards(); shards > 0 {
 			l.Shard = uint8(i%shards + 1)
-			l.Place = pinset.Place(i/shards + 1)
+			l.PlacementKey = pinset.PlacementKey(i/shards + 1)
 		}
 		ops = append(ops, memberstest.PinOpOf(l.Pin(parent)))
 		cids = append(cids, l.CID)

@@ -92,9 +92,9 @@ func (f *Tracker) RecoverAll(context.Context) error {
 	return nil
 }
 
-func (*Tracker) BaseOf(cid.Cid, pinset.Place) pinset.Base { return pinset.Base{} }
+func (*Tracker) BaseOf(cid.Cid, pinset.PlacementKey) pinset.Base { return pinset.Base{} }
 
-func (f *Tracker) Measure(ctx context.Context, c cid.Cid, _ pinset.Place) (pinset.Added, error) {
+func (f *Tracker) Measure(ctx context.Context, c cid.Cid, _ pinset.PlacementKey) (pinset.Added, error) {
 	size, err := f.node.DAGSize(ctx, c, pinset.Recursive)
 	return pinset.Added{CID: c, Distinct: size.Bytes}, err
 }

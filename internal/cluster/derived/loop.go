@@ -42,7 +42,7 @@ type Controller interface {
 // Parents yields the CIDs of parents, each at most once.
 type Parents = iter.Seq2[cid.Cid, error]
 
-// Config contains the parts of the program that a Loop uses, and its pace.
+// Config contains the components that a Loop uses, and its pace.
 type Config struct {
 	State State
 	Feed  Feed

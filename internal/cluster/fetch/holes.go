@@ -64,7 +64,7 @@ func (c *copier) passOn(s *source, lacking []dagwalk.Ref, failed bool) (holes []
 			asked := c.lackedBy[l.CID] + 1
 			for next.failed {
 				next = next.next
-				asked = asked + 1
+				asked++
 			}
 			if asked < len(c.sources) {
 				c.lackedBy[l.CID] = asked

@@ -171,7 +171,7 @@ type otherShard struct {
 // otherShards returns the rest of a stripe. This peer's own shard is first, and those that nobody
 // has sent lately are last.
 func (ft *Fetcher) otherShards(ctx context.Context, lost *knownShard, of shardLabel) (out []otherShard) {
-	for _, shard := range ft.stripes.at(lost.pin.Place) {
+	for _, shard := range ft.stripes.at(lost.pin.PlacementKey) {
 		label, err := ft.labelOf(ctx, shard)
 		if err != nil || label.stripe != of.stripe || label.raid != of.raid {
 			continue

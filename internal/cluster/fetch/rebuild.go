@@ -90,7 +90,7 @@ func (c *copier) rebuild(ctx context.Context, pin pinset.Pin) (rebuilt map[cid.C
 	}
 
 	// A stripe that cannot be rebuilt must not keep space from other items.
-	stripe := c.ft.locateStripe(ctx, pin.Place, wanted, among)
+	stripe := c.ft.locateStripe(ctx, pin.PlacementKey, wanted, among)
 	if seemsReadable(stripe, wanted) && c.opts.Reserve != nil && !c.opts.OnlyNew && !c.opts.Reserve(pin.Size) { // before it causes any traffic
 		return nil, nil, c.meter.NoSpace()
 	}
@@ -137,12 +137,12 @@ func seemsReadable(stripe []locatedShard, wanted parts.Shard) bool {
 
 // locateStripe returns the shards of a stripe, the smallest first and the unlikely ones last. It asks
 // for one block of each, so that a stripe which cannot be rebuilt costs little traffic.
-func (ft *Fetcher) locateStripe(ctx context.Context, place pinset.Place, wanted parts.Shard, among []*knownShard) []locatedShard {
+func (ft *Fetcher) locateStripe(ctx context.Context, placementKey pinset.PlacementKey, wanted parts.Shard, among []*knownShard) []locatedShard {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	var found, unlikely []locatedShard
 	for _, known := range among {
-		if known.pin.Place != place {
+		if known.pin.PlacementKey != placementKey {
 			continue
 		}
 		asking.Go(func() {

@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The pinset says which shards form a stripe: their pins have the same owner and place. The block
+// The pinset says which shards form a stripe: their pins have the same owner and placement key. The block
 // of a shard says what it contains. That block is also in the index of the split pin, so the members
 // still have it when the shard is lost.
 
@@ -41,11 +41,11 @@ type stripes struct {
 	reading    chan struct{} // contains a value while shards are added to the index
 	nextSearch time.Time     // strangers cause no search before this time; guarded by reading
 
-	mu      sync.Mutex
-	used    time.Time // when the following fields were last used
-	known   map[cid.Cid]*knownShard
-	byPlace map[pinset.Place][]*knownShard
-	indexed []indexedShard
+	mu             sync.Mutex
+	used           time.Time // when the following fields were last used
+	known          map[cid.Cid]*knownShard
+	byPlacementKey map[pinset.PlacementKey][]*knownShard
+	indexed        []indexedShard
 }
 
 type knownShard struct {
@@ -69,16 +69,16 @@ func (s *stripes) dropUnused() {
 	defer s.mu.Unlock()
 	if time.Since(s.used) > shardsTime {
 		s.known = nil
-		s.byPlace = nil
+		s.byPlacementKey = nil
 		s.indexed = nil
 	}
 }
 
-// at returns the known shards with a place. They can belong to several stripes.
-func (s *stripes) at(place pinset.Place) []*knownShard {
+// at returns the known shards with a placement key. They can belong to several stripes.
+func (s *stripes) at(placementKey pinset.PlacementKey) []*knownShard {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.byPlace[place]
+	return s.byPlacementKey[placementKey]
 }
 
 // CheckCode returns an error of KindRefused if the members cannot keep a pin with its erasure code.
@@ -137,12 +137,12 @@ func (ft *Fetcher) knownShard(ctx context.Context, k cid.Cid) *knownShard {
 	s.used = time.Now()
 	if s.known == nil {
 		s.known = map[cid.Cid]*knownShard{}
-		s.byPlace = map[pinset.Place][]*knownShard{}
+		s.byPlacementKey = map[pinset.PlacementKey][]*knownShard{}
 	}
 	if s.known[k] == nil {
 		if p, ok := ft.shardPin(ctx, k); ok {
 			s.known[k] = &knownShard{pin: p}
-			s.byPlace[p.Place] = append(s.byPlace[p.Place], s.known[k])
+			s.byPlacementKey[p.PlacementKey] = append(s.byPlacementKey[p.PlacementKey], s.known[k])
 		}
 	}
 	return s.known[k]

@@ -9,7 +9,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 )
 
-// Leaver is a member that loses its place through a Change.
+// Leaver is a member that loses its entitlement through a Change.
 type Leaver struct {
 	ID   peer.ID `json:"id"`
 	Name string  `json:"name"`
@@ -24,7 +24,7 @@ func (o *Outcome) addCosts(before, after *identity.Authority, undecided []Guest)
 		}
 
 		name := lastName(before, id)
-		if before.HasPlace(id) && !after.HasPlace(id) {
+		if before.IsEntitled(id) && !after.IsEntitled(id) {
 			o.Leaving = append(o.Leaving, Leaver{id, name})
 			leaving = append(leaving, name)
 		}
@@ -41,7 +41,7 @@ func (o *Outcome) addCosts(before, after *identity.Authority, undecided []Guest)
 	}
 }
 
-// LeavingWithGuests returns who loses its place if the user drops the guests.
+// LeavingWithGuests returns who loses its entitlement if the user drops the guests.
 func (o Outcome) LeavingWithGuests() []Leaver {
 	all := slices.Clone(o.Leaving)
 	for _, g := range o.Guests {

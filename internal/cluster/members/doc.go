@@ -10,5 +10,5 @@
 //
 // A member's new computer asks to replace the old one (newcomputers.go). A user's approval, called a
 // yes, then makes several changes of rights at once (replace.go). An invite can contain that approval
-// in advance (promises.go).
+// in advance (preapprovals.go).
 package members

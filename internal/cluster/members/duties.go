@@ -20,7 +20,7 @@ func (ms *Members) RunDuties(ctx context.Context, feed Feed) error {
 		if !ch.Authority && !ch.Rescan {
 			continue
 		}
-		if ms.mayDoubtMore() {
+		if ms.mayPresumeMore() {
 			wait.Signal(ms.wake)
 		}
 		if err := ms.doDuties(ctx); err != nil && ctx.Err() == nil {
@@ -49,7 +49,7 @@ func (ms *Members) beginTerm(ctx context.Context) error {
 	ms.changing.Lock()
 	defer ms.changing.Unlock()
 	a := ms.state.Authority()
-	if a.NextSteward() != ms.self || !slices.Equal(ms.state.Stewards(), a.Line()) {
+	if a.NextSteward() != ms.self || !slices.Equal(ms.state.Stewards(), a.Succession()) {
 		return nil
 	}
 

@@ -92,7 +92,7 @@ func (ms *Members) inviteAs(ctx context.Context, key identity.Key, replaces peer
 func (ms *Members) inviteWith(key identity.Key, peers []peer.AddrInfo) (invite identity.Invite, err error) {
 	a := ms.state.Authority()
 	invite = identity.Invite{
-		Cluster: a.Founding().ID(), Name: a.Founding().Name(), Stewards: a.Line()[1:],
+		Cluster: a.Founding().ID(), Name: a.Founding().Name(), Stewards: a.Succession()[1:],
 		Key: key, RendezvousKey: ms.cfg.RendezvousKeys.Newest(), Peers: peers,
 	}
 	if ms.cfg.PublicNodes != nil {

@@ -36,7 +36,7 @@ func TestLaptopsHearOfWhatIsDue(t *testing.T) {
 		store := ds.NewMapDatastore()
 		ms := &Members{cfg: Config{Clock: func() time.Time { return now }}}
 		ms.presence, _ = openPresence(t.Context(), store, 10*time.Minute, now)
-		problems := new(health.Tracker)
+		problems := new(health.Alerter)
 		messages := 0
 
 		for range 7 {
@@ -58,7 +58,7 @@ func TestLaptopsHearOfWhatIsDue(t *testing.T) {
 			now = afterSuspend(now, 20*day)
 			if isSwitchedOff := dice.Uint64N(3) < seed%4; isSwitchedOff {
 				saved, _ := problems.MarshalJSON()
-				problems = new(health.Tracker)
+				problems = new(health.Alerter)
 				_ = problems.UnmarshalJSON(saved)
 				ms.presence, _ = openPresence(t.Context(), store, 10*time.Minute, now)
 			}

@@ -8,9 +8,9 @@ import (
 	"github.com/pinfold/pinfold/identity"
 )
 
-// A host that has lost its disk returns with its old name and a new key. So an offline member is "in
-// doubt" if a later member has the same name: its copies stop counting, and the others make temporary
-// ones. Anybody can take the name of an offline member, so doubt never causes a deletion, a vote or a
+// A host that has lost its disk returns with its old name and a new key. So an offline member is "presumed
+// replaced" if a later member has the same name: its copies stop counting, and the others make temporary
+// ones. Anybody can take the name of an offline member, so the presumption never causes a deletion, a vote or a
 // change of rights.
 
 // namesakes are two members with one name. by may have taken the place of old.
@@ -36,27 +36,27 @@ func (ms *Members) unmetNamesakes() []namesakes {
 	})
 }
 
-// doubts returns the members that are in doubt. Only a connection counts as a sign of life here,
+// findPresumedReplaced returns the members that are presumed replaced. Only a connection counts as a sign of life here,
 // because the last heartbeats of a dead member can still be on their way.
-func (ms *Members) doubts() map[peer.ID]bool {
-	doubted := map[peer.ID]bool{}
+func (ms *Members) findPresumedReplaced() map[peer.ID]bool {
+	presumedReplaced := map[peer.ID]bool{}
 	unmet := ms.unmetNamesakes()
 	if len(unmet) == 0 {
-		return doubted
+		return presumedReplaced
 	}
 
 	answering := ms.Answering()
 	answering[ms.self] = true
 	for _, n := range unmet {
 		old, by := n.old.Peer, n.by.Peer
-		if doubted[old] || answering[old] {
+		if presumedReplaced[old] || answering[old] {
 			continue
 		}
 		if answering[by] || ms.hasHeardOf(by, old) {
-			doubted[old] = true
+			presumedReplaced[old] = true
 		}
 	}
-	return doubted
+	return presumedReplaced
 }
 
 // hasHeardOf reports whether a member's latest report covers a change of another one.
@@ -65,10 +65,10 @@ func (ms *Members) hasHeardOf(member, other peer.ID) bool {
 	return report != nil && report.Vector[other].Seq > 0
 }
 
-// mayDoubtMore reports whether unmetNamesakes has an old member that is not in doubt yet.
-func (ms *Members) mayDoubtMore() bool {
-	doubted := ms.Doubted()
-	return slices.ContainsFunc(ms.unmetNamesakes(), func(n namesakes) bool { return !doubted[n.old.Peer] })
+// mayPresumeMore reports whether unmetNamesakes has an old member that is not presumed replaced yet.
+func (ms *Members) mayPresumeMore() bool {
+	presumedReplaced := ms.PresumedReplaced()
+	return slices.ContainsFunc(ms.unmetNamesakes(), func(n namesakes) bool { return !presumedReplaced[n.old.Peer] })
 }
 
 // IsReplacement reports whether some members have one name, and only one of them is online. The problem

@@ -83,7 +83,7 @@ func hasHadYes(a *identity.Authority, old, id peer.ID) bool {
 		return false
 	}
 	before, _ := a.LastRecord(old)
-	hasEnded := !a.HasPlace(old) || a.HasLeft(old) || before.State == identity.Draining
+	hasEnded := !a.IsEntitled(old) || a.HasLeft(old) || before.State == identity.Draining
 	return hasEnded || !a.IsMember(old) && isReplacedHost(a, before)
 }
 
@@ -196,7 +196,7 @@ func (r *Replacer) question(a *identity.Authority, n NewComputer) health.Finding
 	ms := r.ms
 	args := health.Args{"member": n.Name, "inviter": n.InvitedBy}
 	step, _ := ms.stepFor(a, n.Old, n.ID)
-	isDoubted := ms.Doubted()[n.Old]
+	isPresumedReplaced := ms.PresumedReplaced()[n.Old]
 	isHost := a.HasOpenSecret() && !n.hasAsked
 
 	// Hosts overlap when they are moved, and a majority removes the old one in the end.
@@ -207,11 +207,11 @@ func (r *Replacer) question(a *identity.Authority, n NewComputer) health.Finding
 
 	var f health.Finding
 	switch {
-	case r.promises.has(a, n.ID):
+	case r.preapprovals.has(a, n.ID):
 		f = kindNewComputerWaits.Found(args).WithCure(pinset.Advise("no action is needed: this computer says yes by itself"))
 	case step == StepAccept:
 		f = kindNewSteward.Found(args)
-	case isHost && isDoubted && n.Old == a.Steward():
+	case isHost && isPresumedReplaced && n.Old == a.Steward():
 		return ms.withSeedAdvice(kindStewardInDoubt.Found(health.Args{"steward": n.Name}).From(ms.LastSeen(n.Old)), n.Old)
 	case !n.MayAnswer:
 		f = kindNewComputerWaits.Found(args).WithCure(ms.whoSaysYes(a, n))
@@ -232,7 +232,7 @@ func (r *Replacer) question(a *identity.Authority, n NewComputer) health.Finding
 	if !n.hasAsked {
 		f = f.SeenWith(n.ID)
 	}
-	if isDoubted {
+	if isPresumedReplaced {
 		f = ms.withSeedAdvice(f, n.Old)
 	}
 	return f.About(n.ID.String())

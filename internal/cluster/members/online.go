@@ -97,7 +97,7 @@ func (ms *Members) LastSeen(id peer.ID) time.Time {
 // directly.
 func (ms *Members) isOnline(s pinset.PeerState, anyConnected bool) bool {
 	return !s.LastSeen.IsZero() && ms.since(s.LastSeen) <= ms.cfg.OnlineTimeout &&
-		(s.Connected || anyConnected && s.LastSeen.After(ms.presence.of(s.ID).unlinked) && !ms.Doubted()[s.ID])
+		(s.Connected || anyConnected && s.LastSeen.After(ms.presence.of(s.ID).unlinked) && !ms.PresumedReplaced()[s.ID])
 }
 
 // Count returns which members are online and have the same pinset. It is faster than
@@ -221,13 +221,13 @@ func (ms *Members) unreported(id peer.ID, changes pinset.Vector) (n uint64) {
 
 // OfflineSince returns the offline members with the time of their last message. isolated
 // is true if probably only this peer is offline. While this peer is starting, the result leaves
-// out the members that it has not heard from yet, unless they are in doubt.
+// out the members that it has not heard from yet, unless they are presumed replaced.
 func (ms *Members) OfflineSince() (offline map[peer.ID]time.Time, isolated bool) {
 	a := ms.Count()
 	if len(a.Offline) > 0 && ms.Starting() {
 		awake := ms.AwakeSince()
-		doubted := ms.Doubted()
-		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !doubted[id] && !ms.LastSeen(id).After(awake) })
+		presumedReplaced := ms.PresumedReplaced()
+		a.Offline = slices.DeleteFunc(a.Offline, func(id peer.ID) bool { return !presumedReplaced[id] && !ms.LastSeen(id).After(awake) })
 	}
 	if len(a.Offline) == 0 {
 		return nil, false

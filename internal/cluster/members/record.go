@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// RecordConfig contains the parts of the program that a Record uses.
+// RecordConfig contains the components that a Record uses.
 type RecordConfig struct {
 	Key   identity.Key
 	State RecordState

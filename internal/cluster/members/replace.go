@@ -49,7 +49,7 @@ type Step string
 
 const (
 	StepMove    Step = "move"    // give only the data to the new member
-	StepConfirm Step = "confirm" // also give it the role; the old key has no place anyway
+	StepConfirm Step = "confirm" // also give it the role; the old key is not entitled anyway
 	StepEvict   Step = "evict"   // also evict the old key
 	StepRemove  Step = "remove"  // remove the old member as absent instead, which leaves a shared secret open
 	StepDrain   Step = "drain"   // drain the old computer first, because it is online; see retire.go
@@ -68,7 +68,7 @@ type ReplacementPlan struct {
 
 	closesSecret   bool
 	links          []pinset.Op
-	guests, rivals []peer.ID // the guests of the old member that stay, and those that lose their place
+	guests, rivals []peer.ID // the guests of the old member that stay, and those that lose their entitlement
 }
 
 // NeedsForce reports whether Replace refuses the plan without Replacement.Force, as an eviction would.
@@ -84,7 +84,7 @@ func (p ReplacementPlan) belongings() string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// ReplacerConfig contains what a Replacer needs from the parts that stand on Members.
+// ReplacerConfig contains what a Replacer needs from the components that stand on Members.
 type ReplacerConfig struct {
 	// Links returns the names of a member's share links, and the changes that sign them as this peer.
 	Links func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error)
@@ -98,21 +98,21 @@ type ReplacerConfig struct {
 
 // Replacer gives the place of a member to its new computer. It is safe for concurrent use.
 type Replacer struct {
-	ms          *Members
-	cfg         ReplacerConfig
-	promises    *promises
-	retirements *retirements
+	ms           *Members
+	cfg          ReplacerConfig
+	preapprovals *preapprovals
+	retirements  *retirements
 }
 
 // NewReplacer reads what this peer has agreed to in advance. Call Run and Retire to act on that.
 func NewReplacer(ctx context.Context, ms *Members, cfg ReplacerConfig) (*Replacer, error) {
-	promises, err := openPromises(ctx, ms.cfg.Store)
+	preapprovals, err := openPreapprovals(ctx, ms.cfg.Store)
 	if err == nil && cfg.Replaces != "" {
-		err = promises.add(ctx, promise{Old: cfg.Replaces, New: ms.self, Step: StepClaim})
+		err = preapprovals.add(ctx, preapproval{Old: cfg.Replaces, New: ms.self, Step: StepClaim})
 	}
 	retirements, loadErr := openRetirements(ctx, ms.cfg.Store)
 
-	r := &Replacer{ms, cfg, promises, retirements}
+	r := &Replacer{ms, cfg, preapprovals, retirements}
 	ask.Handle(ms.Mux(), drainedRequest, r.answerDrained)
 	ask.Handle(ms.Mux(), retireRequest, r.answerRetire)
 	return r, pinset.Wrap(pinset.KindUnavailable, cmp.Or(err, loadErr), "read the stored data about the members")
@@ -136,7 +136,7 @@ func ReplacerRoutes(r interface {
 // endOfOld returns the step by which an admin retires the old computer in a replacement.
 func (ms *Members) endOfOld(a *identity.Authority, old peer.ID) Step {
 	switch {
-	case !a.HasPlace(old):
+	case !a.IsEntitled(old):
 		return StepConfirm
 	case ms.isRunning(old):
 		return StepDrain

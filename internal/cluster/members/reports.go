@@ -15,7 +15,7 @@ import (
 )
 
 // Reports stores the latest status report of each member, and tells from them which members
-// hold a pin. The network needs it, so it is opened before the other parts.
+// hold a pin. The network needs it, so it is opened before the other components.
 type Reports struct {
 	*copies.Store
 	*copies.Coverage

@@ -104,7 +104,7 @@ func (r *Replacer) retire(ctx context.Context, t retirement) (isOver bool, err e
 	switch {
 	case !a.EverMember(t.Old) || !a.EverMember(t.New): // the state is still on its way
 		return false, nil
-	case a.IsEvicted(t.Old), !a.HasPlace(t.New), a.HasOpenSecret(): // an eviction would close the secret
+	case a.IsEvicted(t.Old), !a.IsEntitled(t.New), a.HasOpenSecret(): // an eviction would close the secret
 		return true, nil
 	case t.Old == ms.self:
 		_, err := Ask(ctx, ms, t.New, retireRequest, ask.None{})

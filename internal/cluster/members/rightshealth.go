@@ -68,7 +68,7 @@ func (ms *Members) checkBehind() []health.Finding {
 	lines := ms.linesOf()
 	behind := map[peer.ID]bool{}
 	for id, line := range lines {
-		isBehind := len(line) < len(a.Line()) && a.Line().BeginsWith(line)
+		isBehind := len(line) < len(a.Succession()) && a.Succession().BeginsWith(line)
 		if isBehind && a.IsMember(id) && !slices.Contains(offline, id) && ms.presence.of(id).disagrees(ms.Monotonic(), settleTime) {
 			behind[id] = true
 		}
@@ -99,7 +99,7 @@ func (ms *Members) checkBehind() []health.Finding {
 func (ms *Members) checkRefusals() (out []health.Finding) {
 	a := ms.state.Authority()
 	refusals := ms.network.Refusals()
-	if len(refusals) == 0 || ms.IsEvicted() || !a.HasPlace(ms.self) {
+	if len(refusals) == 0 || ms.IsEvicted() || !a.IsEntitled(ms.self) {
 		return nil
 	}
 

@@ -36,17 +36,17 @@ type Steward struct {
 	Claims   []Claim   `json:"claims,omitempty"`
 }
 
-// Claim describes a line of stewards that other members obey, but this peer does not. ID and Name
-// are those of its last steward. Several lines can end with one steward; the best one comes first.
+// Claim describes a succession of stewards that other members obey, but this peer does not. ID and Name
+// are those of its last steward. Several successions can end with one steward; the best one comes first.
 type Claim struct {
 	ID        peer.ID  `json:"id"`
 	Name      string   `json:"name"`
-	Confirmed bool     `json:"confirmed"`         // true if this steward has signed the line; no other line can be accepted
-	Between   []string `json:"between,omitempty"` // names of the earlier stewards that the line also adds, the oldest first
+	Confirmed bool     `json:"confirmed"`         // true if this steward has signed the succession; no other succession can be accepted
+	Between   []string `json:"between,omitempty"` // names of the earlier stewards that the succession also adds, the oldest first
 	Accepted  []string `json:"accepted"`          // names of the other members that say that they have accepted it
 	Rival     bool     `json:"rival"`             // true if this peer has obeyed another steward in that term; only joining again helps then
 
-	line identity.Line
+	line identity.Succession
 }
 
 // isDirect reports whether the claimer would follow this peer's steward, with nobody between them.
@@ -99,11 +99,11 @@ func (ms *Members) stewardOf() Steward {
 }
 
 // addLine notes whom a member obeys.
-func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.Line) {
+func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.Succession) {
 	switch {
-	case slices.Equal(line, a.Line()):
+	case slices.Equal(line, a.Succession()):
 		return
-	case a.Line().BeginsWith(line):
+	case a.Succession().BeginsWith(line):
 		s.Behind = append(s.Behind, lastName(a, member))
 		return
 	}
@@ -111,7 +111,7 @@ func (s *Steward) addLine(a *identity.Authority, member peer.ID, line identity.L
 	i := slices.IndexFunc(s.Claims, func(c Claim) bool { return slices.Equal(c.line, line) })
 	if i < 0 {
 		i = len(s.Claims)
-		s.Claims = append(s.Claims, Claim{ID: line.Steward(), Accepted: []string{}, Rival: !line.BeginsWith(a.Line()), line: line})
+		s.Claims = append(s.Claims, Claim{ID: line.Steward(), Accepted: []string{}, Rival: !line.BeginsWith(a.Succession()), line: line})
 	}
 	if member != line.Steward() {
 		s.Claims[i].Accepted = append(s.Claims[i].Accepted, lastName(a, member))
@@ -123,14 +123,14 @@ func (ms *Members) describeClaim(a *identity.Authority, c *Claim) {
 	c.Name = ms.uniqueName(a, c.ID)
 	c.Confirmed = ms.isSigned(c.line)
 	for term, id := range c.line[:len(c.line)-1] {
-		if !a.Line().BeginsWith(c.line[:term+1]) {
+		if !a.Succession().BeginsWith(c.line[:term+1]) {
 			c.Between = append(c.Between, ms.uniqueName(a, id))
 		}
 	}
 }
 
-// isSigned reports whether a member has shown that the last steward of a line has signed it.
-func (ms *Members) isSigned(line identity.Line) bool {
+// isSigned reports whether a member has shown that the last steward of a succession has signed it.
+func (ms *Members) isSigned(line identity.Succession) bool {
 	if ms.state.Stewards().BeginsWith(line) {
 		return true // this peer has accepted it
 	}
@@ -151,8 +151,8 @@ func (ms *Members) isSigned(line identity.Line) bool {
 }
 
 // sortClaims puts the confirmed claims first. A steward that has joined again can have signed
-// several lines, so the one that it announces itself comes before the others.
-func sortClaims(claims []Claim, lines map[peer.ID]identity.Line) {
+// several successions, so the one that it announces itself comes before the others.
+func sortClaims(claims []Claim, lines map[peer.ID]identity.Succession) {
 	rank := func(c Claim) int {
 		switch {
 		case !c.Confirmed:
@@ -190,7 +190,7 @@ func (ms *Members) yetToAccept(a *identity.Authority) (ids []peer.ID) {
 		return nil
 	}
 
-	before := a.Line()[:term]
+	before := a.Succession()[:term]
 	lines := ms.linesOf()
 	for _, m := range a.Members() {
 		if m.Peer != ms.self && before.BeginsWith(lines[m.Peer]) {
@@ -203,7 +203,7 @@ func (ms *Members) yetToAccept(a *identity.Authority) (ids []peer.ID) {
 // statesWithClaimers is like States, and adds the absent members that obey a steward whom this peer does not.
 func (ms *Members) statesWithClaimers() map[peer.ID]pinset.PeerState {
 	states := ms.States()
-	own := ms.state.Authority().Line()
+	own := ms.state.Authority().Succession()
 	for _, s := range ms.network.Absentees() {
 		if !own.BeginsWith(s.Stewards) {
 			states[s.ID] = s
@@ -213,10 +213,10 @@ func (ms *Members) statesWithClaimers() map[peer.ID]pinset.PeerState {
 }
 
 // linesOf returns the stewards that each other member has accepted, as far as this peer knows.
-func (ms *Members) linesOf() map[peer.ID]identity.Line {
-	lines := map[peer.ID]identity.Line{}
+func (ms *Members) linesOf() map[peer.ID]identity.Succession {
+	lines := map[peer.ID]identity.Succession{}
 	for id, s := range ms.statesWithClaimers() {
-		line := identity.Line(s.Stewards)
+		line := identity.Succession(s.Stewards)
 		if line == nil {
 			line = ms.presence.of(id).stewards
 		}
@@ -423,7 +423,7 @@ func (p *plan) claim(ms *Members, roleName string) error {
 	old := slices.Compact([]peer.ID{p.base.Steward(), p.now.Steward()})
 	old = slices.DeleteFunc(old, func(id peer.ID) bool { return id == ms.self })
 	for _, id := range old {
-		if p.base.HasPlace(id) {
+		if p.base.IsEntitled(id) {
 			p.elems = append(p.elems, identity.Confirmation(id, identity.RoleWriter))
 		}
 		if roleName == "" {
@@ -499,7 +499,7 @@ func (ms *Members) accept(ctx context.Context, c Change) (Outcome, error) {
 	if err := ms.follow(line); err != nil {
 		return out, err
 	}
-	if waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Line().BeginsWith(line) || ms.IsEvicted() }) && !ms.IsEvicted() {
+	if waitUntil(ctx, stewardTime, func() bool { return ms.state.Authority().Succession().BeginsWith(line) || ms.IsEvicted() }) && !ms.IsEvicted() {
 		return Outcome{Changes: slices.Concat(earlier, differences(before, ms.state.Authority()))}, nil
 	}
 
@@ -531,7 +531,7 @@ func (ms *Members) claimOf(id peer.ID) (Claim, error) {
 	return c, nil
 }
 
-// WhyUnconfirmed says who announces the line of an unconfirmed claim, and who has not signed it.
+// WhyUnconfirmed says who announces the succession of an unconfirmed claim, and who has not signed it.
 func (c Claim) WhyUnconfirmed() string {
 	who := cmp.Or(strings.Join(c.Accepted, ", "), "a member")
 	stewards := c.Name
@@ -541,8 +541,8 @@ func (c Claim) WhyUnconfirmed() string {
 	return "according to " + who + ", the steward is " + stewards + ", but " + c.Name + " has not confirmed that"
 }
 
-// follow accepts a line, and fetches the changes that have waited for that.
-func (ms *Members) follow(line identity.Line) error {
+// follow accepts a succession, and fetches the changes that have waited for that.
+func (ms *Members) follow(line identity.Succession) error {
 	if err := ms.state.AcceptStewards(line); err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 	if a.MayReturn(self) {
 		return e.WithHint("it was offline for too long. It becomes a member again when it can connect to another member. To see the connections: %s", pinset.DoPeers)
 	}
-	if a.EverMember(self) && !a.HasPlace(self) && !a.IsEvicted(self) {
+	if a.EverMember(self) && !a.IsEntitled(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
 	return e.WithHint("a new computer may have replaced it. To save the files that it has, stop pinfold, and run this with its data directory: %s\nTo leave or return, or if you did not expect this, see %s",
@@ -101,7 +101,7 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 // RemovedGuide is where the user of an evicted peer reads what to do.
 var RemovedGuide = pinset.Document("guide/computer-has-died.md#this-computer-was-removed")
 
-// DroppedError explains to a guest who has lost its place how to get back into the cluster.
+// DroppedError explains to a guest who has lost its entitlement how to get back into the cluster.
 func DroppedError() error {
 	return pinset.Errorf(pinset.KindForbidden, "this computer was a guest, and the member who let it in has lost the right to do so").
 		WithHint("an admin can bring it back with %q. Or ask a member for a new invite, and run: %s", pinset.DoPeersConfirm.With("NAME"), pinset.DoJoin.With("NEW-INVITE"))

@@ -215,7 +215,7 @@ func (pl *plan) asNew(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
 	}
 	if len(others) > 0 { // the same members hold all pins of a CID
 		p.Salt = others[0].Salt
-		p.Place = others[0].Place
+		p.PlacementKey = others[0].PlacementKey
 	}
 
 	if p.Type().Purpose == pinset.PurposeFolder {

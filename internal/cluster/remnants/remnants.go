@@ -33,7 +33,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Controller uses.
+// Config contains the components that a Controller uses.
 type Config struct {
 	State   State
 	Feed    derived.Feed

@@ -29,14 +29,14 @@ func follow(pins, children []pinset.Pin) (changed, orphans []pinset.Pin) {
 		}
 
 		p := pins[i]
-		place := allocation.PlaceOf(p)
+		placementKey := allocation.PlacementKeyOf(p)
 		p.Replication, p.Include = p.PlainCopies()
-		sameHolders := c.Place == place && c.Replication == p.Replication && slices.Equal(c.Tags, p.Tags) && slices.Equal(c.Include, p.Include)
+		sameHolders := c.PlacementKey == placementKey && c.Replication == p.Replication && slices.Equal(c.Tags, p.Tags) && slices.Equal(c.Include, p.Include)
 		if sameHolders && c.By.Includes(p.By) && c.Name == p.Name && c.Priority == p.Priority {
 			continue
 		}
 
-		c.Place = place
+		c.PlacementKey = placementKey
 		c.Replication = p.Replication
 		c.Tags = p.Tags
 		c.Include = p.Include
@@ -168,7 +168,7 @@ func (ct *Controller) settle(ctx context.Context, item cid.Cid, w *watch) error 
 // appendMissing appends the pins of a remnant for those owners of the item who lack one.
 func (f family) appendMissing(set []pinset.Pin, o offer) []pinset.Pin {
 	for _, parent := range parentsAmong(f.item.Pins) {
-		p := parent.Remnant(o.CID, o.Size, allocation.PlaceOf(parent), o.Kept)
+		p := parent.Remnant(o.CID, o.Size, allocation.PlacementKeyOf(parent), o.Kept)
 		isSame := func(other pinset.Pin) bool { return other.Key() == p.Key() }
 		if !slices.ContainsFunc(f.pins, isSame) && !slices.ContainsFunc(set, isSame) {
 			set = append(set, p)

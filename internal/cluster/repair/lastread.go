@@ -37,7 +37,7 @@ type reading struct {
 	Epoch      uint64      `json:",omitzero"`      // the value of Node.epoch at that time, or 0 for a pass
 	Generation uint64      `json:"Doubt,omitzero"` // the value of Node.generation
 
-	// Root is for the note of a place. It is the copy that was read.
+	// Root is for the note of a placement key. It is the copy that was read.
 	Root cid.Cid `json:",omitzero"`
 
 	// Passed is for the blocks outside the copies. It is how many of them a check has read that has not finished yet.
@@ -59,8 +59,8 @@ func readKey(root cid.Cid) ds.Key {
 // not follow the links of a block that is linked as raw.
 func noteKey(k cid.Cid) ds.Key { return ds.RawKey(notePrefix + "/" + pinset.V1(k).String()) }
 
-// placeKey is the key of the latest reading of a copy with the given place.
-func placeKey(p pinset.Place) ds.Key {
+// placementIndexKey is the key of the latest reading of a copy with the given placement key.
+func placementIndexKey(p pinset.PlacementKey) ds.Key {
 	return ds.RawKey(fmt.Sprintf("%s/place/%x", notePrefix, uint64(p)))
 }
 

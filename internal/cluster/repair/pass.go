@@ -72,10 +72,10 @@ type baseCopy struct {
 	links dagwalk.Set
 }
 
-// checkVersion checks what a copy adds to its base, which is the copy of the same place that was
+// checkVersion checks what a copy adds to its base, which is the copy of the same placement key that was
 // checked last. The blocks that they share keep the date of the base.
-func (p *pass) checkVersion(ctx context.Context, root cid.Cid, place pinset.Place) error {
-	base := baseCopy{reading: p.n.getReading(ctx, placeKey(place)), links: dagwalk.Set{}}
+func (p *pass) checkVersion(ctx context.Context, root cid.Cid, placementKey pinset.PlacementKey) error {
+	base := baseCopy{reading: p.n.getReading(ctx, placementIndexKey(placementKey)), links: dagwalk.Set{}}
 	if base.Root.Defined() && base.isWithin(noteTime) {
 		links, _ := p.links(ctx, base.Root) // if the base is gone, the whole copy is read
 		for _, l := range links {
@@ -88,11 +88,11 @@ func (p *pass) checkVersion(ctx context.Context, root cid.Cid, place pinset.Plac
 	}
 
 	note := p.n.getReading(ctx, noteKey(root))
-	if place == 0 || note.At.IsZero() {
+	if placementKey == 0 || note.At.IsZero() {
 		return nil
 	}
 	note.Root = root
-	return p.n.putReading(ctx, placeKey(place), note)
+	return p.n.putReading(ctx, placementIndexKey(placementKey), note)
 }
 
 func (p *pass) checkBeside(ctx context.Context, root cid.Cid, base baseCopy) (lost []cid.Cid, err error) {

@@ -45,7 +45,7 @@ const (
 	repairedTime = 24 * time.Hour   // how long the health check mentions a repair
 )
 
-// Config contains the parts of the program that a Node uses.
+// Config contains the components that a Node uses.
 type Config struct {
 	Node    ipfsclient.Node
 	Tracker Tracker
@@ -354,8 +354,8 @@ func (n *Node) repair(ctx context.Context, root cid.Cid, opts pinset.PinOptions)
 			opts.Received(received)
 		}
 
-		done.Blocks = done.Blocks + 1
-		done.Bytes = done.Bytes + uint64(len(data))
+		done.Blocks++
+		done.Bytes += uint64(len(data))
 		if opts.Progress != nil {
 			opts.Progress(done)
 		}

@@ -84,7 +84,7 @@ func (r *rig) open() *repair.Node {
 		Pins: func(context.Context, string) iter.Seq2[pinset.Pin, error] {
 			return func(yield func(pinset.Pin, error) bool) {
 				for _, c := range append([]cid.Cid{r.root}, r.more...) {
-					if !yield(pinset.Pin{CID: c, Place: 1}, nil) {
+					if !yield(pinset.Pin{CID: c, PlacementKey: 1}, nil) {
 						return
 					}
 				}

@@ -104,7 +104,7 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 func (s *Splitter) partSetOf(p pinset.Pin) string {
 	item := p.Name
 	if item == "" {
-		item = fmt.Sprint(uint64(allocation.PlaceOf(p)))
+		item = fmt.Sprint(uint64(allocation.PlacementKeyOf(p)))
 	}
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q", s.members.ID(), pinset.UserOf(p.Owner), item)))
 }

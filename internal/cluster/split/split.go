@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Splitter uses.
+// Config contains the components that a Splitter uses.
 type Config struct {
 	State   State
 	Feed    Feed

@@ -97,11 +97,11 @@ func (rp *Reporter) Spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 }
 
 // absentHolders returns the offline members that have had the item, although their copies no longer count.
-// They have been away for too long, or the policy has changed since their last report. Or they are in doubt,
+// They have been away for too long, or the policy has changed since their last report. Or they are presumed replaced,
 // and their namesake may have taken the item from their share. Or they have uploaded it, and were switched off
 // before their next report.
 func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (out []peer.ID) {
-	doubted := rp.members.Doubted()
+	presumedReplaced := rp.members.PresumedReplaced()
 	_, uncounted, _ := rp.members.Away()
 	for _, id := range rp.members.IDs() {
 		if _, isOffline := offline[id]; !isOffline && !uncounted[id] { // a peer that hears nobody calls nobody offline
@@ -116,7 +116,7 @@ func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline
 			return isUploader && (r == nil || !rp.reports.Knows(ctx, r, p.Key()))
 		}
 
-		wasHolder := (isAssigned || doubted[id]) && slices.ContainsFunc(s.Pins, hasHad)
+		wasHolder := (isAssigned || presumedReplaced[id]) && slices.ContainsFunc(s.Pins, hasHad)
 		if wasHolder || slices.ContainsFunc(s.Pins, hasJustUploaded) {
 			out = append(out, id)
 		}

@@ -220,8 +220,8 @@ func (x *partSets) dropCounts(events *catalog.Events) {
 
 func unitsOf(entries []*partEntry) iter.Seq[[]*partEntry] {
 	return func(yield func([]*partEntry) bool) {
-		var places []pinset.Place
-		stripes := map[pinset.Place][]*partEntry{}
+		var placementKeys []pinset.PlacementKey
+		stripes := map[pinset.PlacementKey][]*partEntry{}
 		for i, r := range entries {
 			if !r.isShard {
 				if !yield(entries[i : i+1]) {
@@ -229,14 +229,14 @@ func unitsOf(entries []*partEntry) iter.Seq[[]*partEntry] {
 				}
 				continue
 			}
-			if stripes[r.place] == nil {
-				places = append(places, r.place)
+			if stripes[r.placementKey] == nil {
+				placementKeys = append(placementKeys, r.placementKey)
 			}
-			stripes[r.place] = append(stripes[r.place], r)
+			stripes[r.placementKey] = append(stripes[r.placementKey], r)
 		}
 
-		for _, place := range places {
-			if !yield(stripes[place]) {
+		for _, placementKey := range placementKeys {
+			if !yield(stripes[placementKey]) {
 				return
 			}
 		}

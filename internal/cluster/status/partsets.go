@@ -47,11 +47,11 @@ type ownedParts struct {
 
 // partEntry is the pin of a part. It is replaced when a pin or the size of its CID changes.
 type partEntry struct {
-	cid     cid.Cid
-	root    string // see pinset.Notes.Root
-	place   pinset.Place
-	isShard bool
-	created int64 // in Unix seconds
+	cid          cid.Cid
+	root         string // see pinset.Notes.Root
+	placementKey pinset.PlacementKey
+	isShard      bool
+	created      int64 // in Unix seconds
 
 	count *unitCount // of the unit that begins with this part, or nil; guarded by partCounts.mu
 }
@@ -135,7 +135,7 @@ func (x *partSets) add(p pinset.Pin) {
 		for len(own.entries) <= n {
 			own.entries = append(own.entries, nil)
 		}
-		own.entries[n] = &partEntry{cid: k, root: p.PartOf(), place: p.Place, isShard: p.Shard > 0, created: p.Created.Unix()}
+		own.entries[n] = &partEntry{cid: k, root: p.PartOf(), placementKey: p.PlacementKey, isShard: p.Shard > 0, created: p.Created.Unix()}
 		own.pinned.add(n)
 		s.changed.add(n)
 		x.owners[k] = append(x.owners[k], p.Owner)
@@ -267,10 +267,10 @@ func (rp *Reporter) PartsOfAll(ctx context.Context, versions []pinset.Pin) (cids
 // addedBy returns the entries that an unfinished add has written, without those of other versions. If
 // several attempts have changed a part, it returns one entry for it, because they share most blocks.
 func addedBy(placeholder pinset.Pin, entries []*partEntry) (own []*partEntry) {
-	seen := map[pinset.Place]bool{}
+	seen := map[pinset.PlacementKey]bool{}
 	for _, r := range slices.Backward(entries) {
-		if r.created == placeholder.Created.Unix() && (r.isShard || !seen[r.place]) {
-			seen[r.place] = true
+		if r.created == placeholder.Created.Unix() && (r.isShard || !seen[r.placementKey]) {
+			seen[r.placementKey] = true
 			own = append(own, r)
 		}
 	}

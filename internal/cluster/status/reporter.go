@@ -36,7 +36,7 @@ type recoverArgs struct {
 	CID cid.Cid `cbor:"c,omitempty"` // undefined for all CIDs
 }
 
-// Config contains the parts of the program that a Reporter uses.
+// Config contains the components that a Reporter uses.
 type Config struct {
 	State   State
 	Tracker Tracker

@@ -69,7 +69,7 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 			c := Cluster{d, id}
 			ids, _ := os.ReadFile(c.Path("replaces")) // written by `pinfold join`: IDs of the clusters that this peer left for the new one
 			all = append(all, c)
-			replaced = replaced + string(ids)
+			replaced += string(ids)
 		}
 	}
 

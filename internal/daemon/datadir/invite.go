@@ -34,7 +34,7 @@ const (
 // InviteFiles returns the files that say whom a peer with an invite trusts.
 func InviteFiles(f *identity.Founding, invite identity.Invite) (map[string][]byte, error) {
 	invited, err := json.Marshal(crdtstate.Invite{Snapshot: invite.Snapshot})
-	line := append(identity.Line{f.Founder()}, invite.Stewards...)
+	line := append(identity.Succession{f.Founder()}, invite.Stewards...)
 	return map[string][]byte{invitedFile: invited, stewardsFile: line.Marshal()}, err
 }
 

@@ -1,5 +1,5 @@
 // Package blockdir reads and writes the files that make a block folder understandable without
-// its data directory: the mark of its owner, the list of its pins, and its split pins.
+// its data directory: its owner file, the list of its pins, and its split pins.
 // docs/protocol.md describes them.
 package blockdir
 
@@ -17,27 +17,27 @@ import (
 
 // Names of the files, which lie next to the blocks.
 const (
-	MarkFile      = "owner.json"
+	OwnerFile     = "owner.json"
 	ListFile      = "pins.jsonl"
 	SplitPinsFile = "split-pins.json"
 	LockFile      = "owner.lock"
 )
 
-// Mark says who has last used a block folder.
-type Mark struct {
+// Owner says who has last used a block folder.
+type Owner struct {
 	Member string `json:"member"` // name of the member, for people
 	Peer   string `json:"peer"`   // its peer ID
 	Dir    string `json:"dir"`    // directory of the IPFS node, for people
 	Start  string `json:"start"`  // random text that changes each time a node opens the folder
 }
 
-// ReadMark returns the mark of a block folder. If there is none, the error wraps fs.ErrNotExist.
-func ReadMark(dir string) (m Mark, err error) {
-	return m, readJSON(filepath.Join(dir, MarkFile), &m)
+// ReadOwnerFile returns the owner file of a block folder. If there is none, the error wraps fs.ErrNotExist.
+func ReadOwnerFile(dir string) (m Owner, err error) {
+	return m, readJSON(filepath.Join(dir, OwnerFile), &m)
 }
 
-// WriteMark replaces the mark of a block folder.
-func WriteMark(dir string, m Mark) error { return writeJSON(filepath.Join(dir, MarkFile), m) }
+// WriteOwnerFile replaces the owner file of a block folder.
+func WriteOwnerFile(dir string, m Owner) error { return writeJSON(filepath.Join(dir, OwnerFile), m) }
 
 // ReadSplitPins returns the split pins that are recorded in a folder. The pins of their parts do
 // not tell how these belong together.

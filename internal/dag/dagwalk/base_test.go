@@ -95,7 +95,7 @@ func TestAddedIsNeverTooLow(t *testing.T) {
 			for k := range maps.Keys(all) {
 				most += g.blocks[k].size
 				if !old[k] {
-					least = least + g.blocks[k].size
+					least += g.blocks[k].size
 					newBlock = k
 				}
 			}

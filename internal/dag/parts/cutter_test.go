@@ -108,7 +108,7 @@ func fetchedPercent(t testing.TB, raid pinset.Raid, layout pinset.Layout) float6
 				for _, e := range p.Entries {
 					if key := string(id) + e.CID.KeyString(); !held[key] {
 						held[key] = true
-						bytes = bytes + e.Size
+						bytes += e.Size
 					}
 				}
 			}
@@ -180,7 +180,7 @@ func blocksOf(nodes ...ipld.Node) map[string][]byte {
 func TestNewPartChangesOnePageOfTheManifest(t *testing.T) {
 	listed := make([]Listing, 5000)
 	for i := range listed {
-		listed[i] = Listing{CID: rawEntry(fmt.Append(nil, i)).CID, Size: 1, Place: 1}
+		listed[i] = Listing{CID: rawEntry(fmt.Append(nil, i)).CID, Size: 1, PlacementKey: 1}
 	}
 	before, err := newManifest(listed[1:])
 	check(t, err)

@@ -16,12 +16,12 @@ import (
 )
 
 // A block stays in its part. An old part loses the entries that the new version lacks, and keeps its
-// place, so its holders have nothing to fetch. New blocks form runs, which fill up light old parts.
+// placement key, so its holders have nothing to fetch. New blocks form runs, which fill up light old parts.
 //
 // An old entry stays only for a link that keeps the same blocks. The hash alone does not tell that:
 // the root of a file can be one block in the index, or stand for its whole subtree.
 
-const placeLabel = " at %016x"
+const placementLabel = " at %016x"
 
 // Limits for the data that waits in memory, in bytes.
 const (
@@ -276,16 +276,16 @@ func (c *Cutter) succeed(old *oldPart) error {
 	}
 	entries = append(entries, old.joined...)
 
-	// The block names a place that does not follow from its links, so one CID never has two places.
+	// The block names a placement key that does not follow from its links, so one CID never has two placement keys.
 	p, err := newPart(entries, "")
-	if err == nil && p.Place != old.Place {
-		p, err = newPart(entries, fmt.Sprintf(placeLabel, uint64(old.Place)))
+	if err == nil && p.PlacementKey != old.PlacementKey {
+		p, err = newPart(entries, fmt.Sprintf(placementLabel, uint64(old.PlacementKey)))
 	}
 	if err != nil {
 		return err
 	}
 
-	p.Place = old.Place
+	p.PlacementKey = old.PlacementKey
 	p.Index = old.Index
 	p.Opaque = p.Opaque || old.Opaque
 	p.Unread = c.mayHaveGaps(entries)

@@ -19,10 +19,10 @@ import (
 // archive is a folder that changes, with the blocks and parts of all its versions.
 type archive struct {
 	*testing.T
-	r      *rand.Rand
-	files  []*ipld.Link
-	blocks map[string][]byte
-	places map[cid.Cid]pinset.Place
+	r             *rand.Rand
+	files         []*ipld.Link
+	blocks        map[string][]byte
+	placementKeys map[cid.Cid]pinset.PlacementKey
 
 	// Faults for the next cut:
 	lost, unreadable map[cid.Cid]bool // parts
@@ -30,7 +30,7 @@ type archive struct {
 }
 
 func newArchive(t *testing.T, seed uint64) *archive {
-	return &archive{T: t, r: rand.New(rand.NewPCG(seed, 0)), blocks: map[string][]byte{}, places: map[cid.Cid]pinset.Place{}}
+	return &archive{T: t, r: rand.New(rand.NewPCG(seed, 0)), blocks: map[string][]byte{}, placementKeys: map[cid.Cid]pinset.PlacementKey{}}
 }
 
 func (a *archive) store(nd ipld.Node) *ipld.Link {
@@ -114,10 +114,10 @@ func (a *archive) cut(root cid.Cid, last []Listing, feed feed) (listed []Listing
 	want, got := map[string]bool{}, map[string]bool{}
 	reach(a.T, a.blocks, root, want)
 	for _, p := range made[:len(made)-1] {
-		if place, known := a.places[p.CID]; known && place != p.Place {
+		if placementKey, known := a.placementKeys[p.CID]; known && placementKey != p.PlacementKey {
 			a.Fatalf("part %s has two places", p.CID)
 		}
-		a.places[p.CID] = p.Place
+		a.placementKeys[p.CID] = p.PlacementKey
 		if !p.IsHole() {
 			a.blocks[string(p.CID.Hash())] = p.Block
 			want[string(p.CID.Hash())] = true
@@ -138,17 +138,17 @@ func TestBlocksStayInTheirPlaces(t *testing.T) {
 	first, made := a.cut(a.edit(0, 60), nil, a.add)
 	last := first
 	for version := range 30 {
-		before := map[cid.Cid]pinset.Place{}
+		before := map[cid.Cid]pinset.PlacementKey{}
 		for _, p := range made {
 			for _, e := range p.Entries {
-				before[e.CID] = p.Place
+				before[e.CID] = p.PlacementKey
 			}
 		}
 
 		last, made = a.cut(a.edit(6, 6), last, a.add)
 		for _, p := range made {
 			for _, e := range p.Entries {
-				if place, isOld := before[e.CID]; isOld && place != p.Place || isOld == (e.Data != nil) {
+				if placementKey, isOld := before[e.CID]; isOld && placementKey != p.PlacementKey || isOld == (e.Data != nil) {
 					t.Fatalf("version %d: block %s has moved, or comes with data although it is old", version, e.CID)
 				}
 			}

@@ -70,14 +70,14 @@ func Loaded(entries []Entry) ([]Entry, error) {
 
 // Listing is what the manifest says about a part.
 type Listing struct {
-	CID   cid.Cid      `cbor:"c"`
-	Size  uint64       `cbor:"s"` // size of the part's DAG, in bytes
-	Place pinset.Place `cbor:"p"` // the shards of a stripe have the same place
-	Index bool         `cbor:"i,omitempty"`
-	Shard uint8        `cbor:"n,omitempty"` // number in the stripe, counted from 1; 0 for other parts
+	CID          cid.Cid             `cbor:"c"`
+	Size         uint64              `cbor:"s"` // size of the part's DAG, in bytes
+	PlacementKey pinset.PlacementKey `cbor:"p"` // the shards of a stripe have the same placement key
+	Index        bool                `cbor:"i,omitempty"`
+	Shard        uint8               `cbor:"n,omitempty"` // number in the stripe, counted from 1; 0 for other parts
 
 	// Unread is true if nobody is known to have all blocks of the part. Size is then only what its
-	// links declare. A hole is such a part with the CID of a link, and without size and place.
+	// links declare. A hole is such a part with the CID of a link, and without size and placement key.
 	Unread bool `cbor:"u,omitempty"`
 
 	// Opaque is true if an entry of a data part has another codec than dag-pb in the DAG. The same bytes
@@ -86,7 +86,7 @@ type Listing struct {
 }
 
 // IsHole reports whether the Cutter could not read the block with the listed CID.
-func (l Listing) IsHole() bool { return l.Unread && l.Place == 0 }
+func (l Listing) IsHole() bool { return l.Unread && l.PlacementKey == 0 }
 
 // Part is a part that has just been cut.
 type Part struct {
@@ -98,7 +98,7 @@ type Part struct {
 
 // newPart returns the part that links to the entries. label follows the marker in its block.
 func newPart(entries []Entry, label string) (Part, error) {
-	p := Part{Entries: entries, Listing: Listing{Place: placeOf(entries)}}
+	p := Part{Entries: entries, Listing: Listing{PlacementKey: placementKeyOf(entries)}}
 	links := make([]ipld.Link, len(entries))
 	for i, e := range entries {
 		links[i] = ipld.Link{Cid: e.CID, Size: e.Size}
@@ -115,13 +115,13 @@ func newPart(entries []Entry, label string) (Part, error) {
 	return p, err
 }
 
-// placeOf returns the place of a new part. A part with mostly the same blocks probably gets the same.
-func placeOf(entries []Entry) pinset.Place {
-	place := pinset.Place(math.MaxUint64)
+// placementKeyOf returns the placement key of a new part. A part with mostly the same blocks probably gets the same.
+func placementKeyOf(entries []Entry) pinset.PlacementKey {
+	placementKey := pinset.PlacementKey(math.MaxUint64)
 	for _, e := range entries {
-		place = min(place, pinset.Place(max(1, hashOf(e.CID, 0))))
+		placementKey = min(placementKey, pinset.PlacementKey(max(1, hashOf(e.CID, 0))))
 	}
-	return place
+	return placementKey
 }
 
 func rawEntry(data []byte) Entry {
@@ -151,7 +151,7 @@ func isInline(k cid.Cid) bool { return k.Prefix().MhType == multihash.IDENTITY }
 // Pin returns the pin of a part that belongs to a split pin.
 func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 	p := pinset.Pin{
-		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, Place: l.Place, Shard: l.Shard, Name: parent.Name, Created: parent.Created,
+		CID: l.CID, Owner: parent.OwnerOfParts(), Size: l.Size, PlacementKey: l.PlacementKey, Shard: l.Shard, Name: parent.Name, Created: parent.Created,
 		Replication: parent.Replication, Tags: parent.Tags, Include: parent.Include, By: parent.By, Priority: parent.Priority, Origins: parent.Origins, Gateway: parent.Gateway,
 		Rescued: parent.Rescued,
 	}
@@ -176,5 +176,5 @@ func (l Listing) Pin(parent pinset.Pin) pinset.Pin {
 
 // ListingOf is the inverse of Listing.Pin, except that it lacks Opaque, and a size that was only declared.
 func ListingOf(part pinset.Pin) Listing {
-	return Listing{CID: part.CID, Size: part.Size, Place: part.Place, Index: part.IsIndex(), Shard: part.Shard, Unread: part.Size == 0}
+	return Listing{CID: part.CID, Size: part.Size, PlacementKey: part.PlacementKey, Index: part.IsIndex(), Shard: part.Shard, Unread: part.Size == 0}
 }

@@ -85,7 +85,7 @@ func newShards(p Part, raid pinset.Raid, runs [][]Entry) (shards []Part, err err
 	shards = make([]Part, len(runs))
 	for i := 0; i < len(runs) && err == nil; i++ {
 		shards[i], err = newPart(runs[i], fmt.Sprintf(shardLabel, i+1, raid, p.CID))
-		shards[i].Place = p.Place
+		shards[i].PlacementKey = p.PlacementKey
 		shards[i].Shard = uint8(i + 1)
 	}
 	return shards, err
@@ -100,7 +100,7 @@ func divide(entries []Entry, raid pinset.Raid) [][]Entry {
 	for _, e := range entries {
 		i := (offset + e.Size/2) * uint64(raid.Data()) / (total + 1)
 		runs[i] = append(runs[i], e)
-		offset = offset + e.Size
+		offset += e.Size
 	}
 	return runs
 }

@@ -264,7 +264,7 @@ func (w *sparseWriter) nextRun(p []byte) (n int, isZero bool) {
 		if n > 0 && hasOnlyZeros != isZero {
 			break
 		}
-		n = n + length
+		n += length
 		isZero = hasOnlyZeros
 	}
 	return n, isZero

@@ -188,7 +188,7 @@ func (au *Auditor) challenge(ctx context.Context, p reportedPin, name string) Ch
 	t := Challenge{CID: p.pin.CID.String(), Peer: p.member, Name: name, PartOf: p.partOf}
 	var last cid.Cid
 	for k := p.pin.CID; k.Defined() && t.Error == ""; {
-		t.Blocks = t.Blocks + 1
+		t.Blocks++
 		last = k
 		block, err := au.cfg.Blocks.From(ctx, p.member, p.pin.CID, k)
 		if err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that an Auditor uses.
+// Config contains the components that an Auditor uses.
 type Config struct {
 	Key       identity.Key
 	State     State

@@ -48,11 +48,11 @@ type signedReport struct {
 
 // entry is a CID that the members are asked about.
 type entry struct {
-	_     struct{} `cbor:",toarray"`
-	CID   cid.Cid
-	Size  uint64
-	Place pinset.Place // only for a part
-	Shard uint8
+	_            struct{} `cbor:",toarray"`
+	CID          cid.Cid
+	Size         uint64
+	PlacementKey pinset.PlacementKey // only for a part
+	Shard        uint8
 }
 
 // itemEntry is a pin. Root and Parts are positions in signedReport.Entries.
@@ -250,7 +250,7 @@ func (l *itemList) addParts(ctx context.Context, parent pinset.Pin) (longList[ui
 		if err != nil {
 			return nil, err
 		}
-		positions = append(positions, l.position(entry{CID: k, Size: cmp.Or(pins[i].Size, measured), Place: pins[i].Place, Shard: pins[i].Shard}))
+		positions = append(positions, l.position(entry{CID: k, Size: cmp.Or(pins[i].Size, measured), PlacementKey: pins[i].PlacementKey, Shard: pins[i].Shard}))
 	}
 
 	slices.Sort(positions)

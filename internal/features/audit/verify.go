@@ -197,7 +197,7 @@ func (v *verification) checkSteward(known trust) {
 	case steward == "":
 		v.unconfirmed = &signer
 	case steward == signer.ID:
-	case known.steward == "" && slices.Contains(known.own.Line(), signer.ID):
+	case known.steward == "" && slices.Contains(known.own.Succession(), signer.ID):
 		v.fault("the list of members is signed by %s, who is no longer the steward. If you still trust that key, name it with --steward", signer)
 	default:
 		v.fault("the list of members is signed by %s, and not by the steward %s", signer, steward)
@@ -213,7 +213,7 @@ func (v *verification) compareMembers(issuer peer.ID, own *identity.Authority) {
 			return
 		}
 	}
-	if !own.HasPlace(issuer) {
+	if !own.IsEntitled(issuer) {
 		v.fault("the issuer %s is evicted or has lost its place, and the steward has not signed the list of members", issuer)
 		return
 	}

@@ -265,7 +265,7 @@ func (t *tally) item(p pinset.Pin, root uint32, parts []uint32) ReportItem {
 	var all []copies.Part
 	for _, i := range parts {
 		e := t.entries[i]
-		pin := pinset.Pin{CID: e.CID, Size: e.Size, Place: e.Place, Shard: e.Shard}
+		pin := pinset.Pin{CID: e.CID, Size: e.Size, PlacementKey: e.PlacementKey, Shard: e.Shard}
 		all = append(all, copies.Part{Pin: pin, Holders: t.holders(i, pinset.Recursive, shares)})
 	}
 

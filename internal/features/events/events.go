@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Log uses.
+// Config contains the components that a Log uses.
 type Config struct {
 	Store    ds.Datastore
 	Pin      func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)

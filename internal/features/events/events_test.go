@@ -142,7 +142,7 @@ func TestExpiredVersionIsNotCalledItsItem(t *testing.T) {
 		defer r.Run(t, 0)()
 
 		for _, owner := range []string{pinset.FollowOwner + "photos", ""} {
-			p := pinset.Pin{CID: memberstest.CID(1), Name: "photos", Owner: owner, Place: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
+			p := pinset.Pin{CID: memberstest.CID(1), Name: "photos", Owner: owner, PlacementKey: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
 			p.Notes = &pinset.Notes{From: "alice"}
 			removed := pinset.RemovedKey{Key: p.Key(), Value: memberstest.Value(p.Encode())}
 			self.NoteChange(t.Context(), pinset.LogEntry{Removed: []pinset.RemovedKey{removed}}, nil)

@@ -22,7 +22,7 @@ import (
 type checks struct {
 	mu      sync.Mutex
 	found   []health.Finding
-	tracker health.Tracker
+	tracker health.Alerter
 	calls   int // how often all findings were computed
 }
 

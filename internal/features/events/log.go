@@ -45,7 +45,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 			if m.Peer != ev.self {
 				_, isOffline := offline[m.Peer]
 				isAway := isOffline && away[m.Peer] && !isDeaf
-				s.Members = append(s.Members, Member{ID: m.Peer, Name: ev.members.NameOf(m.Peer), Away: isAway, Offline: isOffline || isDeaf, Doubted: ev.members.Doubted()[m.Peer]})
+				s.Members = append(s.Members, Member{ID: m.Peer, Name: ev.members.NameOf(m.Peer), Away: isAway, Offline: isOffline || isDeaf, PresumedReplaced: ev.members.PresumedReplaced()[m.Peer]})
 			}
 		}
 	}

@@ -49,8 +49,8 @@ type Member struct {
 
 	// Offline is also true for a member that has not sent a message yet since this peer started
 	// or its machine woke up.
-	Offline bool
-	Doubted bool // a later member has taken its name
+	Offline          bool
+	PresumedReplaced bool // a later member has taken its name
 }
 
 // Recorder finds out what has happened, and stores the events. It is safe for concurrent

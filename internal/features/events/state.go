@@ -42,7 +42,7 @@ func (l *lastState) updateMembers(members []Member, nameOf func(peer.ID) string)
 		case m.Away && !was.Away:
 			e.Code = health.EventOffline
 			e.Text = m.Name + " is offline"
-			if !m.Doubted { // otherwise a health check says what to do
+			if !m.PresumedReplaced { // otherwise a health check says what to do
 				e.Todo = pinset.Advise("no action is needed if they will be back. If pinfold runs there, check the network. If their computer has died: %s", pinset.DoInviteReplace.With(m.Name))
 			}
 		case was.Away && !m.Away:

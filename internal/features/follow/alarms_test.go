@@ -129,7 +129,7 @@ func TestAlarmEndsWhenACostlyLossIsAccepted(t *testing.T) {
 		f.live(rest, 9)
 		alarm := healthtest.Raised(t, "source-shrunk", f.s.findings(t.Context()))
 
-		f.look(rest, true)
+		f.scan(rest, true)
 		alarm.Ended(f.s.findings(t.Context()))
 	})
 }

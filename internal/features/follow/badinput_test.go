@@ -62,7 +62,7 @@ func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source
 	return f.source("x", Definition{Source: "/ipns/example.org", Keep: 1}), p
 }
 
-func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
+func TestLastGoodVersionIsLockedWhenItsHoldersReturn(t *testing.T) {
 	dag := mdtest.Mock()
 	online := false
 	good, bad := tree(t, dag, "photo", 1), tree(t, dag, "encrypted", 1)
@@ -78,12 +78,12 @@ func TestLastGoodVersionIsHeldWhenItsHoldersReturn(t *testing.T) {
 	pass(bad)
 	online = true
 	pass(bad)
-	if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); !isHeld(got) || !endOf(got).IsZero() {
+	if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); !isLocked(got) || !endOf(got).IsZero() {
 		t.Errorf("the last good version has notes %+v and expires at %v", got.Notes, got.ExpireAt)
 	}
 }
 
-func TestVersionIsHeldUntilAllItsFilesAreBack(t *testing.T) {
+func TestVersionIsLockedUntilAllItsFilesAreBack(t *testing.T) {
 	dag := mdtest.Mock()
 	s, p := sourceOn(t, dag, func(cid.Cid) bool { return true })
 	save := func(first, last int) cid.Cid {
@@ -101,14 +101,14 @@ func TestVersionIsHeldUntilAllItsFilesAreBack(t *testing.T) {
 	for _, step := range []struct {
 		name        string
 		first, last int
-		held        bool
+		locked      bool
 	}{
 		{"most are gone", 91, 100, true},
 		{"all but one are back", 2, 101, true},
 		{"all are back", 1, 101, false},
 	} {
 		save(step.first, step.last)
-		if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); isHeld(got) != step.held {
+		if got := memberstest.Value(p.PinOf(t.Context(), good, s.owner())); isLocked(got) != step.locked {
 			t.Errorf("%s: notes %+v", step.name, got.Notes)
 		}
 	}

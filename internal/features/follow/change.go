@@ -233,7 +233,7 @@ func (s source) checkNameIsFree(ctx context.Context) error {
 	// The pins of a removed source go on as those of the new one. But the pins of a node are not
 	// versions, and versions are not the pins of a node.
 	pins, err := s.pins(ctx)
-	if len(pins) > 0 && (pins[0].Place == 0) == s.def.hasVersions() {
+	if len(pins) > 0 && (pins[0].PlacementKey == 0) == s.def.hasVersions() {
 		return taken.WithHint("choose another name with --name, or remove its items: %s", pinset.DoFollowRmUnpin.With(shell.Quote(s.name)))
 	}
 	return err
@@ -293,7 +293,7 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 	case why != "":
 		return Source{}, pinset.Errorf(pinset.KindConflict, "source %q is inactive: %s", s.name, why).WithHint("%s", s.reviveAdvice())
 	case def.kind() != KindName && !s.isWatchedHere():
-		return Source{}, pinset.Errorf(pinset.KindConflict, "only %s can look at source %q", f.members.NameOf(def.Peer), s.name).
+		return Source{}, pinset.Errorf(pinset.KindConflict, "only %s can scan source %q", f.members.NameOf(def.Peer), s.name).
 			WithHint("run this command on that computer\n%s", s.takeOverAdvice())
 	}
 
@@ -314,7 +314,7 @@ func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) 
 		if all := freed(); len(all) > 0 {
 			err = fmt.Errorf("%w. %s", err, DescribeFreed(all))
 		}
-		return Source{}, fmt.Errorf("look at %q: %w", s.name, err)
+		return Source{}, fmt.Errorf("scan %q: %w", s.name, err)
 	}
 
 	described, err := s.describe(ctx)
@@ -390,7 +390,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	if err := s.unpinAll(ctx); err != nil {
 		return err
 	}
-	s.local.forgetMarks(s.name)
+	s.local.forgetMemory(s.name)
 	return s.rememberUnpinned(pins[len(pins)-1].CID)
 }
 

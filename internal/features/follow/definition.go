@@ -41,7 +41,7 @@ type Definition struct {
 	StoppedBy peer.ID  `cbor:"stopped,omitempty"`  // the admin who has stopped another member's source
 
 	// Renews is the number of files that the source ordinarily replaces in a day, or 0 if the user has
-	// not said so. With it, the marks rise only to what the source has kept up for a week.
+	// not said so. With it, the high-water marks rise only to what the source has kept up for a week.
 	Renews uint32 `cbor:"renews,omitempty"`
 
 	Format Format `cbor:"format,omitzero"`
@@ -192,11 +192,11 @@ func checkName(name string) error {
 	return pinset.ValidateOwner(pinset.FollowOwner + name)
 }
 
-// placeOf returns the usual place of all versions of a source. It depends only on the name, so that
+// placementKeyOf returns the usual placement key of all versions of a source. It depends only on the name, so that
 // both sides of a network split choose the same one.
-func placeOf(name string) pinset.Place {
+func placementKeyOf(name string) pinset.PlacementKey {
 	sum := sha256.Sum256([]byte(pinset.FollowOwner + name))
-	return pinset.Place(binary.BigEndian.Uint64(sum[:]) | 1)
+	return pinset.PlacementKey(binary.BigEndian.Uint64(sum[:]) | 1)
 }
 
 func shortHash(text string, bytes int) string {

@@ -11,8 +11,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A pin that its source no longer needs gets a note of its end. This file applies the marks and the
-// guard to such pins, for the sources that are sets of pins: nodes, and the shares of volunteers.
+// A pin that its source no longer needs gets a note of its end. This file applies the high-water marks and the
+// anomaly check to such pins, for the sources that are sets of pins: nodes, and the shares of volunteers.
 
 // Pass describes a good pass of a source.
 type Pass struct {
@@ -44,7 +44,7 @@ func (r Pass) WithEnd(p pinset.Pin) pinset.Pin {
 }
 
 // Postpone returns a pin whose loss cannot be judged yet. Its time begins again each day, so that
-// the guard still sees it when that has changed.
+// the anomaly check still sees it when that has changed.
 func (r Pass) Postpone(p pinset.Pin) pinset.Pin {
 	if r.Now.Sub(r.leftAt(p)) < day {
 		return p
@@ -88,24 +88,24 @@ type Departure struct {
 // isAccepted reports whether a person has accepted the loss of a pin.
 func (d Departure) isAccepted() bool { return d.Pin.Noted().Compared }
 
-// Accept ends the holds of a set, and resets its marks. The time of a held pin begins now.
-func (r Pass) Accept(m *Marks, left []Departure) {
+// Accept ends the retention locks of a set, and resets its high-water marks. The time of a locked pin begins now.
+func (r Pass) Accept(m *HighWaterMarks, left []Departure) {
 	m.Reset()
 	for _, d := range left {
-		if isHeld(*d.Pin) {
-			*d.Pin = r.WithEnd(d.Pin.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends = "", 0 }))
+		if isLocked(*d.Pin) {
+			*d.Pin = r.WithEnd(d.Pin.WithNotes(func(n *pinset.Notes) { n.Locked, n.Ends = "", 0 }))
 		}
 		*d.Pin = d.Pin.WithNotes(func(n *pinset.Notes) { n.Compared = true })
 	}
 }
 
-// Rebuild gives the marks what they have missed, because they were lost or come from a backup. It repeats
-// the look before each departure that nobody has accepted, as far as that had newer pins than they know.
-func (r Pass) Rebuild(m *Marks, kept []Amount, left []Departure) {
+// Rebuild gives the high-water marks what they have missed, because they were lost or come from a backup. It repeats
+// the scan before each departure that nobody has accepted, as far as that had newer pins than they know.
+func (r Pass) Rebuild(m *HighWaterMarks, kept []Amount, left []Departure) {
 	var known time.Time
 	if !m.isMissing() {
 		known = cmp.Or(m.Known, m.Last.Until) // earlier builds have stored only the second
-		if r.Renews > 0 {                     // the marks ignore spikes
+		if r.Renews > 0 {                     // the high-water marks ignore spikes
 			return
 		}
 	}
@@ -127,21 +127,21 @@ func (r Pass) Rebuild(m *Marks, kept []Amount, left []Departure) {
 	slices.SortFunc(came, byTime)
 	slices.SortFunc(went, byTime)
 
-	var look Look
+	var scan Scan
 	for _, gone := range went {
 		for ; len(came) > 0 && came[0].Since.Before(gone.Since); came = came[1:] {
-			look.Add(came[0].Extent)
-			look.Until = came[0].Since
+			scan.Add(came[0].Extent)
+			scan.Until = came[0].Since
 		}
-		if look.Until.After(known) {
-			m.note(look, look.Extent, gone.Since)
+		if scan.Until.After(known) {
+			m.observe(scan, scan.Extent, gone.Since)
 		}
-		look.Subtract(gone.Extent)
+		scan.Subtract(gone.Extent)
 	}
 }
 
-// Guard holds the pins of a set that look like damage. kept is what the set still has.
-func (r Pass) Guard(m *Marks, kept []Amount, left []Departure) {
+// CheckAnomalies locks the pins of a set that look like damage. kept is what the set still has.
+func (r Pass) CheckAnomalies(m *HighWaterMarks, kept []Amount, left []Departure) {
 	var recent []Departure
 	passes := map[time.Time]bool{}
 	for _, d := range left {
@@ -152,7 +152,7 @@ func (r Pass) Guard(m *Marks, kept []Amount, left []Departure) {
 	}
 
 	// The set is compared with what it had before some of the passes that have lost something.
-	isStanding := slices.ContainsFunc(left, func(d Departure) bool { return IsHeldByGuard(*d.Pin) })
+	isStanding := slices.ContainsFunc(left, func(d Departure) bool { return IsLockedByAnomaly(*d.Pin) })
 	for _, pass := range fewOf(slices.SortedFunc(maps.Keys(passes), time.Time.Compare)) {
 		c, taken := r.changeSince(pass, kept, recent)
 		found := r.judge(c)
@@ -163,8 +163,8 @@ func (r Pass) Guard(m *Marks, kept []Amount, left []Departure) {
 		m.Alarm.raise(found.rate, r.Now, isStanding)
 		isStanding = true
 		for _, p := range taken {
-			if !IsHeldByGuard(*p) {
-				*p = withHold(*p, found.text)
+			if !IsLockedByAnomaly(*p) {
+				*p = withRetentionLock(*p, found.text)
 			}
 		}
 	}
@@ -206,29 +206,29 @@ func (r Pass) changeSince(pass time.Time, kept []Amount, left []Departure) (c ch
 	return c, taken
 }
 
-// Keep holds the pins that belong to a held look. Unless the source is short, it lets the others expire
+// Keep locks the pins that belong to a locked scan. Unless the source is short, it lets the others expire
 // whose end has passed, and for which mayGo returns true.
-func (r Pass) Keep(m *Marks, left []Departure, mayGo func(Departure) bool) {
+func (r Pass) Keep(m *HighWaterMarks, left []Departure, mayGo func(Departure) bool) {
 	for _, d := range left {
 		d.Pin.ExpireAt = time.Time{} // version 1 has set it at once
 		switch {
-		case isHeld(*d.Pin):
+		case isLocked(*d.Pin):
 		case m.covers(d):
-			*d.Pin = withHold(*d.Pin, HasShrunk)
+			*d.Pin = withRetentionLock(*d.Pin, HasShrunk)
 		case !m.IsShort() && r.HasEnded(*d.Pin) && mayGo(d):
 			*d.Pin = r.letGo(*d.Pin)
 		}
 	}
 }
 
-// covers reports whether a pin can belong to a held look.
-func (m *Marks) covers(d Departure) bool {
+// covers reports whether a pin can belong to a locked scan.
+func (m *HighWaterMarks) covers(d Departure) bool {
 	return !m.Frozen.IsZero() && !d.isAccepted() && !d.Pin.Created.After(m.Frozen)
 }
 
-// NoteReturn ends the hold of a look if the set has all its pins again. left must be from the last
-// look that the marks have noted.
-func (m *Marks) NoteReturn(left []Departure) {
+// NoteReturn ends the retention lock of a scan if the set has all its pins again. left must be from the last
+// scan that the high-water marks have noted.
+func (m *HighWaterMarks) NoteReturn(left []Departure) {
 	if !slices.ContainsFunc(left, m.covers) {
 		m.Frozen = time.Time{}
 	}

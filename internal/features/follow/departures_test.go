@@ -16,8 +16,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (f *followed) held() int {
-	return len(slices.DeleteFunc(f.pins(), func(p pinset.Pin) bool { return !isHeld(p) }))
+func (f *followed) locked() int {
+	return len(slices.DeleteFunc(f.pins(), func(p pinset.Pin) bool { return !isLocked(p) }))
 }
 
 func TestWhatLeavesANode(t *testing.T) {
@@ -32,7 +32,7 @@ func TestWhatLeavesANode(t *testing.T) {
 	for name, tc := range map[string]struct {
 		passes []contents
 		every  time.Duration
-		held   int
+		locked int
 		says   string // the first finding
 	}{
 		"one of a few goes":             {[]contents{span(0, 4), span(1, 4)}, time.Hour, 1, shrunk},
@@ -57,30 +57,30 @@ func TestWhatLeavesANode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFollowed(t, KindNode, 20)
 			for _, has := range tc.passes {
-				f.deliver(f.look(has, false))
+				f.deliver(f.scan(has, false))
 				f.wait(tc.every)
 			}
 
 			last := tc.passes[len(tc.passes)-1]
-			expect := func(when string, held, surplus int) {
+			expect := func(when string, locked, surplus int) {
 				t.Helper()
-				if f.held() != held || len(f.pins()) != len(last)+surplus {
-					t.Errorf("%s, %d of %d pins are held, want %d of %d", when, f.held(), len(f.pins()), held, len(last)+surplus)
+				if f.locked() != locked || len(f.pins()) != len(last)+surplus {
+					t.Errorf("%s, %d of %d pins are locked, want %d of %d", when, f.locked(), len(f.pins()), locked, len(last)+surplus)
 				}
 			}
 			for range 3 {
 				f.live(last, 1)
 				f.wait(week)
 			}
-			expect("weeks later", tc.held, tc.held)
+			expect("weeks later", tc.locked, tc.locked)
 			if first, _, _ := strings.Cut(f.says(), ","); first != tc.says {
 				t.Errorf("health has %q, want %q", f.says(), tc.says)
 			}
 
-			f.look(last, true)
+			f.scan(last, true)
 			f.wait(6 * day)
 			f.live(last, 1)
-			expect("six days after the loss was accepted", 0, tc.held)
+			expect("six days after the loss was accepted", 0, tc.locked)
 			f.expectSays("then", "")
 			f.live(last, 1)
 			expect("a day later", 0, 0)
@@ -102,16 +102,16 @@ func TestNothingExpiresUntilTheSuccessorHasArrived(t *testing.T) {
 	for _, isFull := range []bool{false, true} {
 		forEachKind(t, func(t *testing.T, f *followed) {
 			f.isFull = isFull
-			first := f.look(span(0, 1), false)
+			first := f.scan(span(0, 1), false)
 			f.deliver(first)
 			f.wait(2 * day)
 
 			var dump []cid.Cid
 			for n := 1; n <= 12; n++ {
-				dump = f.look(span(n, n+1), false)
+				dump = f.scan(span(n, n+1), false)
 				f.wait(day)
 				f.restart()
-				f.look(span(n, n+1), false)
+				f.scan(span(n, n+1), false)
 				f.expectSays("after a day", "warning source-waiting")
 				f.wait(day)
 			}
@@ -130,11 +130,11 @@ func TestNothingExpiresUntilTheSuccessorHasArrived(t *testing.T) {
 	}
 }
 
-func TestBusyNodeCompletesItsLooks(t *testing.T) {
+func TestBusyNodeCompletesItsScans(t *testing.T) {
 	f := newFollowed(t, KindNode, 20)
 	var onTheWay []cid.Cid
 	for n := range 20 {
-		next := f.look(span(n, n+10), false)
+		next := f.scan(span(n, n+10), false)
 		f.deliver(onTheWay)
 		onTheWay = next
 		f.wait(day)
@@ -146,20 +146,20 @@ func TestBusyNodeCompletesItsLooks(t *testing.T) {
 
 func TestForceExcusesPinsThatNeverArrive(t *testing.T) {
 	f := newFollowed(t, KindNode, 20)
-	f.deliver(f.look(span(0, 11), false)[:10])
+	f.deliver(f.scan(span(0, 11), false)[:10])
 	for range 3 {
 		f.wait(week)
-		f.look(span(1, 11), false)
+		f.scan(span(1, 11), false)
 	}
 	if got := f.describe(); got.Kept == nil || got.Kept.Bytes != megabyte || !strings.Contains(got.Detail, `"file 10"`) {
 		t.Fatalf("the source says %q, and keeps %+v", got.Detail, got.Kept)
 	}
 
-	f.look(span(1, 11), true)
+	f.scan(span(1, 11), true)
 	for range 3 {
 		f.restart()
 		f.wait(week)
-		f.look(span(2, 11), false)
+		f.scan(span(2, 11), false)
 	}
 	if n := len(f.pins()); n != 9 {
 		t.Errorf("%d pins are left, want 9", n)
@@ -170,12 +170,12 @@ func TestForceExcusesPinsThatNeverArrive(t *testing.T) {
 func TestShrunkSourceIsKeptUntilItIsAccepted(t *testing.T) {
 	forEachKind(t, func(t *testing.T, f *followed) {
 		f.s.def.Keep = 1
-		full := f.look(contents{0: 9 * megabyte, 1: 20 * megabyte}, false)
+		full := f.scan(contents{0: 9 * megabyte, 1: 20 * megabyte}, false)
 		f.deliver(full)
 		f.wait(day)
 
 		f.live(contents{1: 20 * megabyte}, 1)
-		if f.def.kind() != KindName { // its version is held at once
+		if f.def.kind() != KindName { // its version is locked at once
 			f.expectSays("at once", "note source-shrunk")
 		}
 		for range 3 {
@@ -187,17 +187,17 @@ func TestShrunkSourceIsKeptUntilItIsAccepted(t *testing.T) {
 		f.live(grown, 9)
 		got := f.describe()
 		if !f.keeps(full) {
-			t.Fatal("growth has ended the hold")
+			t.Fatal("growth has ended the retention lock")
 		}
 		if k := got.Kept; k == nil || k.Bytes != 9*megabyte || !strings.Contains(k.Advice, `follow sync --force "x"`) {
 			t.Errorf("the source keeps %+v", k)
 		}
 		if slices.ContainsFunc(got.Versions, func(v SourceVersion) bool { return v.LastGood }) {
-			t.Error("the advice is to restore the held version")
+			t.Error("the advice is to restore the locked version")
 		}
 		f.expectSays("after weeks", "warning source-shrunk")
 
-		f.look(grown, true)
+		f.scan(grown, true)
 		f.expectSays("when that is accepted", "")
 		f.live(grown, 9)
 		if f.keeps(full) {
@@ -216,7 +216,7 @@ func TestOverwrittenFilesRaiseAnAlarm(t *testing.T) {
 		}
 
 		alarm := healthtest.Raised(t, "source-held", f.s.findings(t.Context()))
-		f.look(span(17, 37), true)
+		f.scan(span(17, 37), true)
 		alarm.Ended(f.s.findings(t.Context()))
 		f.wait(day)
 		f.live(span(34, 54), 1)
@@ -245,7 +245,7 @@ func TestOverwrittenDatabasesAlarmOnce(t *testing.T) {
 		}
 
 		f.s.def.Renews = 10
-		f.look(span(5, 10), true)
+		f.scan(span(5, 10), true)
 		for night := 2; night < 12; night++ {
 			dumps := span(5*night, 5*night+5)
 			if night == 6 {
@@ -257,16 +257,16 @@ func TestOverwrittenDatabasesAlarmOnce(t *testing.T) {
 	})
 }
 
-func TestMarksFromABackupCatchUp(t *testing.T) {
+func TestHighWaterMarksFromABackupCatchUp(t *testing.T) {
 	forEachKind(t, func(t *testing.T, f *followed) {
 		f.s.def.Keep = 1
 		f.live(span(0, 4), 1)
-		backup := f.s.local.loadMarks("x")
-		grown := f.look(span(0, 6), false)
+		backup := f.s.local.loadMemory("x")
+		grown := f.scan(span(0, 6), false)
 		f.deliver(grown)
 		f.wait(day)
 
-		memberstest.Must(t, 0, f.s.local.saveMarks("x", backup))
+		memberstest.Must(t, 0, f.s.local.saveMemory("x", backup))
 		f.live(span(2, 6), 16)
 		if !f.keeps(grown) {
 			t.Error("a third has expired")
@@ -274,9 +274,9 @@ func TestMarksFromABackupCatchUp(t *testing.T) {
 	})
 }
 
-func TestOnlyVersionSetsTheMark(t *testing.T) {
+func TestOnlyVersionSetsTheHighWaterMark(t *testing.T) {
 	f := newFollowed(t, KindFolder, 20)
-	first := f.look(span(0, 4), false)
+	first := f.scan(span(0, 4), false)
 	f.deliver(first)
 	delete(f.arrived, first[0]) // as when it lacks a copy at a new member
 	f.wait(day)
@@ -313,7 +313,7 @@ func TestOtherWatcherOfANameLearnsOfTheAcceptance(t *testing.T) {
 
 	f.dir = t.TempDir()
 	f.restart()
-	f.look(span(1, 4), true)
+	f.scan(span(1, 4), true)
 
 	f.dir = own
 	f.restart()
@@ -321,12 +321,12 @@ func TestOtherWatcherOfANameLearnsOfTheAcceptance(t *testing.T) {
 	f.expectSays("after another watcher has accepted the loss", "")
 }
 
-func TestNameIsHeldBeforeAnOldWatcherCanEndIt(t *testing.T) {
+func TestNameIsLockedBeforeAnOldWatcherCanEndIt(t *testing.T) {
 	f := newFollowed(t, KindName, 20)
 	f.s.def.Keep = 1
 	f.live(span(0, 4), 1)
-	f.deliver(f.look(span(1, 4), false))
-	if first := f.pins()[0]; !isHeldByMark(first) || !endOf(first).IsZero() {
+	f.deliver(f.scan(span(1, 4), false))
+	if first := f.pins()[0]; !isLockedByShrinking(first) || !endOf(first).IsZero() {
 		t.Errorf("the larger version has the notes %+v", first.Noted())
 	}
 }

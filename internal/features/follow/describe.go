@@ -48,7 +48,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		return Source{}, err
 	}
 
-	d := Source{Name: s.name, Kind: s.def.kind(), Source: s.def.Source, Peer: s.def.Peer, Pins: len(pins), Looked: s.observed().looked}
+	d := Source{Name: s.name, Kind: s.def.kind(), Source: s.def.Source, Peer: s.def.Peer, Pins: len(pins), Scanned: s.observed().scanned}
 	if s.members.IsMember(d.Peer) {
 		d.Source += " at " + s.members.NameOf(d.Peer)
 	}
@@ -85,7 +85,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 			if err != nil {
 				return Source{}, err
 			}
-			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Held: v.Noted().Held, LastGood: i == good})
+			d.Versions = append(d.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: max(v.Size, measured), Expires: s.expiryOf(v), Locked: v.Noted().Locked, LastGood: i == good})
 		}
 	}
 	if d.Kept, err = s.describeKept(ctx, pins); err != nil {
@@ -142,7 +142,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 	case !s.def.hasVersions():
 		return StateFollowed, "", nil
 	case len(pins) == 0 && s.def.Every == Never:
-		return StateCopying, "it has no version yet, and is looked at only on request", nil
+		return StateCopying, "it has no version yet, and is scanned only on request", nil
 	case len(pins) == 0 && s.def.kind() == KindFolder:
 		return StateScanning, "it has no version yet", nil
 	case len(pins) == 0:
@@ -262,8 +262,8 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 	if f, found := s.scanFinding(ctx); found && (len(out) == 0 || f.Kind.IsWork) {
 		add(f)
 	}
-	if detail, advice := s.describeLoss(ctx, seen.held); detail != "" {
-		add(ProblemHeld.Found(args).Counting(len(seen.held)).Because(detail).WithCure(advice))
+	if detail, advice := s.describeLoss(ctx, seen.locked); detail != "" {
+		add(ProblemLocked.Found(args).Counting(len(seen.locked)).Because(detail).WithCure(advice))
 	}
 	if !s.isWatchedHere() {
 		seen.delay = Delay{}
@@ -326,43 +326,43 @@ func (s source) describeOmitted(ctx context.Context) (detail string, advice pins
 	return detail, pinset.Advise("to see which, and to try again, run on %s: %s", s.members.NameOf(s.def.Peer), sync)
 }
 
-// describeLoss says what a source has lost, and what to do. held contains the pins that were held
+// describeLoss says what a source has lost, and what to do. locked contains the pins that were locked
 // at the last count. The texts are empty if somebody has dealt with all of them since then.
-func (s source) describeLoss(ctx context.Context, held []cid.Cid) (detail string, advice pinset.Todo) {
+func (s source) describeLoss(ctx context.Context, locked []cid.Cid) (detail string, advice pinset.Todo) {
 	surplus := s.observed().surplus
-	for _, k := range held {
+	for _, k := range locked {
 		p, err := s.cfg.State.Pin(ctx, k, s.owner())
-		if err != nil || !IsHeldByGuard(p) {
+		if err != nil || !IsLockedByAnomaly(p) {
 			continue
 		}
 		if !s.def.hasVersions() {
-			detail = p.Noted().Held + "; the cluster keeps what was lost"
+			detail = p.Noted().Locked + "; the cluster keeps what was lost"
 			return detail, pinset.Advise("this ends when the source has it again. If the loss was intended, %s", surplus.Accept(s.acceptance()))
 		}
 
-		versions, _ := s.pins(ctx) // after an error, p stands for the held versions
-		detail, advice = describeHeld(p, versions)
+		versions, _ := s.pins(ctx) // after an error, p stands for the locked versions
+		detail, advice = describeLocked(p, versions)
 		return detail, pinset.Advise("%s\nIf you have all that you need, or the change was intended, %s", advice, surplus.Accept(s.acceptance()))
 	}
 	return "", pinset.Todo{}
 }
 
-// describeHeld names the last good version, and says how to get its files. If none of the versions
-// is held as such, it describes the held version p, and does not advise restoring it.
-func describeHeld(p pinset.Pin, versions []pinset.Pin) (detail string, advice pinset.Todo) {
+// describeLocked names the last good version, and says how to get its files. If none of the versions
+// is locked as such, it describes the locked version p, and does not advise restoring it.
+func describeLocked(p pinset.Pin, versions []pinset.Pin) (detail string, advice pinset.Todo) {
 	const minute = "2 Jan 15:04"
 	advice = pinset.Advise("to list the removed files: %s", pinset.DoPinDeleted.With(shell.Quote(p.Name)))
 	listAll := pinset.DoPinVersions.With(shell.Quote(p.Name))
 	good := slices.IndexFunc(versions, isLastGood)
 	if good < 0 {
-		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Noted().Held, p.Created.Local().Format(minute))
+		detail = fmt.Sprintf("%s; the version of %s stays until you accept that, but may itself be damaged", p.Noted().Locked, p.Created.Local().Format(minute))
 		return detail, pinset.Advise("%s\nTo list the versions: %s", advice, listAll)
 	}
 
 	p = versions[good]
-	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Noted().Held, p.Created.Local().Format(minute))
+	detail = fmt.Sprintf("%s; the version of %s stays until you accept that", p.Noted().Locked, p.Created.Local().Format(minute))
 	advice = pinset.Advise("%s\nTo get the files back: %s", advice, pinset.DoGet.With(p.CID))
-	if slices.ContainsFunc(versions[good+1:], IsHeldByGuard) {
+	if slices.ContainsFunc(versions[good+1:], IsLockedByAnomaly) {
 		advice = pinset.Advise("%s\nLater versions stay, too. They have newer files, but can be damaged: %s", advice, listAll)
 	}
 	return detail, advice
@@ -396,7 +396,7 @@ func (s source) wasRemoved(ctx context.Context, version cid.Cid) bool {
 	return err != nil && pinset.KindOf(err) == pinset.KindNotFound
 }
 
-var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateHeld, StateWaiting, StateShrunk, StateIncomplete}
+var problemStates = []SourceState{StateInactive, StateStopped, StateFailed, StateOverdue, StateLocked, StateWaiting, StateShrunk, StateIncomplete}
 
 // defined returns the sources, sorted by name. It reads the state, because Run can be behind a
 // command that has returned.

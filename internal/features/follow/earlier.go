@@ -166,12 +166,12 @@ func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Ear
 	if removed := s.newestRemoved(ctx); removed.Number > offered[0].Number {
 		e.Doubt = "a newer version, of " + removed.Created.Local().Format(DateLayout) + ", was removed, and may still be in the trash"
 	}
-	held := slices.DeleteFunc(slices.Clone(versions[:len(versions)-1]), func(v pinset.Pin) bool { return !IsHeldByGuard(v) })
-	if len(held) > 0 {
+	locked := slices.DeleteFunc(slices.Clone(versions[:len(versions)-1]), func(v pinset.Pin) bool { return !IsLockedByAnomaly(v) })
+	if len(locked) > 0 {
 		e.Doubt = "the folder has lost much at once, so the newest version may be damaged"
 	}
-	for _, v := range slices.Concat(held, offered) {
-		e.Versions = append(e.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: v.Size, Held: v.Noted().Held, LastGood: isLastGood(v)})
+	for _, v := range slices.Concat(locked, offered) {
+		e.Versions = append(e.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: v.Size, Locked: v.Noted().Locked, LastGood: isLastGood(v)})
 	}
 	return e
 }
@@ -199,7 +199,7 @@ func (v SourceVersion) Label() string {
 	what := "the newest version"
 	if v.LastGood {
 		what = "the last version before the loss"
-	} else if v.Held != "" {
+	} else if v.Locked != "" {
 		what = "a version from the time of the loss"
 	}
 	return what + ", of " + v.Created.Local().Format(DateLayout)
@@ -275,7 +275,7 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	}
 	if err == nil && len(differing) > 0 {
 		next.at.Fetched = fetched{root, listFiles(differing)}
-		err = s.holdFetched(ctx, version)
+		err = s.lockFetched(ctx, version)
 	}
 	if err != nil {
 		return next, nil, err
@@ -309,23 +309,23 @@ func listFiles(names []string) string {
 	return english.WordSeries(quoted, "and")
 }
 
-// holdFetched keeps a version until the folder has all its files, or a person accepts the loss.
-// The files may just have been edited, so the hold is that of a mark, which raises no alarm.
-func (s source) holdFetched(ctx context.Context, v pinset.Pin) error {
+// lockFetched keeps a version until the folder has all its files, or a person accepts the loss.
+// The files may just have been edited, so the retention lock is that of a high-water mark, which raises no alarm.
+func (s source) lockFetched(ctx context.Context, v pinset.Pin) error {
 	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{v}, func(_ int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 		current.ExpireAt = time.Time{}
-		return withHold(current, HasShrunk), exists && !isHeld(current)
+		return withRetentionLock(current, HasShrunk), exists && !isLocked(current)
 	})
 }
 
-// differingNote names the files that were not brought back, as long as their version is held.
+// differingNote names the files that were not brought back, as long as their version is locked.
 func (s source) differingNote(ctx context.Context) (_ health.Finding, ok bool) {
 	if !s.at.Fetched.Root.Defined() {
 		return health.Finding{}, false
 	}
 	v, err := s.cfg.State.Pin(ctx, s.at.Fetched.Root, s.owner())
 	args := health.Args{"source": s.name, "files": s.at.Fetched.Files, "date": v.Created.Local().Format(DateLayout), "cid": v.CID.String()}
-	return kindDiffering.Found(args), err == nil && isHeld(v)
+	return kindDiffering.Found(args), err == nil && isLocked(v)
 }
 
 // choose returns the version to fetch from. asked can be undefined.

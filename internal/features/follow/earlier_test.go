@@ -153,11 +153,11 @@ func TestIncompleteFetchMakesNoVersion(t *testing.T) {
 	}
 }
 
-func TestHeldVersionNeedsAChoice(t *testing.T) {
+func TestLockedVersionNeedsAChoice(t *testing.T) {
 	d := newDeadLaptop(t)
 	d.write(d.oldDir, "a", "encrypted")
 	d.old.sync("Photos")
-	memberstest.Value(d.cfg.State.Commit(d.ctx, memberstest.PinOpOf(withHold(d.versions()[0], "all files were changed"))))
+	memberstest.Value(d.cfg.State.Commit(d.ctx, memberstest.PinOpOf(withRetentionLock(d.versions()[0], "all files were changed"))))
 	d.expectRefusal("may be damaged")
 
 	best := memberstest.Value(d.Sources(d.ctx))[0].Earlier.Versions[0]
@@ -196,12 +196,12 @@ func TestVersionWithDifferingFilesStaysUntilAccepted(t *testing.T) {
 	}
 
 	d.sync("Photos")
-	if found := d.Health(); len(found) != 1 || found[0].Kind != kindDiffering || !isHeld(d.versions()[0]) {
-		t.Errorf("want a hold and one note, got %+v", found)
+	if found := d.Health(); len(found) != 1 || found[0].Kind != kindDiffering || !isLocked(d.versions()[0]) {
+		t.Errorf("want a retention lock and one note, got %+v", found)
 	}
 	memberstest.Value(d.SyncSource(d.ctx, SyncQuery{Name: "Photos", Force: true}))
-	if found := d.Health(); len(found) > 0 || isHeld(d.versions()[0]) {
-		t.Errorf("the hold has not ended: %+v", found)
+	if found := d.Health(); len(found) > 0 || isLocked(d.versions()[0]) {
+		t.Errorf("the retention lock has not ended: %+v", found)
 	}
 }
 

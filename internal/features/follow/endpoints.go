@@ -19,7 +19,7 @@ var (
 	Add = api.Endpoint[api.Body[SourceRequest], Source]{Method: "POST", Path: "/sources", Scope: pinset.ScopeAdmin,
 		Doc: "Follow a source, and wait for the first pass, which goes on if the client leaves. A folder of an earlier computer first gets the files that it lacks. All sources but IPNS names need the unix socket."}
 	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
-		Doc: "Look at a source now."}
+		Doc: "Scan a source now."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Stop following a source. Only an admin can stop that of another member."}
 )
@@ -72,7 +72,7 @@ type Source struct {
 	Pins     int             `json:"pins"`               // number of versions, or of a node's pins
 	Versions []SourceVersion `json:"versions,omitempty"` // the newest first
 	Changed  time.Time       `json:"changed,omitzero"`   // when the newest pin was made
-	Looked   time.Time       `json:"looked,omitzero"`    // when this peer last looked at the source
+	Scanned  time.Time       `json:"looked,omitzero"`    // when this peer last scanned the source
 
 	Keeps string    `json:"keeps,omitempty"` // which versions stay, or how much of a list, for people
 	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late
@@ -105,7 +105,7 @@ type SourceVersion struct {
 	Created time.Time `json:"created"`
 	Size    uint64    `json:"size,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // the version goes in the first good pass after this time
-	Held    string    `json:"held,omitempty"`   // why the version stays until a person accepts a loss
+	Locked  string    `json:"held,omitempty"`   // why the version stays until a person accepts a loss
 
 	LastGood bool `json:"last_good,omitempty"` // whether this is the version to restore after a loss that nobody has accepted
 }
@@ -120,7 +120,7 @@ const (
 	StateCopying  SourceState = "copying"  // the newest version has not reached its holders
 	StateShort    SourceState = "short"    // the newest version lacks copies, and somebody has to act
 	StateFollowed SourceState = "followed" // the cluster has the pins of a node, or its share of a list
-	StateHeld     SourceState = "held"     // the source has lost much at once
+	StateLocked   SourceState = "held"     // the source has lost much at once
 	StateShrunk   SourceState = "shrunk"   // the source has shrunk, and what the cluster keeps of it needs a decision
 	StateWaiting  SourceState = "waiting"  // the source's new data has not arrived for a day, so its old data stays
 	StateOffline  SourceState = "offline"  // the member that watches the source is offline

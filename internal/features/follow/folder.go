@@ -64,7 +64,7 @@ func (o FolderOptions) addOptions() (pinset.AddOptions, error) {
 	return opts, nil
 }
 
-// folderPass is one look at a folder.
+// folderPass is one scan of a folder.
 type folderPass struct {
 	source
 	tree     *folder.Tree

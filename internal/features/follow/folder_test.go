@@ -133,7 +133,7 @@ func TestHealthKnowsASourceAsSoonAsTheCommandReturns(t *testing.T) {
 	}
 }
 
-// A source that is looked at only on request has no pass after a start.
+// A source that is scanned only on request has no pass after a start.
 func TestSourceStaysIncompleteAfterARestart(t *testing.T) {
 	m := newMember(t, clustertest.New(t, 1).Peers[0])
 	dir := newFolder(t, "photo")

@@ -10,8 +10,8 @@
 //   - A pass never removes a pin. It only sets the time at which the pin expires.
 //   - Pins expire only after a good pass, so they stay while a source is stopped or its computer is off.
 //   - A source that is missing or unreadable changes nothing.
-//   - Nothing expires until the source's new data has arrived, and a backup never shrinks by itself; see mark.go.
-//   - What looks like damage stays until a person accepts it, or it returns; see guard.go.
+//   - Nothing expires until the source's new data has arrived, and a backup never shrinks by itself; see highwater.go.
+//   - What looks like damage stays until a person accepts it, or it returns; see anomaly.go.
 //   - All that stays beyond the source is reported, with its reason; see surplus.go.
 //   - A pass that is interrupted goes on where it was; see checkpoint.go.
 //   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
@@ -98,7 +98,7 @@ type Pins interface {
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
-	Measure(ctx context.Context, root cid.Cid, place pinset.Place) (pinset.Added, error)
+	Measure(ctx context.Context, root cid.Cid, placementKey pinset.PlacementKey) (pinset.Added, error)
 	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	Allocate(p pinset.Pin) []peer.ID
 	AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error)
@@ -114,7 +114,7 @@ type Follower struct {
 	local   *localFile
 	asked   *wait.Tasks // the work that requests have begun, and that outlasts them
 
-	defining sync.Mutex // held while the definitions and the local file are changed or compared
+	defining sync.Mutex // locked while the definitions and the local file are changed or compared
 
 	mu       sync.Mutex
 	watchers map[string]*watcher // by the name of the source
@@ -145,8 +145,8 @@ type watcher struct {
 	// These fields belong to the holder of turn.
 	next        time.Time // when the next pass is due
 	failures    int       // number of passes in a row that have failed
-	current     Look      // what the source had in the last pass; zero after a failure
-	lookedAt    time.Time // when it had that; see Pass.Corrected
+	current     Scan      // what the source had in the last pass; zero after a failure
+	scannedAt   time.Time // when it had that; see Pass.Corrected
 	settleAt    time.Time // when to look again whether new data has arrived; zero if none is awaited
 	renewed     time.Time // when this peer last announced the IPNS record
 	mended      time.Time // when a folder was last stored again because of lost data; zero once its version has a copy
@@ -156,7 +156,7 @@ type watcher struct {
 	isToDefine bool // whether the running pass must store the definition; also belongs to the holder of turn
 	reread     bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
 
-	looks    nodeLooks                    // also belongs to the holder of turn
+	scans    nodeScans                    // also belongs to the holder of turn
 	compared map[versionPair]dagwalk.Loss // results of lossBetween; also belongs to the holder of turn
 
 	seen observation // guarded by Follower.mu
@@ -164,11 +164,11 @@ type watcher struct {
 
 // observation is what health checks and lists know about a source.
 type observation struct {
-	looked  time.Time
+	scanned time.Time
 	err     error     // why the last pass has failed
 	failing time.Time // since when passes fail
 	pins    int
-	held    []cid.Cid
+	locked  []cid.Cid
 	saved   time.Time   // when a pass has last succeeded
 	savedAs cid.Cid     // the newest version after that pass
 	old     oldVersions // zero unless space is short
@@ -255,10 +255,10 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 }
 
-// awaitRecords returns when records or roles have changed. It also returns after surveyInterval, so
+// awaitRecords returns when records or roles have changed. It also returns after recountInterval, so
 // that reload can repeat what has failed.
 func (f *Follower) awaitRecords(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(ctx, surveyInterval)
+	limited, cancel := context.WithTimeout(ctx, recountInterval)
 	defer cancel()
 	for {
 		c, err := f.cfg.Feed.Next(limited)
@@ -298,7 +298,7 @@ func (f *Follower) reload(ctx context.Context) (map[string]Definition, error) {
 }
 
 // watch looks after one source until ctx ends. It begins after a random time, so that the members
-// do not all look at a name at once.
+// do not all scan a name at once.
 func (f *Follower) watch(ctx context.Context, name string, def Definition) {
 	w := f.watcherOf(name)
 	loop := wait.Loop{Delay: rand.N(min(def.every(), 10*time.Second)), Wake: w.wake}

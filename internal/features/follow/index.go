@@ -116,7 +116,7 @@ func (p *folderPass) loadIndex(ctx context.Context) {
 
 	var err error
 	if p.last, err = openIndex(p.local.indexPath(p.name)); err != nil {
-		p.distrustIndex("this computer has no record of an earlier look")
+		p.distrustIndex("this computer has no record of an earlier scan")
 	} else if why := p.whyUnusable(ctx, p.last); why != "" {
 		p.distrustIndex(why)
 	}

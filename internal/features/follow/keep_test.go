@@ -118,7 +118,7 @@ func TestSlowClockOfAnotherMemberOnlyDelaysTheEnd(t *testing.T) {
 	}
 	versions, _ := planExpiry([]pinset.Pin{{}, {Created: rules.Corrected}}, rules)
 	if end := endOf(versions[0]); !end.Equal(now.Add(time.Hour)) {
-		t.Fatalf("the hold ends at %s", end)
+		t.Fatalf("the retention lock ends at %s", end)
 	}
 
 	rules.Now = now.Add(2 * time.Hour)
@@ -189,7 +189,7 @@ func (p photos) store(t *testing.T, dag ipld.DAGService, modified int64) ipld.No
 	return memberstest.Must(t, dir, dag.Add(t.Context(), dir))
 }
 
-func TestGuard(t *testing.T) {
+func TestAnomalyCheck(t *testing.T) {
 	film := func(text string) string { return strings.Repeat(text, 2<<20) }
 	encrypt := func(n int) func(photos, int) {
 		return func(p photos, pass int) {
@@ -204,7 +204,7 @@ func TestGuard(t *testing.T) {
 		name          string
 		files, passes int
 		change        func(p photos, pass int) // each pass also changes all dates
-		want          string                   // why the first version is held
+		want          string                   // why the first version is locked
 	}{
 		{"only dates change", 100, 1, func(photos, int) {}, ""},
 		{"a few files are deleted", 100, 1, func(p photos, _ int) { delete(p, "1") }, ""},
@@ -236,15 +236,15 @@ func TestGuard(t *testing.T) {
 				memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 				c.change(p, pass)
 			}
-			got := memberstest.Value(s.pins(t.Context()))[0].Noted().Held
+			got := memberstest.Value(s.pins(t.Context()))[0].Noted().Locked
 			if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-				t.Errorf("held because of %q, want %q", got, c.want)
+				t.Errorf("locked because of %q, want %q", got, c.want)
 			}
 		})
 	}
 }
 
-func TestGuardSeesLargeFilesThatAreOverwritten(t *testing.T) {
+func TestAnomalyCheckSeesLargeFilesThatAreOverwritten(t *testing.T) {
 	dag := mdtest.Mock()
 	p := somePhotos(100)
 	s, _ := sourceOn(t, dag, func(cid.Cid) bool { return true })
@@ -255,12 +255,12 @@ func TestGuardSeesLargeFilesThatAreOverwritten(t *testing.T) {
 		root := p.store(t, dag, 1000).Cid()
 		memberstest.Must(t, 0, s.passVersions(t.Context(), func(context.Context, []pinset.Pin) (content, error) { return content{root: root}, nil }))
 	}
-	if got := memberstest.Value(s.pins(t.Context()))[0].Noted().Held; !strings.Contains(got, "MB were removed or changed") {
-		t.Errorf("held because of %q", got)
+	if got := memberstest.Value(s.pins(t.Context()))[0].Noted().Locked; !strings.Contains(got, "MB were removed or changed") {
+		t.Errorf("locked because of %q", got)
 	}
 }
 
-func TestGuardSeesSmallFilesWithMostOfTheBytes(t *testing.T) {
+func TestAnomalyCheckSeesSmallFilesWithMostOfTheBytes(t *testing.T) {
 	forEachKind(t, func(t *testing.T, f *followed) {
 		for _, first := range []int{100, 200} {
 			has := contents{}

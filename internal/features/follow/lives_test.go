@@ -16,17 +16,17 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// moment is one look in a generated life, and what happens around it.
+// moment is one scan in a generated life, and what happens around it.
 type moment struct {
-	has       contents
-	delay     int // number of looks after which its new data arrives; negative for never
-	pause     time.Duration
-	restarts  bool
-	losesMark bool
+	has         contents
+	delay       int // number of scans after which its new data arrives; negative for never
+	pause       time.Duration
+	restarts    bool
+	losesMemory bool
 }
 
-// generateLife returns the looks at a source that changes its habits now and then.
-func generateLife(seed uint64, looks int) (life []moment) {
+// generateLife returns the scans of a source that changes its habits now and then.
+func generateLife(seed uint64, scans int) (life []moment) {
 	dice := rand.New(rand.NewPCG(seed, 90))
 	has := contents{}
 	made := 0
@@ -68,7 +68,7 @@ func generateLife(seed uint64, looks int) (life []moment) {
 	add(5 + dice.IntN(15))
 	habit := habits[0]
 	delay := 0
-	for range looks {
+	for range scans {
 		m := moment{pause: []time.Duration{time.Hour, day, day, day, 2 * day, 10 * day}[dice.IntN(6)]}
 		if dice.IntN(10) == 0 {
 			habit = habits[dice.IntN(len(habits))]
@@ -82,37 +82,37 @@ func generateLife(seed uint64, looks int) (life []moment) {
 		m.has = maps.Clone(has)
 		m.delay = delay
 		m.restarts = dice.IntN(10) == 0
-		m.losesMark = dice.IntN(40) == 0
+		m.losesMemory = dice.IntN(40) == 0
 		life = append(life, m)
 	}
 	return life
 }
 
-// pastLook is what the oracle knows of a look.
-type pastLook struct {
+// pastScan is what the oracle knows of a scan.
+type pastScan struct {
 	Extent
 	at   time.Time
 	pins []cid.Cid
 }
 
-// oracle judges a life by what the test has done, and by the cluster's pins. It never reads the marks.
+// oracle judges a life by what the test has done, and by the cluster's pins. It never reads the high-water marks.
 type oracle struct {
 	*followed
-	looks []pastLook
-	most  Extent // of the complete looks
+	scans []pastScan
+	most  Extent // of the complete scans
 }
 
-func (o *oracle) isComplete(l pastLook) bool {
+func (o *oracle) isComplete(l pastScan) bool {
 	return !slices.ContainsFunc(l.pins, func(k cid.Cid) bool { return !o.arrived[k] })
 }
 
-// best returns the most files, and the most bytes, of the complete looks that are stored whole.
+// best returns the most files, and the most bytes, of the complete scans that are stored whole.
 func (o *oracle) best() (best Extent) {
 	stored := map[cid.Cid]bool{}
 	for _, p := range o.pins() {
 		stored[p.CID] = p.ExpireAt.IsZero()
 	}
-	for _, l := range o.looks {
+	for _, l := range o.scans {
 		if o.isComplete(l) && !slices.ContainsFunc(l.pins, func(k cid.Cid) bool { return !stored[k] }) {
 			best = Extent{max(best.Files, l.Files), max(best.Bytes, l.Bytes)}
 		}
@@ -120,38 +120,38 @@ func (o *oracle) best() (best Extent) {
 	return best
 }
 
-// run lives a life, checks invariants 1 and 2 after each look, and returns the pins at those times.
+// run lives a life, checks invariants 1 and 2 after each scan, and returns the pins at those times.
 func (o *oracle) run(life []moment) (stored [][]pinset.Pin) {
-	due := map[int][]cid.Cid{} // by the number of the look
+	due := map[int][]cid.Cid{} // by the number of the scan
 	isKnown := map[cid.Cid]bool{}
 	for n, m := range life {
-		if m.losesMark {
-			_ = os.Remove(o.s.local.marksPath(o.s.name)) // there is none before the first look
-			o.most = o.best()                            // nobody can know more than the pins show
+		if m.losesMemory {
+			_ = os.Remove(o.s.local.memoryPath(o.s.name)) // there is none before the first scan
+			o.most = o.best()                             // nobody can know more than the pins show
 		}
-		if m.restarts || m.losesMark {
+		if m.restarts || m.losesMemory {
 			o.restart()
 		}
 
 		before := o.pins()
-		look := pastLook{at: o.now, pins: o.look(m.has, false), Extent: Extent{Files: uint64(len(m.has))}}
-		for _, k := range look.pins {
-			look.Bytes += o.sizes[k]
+		scan := pastScan{at: o.now, pins: o.scan(m.has, false), Extent: Extent{Files: uint64(len(m.has))}}
+		for _, k := range scan.pins {
+			scan.Bytes += o.sizes[k]
 			if !isKnown[k] && m.delay >= 0 {
 				due[n+m.delay] = append(due[n+m.delay], k)
 			}
 			isKnown[k] = true
 		}
 		o.deliver(due[n])
-		if len(look.pins) > 0 || !o.def.hasVersions() {
-			o.looks = append(o.looks, look)
+		if len(scan.pins) > 0 || !o.def.hasVersions() {
+			o.scans = append(o.scans, scan)
 		}
-		if o.isComplete(look) {
-			o.most = Extent{max(o.most.Files, look.Files), max(o.most.Bytes, look.Bytes)}
+		if o.isComplete(scan) {
+			o.most = Extent{max(o.most.Files, scan.Files), max(o.most.Bytes, scan.Bytes)}
 		}
 
 		if best := o.best(); best.Files*5 < o.most.Files*4 || best.Bytes*5 < o.most.Bytes*4 {
-			o.t.Fatalf("look %d: the best looks that are stored whole have %+v, and the source had %+v", n, best, o.most)
+			o.t.Fatalf("scan %d: the best scans that are stored whole have %+v, and the source had %+v", n, best, o.most)
 		}
 		o.checkExpiries(n, before)
 		o.wait(m.pause)
@@ -160,38 +160,38 @@ func (o *oracle) run(life []moment) (stored [][]pinset.Pin) {
 	return stored
 }
 
-// checkExpiries fails if a pin expires whose end no complete look has seen.
+// checkExpiries fails if a pin expires whose end no complete scan has seen.
 func (o *oracle) checkExpiries(n int, before []pinset.Pin) {
 	for _, p := range o.pins() {
 		if p.ExpireAt.IsZero() {
 			continue
 		}
 		end := endOf(before[slices.IndexFunc(before, func(b pinset.Pin) bool { return b.CID == p.CID })])
-		if !slices.ContainsFunc(o.looks, func(l pastLook) bool { return !l.at.Before(end) && (o.isComplete(l) || o.def.hasVersions()) }) {
-			o.t.Fatalf("look %d: %s expires, but no look has been complete since its end", n, p.CID)
+		if !slices.ContainsFunc(o.scans, func(l pastScan) bool { return !l.at.Before(end) && (o.isComplete(l) || o.def.hasVersions()) }) {
+			o.t.Fatalf("scan %d: %s expires, but no scan has been complete since its end", n, p.CID)
 		}
 	}
 }
 
-// The invariants hold without acceptance and --renews:
+// The invariants lock without acceptance and --renews:
 //
-//  1. For files and for bytes, some complete look is stored whole, and has 80 % of the most that any had.
-//  2. Nothing expires in a look that fails. No pin of a node does in one that is not complete.
-//  3. With the guard on, nothing expires sooner.
+//  1. For files and for bytes, some complete scan is stored whole, and has 80 % of the most that any had.
+//  2. Nothing expires in a scan that fails. No pin of a node does in one that is not complete.
+//  3. With the anomaly check on, nothing expires sooner.
 func TestBackupNeverShrinksByItself(t *testing.T) {
-	looks := tiertest.Pick(t, 50, 150) // 150 are about a year
+	scans := tiertest.Pick(t, 50, 150) // 150 are about a year
 	for seed := range tiertest.Seeds(uint64(0), tiertest.Pick[uint64](t, 4, 24)) {
 		kind := allKinds[seed%uint64(len(allKinds))]
 		t.Run(fmt.Sprint(kind, seed), func(t *testing.T) {
 			t.Parallel()
-			life := generateLife(seed, looks)
-			unguarded := (&oracle{followed: newFollowed(t, kind, 100)}).run(life)
-			guarded := (&oracle{followed: newFollowed(t, kind, 20)}).run(life)
+			life := generateLife(seed, scans)
+			unchecked := (&oracle{followed: newFollowed(t, kind, 100)}).run(life)
+			checked := (&oracle{followed: newFollowed(t, kind, 20)}).run(life)
 
 			for n := range life {
-				for _, p := range unguarded[n] {
-					if !slices.ContainsFunc(guarded[n], func(g pinset.Pin) bool { return g.CID == p.CID }) {
-						t.Fatalf("look %d: with the guard, %s has gone sooner", n, p.CID)
+				for _, p := range unchecked[n] {
+					if !slices.ContainsFunc(checked[n], func(g pinset.Pin) bool { return g.CID == p.CID }) {
+						t.Fatalf("scan %d: with the anomaly check, %s has gone sooner", n, p.CID)
 					}
 				}
 			}
@@ -218,7 +218,7 @@ func TestOldVersionsNeverBlockTheBackup(t *testing.T) {
 				f.fail(pinset.NoSpace("full"))
 				return false
 			}
-			version := f.look(span(dump, dump+1), false)
+			version := f.scan(span(dump, dump+1), false)
 			if hasRoom() {
 				f.deliver(version)
 			}
@@ -247,7 +247,7 @@ func (f *followed) fail(err error) {
 func TestOtherRefusalsFreeNothing(t *testing.T) {
 	f := newFollowed(t, KindFolder, 100)
 	for dump := range 6 {
-		f.deliver(f.look(span(dump, dump+1), false))
+		f.deliver(f.scan(span(dump, dump+1), false))
 		f.wait(time.Minute)
 	}
 	for range 3 {
@@ -259,19 +259,19 @@ func TestOtherRefusalsFreeNothing(t *testing.T) {
 	}
 }
 
-func TestLateVersionIsHeldUntilForceNamesIt(t *testing.T) {
+func TestLateVersionIsLockedUntilForceNamesIt(t *testing.T) {
 	f := newFollowed(t, KindFolder, 100)
 	f.live(span(0, 2), 1)
-	large := f.look(span(0, 20), false)
-	f.deliver(f.look(span(0, 3), false))
+	large := f.scan(span(0, 20), false)
+	f.deliver(f.scan(span(0, 3), false))
 	f.deliver(large)
 	f.live(span(0, 3), 9)
 
 	freed := f.s.watchFreed(t.Context(), true)
-	if !slices.ContainsFunc(f.pins(), isHeldByMark) {
-		t.Fatal("the large version is not held")
+	if !slices.ContainsFunc(f.pins(), isLockedByShrinking) {
+		t.Fatal("the large version is not locked")
 	}
-	f.look(span(0, 3), true)
+	f.scan(span(0, 3), true)
 	if got := freed(); len(got) != 1 || got[0].CID != large[0] {
 		t.Errorf("freed %v, want %s", got, large[0])
 	}

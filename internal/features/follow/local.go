@@ -35,9 +35,9 @@ type location struct {
 	Schedule Schedule `json:"schedule,omitzero"`
 	Renews   uint32   `json:"renews,omitempty"`
 
-	From  string        `json:"from,omitempty"`  // stands for the folder in pinset.Notes.From
-	Place pinset.Place  `json:"place,omitempty"` // of the versions, if it is not the usual one
-	Item  pinset.ItemID `json:"item,omitempty"`  // that `pinfold add` had made of the folder before
+	From         string              `json:"from,omitempty"`  // stands for the folder in pinset.Notes.From
+	PlacementKey pinset.PlacementKey `json:"place,omitempty"` // of the versions, if it is not the usual one
+	Item         pinset.ItemID       `json:"item,omitempty"`  // that `pinfold add` had made of the folder before
 
 	Fetched  fetched `json:"fetched,omitzero"`
 	Unpinned cid.Cid `json:"unpinned,omitzero"` // set if the user has removed the source with its pins; the newest of them

@@ -39,7 +39,7 @@ func (l loss) covers(other loss) bool {
 
 func withTenth(n uint64) uint64 { return n + n/10 }
 
-// largeLoss returns what a later version lacks. The result has a text if the guard suspects damage.
+// largeLoss returns what a later version lacks. The result has a text if the anomaly check suspects damage.
 // The work grows with the change, and not with the size of the versions.
 func (st *settlement) largeLoss(ctx context.Context, old, later int) (loss, error) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
@@ -76,7 +76,7 @@ func (st *settlement) exactLoss(ctx context.Context, old, later int) (loss, erro
 	return st.rules.judgeLoss(ctx, d, 1)
 }
 
-// judgeLoss asks the guard about a difference that has come about on some days.
+// judgeLoss asks the anomaly check about a difference that has come about on some days.
 func (r Pass) judgeLoss(ctx context.Context, d *dagwalk.Losses, days uint64) (loss, error) {
 	total, err := d.Total(ctx)
 	if err != nil || total.Files == 0 {
@@ -117,10 +117,10 @@ func (st *settlement) daysOfLoss(ctx context.Context, old, later int) uint64 {
 	return uint64(len(days))
 }
 
-// hasReturned reports whether a later version has each file of a held one, unchanged and at the same path.
+// hasReturned reports whether a later version has each file of a locked one, unchanged and at the same path.
 // After an error it returns false, so that the old version stays.
-func (s source) hasReturned(ctx context.Context, held, next cid.Cid) bool {
-	l, err := s.lossBetween(ctx, versionPair{old: held, next: next, countsMoved: true})
+func (s source) hasReturned(ctx context.Context, locked, next cid.Cid) bool {
+	l, err := s.lossBetween(ctx, versionPair{old: locked, next: next, countsMoved: true})
 	return err == nil && l.Files == 0
 }
 
@@ -167,7 +167,7 @@ func (s source) differenceOf(ctx context.Context, old, next cid.Cid) (*dagwalk.L
 
 // countFiles returns the number of files in a version. It reads all of it only if the other version,
 // whose files were counted before, is undefined or cannot be compared with it.
-func (s source) countFiles(ctx context.Context, root cid.Cid, other Look) (uint64, error) {
+func (s source) countFiles(ctx context.Context, root cid.Cid, other Scan) (uint64, error) {
 	if other.Root == root {
 		return other.Files, nil
 	}

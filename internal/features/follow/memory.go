@@ -14,60 +14,60 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// memory is what a watcher stores about the looks at one source.
+// memory is what a watcher stores about the scans of one source.
 type memory struct {
-	Marks Marks `json:"marks,omitzero"`
+	HighWaterMarks HighWaterMarks `json:"marks,omitzero"`
 
 	// For a source with versions. Both are values of Pin.Number.
-	Next     uint64 `json:"next,omitempty"`     // the marks are done with the versions before this one
-	Accepted uint64 `json:"accepted,omitempty"` // the last value in acceptances that has reset the marks
+	Next     uint64 `json:"next,omitempty"`     // the high-water marks are done with the versions before this one
+	Accepted uint64 `json:"accepted,omitempty"` // the last value in acceptances that has reset the high-water marks
 
-	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the marks passed them
+	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the high-water marks passed them
 
 	// For a node.
-	Waiting time.Time       `json:"waiting,omitzero"`  // since when no look has been complete; zero if the last one is
+	Waiting time.Time       `json:"waiting,omitzero"`  // since when no scan has been complete; zero if the last one is
 	Excused map[string]bool `json:"excused,omitempty"` // keys of the pins that had no copy when a person accepted the losses
 }
 
-func (l *localFile) marksPath(name string) string {
+func (l *localFile) memoryPath(name string) string {
 	return filepath.Join(l.dir, shortHash(name, 16)+".marks")
 }
 
-// loadMarks returns the memory of a source. It is zero if the file is missing or damaged.
-func (l *localFile) loadMarks(name string) (m memory) {
-	raw, err := os.ReadFile(l.marksPath(name))
+// loadMemory returns the memory of a source. It is zero if the file is missing or damaged.
+func (l *localFile) loadMemory(name string) (m memory) {
+	raw, err := os.ReadFile(l.memoryPath(name))
 	if err != nil || json.Unmarshal(raw, &m) != nil {
 		return memory{}
 	}
 	return m
 }
 
-// saveMarks writes the memory of a source, if it has changed.
-func (l *localFile) saveMarks(name string, m memory) error {
+// saveMemory writes the memory of a source, if it has changed.
+func (l *localFile) saveMemory(name string, m memory) error {
 	raw, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
-	if old, _ := os.ReadFile(l.marksPath(name)); bytes.Equal(old, raw) { // after an error, it is written anew
+	if old, _ := os.ReadFile(l.memoryPath(name)); bytes.Equal(old, raw) { // after an error, it is written anew
 		return nil
 	}
-	if err := writeLocal(l.marksPath(name), raw); err != nil {
+	if err := writeLocal(l.memoryPath(name), raw); err != nil {
 		return fmt.Errorf("save the size of the source: %w", err)
 	}
 	return nil
 }
 
-func (l *localFile) forgetMarks(name string) {
-	_ = os.Remove(l.marksPath(name)) // marks that stay can only keep more
+func (l *localFile) forgetMemory(name string) {
+	_ = os.Remove(l.memoryPath(name)) // high-water marks that stay can only keep more
 }
 
-// commitWithMarks stores the memory, and then the changed pins. So nothing expires because of a look that
+// commitWithMemory stores the memory, and then the changed pins. So nothing expires because of a scan that
 // a crash could make the watcher forget. If the plan rests on an error, nothing is stored.
-func (s source) commitWithMarks(ctx context.Context, before, changed []pinset.Pin, m memory, planErr error) error {
+func (s source) commitWithMemory(ctx context.Context, before, changed []pinset.Pin, m memory, planErr error) error {
 	if planErr != nil {
 		return planErr
 	}
-	if err := s.local.saveMarks(s.name, m); err != nil {
+	if err := s.local.saveMemory(s.name, m); err != nil {
 		return err
 	}
 	return s.commit(ctx, before, changed)

@@ -84,14 +84,14 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		return err
 	}
 	if len(existing) == 0 {
-		s.local.forgetMarks(s.name) // they are those of an earlier source
-		s.looks = nodeLooks{}
+		s.local.forgetMemory(s.name) // they are those of an earlier source
+		s.scans = nodeScans{}
 	}
 
-	m := s.local.loadMarks(s.name)
+	m := s.local.loadMemory(s.name)
 	facts := &pinFacts{source: s, ctx: ctx}
-	changed := s.looks.plan(existing, listed, template, s.goodPass(force), &m, facts)
-	if err := s.commitWithMarks(ctx, existing, changed, m, facts.err); err != nil {
+	changed := s.scans.plan(existing, listed, template, s.goodPass(force), &m, facts)
+	if err := s.commitWithMemory(ctx, existing, changed, m, facts.err); err != nil {
 		return err
 	}
 	return s.settleNode(ctx)
@@ -106,7 +106,7 @@ func (s source) pauseAfter(began time.Time) {
 	}
 }
 
-// settleNode finds out whether a look at a node is complete, and lets expire what had ended by then.
+// settleNode finds out whether a scan of a node is complete, and lets expire what had ended by then.
 func (s source) settleNode(ctx context.Context) error {
 	defer s.pauseAfter(s.members.Monotonic())
 	pins, err := s.pins(ctx)
@@ -114,12 +114,12 @@ func (s source) settleNode(ctx context.Context) error {
 		return err
 	}
 
-	m := s.local.loadMarks(s.name)
+	m := s.local.loadMemory(s.name)
 	facts := &pinFacts{source: s, ctx: ctx}
 	facts.measure(pins)
-	changed, missing := s.looks.settle(pins, s.goodPass(false), &m, facts)
+	changed, missing := s.scans.settle(pins, s.goodPass(false), &m, facts)
 	delay := facts.delayOf(missing, m.Waiting)
-	if err := s.commitWithMarks(ctx, pins, changed, m, facts.err); err != nil {
+	if err := s.commitWithMemory(ctx, pins, changed, m, facts.err); err != nil {
 		return err
 	}
 

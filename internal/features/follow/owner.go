@@ -197,9 +197,9 @@ func (s source) withAddedItem(ctx context.Context) (source, error) {
 	s.at.From = from
 	switch {
 	case len(versions) > 0:
-		s.at.Place = versions[len(versions)-1].Place
+		s.at.PlacementKey = versions[len(versions)-1].PlacementKey
 	case last.CID.Defined():
-		s.at.Place = allocation.PlaceOf(last)
+		s.at.PlacementKey = allocation.PlacementKeyOf(last)
 		s.at.Item = last.ID()
 	}
 	return s, err

@@ -49,7 +49,7 @@ var (
 	ProblemStalled = health.Declare(health.Kind{
 		Code: "source-overdue", Severity: health.Warning, For: health.Day,
 		HiddenBy: []string{"ipfs-offline", "disk-away", "wrong-ipfs-node", "split-stalled"},
-		Title:    `source "{source}" is not saved now, because the look at it has stopped`,
+		Title:    `source "{source}" is not saved now, because the scan of it has stopped`,
 		Cure:     pinset.Advise("check that the source can be read, that the IPFS node works, and that the members are online: %s", pinset.DoPeers),
 	})
 
@@ -60,7 +60,7 @@ var (
 		Cure:     pinset.Advise("to try again now: %s", pinset.DoFollowSync.With("{source}")),
 	})
 
-	ProblemHeld = health.Declare(health.Kind{
+	ProblemLocked = health.Declare(health.Kind{
 		Code: "source-held", Severity: health.Warning, CountsLosses: true,
 		Title:   `source "{source}" has lost much at once{stays}`,
 		Cure:    pinset.Advise("get the files back. If the loss was intended: %s", pinset.DoFollowSyncForce.With("{source}")),
@@ -70,7 +70,7 @@ var (
 	kindVersionRemoved = health.Declare(health.Kind{
 		Code: "source-overdue", Severity: health.Warning,
 		Title:  `source "{source}" is not saved now`,
-		Detail: "somebody has removed its newest version. The next look at the source saves it again",
+		Detail: "somebody has removed its newest version. The next scan of the source saves it again",
 		Cure:   pinset.Advise("to save it now: %s\nTo stop following it: %s", pinset.DoFollowSync.With("{source}"), pinset.DoFollowRm.With("{source}")),
 	})
 
@@ -79,7 +79,7 @@ var (
 		HiddenBy: []string{"cut-off", "source-inactive"},
 		Title:    `source "{source}" has not been saved for over two weeks`,
 		Detail:   "what has changed since then is only on the computer of {member}",
-		Cure:     pinset.Advise("ask {member} to switch that computer on, or check the network. If its next look at the source does not end this, its list of problems says why"),
+		Cure:     pinset.Advise("ask {member} to switch that computer on, or check the network. If its next scan of the source does not end this, its list of problems says why"),
 	})
 
 	kindIncomplete = health.Declare(health.Kind{
@@ -111,13 +111,13 @@ var (
 		Meaning: "the new data of a source has found no space for a day",
 	})
 
-	kindShrunkHeld = health.Declare(health.Kind{
+	kindShrunkLocked = health.Declare(health.Kind{
 		Code: "source-shrunk", Severity: health.Warning, CountsLosses: true,
 		Title:   `source "{source}" has shrunk{stays}`,
 		Cure:    pinset.Advise("get the files back. If the loss was intended: %s", pinset.DoFollowSyncForce.With("{source}")),
 		Meaning: "a source has been short for a week, and the cluster keeps what it had",
 	})
-	kindShrunk = kindShrunkHeld.Milder(health.Note, "a source has shrunk, so nothing of it expires")
+	kindShrunk = kindShrunkLocked.Milder(health.Note, "a source has shrunk, so nothing of it expires")
 
 	kindDiffering = health.Declare(health.Kind{
 		Code: "source-shrunk", Severity: health.Note,

@@ -207,8 +207,8 @@ type expiryRules struct {
 	current func(pinset.Pin) bool // reports whether the source has this version now, or a conflict needs it
 	copies  func(version int) copies
 
-	isShort bool      // see Marks.IsShort
-	arrived time.Time // of the last good look, even if its version has not arrived
+	isShort bool      // see HighWaterMarks.IsShort
+	arrived time.Time // of the last good scan, even if its version has not arrived
 }
 
 // planExpiry returns a copy of the versions with the right ends, and whether one of them waits for
@@ -218,7 +218,7 @@ func planExpiry(versions []pinset.Pin, r expiryRules) (next []pinset.Pin, waits 
 	kept := r.keeps(versions, r.Corrected)
 	for i, v := range versions {
 		switch {
-		case kept[i] || isHeld(v) || r.current(v):
+		case kept[i] || isLocked(v) || r.current(v):
 			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 			next[i].ExpireAt = time.Time{}
 		case !v.ExpireAt.IsZero() || r.Corrected.Before(endOf(v)):

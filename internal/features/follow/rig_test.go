@@ -114,8 +114,8 @@ func (f *followed) Pins(context.Context) iter.Seq2[pinset.NodePin, error] {
 	}
 }
 
-// look makes a pass in which the source has the given contents. It returns the pins that these need.
-func (f *followed) look(has contents, force bool) (needed []cid.Cid) {
+// scan makes a pass in which the source has the given contents. It returns the pins that these need.
+func (f *followed) scan(has contents, force bool) (needed []cid.Cid) {
 	f.t.Helper()
 	ctx := f.t.Context()
 	f.has = has
@@ -183,11 +183,11 @@ func (f *followed) wait(d time.Duration) {
 	}
 }
 
-// live makes one look a day, whose data arrives.
+// live makes one scan a day, whose data arrives.
 func (f *followed) live(has contents, days int) {
 	f.t.Helper()
 	for range days {
-		f.deliver(f.look(has, false))
+		f.deliver(f.scan(has, false))
 		f.wait(day)
 	}
 }

@@ -23,7 +23,7 @@ type settlement struct {
 	statusErr error
 }
 
-// settleVersions applies the guard, the marks and the retention to the versions.
+// settleVersions applies the anomaly check, the high-water marks and the retention to the versions.
 func (s source) settleVersions(ctx context.Context) error {
 	stored, err := s.pins(ctx)
 	if err != nil || len(stored) == 0 {
@@ -35,24 +35,24 @@ func (s source) settleVersions(ctx context.Context) error {
 		return err
 	}
 
-	st := &settlement{source: s, rules: s.goodPass(false), versions: slices.Clone(stored), memory: s.local.loadMarks(s.name), spread: map[int]copies{}}
-	st.memory.Marks.Unheld = slices.DeleteFunc(st.memory.Marks.Unheld, func(root cid.Cid) bool {
+	st := &settlement{source: s, rules: s.goodPass(false), versions: slices.Clone(stored), memory: s.local.loadMemory(s.name), spread: map[int]copies{}}
+	st.memory.HighWaterMarks.ToLock = slices.DeleteFunc(st.memory.HighWaterMarks.ToLock, func(root cid.Cid) bool {
 		i := st.indexOf(root)
-		return i < 0 || i == len(stored)-1 || isHeld(stored[i])
+		return i < 0 || i == len(stored)-1 || isLocked(stored[i])
 	})
 	compareErr := st.compareVersions(ctx)
 	arrived, countErr := st.noteVersions(ctx)
 	if len(stored) == 1 { // nothing can expire, and a later pass counts again
 		countErr = nil
 	}
-	st.holdLooks()
+	st.lockScans()
 	next, waits := planExpiry(st.versions, expiryRules{
-		retention: s.def.retention(), Pass: st.rules, isShort: st.memory.Marks.IsShort(), arrived: arrived,
+		retention: s.def.retention(), Pass: st.rules, isShort: st.memory.HighWaterMarks.IsShort(), arrived: arrived,
 		copies:  func(i int) copies { return st.copiesOf(ctx, i) },
 		current: func(v pinset.Pin) bool { return isRoot(v, s.current.Root) || item.IsInConflict(v) },
 	})
 	delay := st.delay(ctx)
-	if err := s.commitWithMarks(ctx, stored, changesOf(stored, next), st.memory, st.statusErr); err != nil {
+	if err := s.commitWithMemory(ctx, stored, changesOf(stored, next), st.memory, st.statusErr); err != nil {
 		return err
 	}
 
@@ -150,37 +150,37 @@ func (st *settlement) delay(ctx context.Context) (d Delay) {
 	return d
 }
 
-// noteVersions gives the marks each version that has reached its holders, also those that another
-// watcher has made. It returns the time of the last good look, or zero if no version has arrived.
+// noteVersions gives the high-water marks each version that has reached its holders, also those that another
+// watcher has made. It returns the time of the last good scan, or zero if no version has arrived.
 func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err error) {
 	m := &st.memory
 	st.resetIfAccepted(ctx)
 	if err := st.noteNewVersions(ctx); err != nil {
 		return time.Time{}, err
 	}
-	if slices.ContainsFunc(m.Marks.awaited(), func(root cid.Cid) bool { return st.indexOf(root) < 0 }) {
-		m.Marks.Reset() // the version is gone, so the best of the others takes its place
+	if slices.ContainsFunc(m.HighWaterMarks.awaited(), func(root cid.Cid) bool { return st.indexOf(root) < 0 }) {
+		m.HighWaterMarks.Reset() // the version is gone, so the best of the others takes its place
 		m.Next = m.Accepted
 		if err := st.noteNewVersions(ctx); err != nil {
 			return time.Time{}, err
 		}
 	}
 
-	last := st.indexOf(m.Marks.Last.Root)
+	last := st.indexOf(m.HighWaterMarks.Last.Root)
 	if last < 0 || !st.copiesOf(ctx, last).reached {
 		return time.Time{}, nil
 	}
 	for i, v := range st.versions[:last] {
-		if isHeldByMark(v) && st.copiesOf(ctx, i).exist && st.hasReturned(ctx, v.CID, st.versions[last].CID) {
-			st.versions[i] = withHold(v, "")
-			m.Marks.Unheld = slices.DeleteFunc(m.Marks.Unheld, func(root cid.Cid) bool { return isRoot(v, root) })
+		if isLockedByShrinking(v) && st.copiesOf(ctx, i).exist && st.hasReturned(ctx, v.CID, st.versions[last].CID) {
+			st.versions[i] = withRetentionLock(v, "")
+			m.HighWaterMarks.ToLock = slices.DeleteFunc(m.HighWaterMarks.ToLock, func(root cid.Cid) bool { return isRoot(v, root) })
 		}
 	}
 
-	return st.lookedAt, nil
+	return st.scannedAt, nil
 }
 
-// noteNewVersions moves the marks. The newest version counts in each pass, so that the week can end.
+// noteNewVersions moves the high-water marks. The newest version counts in each pass, so that the week can end.
 func (st *settlement) noteNewVersions(ctx context.Context) error {
 	m := &st.memory
 	first := st.firstToNote()
@@ -199,12 +199,12 @@ func (st *settlement) noteNewVersions(ctx context.Context) error {
 		}
 	}
 
-	looks, err := st.measure(ctx, complete)
+	scans, err := st.measure(ctx, complete)
 	if err != nil {
 		return err
 	}
-	for n, look := range looks {
-		m.Marks.Note(look, st.rules)
+	for n, scan := range scans {
+		m.HighWaterMarks.Observe(scan, st.rules)
 		m.Next = max(m.Next, st.versions[complete[n]].Number+1)
 	}
 
@@ -218,7 +218,7 @@ func (st *settlement) noteNewVersions(ctx context.Context) error {
 	return nil
 }
 
-// noteLateVersions raises the marks for the versions that have arrived after their successors. It leaves
+// noteLateVersions raises the high-water marks for the versions that have arrived after their successors. It leaves
 // those from the position first on to its caller.
 func (st *settlement) noteLateVersions(ctx context.Context, first int) error {
 	var arrived []int
@@ -236,23 +236,23 @@ func (st *settlement) noteLateVersions(ctx context.Context, first int) error {
 		}
 	}
 
-	looks, err := st.measure(ctx, arrived)
+	scans, err := st.measure(ctx, arrived)
 	if err != nil {
 		return err
 	}
-	for _, look := range looks {
-		st.memory.Marks.noteLate(look, st.rules)
+	for _, scan := range scans {
+		st.memory.HighWaterMarks.observeLate(scan, st.rules)
 	}
 	st.memory.Late = late
 	return nil
 }
 
-// firstToNote returns the position of the oldest version that the marks have yet to see.
+// firstToNote returns the position of the oldest version that the high-water marks have yet to see.
 func (st *settlement) firstToNote() int {
 	first := len(st.versions) - 1
 	for first > 0 && st.versions[first-1].Number >= st.memory.Next {
-		// Missing marks are rebuilt from the versions after the last loss that is over.
-		if st.memory.Marks.isMissing() && st.versions[first].Noted().Loss && !slices.ContainsFunc(st.versions[:first], isHeld) {
+		// Missing high-water marks are rebuilt from the versions after the last loss that is over.
+		if st.memory.HighWaterMarks.isMissing() && st.versions[first].Noted().Loss && !slices.ContainsFunc(st.versions[:first], isLocked) {
 			break
 		}
 		first--
@@ -262,15 +262,15 @@ func (st *settlement) firstToNote() int {
 
 // measure returns the extents of some versions, which are sorted. It counts each from a neighbour,
 // and begins with the one next to a version whose files are known.
-func (st *settlement) measure(ctx context.Context, positions []int) ([]Look, error) {
-	looks := make([]Look, len(positions))
-	known := st.memory.Marks.Last
+func (st *settlement) measure(ctx context.Context, positions []int) ([]Scan, error) {
+	scans := make([]Scan, len(positions))
+	known := st.memory.HighWaterMarks.Last
 	order := slices.All(positions)
 	if st.current.Files > 0 {
 		known = st.current
 		order = slices.Backward(positions)
 	} else if st.indexOf(known.Root) < 0 {
-		known = Look{}
+		known = Scan{}
 	}
 
 	for n, i := range order {
@@ -285,27 +285,27 @@ func (st *settlement) measure(ctx context.Context, positions []int) ([]Look, err
 		}
 
 		// A watcher has measured the size in the pin. For a split version, it is that of the data.
-		known = Look{Root: v.CID, Extent: Extent{files, cmp.Or(v.Size, published, st.copiesOf(ctx, i).size)}}
-		looks[n] = known
+		known = Scan{Root: v.CID, Extent: Extent{files, cmp.Or(v.Size, published, st.copiesOf(ctx, i).size)}}
+		scans[n] = known
 	}
-	return looks, nil
+	return scans, nil
 }
 
-// holdLooks holds the versions that the marks ask for.
-func (st *settlement) holdLooks() {
-	marks := &st.memory.Marks
-	if st.def.kind() == KindName && marks.IsShort() {
-		// Other watchers may have no marks, or later ones, so the hold must come before the version's end.
+// lockScans locks the versions that the high-water marks ask for.
+func (st *settlement) lockScans() {
+	highWater := &st.memory.HighWaterMarks
+	if st.def.kind() == KindName && highWater.IsShort() {
+		// Other watchers may have no high-water marks, or later ones, so the retention lock must come before the version's end.
 		kept := st.def.retention().keeps(st.versions, st.rules.Corrected)
-		marks.holdNow(func(root cid.Cid) bool {
+		highWater.lockNow(func(root cid.Cid) bool {
 			i := st.indexOf(root)
-			return i >= 0 && (!kept[i] || isHeldByMark(st.versions[i]))
+			return i >= 0 && (!kept[i] || isLockedByShrinking(st.versions[i]))
 		})
 	}
 
-	for _, root := range marks.Unheld {
-		if i := st.indexOf(root); i >= 0 && !isHeld(st.versions[i]) {
-			st.versions[i] = withHold(st.versions[i], HasShrunk)
+	for _, root := range highWater.ToLock {
+		if i := st.indexOf(root); i >= 0 && !isLocked(st.versions[i]) {
+			st.versions[i] = withRetentionLock(st.versions[i], HasShrunk)
 		}
 	}
 }
@@ -316,7 +316,7 @@ func (st *settlement) measureSurplus(ctx context.Context, versions []pinset.Pin)
 	defer cancel()
 	own := map[cid.Cid]Extent{}
 	for i, v := range versions[:len(versions)-1] {
-		if isSurplusVersion(v, st.rules, &st.memory.Marks) && ctx.Err() == nil {
+		if isSurplusVersion(v, st.rules, &st.memory.HighWaterMarks) && ctx.Err() == nil {
 			own[v.CID] = st.ownData(ctx, versions, i)
 		}
 	}
@@ -324,29 +324,29 @@ func (st *settlement) measureSurplus(ctx context.Context, versions []pinset.Pin)
 }
 
 // acceptances has the number of the newest version of a name when a person last accepted its losses.
-// All writers watch a name, and each has marks of its own.
+// All writers watch a name, and each has high-water marks of its own.
 const acceptances pinset.RecordKind[uint64] = "accepted"
 
-// resetIfAccepted resets the marks of a name whose losses were accepted on another computer.
+// resetIfAccepted resets the high-water marks of a name whose losses were accepted on another computer.
 func (st *settlement) resetIfAccepted(ctx context.Context) {
 	if st.def.kind() != KindName {
 		return
 	}
-	entries, _ := st.cfg.State.Records(ctx, acceptances.Prefix()) // after an error, the marks stay
+	entries, _ := st.cfg.State.Records(ctx, acceptances.Prefix()) // after an error, the high-water marks stay
 	if number := acceptances.Decode(entries)[st.name]; number > st.memory.Accepted {
 		st.memory.accept(number)
 	}
 }
 
-// accept resets the marks, so that they begin with the version that has the given number.
+// accept resets the high-water marks, so that they begin with the version that has the given number.
 func (m *memory) accept(number uint64) {
-	m.Marks.Reset()
+	m.HighWaterMarks.Reset()
 	m.Accepted = number
 	m.Next = number
 	m.Late = nil
 }
 
-// acceptLosses leaves the held ones among the given versions to the retention. The newest of them then
+// acceptLosses leaves the locked ones among the given versions to the retention. The newest of them then
 // counts as good, and as complete.
 func (s source) acceptLosses(ctx context.Context, accepted []pinset.Pin) error {
 	versions, err := s.pins(ctx)
@@ -356,20 +356,20 @@ func (s source) acceptLosses(ctx context.Context, accepted []pinset.Pin) error {
 
 	number := accepted[len(accepted)-1].Number
 	isAccepted := func(v pinset.Pin) bool {
-		wasHeld := slices.ContainsFunc(accepted, func(a pinset.Pin) bool { return a.Key() == v.Key() && isHeld(a) })
-		return wasHeld && isHeld(v) || isHeldByMark(v) && v.Number < number
+		wasLocked := slices.ContainsFunc(accepted, func(a pinset.Pin) bool { return a.Key() == v.Key() && isLocked(a) })
+		return wasLocked && isLocked(v) || isLockedByShrinking(v) && v.Number < number
 	}
 	next := slices.Clone(versions)
 	if slices.ContainsFunc(versions, isAccepted) {
 		for i, v := range versions {
 			next[i] = v.WithNotes(func(n *pinset.Notes) { n.Damaged = false })
 			if isAccepted(v) {
-				next[i] = withHold(next[i], "").WithNotes(func(n *pinset.Notes) { n.Compared = true })
+				next[i] = withRetentionLock(next[i], "").WithNotes(func(n *pinset.Notes) { n.Compared = true })
 			}
 		}
 	}
 
-	// The other watchers must know before a hold ends, or they would write it again.
+	// The other watchers must know before a retention lock ends, or they would write it again.
 	if s.def.kind() == KindName {
 		op, err := acceptances.Set(s.name, number)
 		if err == nil {
@@ -380,9 +380,9 @@ func (s source) acceptLosses(ctx context.Context, accepted []pinset.Pin) error {
 		}
 	}
 
-	m := s.local.loadMarks(s.name)
+	m := s.local.loadMemory(s.name)
 	m.accept(number)
-	if err := s.commitWithMarks(ctx, versions, changesOf(versions, next), m, nil); err != nil {
+	if err := s.commitWithMemory(ctx, versions, changesOf(versions, next), m, nil); err != nil {
 		return err
 	}
 	return s.settle(ctx)

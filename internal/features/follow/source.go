@@ -48,8 +48,10 @@ func (f *Follower) source(name string, def Definition) source {
 
 func (s source) owner() string { return pinset.FollowOwner + s.name }
 
-// place returns the place of the source's versions.
-func (s source) place() pinset.Place { return cmp.Or(s.at.Place, placeOf(s.name)) }
+// placementKey returns the placement key of the source's versions.
+func (s source) placementKey() pinset.PlacementKey {
+	return cmp.Or(s.at.PlacementKey, placementKeyOf(s.name))
+}
 
 // abandoned says why no member watches the source, or returns "".
 func (s source) abandoned() string {
@@ -83,12 +85,12 @@ func (s source) isWatchedHere() bool {
 }
 
 const (
-	surveyInterval = 5 * time.Minute // how often a peer counts the pins of a source that others watch
-	firstRetry     = time.Minute
-	stallTime      = time.Hour // time without progress after which a source is not saved
+	recountInterval = 5 * time.Minute // how often a peer counts the pins of a source that others watch
+	firstRetry      = time.Minute
+	stallTime       = time.Hour // time without progress after which a source is not saved
 )
 
-// beginWork watches a look at the source.
+// beginWork watches a scan of the source.
 func (s source) beginWork(ctx context.Context) (_ context.Context, end func()) {
 	return s.work.Begin(ctx, stallTime, ProblemStalled.Found(health.Args{"source": s.name}))
 }
@@ -100,7 +102,7 @@ func (s source) step(ctx context.Context) time.Duration {
 			s.endImport(ctx)
 		}
 		s.noteSurplus(ctx)
-		return surveyInterval
+		return recountInterval
 	}
 
 	ctx, end := s.beginWork(ctx)
@@ -116,18 +118,18 @@ func (s source) step(ctx context.Context) time.Duration {
 	now := s.members.Monotonic()
 	delay := s.next.Sub(now)
 	if s.def.Every == Never {
-		s.noteSurplus(ctx) // health must know of held pins before the first pass
-		delay = surveyInterval
+		s.noteSurplus(ctx) // health must know of locked pins before the first pass
+		delay = recountInterval
 	} else if s.def.kind() == KindNode {
 		delay = min(delay, nodePoll)
 	}
 	if !s.settleAt.IsZero() {
 		delay = min(delay, s.settleAt.Sub(now))
 	}
-	return min(delay, surveyInterval) // timers stand still while the computer sleeps
+	return min(delay, recountInterval) // timers stand still while the computer sleeps
 }
 
-// isPassDue reports whether this peer should look at the source without being asked.
+// isPassDue reports whether this peer should scan the source without being asked.
 func (s source) isPassDue(ctx context.Context) bool {
 	if s.def.Every == Never { // not even after a start or a failure, because the source may be half written
 		return false
@@ -156,7 +158,7 @@ func (s source) pass(ctx context.Context, force bool) error {
 	}
 
 	err := s.passByKind(ctx, force)
-	if len(before) > 0 && (err == nil || isForWantOfSpace(err)) { // the holds may be what takes the space
+	if len(before) > 0 && (err == nil || isForWantOfSpace(err)) { // the retention locks may be what takes the space
 		err = cmp.Or(s.acceptLosses(ctx, before), err)
 	} else if force && errors.Is(err, errOlderRecord) {
 		if err = s.forgetRecords(ctx); err == nil {
@@ -217,7 +219,7 @@ func (s source) noteResult(ctx context.Context, err error) {
 	if err != nil {
 		retries := wait.Backoff{First: firstRetry, Max: 1024 * firstRetry}
 		s.next = now.Add(min(s.def.every(), retries.After(s.failures)))
-		s.failures = s.failures + 1
+		s.failures++
 		s.settleAt = time.Time{}
 	} else {
 		s.failures = 0
@@ -230,7 +232,7 @@ func (s source) noteResult(ctx context.Context, err error) {
 		if o.err == nil {
 			o.failing = now
 		}
-		o.looked = now
+		o.scanned = now
 		o.err = err
 	})
 }
@@ -244,7 +246,7 @@ func (s source) pins(ctx context.Context) ([]pinset.Pin, error) {
 
 // allPins is like pins, and also returns the placeholders.
 func (s source) allPins(ctx context.Context) (pins, unfinished []pinset.Pin, err error) {
-	var held []cid.Cid
+	var locked []cid.Cid
 	for p, err := range s.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: s.owner(), Owned: true}) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("list the items of %q: %w", s.name, err)
@@ -254,13 +256,13 @@ func (s source) allPins(ctx context.Context) (pins, unfinished []pinset.Pin, err
 			continue
 		}
 		pins = append(pins, p)
-		if IsHeldByGuard(p) {
-			held = append(held, p.CID)
+		if IsLockedByAnomaly(p) {
+			locked = append(locked, p.CID)
 		}
 	}
 
 	slices.SortFunc(pins, pinset.CompareVersions)
-	s.observe(s.watcher, func(o *observation) { o.pins, o.held = len(pins), held })
+	s.observe(s.watcher, func(o *observation) { o.pins, o.locked = len(pins), locked })
 	return pins, unfinished, nil
 }
 
@@ -301,9 +303,9 @@ func isSame(a, b pinset.Pin) bool {
 	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && hasSameNotes && maps.Equal(a.Metadata, b.Metadata)
 }
 
-func isHeld(p pinset.Pin) bool { return p.Noted().Held != "" }
+func isLocked(p pinset.Pin) bool { return p.Noted().Locked != "" }
 
-// withHold returns a copy of a pin that is held for a reason. "" ends the hold.
-func withHold(p pinset.Pin, reason string) pinset.Pin {
-	return p.WithNotes(func(n *pinset.Notes) { n.Held = reason })
+// withRetentionLock returns a copy of a pin that is locked for a reason. "" ends the retention lock.
+func withRetentionLock(p pinset.Pin, reason string) pinset.Pin {
+	return p.WithNotes(func(n *pinset.Notes) { n.Locked = reason })
 }

@@ -32,7 +32,7 @@ func (s Source) Untold() *Kept {
 	switch {
 	case s.Kept == nil || s.State == StateShrunk || s.State == StateWaiting:
 		return nil
-	case s.State == StateHeld:
+	case s.State == StateLocked:
 		return &Kept{Detail: s.Kept.Detail}
 	}
 	return s.Kept
@@ -42,14 +42,14 @@ const nounVersion = "version"
 
 // Surplus adds up the pins that stay beyond their source. In its extents, Files counts pins.
 type Surplus struct {
-	Noun  string // "item" or "version"
-	Marks Marks  // zero unless this peer watches the source
+	Noun           string         // "item" or "version"
+	HighWaterMarks HighWaterMarks // zero unless this peer watches the source
 
-	lost    Extent  // held by the guard
-	shrunk  Extent  // held by a mark
+	lost    Extent  // locked by the anomaly check
+	shrunk  Extent  // locked by a high-water mark
 	overdue Extent  // past their end
 	ending  Extent  // before their end
-	example cid.Cid // one of those that a mark holds
+	example cid.Cid // one of those that a high-water mark locks
 
 	differing    int  // how many of those in shrunk have the note kindDiffering instead
 	isUpperBound bool // whether some versions count with their whole size
@@ -60,10 +60,10 @@ type Surplus struct {
 func (s *Surplus) Add(p pinset.Pin, bytes uint64, isOverdue bool) {
 	sum := &s.ending
 	switch {
-	case isHeldByMark(p):
+	case isLockedByShrinking(p):
 		sum = &s.shrunk
 		s.example = p.CID
-	case isHeld(p):
+	case isLocked(p):
 		sum = &s.lost
 	case isOverdue:
 		sum = &s.overdue
@@ -110,14 +110,14 @@ func (a Acceptance) advice(options ...any) pinset.Todo {
 	return pinset.Advise("run on %s: %s", a.Member, command.Elsewhere())
 }
 
-// Accept returns the end of a sentence with the command that ends the guard's holds.
+// Accept returns the end of a sentence with the command that ends the anomaly check's locks.
 func (s Surplus) Accept(a Acceptance) pinset.Todo {
 	advice := a.advice()
 	if s.shrunk.Files > 0 {
 		advice = pinset.Advise("%s\nThat also frees %s from before the source shrank", advice, s.amount(s.shrunk))
 	}
 
-	n := s.Marks.offer()
+	n := s.HighWaterMarks.offer()
 	if n == 0 {
 		return advice
 	}
@@ -126,7 +126,7 @@ func (s Surplus) Accept(a Acceptance) pinset.Todo {
 
 // fall says how a short source has shrunk.
 func (s Surplus) fall() string {
-	m := s.Marks
+	m := s.HighWaterMarks
 	if m.Bytes.isShort() {
 		return fmt.Sprintf("the source has shrunk from %s to %s", pinset.FormatSize(m.Bytes.Size), pinset.FormatSize(m.Last.Bytes))
 	}
@@ -140,7 +140,7 @@ func (s Surplus) fall() string {
 // Kept describes the surplus, or returns nil if there is none.
 func (s Surplus) Kept(a Acceptance) *Kept {
 	total := s.total()
-	if total.Files == 0 && !s.Marks.IsShort() {
+	if total.Files == 0 && !s.HighWaterMarks.IsShort() {
 		return nil
 	}
 
@@ -155,10 +155,10 @@ func (s Surplus) Kept(a Acceptance) *Kept {
 	rest.Add(s.ending)
 	switch {
 	case rest.Files == 0:
-	case s.Marks.IsShort():
+	case s.HighWaterMarks.IsShort():
 		reasons = append(reasons, s.amount(rest)+" because "+s.fall())
 	case s.overdue.Files > 0:
-		reasons = append(reasons, s.amount(rest)+" until a look finds that the new data has arrived")
+		reasons = append(reasons, s.amount(rest)+" until a scan finds that the new data has arrived")
 	default:
 		reasons = append(reasons, s.amount(rest)+" that the source no longer has, for the time of --hold, or longer if the new data has not arrived")
 	}
@@ -167,7 +167,7 @@ func (s Surplus) Kept(a Acceptance) *Kept {
 	if len(reasons) == 0 {
 		k.Detail = "nothing expires, because " + s.fall()
 	}
-	if total == s.ending && !s.Marks.IsShort() { // these go by themselves
+	if total == s.ending && !s.HighWaterMarks.IsShort() { // these go by themselves
 		return k
 	}
 
@@ -209,18 +209,18 @@ func (s Surplus) Findings(a Acceptance, d Delay, now time.Time) (out []health.Fi
 		out = append(out, d.finding(a, kept, s.Stays()))
 	}
 
-	holds := int(s.shrunk.Files) - s.differing
-	kind := kindShrunkHeld
+	locks := int(s.shrunk.Files) - s.differing
+	kind := kindShrunkLocked
 	switch {
-	case holds > 0:
-	case !s.Marks.IsShort(), s.lost.Files > 0: // the guard's warning says it all
+	case locks > 0:
+	case !s.HighWaterMarks.IsShort(), s.lost.Files > 0: // the anomaly check's warning says it all
 		return out
 	default:
 		kind = kindShrunk
 	}
 
 	args := health.Args{"source": a.Source, "stays": cmp.Or(s.Stays(), ", so nothing of it expires")}
-	return append(out, kind.Found(args).About(a.Source).Counting(max(holds, 0)).Because(kept.Detail).WithCure(kept.Todo))
+	return append(out, kind.Found(args).About(a.Source).Counting(max(locks, 0)).Because(kept.Detail).WithCure(kept.Todo))
 }
 
 func (d Delay) finding(a Acceptance, kept *Kept, stays string) health.Finding {
@@ -244,10 +244,10 @@ func (s source) noteSurplus(ctx context.Context) {
 	}
 }
 
-// currentSurplus returns the last count. It counts again if somebody has ended a mark's hold since.
+// currentSurplus returns the last count. It counts again if somebody has ended a high-water mark's lock since.
 func (s source) currentSurplus(ctx context.Context) Surplus {
 	if k := s.observed().surplus.example; k.Defined() {
-		if p, err := s.cfg.State.Pin(ctx, k, s.owner()); err != nil || !isHeldByMark(p) {
+		if p, err := s.cfg.State.Pin(ctx, k, s.owner()); err != nil || !isLockedByShrinking(p) {
 			s.noteSurplus(ctx)
 		}
 	}
@@ -258,7 +258,7 @@ func (s source) currentSurplus(ctx context.Context) Surplus {
 func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, error) {
 	surplus := Surplus{Noun: "item"}
 	if s.isWatchedHere() {
-		surplus.Marks = s.local.loadMarks(s.name).Marks
+		surplus.HighWaterMarks = s.local.loadMemory(s.name).HighWaterMarks
 	}
 
 	facts := &pinFacts{source: s, ctx: ctx}
@@ -274,8 +274,8 @@ func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, erro
 }
 
 // isSurplusVersion reports whether a version stays for another reason than the retention.
-func isSurplusVersion(v pinset.Pin, r Pass, m *Marks) bool {
-	return isHeld(v) || r.IsOverdue(v) || slices.ContainsFunc(m.awaited(), func(root cid.Cid) bool { return isRoot(v, root) })
+func isSurplusVersion(v pinset.Pin, r Pass, m *HighWaterMarks) bool {
+	return isLocked(v) || r.IsOverdue(v) || slices.ContainsFunc(m.awaited(), func(root cid.Cid) bool { return isRoot(v, root) })
 }
 
 // addVersions counts the versions that stay for another reason than the retention.
@@ -288,7 +288,7 @@ func (s source) addVersions(surplus *Surplus, versions []pinset.Pin, facts arriv
 	r := s.goodPass(false)
 	measured := s.observed().own
 	for _, v := range versions[:len(versions)-1] {
-		if !isSurplusVersion(v, r, &surplus.Marks) {
+		if !isSurplusVersion(v, r, &surplus.HighWaterMarks) {
 			continue
 		}
 		own, isMeasured := measured[v.CID]
@@ -307,8 +307,8 @@ type Freed struct {
 	Created time.Time `json:"created"`
 }
 
-// FreedBy compares the pins of a source before and after an acceptance. marks are those from before.
-func FreedBy(before, after []pinset.Pin, marks Marks) (freed []Freed) {
+// FreedBy compares the pins of a source before and after an acceptance. highWater is from before.
+func FreedBy(before, after []pinset.Pin, highWater HighWaterMarks) (freed []Freed) {
 	old := map[string]pinset.Pin{}
 	for _, p := range before {
 		old[p.Key()] = p
@@ -316,11 +316,11 @@ func FreedBy(before, after []pinset.Pin, marks Marks) (freed []Freed) {
 
 	for _, p := range after {
 		was := old[p.Key()]
-		isFreed := !endOf(p).IsZero() && (isHeld(was) || p.Noted().Compared && !was.Noted().Compared)
-		if marks.Last.Root.Defined() { // a version has no end while the retention keeps it
-			isFreed = isSurplusVersion(was, Pass{}, &marks) && p.CID != after[len(after)-1].CID
+		isFreed := !endOf(p).IsZero() && (isLocked(was) || p.Noted().Compared && !was.Noted().Compared)
+		if highWater.Last.Root.Defined() { // a version has no end while the retention keeps it
+			isFreed = isSurplusVersion(was, Pass{}, &highWater) && p.CID != after[len(after)-1].CID
 		}
-		if isFreed && !isHeld(p) {
+		if isFreed && !isLocked(p) {
 			freed = append(freed, Freed{p.CID, p.Name, p.Created})
 		}
 	}
@@ -334,10 +334,10 @@ func (s source) watchFreed(ctx context.Context, force bool) func() []Freed {
 	}
 
 	before, _ := s.pins(ctx) // the pass reports the error
-	marks := s.local.loadMarks(s.name).Marks
+	highWater := s.local.loadMemory(s.name).HighWaterMarks
 	return func() []Freed {
 		after, _ := s.pins(ctx)
-		return FreedBy(before, after, marks)
+		return FreedBy(before, after, highWater)
 	}
 }
 

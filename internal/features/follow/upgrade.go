@@ -22,7 +22,7 @@ func (s source) adoptOmittedFile(ctx context.Context) {
 	var omitted []folder.Omission
 	_ = json.Unmarshal(raw, &omitted) // version 1 ignores a damaged file, too
 	versions, err := s.pins(ctx)
-	if n := countFaults(omitted); err == nil && n > 0 && len(versions) > 0 && s.observed().looked.IsZero() {
+	if n := countFaults(omitted); err == nil && n > 0 && len(versions) > 0 && s.observed().scanned.IsZero() {
 		err = s.commit(ctx, versions, []pinset.Pin{versions[len(versions)-1].WithOmitted(n)})
 	}
 	if err == nil {

@@ -27,14 +27,14 @@ type content struct {
 
 // passVersions makes a pass of a source with versions. The function read receives the versions.
 func (s source) passVersions(ctx context.Context, read func(context.Context, []pinset.Pin) (content, error)) error {
-	s.current = Look{}
+	s.current = Scan{}
 	versions, err := s.pins(ctx)
 	if err != nil {
 		return err
 	}
 
 	if len(versions) == 0 {
-		s.local.forgetMarks(s.name) // they are those of an earlier source
+		s.local.forgetMemory(s.name) // they are those of an earlier source
 	}
 
 	found, err := read(ctx, versions)
@@ -42,7 +42,7 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 		err = pinset.NotFound("the source is empty")
 	}
 	if isForWantOfSpace(err) { // the source works, and versions that no rule keeps may be what takes the space
-		s.lookedAt = s.members.CorrectedNow()
+		s.scannedAt = s.members.CorrectedNow()
 		_ = s.settle(ctx) // the next attempt repeats this
 	}
 	if err != nil {
@@ -64,8 +64,8 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 		}
 	}
 
-	s.current = Look{Root: found.root, Extent: Extent{Files: found.files}}
-	s.lookedAt = s.members.CorrectedNow()
+	s.current = Scan{Root: found.root, Extent: Extent{Files: found.files}}
+	s.scannedAt = s.members.CorrectedNow()
 	if s.def.Peer != "" {
 		s.noteSaved(ctx, p)
 	}
@@ -85,7 +85,7 @@ func (s source) versionTemplate(ctx context.Context, versions []pinset.Pin) (pin
 // `pinfold add` has made of the same item.
 func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pinset.Pin) (pinset.Pin, error) {
 	p.Name = s.itemName(versions)
-	p.Place = s.place()
+	p.PlacementKey = s.placementKey()
 	p.Item = cmp.Or(s.at.Item, pinset.ItemIDFor(s.owner()))
 	if len(versions) > 0 {
 		p.Item = versions[len(versions)-1].ID()
@@ -159,8 +159,8 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 
 	p = p.WithOmitted(found.omitted).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
-	if i == len(versions)-1 { // earlier versions of pinfold have held it while the source was empty
-		p = withHold(p, "")
+	if i == len(versions)-1 { // earlier versions of pinfold have locked it while the source was empty
+		p = withRetentionLock(p, "")
 	}
 	if i >= 0 && i < len(versions)-1 {
 		isTied := p.Number == versions[len(versions)-1].Number // neither is known to be older
@@ -179,7 +179,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 
 // asNewest returns an older version in the position of the next one.
 func asNewest(p, next pinset.Pin) pinset.Pin {
-	p = withHold(p, "").WithNotes(func(n *pinset.Notes) { n.Compared, n.Loss = false, false })
+	p = withRetentionLock(p, "").WithNotes(func(n *pinset.Notes) { n.Compared, n.Loss = false, false })
 	p.Item = next.Item
 	p.Number = next.Number
 	p.Seen = next.Seen
@@ -190,7 +190,7 @@ func asNewest(p, next pinset.Pin) pinset.Pin {
 // adopt pins a DAG on this peer's IPFS node as a version, unless it is one already. The error is
 // KindNotFound if the node lacks a block.
 func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) error {
-	size, err := s.cfg.Pins.Measure(ctx, root, s.place())
+	size, err := s.cfg.Pins.Measure(ctx, root, s.placementKey())
 	if err != nil {
 		return err
 	}

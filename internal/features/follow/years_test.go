@@ -175,7 +175,7 @@ func liveForThreeYears(t *testing.T, seed uint64) {
 		}
 	}
 
-	willEnd := func(p pinset.Pin) bool { return isHeld(p) || !endOf(p).IsZero() || !p.ExpireAt.IsZero() }
+	willEnd := func(p pinset.Pin) bool { return isLocked(p) || !endOf(p).IsZero() || !p.ExpireAt.IsZero() }
 	staying := slices.DeleteFunc(m.removeExpired("Photos"), willEnd)
 	if len(staying) > len(promised(all)) {
 		t.Errorf("%d of %d versions stay", len(staying), len(all))

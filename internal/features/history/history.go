@@ -30,7 +30,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a History uses.
+// Config contains the components that a History uses.
 type Config struct {
 	State  State
 	Feed   Feed

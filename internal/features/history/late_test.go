@@ -46,7 +46,7 @@ func TestLateChangesAreUndone(t *testing.T) {
 	expired := with(p, func(p *pinset.Pin) { p.ExpireAt = time.Now().Add(-time.Hour).Truncate(time.Second) })
 	pin := crdtstatetest.PinOp(p)
 	unpin := crdtstatetest.UnpinOp(p)
-	part := crdtstatetest.PinOp(parts.Listing{CID: crdtstatetest.CID(3), Size: 9, Place: 1}.Pin(p))
+	part := crdtstatetest.PinOp(parts.Listing{CID: crdtstatetest.CID(3), Size: 9, PlacementKey: 1}.Pin(p))
 	rule := memberstest.Value(pinset.RecordKind[string]("rule").Set("a", "b"))
 	for _, tc := range []struct {
 		name string

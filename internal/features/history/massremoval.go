@@ -431,7 +431,7 @@ func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map
 			number = item.Newest().Number
 			newest[p.ItemKey()] = number
 		}
-		if number > p.Number && p.Noted().Held == "" {
+		if number > p.Number && p.Noted().Locked == "" {
 			taken = append(taken, takenPin{Pin: p, setBy: peer.ID(r.SetBy), isReplaced: true})
 			continue
 		}

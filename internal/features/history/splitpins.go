@@ -93,12 +93,12 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 // when each part exists. The result is 0 if some data is gone.
 func completeUntil(listed []parts.Listing, raid pinset.Raid, until map[cid.Cid]int64) int64 {
 	var ends []int64
-	stripes := map[pinset.Place][]int64{}
+	stripes := map[pinset.PlacementKey][]int64{}
 	for _, l := range listed {
 		if l.Shard == 0 {
 			ends = append(ends, until[l.CID])
 		} else {
-			stripes[l.Place] = append(stripes[l.Place], until[l.CID])
+			stripes[l.PlacementKey] = append(stripes[l.PlacementKey], until[l.CID])
 		}
 	}
 
@@ -162,7 +162,7 @@ func (h *History) partsOfOtherVersions(ctx context.Context, selected []Removed) 
 	for _, other := range all {
 		isSame := func(r Removed) bool { return r.Pin.CID == other.Pin.CID }
 		isRelated := func(r Removed) bool {
-			return r.Pin.Name == other.Pin.Name || allocation.PlaceOf(r.Pin) == allocation.PlaceOf(other.Pin)
+			return r.Pin.Name == other.Pin.Name || allocation.PlacementKeyOf(r.Pin) == allocation.PlacementKeyOf(other.Pin)
 		}
 		if slices.ContainsFunc(selected, isSame) || !slices.ContainsFunc(selected, isRelated) {
 			continue

@@ -42,7 +42,7 @@ func (list clusters) Clean() {
 	}
 }
 
-// Config contains the parts of the program that a Linker uses.
+// Config contains the components that a Linker uses.
 type Config struct {
 	State    State
 	Network  Network

@@ -1,5 +1,5 @@
 // Package lists keeps lists of addresses that people want to rescue. A list is all pins with the
-// owner list:NAME, so it needs no loop. Its states come from the survey of package overview, and from
+// owner list:NAME, so it needs no loop. Its states come from the aggregator of package overview, and from
 // records that say which rows link to which.
 //
 // Clients read files themselves, with Read and AddAll, and send the addresses in batches.
@@ -31,11 +31,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Service uses.
+// Config contains the components that a Service uses.
 type Config struct {
-	Pins    Pins
-	Records Records
-	Survey  Survey
+	Pins       Pins
+	Records    Records
+	Aggregator Aggregator
 	// Copies counts the copies of a CID from the status reports; see package status.
 	Copies func(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 	// FetchErrors returns why members fail to fetch some CIDs; see package status.
@@ -58,8 +58,8 @@ type Records interface {
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 }
 
-// Survey knows the states of all pins; see package overview.
-type Survey interface {
+// Aggregator knows the states of all pins; see package overview.
+type Aggregator interface {
 	Answers() overview.Answers
 	LatestAnswers(ctx context.Context) (overview.Answers, error)
 }
@@ -129,7 +129,7 @@ func (ls *Service) keys(ctx context.Context, list ByName) (pins []pinset.Pin, er
 
 // Lists returns the summary of each list, sorted by name.
 func (ls *Service) Lists(ctx context.Context) ([]List, error) {
-	answers, err := ls.cfg.Survey.LatestAnswers(ctx)
+	answers, err := ls.cfg.Aggregator.LatestAnswers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func (ls *Service) Lists(ctx context.Context) ([]List, error) {
 		if err != nil && pinset.KindOf(err) != pinset.KindInvalid { // the API for pins can make a list with any name
 			return nil, err
 		}
-		if err == nil && !exists { // the survey is older than its removal
+		if err == nil && !exists { // the aggregator's count is older than its removal
 			all[i].Total = 0
 		}
 
@@ -200,7 +200,7 @@ func (l List) Progress() string {
 // Health returns one line for each list. They are no warnings, because package overview warns
 // about missing copies.
 func (ls *Service) Health() (findings []health.Finding) {
-	all, _ := ls.summarise(context.Background(), ls.cfg.Survey.Answers()) // other checks report a state that cannot be read
+	all, _ := ls.summarise(context.Background(), ls.cfg.Aggregator.Answers()) // other checks report a state that cannot be read
 	for _, l := range all {
 		findings = append(findings, kindList.Found(health.Args{"name": l.Name, "progress": l.Progress()}).About(l.Name))
 	}
@@ -210,7 +210,7 @@ func (ls *Service) Health() (findings []health.Finding) {
 // Show yields the report about a list, sorted by name.
 func (ls *Service) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
-		answers, err := ls.cfg.Survey.LatestAnswers(ctx)
+		answers, err := ls.cfg.Aggregator.LatestAnswers(ctx)
 		wanted, filterErr := parseFilter(q.State)
 		err = cmp.Or(filterErr, err)
 		var linked map[cid.Cid]linkedRow
@@ -240,7 +240,7 @@ func (ls *Service) Show(ctx context.Context, q ShowQuery) iter.Seq2[Row, error] 
 			s, err := ls.cfg.Copies(ctx, p.CID)
 			offline, _ := ls.members.OfflineSince()
 			row := rowOf(p, s, offline)
-			row.State = judge.Proven(state, s.Short == 0) // the survey can be older than a loss, or than new options
+			row.State = judge.Proven(state, s.Short == 0) // the aggregator's count can be older than a loss, or than new options
 			row.Until = answers.Until(p.CID)
 			row.Direct = p.Mode == pinset.Direct
 			row.Readable = ls.isReadable(s)

@@ -83,7 +83,7 @@ type linkedRow struct {
 	notes []string
 }
 
-// linkCache keeps the linked rows of each list until the next survey.
+// linkCache keeps the linked rows of each list until the aggregator's next count.
 type linkCache struct {
 	mu      sync.Mutex
 	answers overview.Answers

@@ -46,8 +46,8 @@ func spreadOf(members []Fill) Spread {
 			continue
 		}
 		s.Least, s.Most = min(s.Least, f.Fill), max(s.Most, f.Fill)
-		assigned = assigned + f.Assigned.Bytes
-		lent = lent + f.Lent
+		assigned += f.Assigned.Bytes
+		lent += f.Lent
 	}
 
 	if lent == 0 {

@@ -23,7 +23,7 @@ type counter struct {
 // extraKey is the same for the pins that a rule has made for the versions of an item.
 type extraKey struct {
 	rule  string
-	place pinset.Place
+	place pinset.PlacementKey
 }
 
 // addAll adds all items to a comparison. It returns the first ones that lack copies after the change.
@@ -69,13 +69,13 @@ func (n *counter) addDerived(p pinset.Pin) {
 		n.move(allocation.ItemOf(p, 0))
 		return
 	}
-	key := extraKey{p.Owner, allocation.PlaceOf(p)}
+	key := extraKey{p.Owner, allocation.PlacementKeyOf(p)}
 	n.extra[key] = append(n.extra[key], p)
 }
 
 func (n *counter) splitOf(owner string) *splitPin {
 	if n.splitPins[owner] == nil {
-		n.splitPins[owner] = &splitPin{stripes: map[pinset.Place]stripe{}}
+		n.splitPins[owner] = &splitPin{stripes: map[pinset.PlacementKey]stripe{}}
 	}
 	return n.splitPins[owner]
 }

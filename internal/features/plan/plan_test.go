@@ -28,10 +28,10 @@ func filled(t *testing.T, pins int, lent ...uint64) *clustertest.Rig {
 // moved adds up the copies that members get and give away.
 func moved(o plan.Plan) (in, out pinset.Amount) {
 	for _, m := range o.Members {
-		in.Copies = in.Copies + m.In.Copies
-		in.Bytes = in.Bytes + m.In.Bytes
-		out.Copies = out.Copies + m.Out.Copies
-		out.Bytes = out.Bytes + m.Out.Bytes
+		in.Copies += m.In.Copies
+		in.Bytes += m.In.Bytes
+		out.Copies += m.Out.Copies
+		out.Bytes += m.Out.Bytes
 	}
 	return in, out
 }

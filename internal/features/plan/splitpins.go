@@ -19,7 +19,7 @@ import (
 type splitPin struct {
 	was, is      allocation.Placement
 	lost, atRisk bool
-	stripes      map[pinset.Place]stripe // the versions of a stripe have the same place and holders
+	stripes      map[pinset.PlacementKey]stripe // the versions of a stripe have the same placement key and holders
 }
 
 // stripe has a bit for each number of a shard that is in the pinset, and that the change loses.
@@ -32,13 +32,13 @@ func (a *splitPin) addPart(p pinset.Pin, m move) {
 		a.atRisk = a.atRisk || m.atRisk
 		return
 	}
-	s := a.stripes[p.Place]
+	s := a.stripes[p.PlacementKey]
 	s.pinned |= 1 << p.Shard
 	if m.lost {
 		s.lost |= 1 << p.Shard
 		a.atRisk = true
 	}
-	a.stripes[p.Place] = s
+	a.stripes[p.PlacementKey] = s
 }
 
 func worse(a, b allocation.Placement) allocation.Placement {

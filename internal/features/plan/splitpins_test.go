@@ -15,7 +15,7 @@ func TestCodedPinCountsAsOnePin(t *testing.T) {
 	parent := p.MustPin(pinset.Pin{CID: memberstest.CID(0), Size: 4e6, Raid: pinset.UsualRaid, Scale: 1, Parts: 6, Manifest: memberstest.CID(99).String()})
 	var shards []pinset.Pin
 	for i := range 6 {
-		shards = append(shards, parts.Listing{CID: memberstest.CID(i + 1), Size: 1e6, Place: 7, Shard: uint8(i + 1)}.Pin(parent))
+		shards = append(shards, parts.Listing{CID: memberstest.CID(i + 1), Size: 1e6, PlacementKey: 7, Shard: uint8(i + 1)}.Pin(parent))
 	}
 
 	if err := p.ChangePins(t.Context(), shards, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return shards[i], true }); err != nil {

@@ -33,15 +33,15 @@ func Shown() []string {
 	}
 }
 
-// publicHeld replaces the reason why a pin is held, which is a free text about a member's computer.
-const publicHeld = "much was gone from the source"
+// publicLock replaces the reason why a pin is locked, which is a free text about a member's computer.
+const publicLock = "much was gone from the source"
 
 func publicPin(p pinset.Pin) pinset.Pin {
 	public := pinset.Pin{
 		CID: p.CID, Owner: p.Owner, Name: p.Name, Metadata: p.Metadata, Size: p.Size, Created: p.Created, ExpireAt: p.ExpireAt,
 		Item: p.Item, Number: p.Number, Seen: p.Seen,
 		Address: p.Address, AlsoAt: p.AlsoAt, Resolution: p.Resolution, Linked: p.Linked,
-		Mode: p.Mode, Replication: p.Replication, Tags: p.Tags, Priority: p.Priority, Salt: p.Salt, Place: p.Place,
+		Mode: p.Mode, Replication: p.Replication, Tags: p.Tags, Priority: p.Priority, Salt: p.Salt, PlacementKey: p.PlacementKey,
 		Split: p.Split, Raid: p.Raid, Scale: p.Scale, Parts: p.Parts, Manifest: p.Manifest, PartSet: p.PartSet,
 		Rescued: p.Rescued, Had: p.Had,
 	}
@@ -56,9 +56,9 @@ func publicNotes(n pinset.Notes) pinset.Notes {
 		From: n.From, ReplacedBy: n.ReplacedBy, Parent: n.Parent, Kept: n.Kept,
 		Compared: n.Compared, Loss: n.Loss, Damaged: n.Damaged, Ends: n.Ends, Earlier: n.Earlier, IPNS: n.IPNS, Record: n.Record,
 	}
-	public.Held = n.Held
-	if n.Held != "" && n.Held != follow.HasShrunk {
-		public.Held = publicHeld
+	public.Locked = n.Locked
+	if n.Locked != "" && n.Locked != follow.HasShrunk {
+		public.Locked = publicLock
 	}
 	return public
 }

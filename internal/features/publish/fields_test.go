@@ -70,10 +70,10 @@ func nothing[T any](T) (zero T) { return zero }
 func TestEveryFieldIsListedOrExcluded(t *testing.T) {
 	expectFields(t, publicPin,
 		`CID Owner Name Metadata Size Created ExpireAt Item Number Seen Address AlsoAt Resolution Linked Mode Replication
-		Tags Priority Salt Place Split Raid Scale Parts Manifest PartSet Rescued Had Notes`,
+		Tags Priority Salt PlacementKey Split Raid Scale Parts Manifest PartSet Rescued Had Notes`,
 		"Include By Origins Gateway Shard extra")
 	expectFields(t, publicNotes,
-		"From ReplacedBy Parent Kept Held Compared Loss Damaged Ends Earlier IPNS Record",
+		"From ReplacedBy Parent Kept Locked Compared Loss Damaged Ends Earlier IPNS Record",
 		"LinkName Index Root List Archive Items Digest Manifest Volunteers")
 	expectFields(t, publicSource, "Source Keep Hold Every Schedule Options", "Peer StoppedBy Renews Format")
 	expectFields(t, publicRule, "Name Smaller Larger Younger Reads Min Max", "")

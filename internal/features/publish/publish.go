@@ -38,7 +38,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Publisher uses.
+// Config contains the components that a Publisher uses.
 type Config struct {
 	Key     identity.Key
 	Store   ds.Datastore // remembers whether this peer publishes; a writer must not be able to switch that on

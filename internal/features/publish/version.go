@@ -124,9 +124,9 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 	if next.CID, err = pb.store(ctx, last.CID, about); err != nil {
 		return next, fmt.Errorf("store the published list: %w", err)
 	}
-	next.Created, next.Place = pb.members.Now().UTC().Truncate(time.Second), allocation.PlaceOf(next)
+	next.Created, next.PlacementKey = pb.members.Now().UTC().Truncate(time.Second), allocation.PlacementKeyOf(next)
 	if last.CID.Defined() {
-		next.Place = allocation.PlaceOf(last)
+		next.PlacementKey = allocation.PlacementKeyOf(last)
 	}
 
 	next.Item = pinset.ItemIDFor(next.Owner)

@@ -175,5 +175,5 @@ func earlier(a, b time.Time) time.Time {
 // sameOptions reports whether writing pin a in place of pin b would change nothing that matters.
 func sameOptions(a, b pinset.Pin) bool {
 	return b.By.Includes(a.By) && slices.Equal(a.Include, b.Include) && a.Replication == b.Replication && a.ExpireAt.Equal(b.ExpireAt) && a.Mode == b.Mode && (a.Manifest == "" || a.Manifest == b.Manifest) &&
-		a.Name == b.Name && a.Priority == b.Priority && slices.Equal(a.Tags, b.Tags) && (a.Place == 0 || a.Place == b.Place)
+		a.Name == b.Name && a.Priority == b.Priority && slices.Equal(a.Tags, b.Tags) && (a.PlacementKey == 0 || a.PlacementKey == b.PlacementKey)
 }

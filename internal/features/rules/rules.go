@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that Rules uses.
+// Config contains the components that Rules uses.
 type Config struct {
 	State State
 	Feed  derived.Feed

@@ -44,7 +44,7 @@ type root struct {
 	source source
 }
 
-// source is the part of the peer that keeps a root.
+// source is the component of the peer that keeps a root.
 type source uint8
 
 const (

@@ -24,11 +24,11 @@ func (h *helper) withhold(list *exportdag.List) *exportdag.List {
 }
 
 // stored returns the units of which some version is on the disk.
-func (h *helper) stored() map[pinset.Place]bool {
-	units := map[pinset.Place]bool{}
+func (h *helper) stored() map[pinset.PlacementKey]bool {
+	units := map[pinset.PlacementKey]bool{}
 	for _, p := range h.pins {
 		if !h.late[p.CID] {
-			units[p.Place] = true
+			units[p.PlacementKey] = true
 		}
 	}
 	return units
@@ -37,8 +37,8 @@ func (h *helper) stored() map[pinset.Place]bool {
 // live makes some passes on each day.
 func (h *helper) live(list *exportdag.List, days int) {
 	for range days {
-		h.look(list, false)
-		h.look(list, false)
+		h.scan(list, false)
+		h.scan(list, false)
 		h.now = h.now.Add(22 * time.Hour)
 	}
 }
@@ -57,10 +57,10 @@ func TestVolunteerKeepsItsShareIfTheSuccessorsNeverArrive(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHelper(t, tc.room)
-			h.percent = 100 // no guard
+			h.percent = 100 // no anomaly check
 			h.live(h.list(0, 60, 0), 1)
 
-			h.isNeeded = func(p pinset.Place) bool { return p > 60 }
+			h.isNeeded = func(p pinset.PlacementKey) bool { return p > 60 }
 			next := h.withhold(tc.next(h))
 			h.live(next, 18)
 			if n := len(h.stored()); n < tc.least {
@@ -82,16 +82,16 @@ func TestVolunteerKeepsItsShareIfTheSuccessorsNeverArrive(t *testing.T) {
 func TestLargeShareMovesToTheGaps(t *testing.T) {
 	h := newHelper(t, 50)
 	h.live(h.list(0, 50, 0), 1)
-	h.isNeeded = func(p pinset.Place) bool { return p > 50 }
+	h.isNeeded = func(p pinset.PlacementKey) bool { return p > 50 }
 	h.live(h.list(0, 100, 0), 4)
-	for place := range h.stored() {
-		if !h.isNeeded(place) {
-			t.Errorf("unit %d has not made room", place)
+	for placementKey := range h.stored() {
+		if !h.isNeeded(placementKey) {
+			t.Errorf("unit %d has not made room", placementKey)
 		}
 	}
 }
 
-func TestFullVolunteerWarnsIfItsHoldTakesTheSpace(t *testing.T) {
+func TestFullVolunteerWarnsIfItsLockTakesTheSpace(t *testing.T) {
 	h := newHelper(t, 30)
 	h.percent = 100
 	h.live(h.list(0, 30, 0), 1)
@@ -106,7 +106,7 @@ func TestFullVolunteerWarnsIfItsHoldTakesTheSpace(t *testing.T) {
 		t.Errorf("a day after the list has grown, health has %q", got)
 	}
 
-	h.look(grown, true)
+	h.scan(grown, true)
 	h.live(grown, 8)
 	if got := h.count(); got != (pinCount{listed: 30}) || h.says() != "" {
 		t.Errorf("a week after --force, the pins are %+v, and health has %q", got, h.says())
@@ -140,7 +140,7 @@ func TestOtherSelectionIsNoLoss(t *testing.T) {
 	}
 }
 
-// An archive changes at random, and one day stops sending data. The volunteer has no guard.
+// An archive changes at random, and one day stops sending data. The volunteer has no anomaly check.
 func TestShareNeverShrinksByItself(t *testing.T) {
 	for seed := range tiertest.Seeds(uint64(0), tiertest.Pick[uint64](t, 6, 40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -153,8 +153,8 @@ func TestShareNeverShrinksByItself(t *testing.T) {
 			diesAt := dice.IntN(40)
 
 			var hadAtDeath, most int
-			var lastFull map[string]pinset.Pin // the share at the last look that was not short
-			for look := range 60 {
+			var lastFull map[string]pinset.Pin // the share at the last scan that was not short
+			for scan := range 60 {
 				switch dice.IntN(8) {
 				case 0:
 					to += dice.IntN(10)
@@ -165,22 +165,22 @@ func TestShareNeverShrinksByItself(t *testing.T) {
 				case 4:
 					version = min(version+1, 10)
 				case 5:
-					salt := pinset.Place(dice.IntN(3))
-					h.isNeeded = func(p pinset.Place) bool { return (p+salt)%3 == 0 }
+					salt := pinset.PlacementKey(dice.IntN(3))
+					h.isNeeded = func(p pinset.PlacementKey) bool { return (p+salt)%3 == 0 }
 				}
 				list := h.list(from, to, version)
-				if look >= diesAt {
+				if scan >= diesAt {
 					h.withhold(list)
 				}
 				if dice.IntN(20) == 0 {
-					h.memory.Marks = memory{}.Marks
+					h.memory.HighWaterMarks = memory{}.HighWaterMarks
 					lastFull = nil // a share does not show how large the list was
 				}
 
-				if look == diesAt {
+				if scan == diesAt {
 					hadAtDeath = min(len(h.stored()), to-from)
 				}
-				h.look(list, false)
+				h.scan(list, false)
 
 				after := h.stored()
 				most = max(most, to-from)
@@ -191,15 +191,15 @@ func TestShareNeverShrinksByItself(t *testing.T) {
 					if _, stays := h.pins[key]; stays {
 						continue
 					}
-					if int(p.Place) <= from && !h.late[p.CID] {
-						t.Fatalf("look %d: unit %d has gone while the list is short", look, p.Place)
+					if int(p.PlacementKey) <= from && !h.late[p.CID] {
+						t.Fatalf("scan %d: unit %d has gone while the list is short", scan, p.PlacementKey)
 					}
 					delete(lastFull, key) // the list still has the unit
 				}
 
 				// Four fifths of the list can stay, and the volunteer keeps four fifths of that.
 				if n := len(after); n*100 < (hadAtDeath-1)*64 {
-					t.Fatalf("look %d: %d units are left of the %d that the volunteer had when the archive died", look, n, hadAtDeath)
+					t.Fatalf("scan %d: %d units are left of the %d that the volunteer had when the archive died", scan, n, hadAtDeath)
 				}
 				h.now = h.now.Add([]time.Duration{0, 24 * time.Hour, 10 * 24 * time.Hour}[dice.IntN(3)])
 			}

@@ -24,12 +24,12 @@ type offer struct {
 
 // candidate is a unit as one volunteer sees it.
 type candidate struct {
-	place   pinset.Place
-	size    uint64 // bytes that the unit takes of offer.space
-	allowed bool   // whether the volunteer can and may keep it
-	pinned  bool   // whether the volunteer has chosen it before
-	arrived bool   // whether the volunteer has its data
-	present uint64 // bytes of offer.space that the volunteer would lose with the unit
+	placementKey pinset.PlacementKey
+	size         uint64 // bytes that the unit takes of offer.space
+	allowed      bool   // whether the volunteer can and may keep it
+	pinned       bool   // whether the volunteer has chosen it before
+	arrived      bool   // whether the volunteer has its data
+	present      uint64 // bytes of offer.space that the volunteer would lose with the unit
 }
 
 // arrival says how much of a volunteer's share has arrived. The zero value sets no limit.
@@ -49,9 +49,9 @@ func (a *arrival) mayGiveUp(data follow.Extent) bool {
 
 // choice is the result of choose. Both sets have positions in offer.units.
 type choice struct {
-	units  bitset // the units to keep and to fetch
-	spared bitset // further units, of which only what has arrived stays
-	isHeld bool   // whether the volunteer would give up more if more of its share had arrived
+	units    bitset // the units to keep and to fetch
+	spared   bitset // further units, of which only what has arrived stays
+	isLocked bool   // whether the volunteer would give up more if more of its share had arrived
 }
 
 // needs is what a check-in has told a volunteer. It is zero without an answer.
@@ -108,10 +108,10 @@ func choose(o offer, n needs) choice {
 			present -= c.present
 		default:
 			stays.add(i)
-			best.isHeld = true
+			best.isLocked = true
 		}
 	}
-	if !best.isHeld {
+	if !best.isLocked {
 		return best
 	}
 
@@ -137,7 +137,9 @@ func (o offer) ranked(n needs) []int {
 
 	order := orderOf(o.self)
 	for _, class := range classes {
-		slices.SortFunc(class, func(i, j int) int { return cmp.Compare(order.rank(o.units[i].place), order.rank(o.units[j].place)) })
+		slices.SortFunc(class, func(i, j int) int {
+			return cmp.Compare(order.rank(o.units[i].placementKey), order.rank(o.units[j].placementKey))
+		})
 	}
 	return slices.Concat(classes[:]...)
 }
@@ -163,7 +165,7 @@ func (o offer) fill(ranked []int, stays bitset) bitset {
 	return chosen
 }
 
-// randomOrder is a volunteer's own order of all places. So volunteers take different units
+// randomOrder is a volunteer's own order of all placement keys. So volunteers take different units
 // without talking to each other.
 type randomOrder uint64
 
@@ -172,8 +174,8 @@ func orderOf(self peer.ID) randomOrder {
 	return randomOrder(binary.BigEndian.Uint64(sum[:]))
 }
 
-// rank mixes the bits as SplitMix64 does. No two places have the same rank.
-func (o randomOrder) rank(p pinset.Place) uint64 {
+// rank mixes the bits as SplitMix64 does. No two placement keys have the same rank.
+func (o randomOrder) rank(p pinset.PlacementKey) uint64 {
 	x := uint64(o) ^ uint64(p)
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb

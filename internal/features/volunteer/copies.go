@@ -108,7 +108,7 @@ func (l *servedList) sizesOf(pins []pinset.Pin, n numbering) (sizes []numberedSi
 	for _, in := range l.items {
 		if wanted[in.item] {
 			u := l.units[in.row]
-			sizes = append(sizes, numberedSize{n.numbers[u.Place], u.Size})
+			sizes = append(sizes, numberedSize{n.numbers[u.PlacementKey], u.Size})
 		}
 	}
 	return slices.Compact(sizes)

@@ -10,7 +10,7 @@
 // The package guarantees:
 //
 //   - A list that is missing or unreadable changes nothing at a volunteer.
-//   - What leaves the share follows the rule for all sources; see follow.Marks.
+//   - What leaves the share follows the rule for all sources; see follow.HighWaterMarks.
 //   - A volunteer gives up data only while most of its share has arrived; see arrival.
 //   - What volunteers report never counts as a copy.
 package volunteer

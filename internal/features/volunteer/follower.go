@@ -130,12 +130,12 @@ func (s *schedule) done(now time.Time, every time.Duration, err error) {
 
 // outcome is what people are told about the last pass.
 type outcome struct {
-	looked     time.Time
+	scanned    time.Time
 	err        error
 	failing    time.Time // since when passes fail
 	checkInErr error
 	pins       int
-	held       int // number of pins that the guard holds
+	locked     int // number of pins that the anomaly check locks
 	surplus    follow.Surplus
 	delay      follow.Delay
 	later      int      // number of chosen versions that have no pin yet; see plan.bases
@@ -220,7 +220,7 @@ func (fl *Follower) Run(ctx context.Context) error {
 		idle := min(fl.remembered().every(), time.Minute)
 		err := fl.inTurn(ctx, func() error {
 			if fl.isPassDue(ctx) {
-				_ = fl.look(ctx, false) // health shows the error
+				_ = fl.scan(ctx, false) // health shows the error
 			}
 			if len(fl.last.bases) > 0 {
 				idle = min(idle, basePoll)
@@ -235,7 +235,7 @@ func (fl *Follower) Run(ctx context.Context) error {
 func (fl *Follower) guessSurplus(ctx context.Context) {
 	m := fl.remembered()
 	pass := follow.NewPass(fl.members, m.Source.definition(), false)
-	surplus := follow.Surplus{Noun: "item", Marks: m.Marks}
+	surplus := follow.Surplus{Noun: "item", HighWaterMarks: m.HighWaterMarks}
 	pins, _ := fl.pins(ctx) // the pass reports the error
 	for _, p := range pins {
 		if p.Noted().Ends != 0 {
@@ -290,7 +290,7 @@ func (fl *Follower) Sync(ctx context.Context, q follow.SyncQuery) error {
 		}
 
 		fl.last.checkIn = schedule{}
-		return fl.look(ctx, q.Force)
+		return fl.scan(ctx, q.Force)
 	})
 }
 
@@ -298,8 +298,8 @@ func errNoVolunteer() error {
 	return pinset.NotFound("this cluster helps no archive as a volunteer").WithHint("%s", pinset.DoClusterLs)
 }
 
-// look makes a pass, and records how it has ended.
-func (fl *Follower) look(ctx context.Context, force bool) error {
+// scan makes a pass, and records how it has ended.
+func (fl *Follower) scan(ctx context.Context, force bool) error {
 	stalled := follow.ProblemStalled.Found(health.Args{"source": fl.remembered().Name})
 	ctx, end := fl.work.Begin(ctx, time.Hour, stalled.WithCure(pinset.Advise("check that the IPFS node works")))
 	defer end()
@@ -324,7 +324,7 @@ func (fl *Follower) look(ctx context.Context, force bool) error {
 		if o.err == nil {
 			o.failing = now
 		}
-		o.looked = now
+		o.scanned = now
 		o.err = err
 	})
 
@@ -348,7 +348,7 @@ func (fl *Follower) edit(ctx context.Context, change func(*memory) error) error 
 			return err
 		}
 		fl.last = lastPass{}
-		fl.observe(func(o *outcome) { *o = outcome{pins: o.pins, held: o.held, surplus: o.surplus} })
+		fl.observe(func(o *outcome) { *o = outcome{pins: o.pins, locked: o.locked, surplus: o.surplus} })
 		return fl.remember(m)
 	})
 }
@@ -405,7 +405,7 @@ func (fl *Follower) Stop(ctx context.Context, unpin, force bool) error {
 			return err
 		}
 		m.Refusals = refusals{}
-		m.Marks = follow.Marks{}
+		m.HighWaterMarks = follow.HighWaterMarks{}
 		err = fl.cfg.Pins.UnpinAll(ctx, slices.Collect(maps.Values(pins)), force)
 		if err != nil && !force {
 			return pinset.Errorf(pinset.KindOf(err), "%v", err).WithHint("to remove them anyway, add --force")
@@ -417,21 +417,21 @@ func (fl *Follower) Stop(ctx context.Context, unpin, force bool) error {
 // keyOf returns the same text for both versions of a CID.
 func keyOf(k cid.Cid) string { return pinset.V1(k).String() }
 
-// pins returns the volunteer's pins by keyOf, and counts the held ones for Health.
+// pins returns the volunteer's pins by keyOf, and counts the locked ones for Health.
 func (fl *Follower) pins(ctx context.Context) (map[string]pinset.Pin, error) {
 	pins := map[string]pinset.Pin{}
-	held := 0
+	locked := 0
 	for p, err := range fl.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: Owner(fl.members.ID()), Owned: true}) {
 		if err != nil {
 			return nil, fmt.Errorf("list the volunteer's items: %w", err)
 		}
 		pins[keyOf(p.CID)] = p
-		if follow.IsHeldByGuard(p) {
-			held++
+		if follow.IsLockedByAnomaly(p) {
+			locked++
 		}
 	}
 
-	fl.observe(func(o *outcome) { o.pins, o.held = len(pins), held })
+	fl.observe(func(o *outcome) { o.pins, o.locked = len(pins), locked })
 	return pins, nil
 }
 

@@ -62,7 +62,7 @@ type formerPin struct {
 	data       follow.Extent // what the share has less without it
 	stays      bool          // whether the rule for sources keeps it although its space is needed; judgeLosses sets it
 	givesWay   bool          // whether the pin goes if it does not fit; makeRoom sets it
-	lost       follow.Amount // what the guard counts for it; likewise
+	lost       follow.Amount // what the anomaly check counts for it; likewise
 }
 
 // isAccepted reports whether a person has accepted the loss of the pin.
@@ -74,7 +74,7 @@ type usage struct {
 	cost  uint64 // in the disk quota
 }
 
-func isHeld(p pinset.Pin) bool { return p.Noted().Held != "" }
+func isLocked(p pinset.Pin) bool { return p.Noted().Locked != "" }
 
 // isDropped reports whether a pin is about to make room.
 func isDropped(p pinset.Pin) bool { return !p.ExpireAt.IsZero() && p.Noted().Ends == 0 }
@@ -94,7 +94,7 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 	for _, e := range list.Unread {
 		unread[e.Item] = true
 	}
-	former := map[pinset.Place][]formerPin{}
+	former := map[pinset.PlacementKey][]formerPin{}
 	for key, p := range pins {
 		item := m.Refusals.Kept[key].Item
 
@@ -104,31 +104,31 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 			continue
 		}
 		if !isDropped(p) && !refused[item] {
-			former[p.Place] = append(former[p.Place], formerPin{Pin: pass.WithEnd(p), item: item, unit: -1, waits: unread[item]})
+			former[p.PlacementKey] = append(former[p.PlacementKey], formerPin{Pin: pass.WithEnd(p), item: item, unit: -1, waits: unread[item]})
 		}
 	}
 
-	extra := map[pinset.Place]uint64{}
+	extra := map[pinset.PlacementKey]uint64{}
 	for i, row := range list.Units {
 		u := &inv.units[i]
-		u.place = row.Place
+		u.placementKey = row.PlacementKey
 		versions := &chain{meter: sizes}
-		if err := u.measure(ctx, pins, versions, row.Size+m.Extra[row.Place], now); err != nil {
+		if err := u.measure(ctx, pins, versions, row.Size+m.Extra[row.PlacementKey], now); err != nil {
 			return nil, err
 		}
 		if bytes := less(u.size, row.Size); bytes > 0 {
-			extra[row.Place] = bytes
+			extra[row.PlacementKey] = bytes
 		}
 		u.size += uint64(len(u.entries)) * pinOverhead
 
 		hasSuccessor := versions.last.CID.Defined()
-		for j := range former[row.Place] {
-			former[row.Place][j].unit = i
+		for j := range former[row.PlacementKey] {
+			former[row.PlacementKey][j].unit = i
 		}
-		if err := inv.addFormer(ctx, former[row.Place], versions, pass); err != nil {
+		if err := inv.addFormer(ctx, former[row.PlacementKey], versions, pass); err != nil {
 			return nil, err
 		}
-		delete(former, row.Place)
+		delete(former, row.PlacementKey)
 
 		if !hasSuccessor && versions.last.CID.Defined() { // an earlier version stands for the unit
 			u.pinned = true
@@ -139,7 +139,7 @@ func takeInventory(ctx context.Context, list *exportdag.List, pins map[string]pi
 		u.allowed = len(u.entries) > 0 || u.pinned
 	}
 	if m.IsReselected {
-		m.Marks.Reset()
+		m.HighWaterMarks.Reset()
 	}
 	m.Extra = extra
 	m.IsReselected = false

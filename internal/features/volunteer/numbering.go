@@ -12,13 +12,13 @@ import (
 type numbering struct {
 	generation uint32 // rises whenever the units change
 	slots      []slot // by number
-	numbers    map[pinset.Place]int
+	numbers    map[pinset.PlacementKey]int
 }
 
 // slot says what a number stands for. The number of a unit that has gone is used again.
 type slot struct {
-	place pinset.Place
-	since uint32 // the generation in which the unit got the number, or 0 if the number is free
+	placementKey pinset.PlacementKey
+	since        uint32 // the generation in which the unit got the number, or 0 if the number is free
 }
 
 // isUnchanged reports whether a number still stands for the unit that it did in a generation.
@@ -30,11 +30,11 @@ func (n numbering) isUnchanged(number int, generation uint32) bool {
 	return since != 0 && since <= generation
 }
 
-// next returns the numbering of another list. It returns n if the places are the same.
-func (n numbering) next(places []pinset.Place) numbering {
-	next := numbering{generation: n.generation + 1, slots: make([]slot, max(len(n.slots), len(places))), numbers: make(map[pinset.Place]int, len(places))}
-	var added []pinset.Place
-	for _, p := range places {
+// next returns the numbering of another list. It returns n if the placement keys are the same.
+func (n numbering) next(placementKeys []pinset.PlacementKey) numbering {
+	next := numbering{generation: n.generation + 1, slots: make([]slot, max(len(n.slots), len(placementKeys))), numbers: make(map[pinset.PlacementKey]int, len(placementKeys))}
+	var added []pinset.PlacementKey
+	for _, p := range placementKeys {
 		if number, ok := n.numbers[p]; ok {
 			next.slots[number] = n.slots[number]
 			next.numbers[p] = number
@@ -42,7 +42,7 @@ func (n numbering) next(places []pinset.Place) numbering {
 			added = append(added, p)
 		}
 	}
-	if len(added) == 0 && len(places) == len(n.numbers) {
+	if len(added) == 0 && len(placementKeys) == len(n.numbers) {
 		return n
 	}
 
@@ -68,7 +68,7 @@ const slotSize = 8 + 4
 func (n numbering) encode() savedNumbering {
 	saved := savedNumbering{Generation: n.generation}
 	for _, s := range n.slots {
-		saved.Slots = binary.BigEndian.AppendUint64(saved.Slots, uint64(s.place))
+		saved.Slots = binary.BigEndian.AppendUint64(saved.Slots, uint64(s.placementKey))
 		saved.Slots = binary.BigEndian.AppendUint32(saved.Slots, s.since)
 	}
 	return saved
@@ -79,11 +79,11 @@ func (saved savedNumbering) decode() numbering {
 		return numbering{}
 	}
 
-	n := numbering{generation: saved.Generation, numbers: map[pinset.Place]int{}}
+	n := numbering{generation: saved.Generation, numbers: map[pinset.PlacementKey]int{}}
 	for b := range slices.Chunk(saved.Slots, slotSize) {
-		s := slot{pinset.Place(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[8:])}
+		s := slot{pinset.PlacementKey(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[8:])}
 		if s.since != 0 {
-			n.numbers[s.place] = len(n.slots)
+			n.numbers[s.placementKey] = len(n.slots)
 		}
 		n.slots = append(n.slots, s)
 	}

@@ -83,7 +83,7 @@ func (r *Registry) bootstrap() string {
 func (p *publicPage) addUnits(t *tally, contents exportdag.Contents) {
 	bars := map[string]collectionBar{}
 	for row, u := range contents.Units {
-		copies := t.copiesOf(u.Place)
+		copies := t.copiesOf(u.PlacementKey)
 		addUnit(&p.Sums, u.Size, copies)
 
 		var counted []string

@@ -188,7 +188,7 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 	fl.last.nextEnd = p.nextEnd()
 	fl.last.pins = len(pins)
 	fl.last.isSettled = p.isSettled()
-	surplus := p.surplus(pass, m.Marks)
+	surplus := p.surplus(pass, m.HighWaterMarks)
 	fl.observe(func(o *outcome) {
 		o.later = len(p.bases)
 		o.surplus = surplus

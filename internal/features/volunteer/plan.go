@@ -90,7 +90,7 @@ func (p *plan) keepList(root cid.Cid, way []listname.List) {
 	keep := func(k cid.Cid, mode pinset.Mode, size uint64, notes pinset.Notes) {
 		pin := p.pinOf(k, mode, "list of "+archive, size)
 		pin.Item = pinset.ItemIDFor(pin.Owner)
-		pin.Place = pinset.Place(pin.Item)
+		pin.PlacementKey = pinset.PlacementKey(pin.Item)
 		pin.Notes = &notes
 		if k == root { // the current list is the newest version
 			pin.Number = uint64(max(0, p.list.Export.At.Unix()))
@@ -113,24 +113,24 @@ func (p *plan) keepList(root cid.Cid, way []listname.List) {
 	}
 }
 
-// judgeLosses applies the rule for all sources to the former pins, and updates the marks in m. The marks
-// measure the list, and the guard measures the share.
+// judgeLosses applies the rule for all sources to the former pins, and updates the high-water marks in m. The marks
+// measure the list, and the anomaly check measures the share.
 func (p *plan) judgeLosses(pass follow.Pass, m *memory) {
-	since := map[pinset.Place]time.Time{} // an item is as old as its oldest version
-	look := follow.Look{Extent: p.extent, Until: pass.Now}
+	since := map[pinset.PlacementKey]time.Time{} // an item is as old as its oldest version
+	scan := follow.Scan{Extent: p.extent, Until: pass.Now}
 	for _, pin := range p.pins {
-		if first, isKnown := since[pin.Place]; !isKnown || pin.Created.Before(first) {
-			since[pin.Place] = pin.Created
+		if first, isKnown := since[pin.PlacementKey]; !isKnown || pin.Created.Before(first) {
+			since[pin.PlacementKey] = pin.Created
 		}
-		if pin.Created.After(look.Until) {
-			look.Until = pin.Created
+		if pin.Created.After(scan.Until) {
+			scan.Until = pin.Created
 		}
 	}
 
 	var kept []follow.Amount
 	for _, u := range p.units {
 		if u.pinned {
-			kept = append(kept, follow.Amount{Since: since[u.place], Extent: follow.Extent{Files: 1, Bytes: u.bytes}})
+			kept = append(kept, follow.Amount{Since: since[u.placementKey], Extent: follow.Extent{Files: 1, Bytes: u.bytes}})
 		}
 	}
 
@@ -144,23 +144,23 @@ func (p *plan) judgeLosses(pass follow.Pass, m *memory) {
 		case f.unit >= 0: // a later version of the same item adds nothing to this loss
 			f.lost = follow.Amount{Since: f.Created, Extent: follow.Extent{Bytes: f.bytes}}
 		case f.Noted().Manifest != "":
-			f.lost = follow.Amount{Since: since[f.Place], Extent: follow.Extent{Bytes: f.bytes}}
+			f.lost = follow.Amount{Since: since[f.PlacementKey], Extent: follow.Extent{Bytes: f.bytes}}
 		default:
-			f.lost = follow.Amount{Since: since[f.Place], Extent: follow.Extent{Files: 1, Bytes: f.bytes}}
+			f.lost = follow.Amount{Since: since[f.PlacementKey], Extent: follow.Extent{Files: 1, Bytes: f.bytes}}
 		}
 		left = append(left, follow.Departure{Pin: &f.Pin, Amount: f.lost})
 		formerOf[&f.Pin] = f
 	}
 
-	marks := &m.Marks
+	highWater := &m.HighWaterMarks
 	if pass.Accepts {
-		pass.Accept(marks, left)
+		pass.Accept(highWater, left)
 	} else {
-		pass.Guard(marks, kept, slices.Concat(left, p.standIns(m.GaveWay, pass)))
+		pass.CheckAnomalies(highWater, kept, slices.Concat(left, p.standIns(m.GaveWay, pass)))
 	}
-	pass.Rebuild(marks, kept, left)
-	marks.Note(look, pass)
-	marks.NoteReturn(left)
+	pass.Rebuild(highWater, kept, left)
+	highWater.Observe(scan, pass)
+	highWater.NoteReturn(left)
 
 	p.measureShare()
 	p.mustShrink = (p.space < m.Space || m.Space == 0) && p.stored > p.space
@@ -168,11 +168,11 @@ func (p *plan) judgeLosses(pass follow.Pass, m *memory) {
 		m.Space = p.space
 	}
 
-	pass.Keep(marks, left, func(d follow.Departure) bool { return p.mayGiveUp(*formerOf[d.Pin]) })
+	pass.Keep(highWater, left, func(d follow.Departure) bool { return p.mayGiveUp(*formerOf[d.Pin]) })
 	p.former = slices.DeleteFunc(p.former, func(f formerPin) bool { return isDropped(f.Pin) })
 	for i := range p.former {
 		f := &p.former[i]
-		f.stays = f.waits || isHeld(f.Pin) || marks.IsShort() && !f.isAccepted()
+		f.stays = f.waits || isLocked(f.Pin) || highWater.IsShort() && !f.isAccepted()
 		if f.stays || pass.HasEnded(f.Pin) {
 			p.reserved += f.cost
 		}
@@ -272,7 +272,7 @@ func (p *plan) offer(self peer.ID) offer {
 		if !f.stays {
 			continue
 		}
-		if f.cost > p.free && !isHeld(f.Pin) && p.mustShrink {
+		if f.cost > p.free && !isLocked(f.Pin) && p.mustShrink {
 			p.former[i].stays = false
 			continue
 		}
@@ -337,7 +337,7 @@ func (p *plan) prefer(self peer.ID, wanted func(exportdag.Entry) bool) {
 		}
 	}
 	order := orderOf(self)
-	slices.SortFunc(units, func(a, b *ownUnit) int { return cmp.Compare(order.rank(a.place), order.rank(b.place)) })
+	slices.SortFunc(units, func(a, b *ownUnit) int { return cmp.Compare(order.rank(a.placementKey), order.rank(b.placementKey)) })
 
 	for _, u := range units {
 		if u.size <= min(p.tenth, p.free) {
@@ -351,7 +351,7 @@ func (p *plan) prefer(self peer.ID, wanted func(exportdag.Entry) bool) {
 // keepUnits keeps the chosen units, and then the expiring pins that still fit.
 func (p *plan) keepUnits(c choice) {
 	chosen := c.units
-	p.isWaiting = p.isWaiting || c.isHeld
+	p.isWaiting = p.isWaiting || c.isLocked
 	for i := range c.spared.all() {
 		p.keepStored(p.units[i])
 	}
@@ -364,7 +364,7 @@ func (p *plan) keepUnits(c choice) {
 				p.updates = append(p.updates, e.CID)
 			}
 			if newest := u.entries[0]; exists || u.hasBase || e.Number == newest.Number {
-				p.keepEntry(e, u.place)
+				p.keepEntry(e, u.placementKey)
 			} else {
 				p.bases = append(p.bases, newest.CID)
 			}
@@ -372,14 +372,14 @@ func (p *plan) keepUnits(c choice) {
 	}
 
 	// A pin's cost holds only as long as the newer ones of its unit stay.
-	isCut := map[pinset.Place]bool{}
+	isCut := map[pinset.PlacementKey]bool{}
 	for _, f := range p.former {
 		if f.stays {
 			continue
 		}
 		isDisplaced := f.unit >= 0 && !c.keeps(f.unit)
-		isCut[f.Place] = isCut[f.Place] || isDisplaced || f.givesWay && f.cost > p.free
-		if !isCut[f.Place] {
+		isCut[f.PlacementKey] = isCut[f.PlacementKey] || isDisplaced || f.givesWay && f.cost > p.free
+		if !isCut[f.PlacementKey] {
 			p.keepFormer(f)
 		}
 	}
@@ -401,7 +401,7 @@ func (p *plan) keepOutgrown(c choice) {
 func (p *plan) keepStored(u ownUnit) {
 	p.free = less(p.free, u.present)
 	for _, e := range u.stored {
-		p.keepEntry(e, u.place)
+		p.keepEntry(e, u.placementKey)
 	}
 }
 
@@ -425,17 +425,17 @@ func (p *plan) dropsUnits(c choice) bool {
 }
 
 // wholeShare stands for all units in memory.Delayed.
-const wholeShare pinset.Place = 0
+const wholeShare pinset.PlacementKey = 0
 
 // delay describes the new data for which older data waits, or that lacks the space which older data takes.
 // It also returns the next value of memory.Delayed. Call it after keepUnits.
-func (p *plan) delay(c choice, before map[pinset.Place]time.Time) (d follow.Delay, delayed map[pinset.Place]time.Time) {
+func (p *plan) delay(c choice, before map[pinset.PlacementKey]time.Time) (d follow.Delay, delayed map[pinset.PlacementKey]time.Time) {
 	lacksSuccessor := map[int]bool{}
 	for _, f := range p.former {
 		lacksSuccessor[f.unit] = lacksSuccessor[f.unit] || f.waits
 	}
 
-	delayed = map[pinset.Place]time.Time{}
+	delayed = map[pinset.PlacementKey]time.Time{}
 	for i, u := range p.units {
 		isChosen := c.units.has(i)
 		wouldFit := !isChosen && u.size > p.free && u.size <= p.free+p.reserved
@@ -444,7 +444,7 @@ func (p *plan) delay(c choice, before map[pinset.Place]time.Time) (d follow.Dela
 		case len(u.entries) == 0:
 			continue
 		case lacksSuccessor[i]:
-			key = u.place
+			key = u.placementKey
 		case p.isWaiting && u.isFetching:
 		case wouldFit && !p.isWaiting:
 		default:
@@ -462,8 +462,8 @@ func (p *plan) delay(c choice, before map[pinset.Place]time.Time) (d follow.Dela
 }
 
 // surplus adds up the former pins that stay. Call it after keepUnits.
-func (p *plan) surplus(pass follow.Pass, marks follow.Marks) follow.Surplus {
-	s := follow.Surplus{Noun: "item", Marks: marks}
+func (p *plan) surplus(pass follow.Pass, highWater follow.HighWaterMarks) follow.Surplus {
+	s := follow.Surplus{Noun: "item", HighWaterMarks: highWater}
 	for _, f := range p.former {
 		if _, stays := p.next[keyOf(f.CID)]; stays {
 			s.Add(f.Pin, f.bytes, f.waits || pass.IsOverdue(f.Pin))
@@ -472,7 +472,7 @@ func (p *plan) surplus(pass follow.Pass, marks follow.Marks) follow.Surplus {
 	return s
 }
 
-func (p *plan) keepEntry(e exportdag.Entry, place pinset.Place) {
+func (p *plan) keepEntry(e exportdag.Entry, placementKey pinset.PlacementKey) {
 	key := keyOf(e.CID)
 	if other, exists := p.next[key]; exists && other.Mode <= e.Mode {
 		return
@@ -489,8 +489,8 @@ func (p *plan) keepEntry(e exportdag.Entry, place pinset.Place) {
 	}
 
 	pin := p.pinOf(e.CID, e.Mode, e.Name, e.Size)
-	pin.Place = place
-	pin.Item = pinset.ItemID(place)
+	pin.PlacementKey = placementKey
+	pin.Item = pinset.ItemID(placementKey)
 	pin.Number = e.Number
 	p.next[key] = pin.WithNotes(func(n *pinset.Notes) { n.Manifest = e.Manifest })
 	p.items[key] = e.Item
@@ -508,7 +508,7 @@ func (p *plan) changes() (changed []pinset.Pin) {
 	for key, pin := range p.pins {
 		if _, stays := p.next[key]; !stays && !isDropped(pin) {
 			pin.ExpireAt = p.now.Add(dropDelay)
-			changed = append(changed, pin.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends, n.Compared = "", 0, false }))
+			changed = append(changed, pin.WithNotes(func(n *pinset.Notes) { n.Locked, n.Ends, n.Compared = "", 0, false }))
 		}
 	}
 	for key, pin := range p.next {

@@ -35,8 +35,8 @@ type helper struct {
 	links  map[cid.Cid][]pinset.Link
 	late   map[cid.Cid]bool // pins that do not arrive
 
-	percent  uint64                  // the policy mass_removal
-	isNeeded func(pinset.Place) bool // whether no other volunteer has a unit
+	percent  uint64                         // the policy mass_removal
+	isNeeded func(pinset.PlacementKey) bool // whether no other volunteer has a unit
 
 	delay   follow.Delay // after the last pass
 	surplus follow.Surplus
@@ -47,7 +47,7 @@ func newHelper(t *testing.T, units uint64) *helper {
 	return &helper{
 		t: t, now: time.Unix(1e9, 0), space: (units*10 + 7) * blockSize,
 		pins: map[string]pinset.Pin{}, links: map[cid.Cid][]pinset.Link{}, late: map[cid.Cid]bool{},
-		percent: 20, isNeeded: func(pinset.Place) bool { return true },
+		percent: 20, isNeeded: func(pinset.PlacementKey) bool { return true },
 	}
 }
 
@@ -82,25 +82,25 @@ func (h *helper) list(from, to int, versions ...int) *exportdag.List {
 			}
 			entries = append(entries, exportdag.Entry{CID: root, Size: 10 * blockSize, Item: pinset.ItemID(i + 1), Number: uint64(n), Name: fmt.Sprint("maps/", i)})
 		}
-		l.Units = append(l.Units, exportdag.Unit{Place: pinset.Place(i + 1), Size: 10 * blockSize})
+		l.Units = append(l.Units, exportdag.Unit{PlacementKey: pinset.PlacementKey(i + 1), Size: 10 * blockSize})
 		l.Entries = append(l.Entries, entries)
 	}
 	return l
 }
 
-type pinCount struct{ listed, ending, held int }
+type pinCount struct{ listed, ending, locked int }
 
 // pass makes a pass, and checks the pins an hour later.
 func (h *helper) pass(list *exportdag.List, force bool, want pinCount) {
 	h.t.Helper()
-	h.look(list, force)
+	h.scan(list, force)
 	if got := h.count(); got != want {
 		h.t.Fatalf("pins: %+v, want %+v", got, want)
 	}
 }
 
-// look makes a pass in which the publisher calls all other units gaps. Then an hour passes.
-func (h *helper) look(list *exportdag.List, force bool) {
+// scan makes a pass in which the publisher calls all other units gaps. Then an hour passes.
+func (h *helper) scan(list *exportdag.List, force bool) {
 	h.t.Helper()
 	pass := follow.Pass{Now: h.now, Corrected: h.now, Hold: week, Percent: h.percent, Renews: h.memory.Source.Renews, Accepts: force}
 	inv, err := takeInventory(h.t.Context(), list, h.pins, &h.memory, &meter{node: h, local: h.local, added: map[[2]cid.Cid]uint64{}}, pass)
@@ -113,17 +113,17 @@ func (h *helper) look(list *exportdag.List, force bool) {
 	o := p.offer("volunteer")
 	answer := needs{first: newBitset(len(o.units)), gaps: newBitset(len(o.units))}
 	for i, c := range o.units {
-		if c.pinned && h.isNeeded(c.place) {
+		if c.pinned && h.isNeeded(c.placementKey) {
 			answer.first.add(i)
 		}
-		if h.isNeeded(c.place) {
+		if h.isNeeded(c.placementKey) {
 			answer.gaps.add(i)
 		}
 	}
 	chosen := choose(o, answer)
 	p.keepUnits(chosen)
 	h.delay, h.memory.Delayed = p.delay(chosen, h.memory.Delayed)
-	h.surplus = p.surplus(pass, h.memory.Marks)
+	h.surplus = p.surplus(pass, h.memory.HighWaterMarks)
 
 	h.memory.Refusals.Kept, h.memory.GaveWay = p.kept(), p.gaveWay()
 	for _, pin := range p.changes() {
@@ -145,8 +145,8 @@ func (h *helper) says() string {
 func (h *helper) count() (c pinCount) {
 	for _, p := range h.pins {
 		switch {
-		case isHeld(p):
-			c.held++
+		case isLocked(p):
+			c.locked++
 		case p.Noted().Ends != 0:
 			c.ending++
 		default:
@@ -165,7 +165,7 @@ func TestFullVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
 	}{
 		"nothing":                    {want: pinCount{listed: 30}},
 		"a few items":                {first: 5, want: pinCount{listed: 25, ending: 5}},
-		"everything":                 {first: 30, want: pinCount{held: 30}},
+		"everything":                 {first: 30, want: pinCount{locked: 30}},
 		"everything, with force":     {first: 30, force: true, want: pinCount{ending: 30}},
 		"manifests that nobody sent": {first: 30, unread: true, want: pinCount{ending: 30}},
 	} {
@@ -190,11 +190,11 @@ func TestSmallLossesOfAnArchiveAddUp(t *testing.T) {
 	h.pass(h.list(0, 60, 0), false, pinCount{listed: 60})
 	h.pass(h.list(10, 60, 0), false, pinCount{listed: 50, ending: 10})
 	for _, lost := range []int{20, 30, 40, 50, 59} {
-		h.pass(h.list(lost, 60, 0), false, pinCount{listed: 60 - lost, held: lost})
+		h.pass(h.list(lost, 60, 0), false, pinCount{listed: 60 - lost, locked: lost})
 	}
 
 	h.now = h.now.AddDate(0, 1, 0)
-	h.pass(h.list(59, 60, 0), false, pinCount{listed: 1, held: 59})
+	h.pass(h.list(59, 60, 0), false, pinCount{listed: 1, locked: 59})
 	h.pass(h.list(59, 60, 0), true, pinCount{listed: 1, ending: 59})
 	h.now = h.now.AddDate(0, 0, 7)
 	h.pass(h.list(59, 60, 0), false, pinCount{listed: 1})
@@ -205,7 +205,7 @@ func TestLossesAddUpAlsoIfTheyHaveMadeRoom(t *testing.T) {
 	h.pass(h.list(0, 60, 0), false, pinCount{listed: 60})
 	h.space -= 10 * 10 * blockSize
 	h.pass(h.list(10, 60, 0), false, pinCount{listed: 50, ending: 1})
-	h.pass(h.list(18, 60, 0), false, pinCount{listed: 42, held: 9})
+	h.pass(h.list(18, 60, 0), false, pinCount{listed: 42, locked: 9})
 }
 
 func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
@@ -213,7 +213,7 @@ func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
 		to   int
 		want pinCount
 	}{
-		"the large item is removed":  {2, pinCount{listed: 1, held: 1}},
+		"the large item is removed":  {2, pinCount{listed: 1, locked: 1}},
 		"the large item is replaced": {3, pinCount{listed: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -225,7 +225,7 @@ func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
 				return l
 			}
 			h.pass(list(0, 2), false, pinCount{listed: 2})
-			h.look(list(1, tc.to), false)
+			h.scan(list(1, tc.to), false)
 			h.now = h.now.Add(week)
 			h.pass(list(1, tc.to), false, tc.want)
 		})
@@ -250,7 +250,7 @@ func TestReplacedVersionsAreNoLossAndDisplaceNoUnit(t *testing.T) {
 	h.pass(h.list(0, 60, 1), false, pinCount{listed: 30, ending: 6})
 }
 
-func TestOverwrittenItemsAreHeldAlsoIfTheyArriveOneByOne(t *testing.T) {
+func TestOverwrittenItemsAreLockedAlsoIfTheyArriveOneByOne(t *testing.T) {
 	h := newHelper(t, 100)
 	h.pass(h.list(0, 30, 0), false, pinCount{listed: 30})
 	overwritten := h.list(0, 30, 10)
@@ -263,7 +263,7 @@ func TestOverwrittenItemsAreHeldAlsoIfTheyArriveOneByOne(t *testing.T) {
 		delete(h.late, entries[0].CID)
 		want := pinCount{listed: 30, ending: 30}
 		if i >= 7 {
-			want.ending, want.held = 29-i, i+1
+			want.ending, want.locked = 29-i, i+1
 		}
 		h.pass(overwritten, false, want)
 	}

@@ -83,9 +83,9 @@ func (r *Registry) load(ctx context.Context) (err error) {
 // other list are told its root.
 func (r *Registry) Serve(ctx context.Context, root cid.Cid, contents exportdag.Contents) error {
 	list := &servedList{root: root, units: contents.Units}
-	places := make([]pinset.Place, len(contents.Units))
+	placementKeys := make([]pinset.PlacementKey, len(contents.Units))
 	for row, u := range contents.Units {
-		places[row] = u.Place
+		placementKeys[row] = u.PlacementKey
 		for _, e := range contents.Entries[row] {
 			list.items = append(list.items, itemUnit{e.Item, row})
 		}
@@ -96,7 +96,7 @@ func (r *Registry) Serve(ctx context.Context, root cid.Cid, contents exportdag.C
 	if err := r.load(ctx); err != nil {
 		return err
 	}
-	if err := r.tally.setUnits(ctx, places); err != nil {
+	if err := r.tally.setUnits(ctx, placementKeys); err != nil {
 		return fmt.Errorf("save the units for volunteers: %w", err)
 	}
 

@@ -56,7 +56,7 @@ func newRegistryRig(t *testing.T, units int) *registryRig {
 	r.Registry = NewRegistry(RegistryConfig{Cluster: "archive", Store: dssync.MutexWrap(ds.NewMapDatastore()), Host: r, Log: slog.New(slog.DiscardHandler)})
 	entries := [][]exportdag.Entry{{{}}, {{Collection: "list:art"}, {Collection: "list:art"}}, {{Collection: "list:maps"}}}
 	for i := range units {
-		r.contents.Units = append(r.contents.Units, exportdag.Unit{Place: pinset.Place(i), Size: 1e9})
+		r.contents.Units = append(r.contents.Units, exportdag.Unit{PlacementKey: pinset.PlacementKey(i), Size: 1e9})
 		r.contents.Entries = append(r.contents.Entries, entries[i%3])
 	}
 	r.publish()

@@ -17,11 +17,11 @@ const (
 
 // standing is what a volunteer saves between its check-ins. It begins as the zero value.
 type standing struct {
-	Publisher peer.ID                `json:"publisher,omitempty"` // who has answered last
-	Met       time.Time              `json:"met,omitzero"`        // when that publisher first answered
-	Answered  time.Time              `json:"answered,omitzero"`   // when the last check-in succeeded
-	Sent      int64                  `json:"sent,omitempty"`      // the time in the last request, in Unix microseconds
-	Awaited   map[pinset.Place]int64 `json:"awaited,omitempty"`   // since when each unit is claimed that has not arrived, in Unix seconds
+	Publisher peer.ID                       `json:"publisher,omitempty"` // who has answered last
+	Met       time.Time                     `json:"met,omitzero"`        // when that publisher first answered
+	Answered  time.Time                     `json:"answered,omitzero"`   // when the last check-in succeeded
+	Sent      int64                         `json:"sent,omitempty"`      // the time in the last request, in Unix microseconds
+	Awaited   map[pinset.PlacementKey]int64 `json:"awaited,omitempty"`   // since when each unit is claimed that has not arrived, in Unix seconds
 }
 
 // claims is what a volunteer tells the publisher. The bits follow the list's table of units.
@@ -99,7 +99,7 @@ func (s *standing) needsFrom(o offer, claim, needed bitset, now time.Time) needs
 
 // waitedFor returns the time since the volunteer has claimed a unit that has not arrived, or 0.
 func (s *standing) waitedFor(c candidate, now time.Time) time.Duration {
-	since, ok := s.Awaited[c.place]
+	since, ok := s.Awaited[c.placementKey]
 	if !ok || c.arrived {
 		return 0
 	}
@@ -109,12 +109,12 @@ func (s *standing) waitedFor(c candidate, now time.Time) time.Duration {
 // await notes the chosen units that have not arrived. It remembers those that the volunteer has
 // given up for as long again, so that others get their turn.
 func (s *standing) await(o offer, chosen bitset, now time.Time) {
-	awaited := map[pinset.Place]int64{}
+	awaited := map[pinset.PlacementKey]int64{}
 	for i, c := range o.units {
 		waited := s.waitedFor(c, now)
 		givenUp := waited > arrivalTime && waited <= 2*arrivalTime
 		if givenUp || chosen.has(i) && !c.arrived {
-			awaited[c.place] = now.Add(-waited).Unix()
+			awaited[c.placementKey] = now.Add(-waited).Unix()
 		}
 	}
 	s.Awaited = awaited
@@ -129,7 +129,7 @@ func (s *standing) hasNews(o offer) bool {
 		if c.pinned {
 			share++
 		}
-		if _, wasAwaited := s.Awaited[c.place]; wasAwaited && c.arrived {
+		if _, wasAwaited := s.Awaited[c.placementKey]; wasAwaited && c.arrived {
 			news++
 		}
 	}

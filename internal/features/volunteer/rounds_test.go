@@ -13,10 +13,10 @@ import (
 )
 
 // emptyOffer returns the offer of a new volunteer, for units of one byte.
-func emptyOffer(self peer.ID, space uint64, places ...pinset.Place) offer {
+func emptyOffer(self peer.ID, space uint64, placementKeys ...pinset.PlacementKey) offer {
 	o := offer{self: self, space: space}
-	for _, p := range places {
-		o.units = append(o.units, candidate{place: p, size: 1, allowed: true})
+	for _, p := range placementKeys {
+		o.units = append(o.units, candidate{placementKey: p, size: 1, allowed: true})
 	}
 	return o
 }
@@ -84,12 +84,12 @@ func TestClaimEndsIfTheUnitDoesNotArrive(t *testing.T) {
 }
 
 func TestArrivingShareCausesOnlyAFewCheckIns(t *testing.T) {
-	places := make([]pinset.Place, 100)
-	for i := range places {
-		places[i] = pinset.Place(i + 1)
+	placementKeys := make([]pinset.PlacementKey, 100)
+	for i := range placementKeys {
+		placementKeys[i] = pinset.PlacementKey(i + 1)
 	}
-	tl := tallyOf(t, ds.NewMapDatastore(), places...)
-	o := emptyOffer("ben", 100, places...)
+	tl := tallyOf(t, ds.NewMapDatastore(), placementKeys...)
+	o := emptyOffer("ben", 100, placementKeys...)
 	s := new(standing)
 	pinChosen(o, negotiateWith(t, tl, s, o, firstCheckIn))
 

@@ -87,14 +87,14 @@ type memory struct {
 
 	// Extra says how many bytes units have taken beyond their size in the list. Without it, a
 	// volunteer would fetch a unit again after it has turned out too large.
-	Extra map[pinset.Place]uint64 `json:"extra,omitempty"`
+	Extra map[pinset.PlacementKey]uint64 `json:"extra,omitempty"`
 
 	GaveWay []earlyLoss `json:"gave_way,omitempty"`
 
-	Marks follow.Marks `json:"marks,omitzero"` // of the selected part of the list
+	HighWaterMarks follow.HighWaterMarks `json:"marks,omitzero"` // of the selected part of the list
 
-	Space   uint64                     `json:"space,omitempty"`   // see plan.space; it falls only when the pins fit
-	Delayed map[pinset.Place]time.Time `json:"delayed,omitempty"` // since when units keep older data waiting; see plan.delay
+	Space   uint64                            `json:"space,omitempty"`   // see plan.space; it falls only when the pins fit
+	Delayed map[pinset.PlacementKey]time.Time `json:"delayed,omitempty"` // since when units keep older data waiting; see plan.delay
 }
 
 // earlyLoss stands for former pins that have made room before their end. Until then, later losses add to them.

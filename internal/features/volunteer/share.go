@@ -12,7 +12,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The endpoints of a volunteer. To look at the list now, or to stop, use those of the sources.
+// The endpoints of a volunteer. To scan the list now, or to stop, use those of the sources.
 var (
 	GetShare = api.Endpoint[api.None, Share]{Method: "GET", Path: "/volunteer", Scope: pinset.ScopeRead,
 		Doc: "Show what this computer keeps of another cluster as a volunteer."}
@@ -47,7 +47,7 @@ type Share struct {
 	Bytes   uint64 `json:"bytes"` // only the largest version of an item counts
 	Total   int    `json:"total"` // number of items in the archive; 0 before the list was read
 
-	Held      int       `json:"held,omitempty"`      // further items, which stay until a person accepts that the list has lost them
+	Locked    int       `json:"held,omitempty"`      // further items, which stay until a person accepts that the list has lost them
 	Changed   time.Time `json:"changed,omitzero"`    // when this peer first read the present list
 	CheckedIn time.Time `json:"checked_in,omitzero"` // when the archive last answered
 }
@@ -62,14 +62,14 @@ func (fl *Follower) Share(ctx context.Context) (Share, error) {
 
 	s := Share{Settings: m.Settings, Source: m.Name, Items: fl.observed().later, CheckedIn: m.Standing.Answered}
 	type version struct {
-		place  pinset.Place
-		number uint64
+		placementKey pinset.PlacementKey
+		number       uint64
 	}
 	versions := map[version]uint64{} // a version can have several shards
 	for _, p := range pins {
 		switch notes := p.Noted(); {
-		case isHeld(p):
-			s.Held++
+		case isLocked(p):
+			s.Locked++
 		case !p.ExpireAt.IsZero() || notes.Ends != 0:
 		case notes.Items > 0:
 			s.Archive = notes.Archive
@@ -77,14 +77,14 @@ func (fl *Follower) Share(ctx context.Context) (Share, error) {
 			s.Changed = p.Created
 		case !notes.List:
 			s.Items++
-			versions[version{p.Place, p.Number}] += p.Size
+			versions[version{p.PlacementKey, p.Number}] += p.Size
 		}
 	}
 
-	largest := map[pinset.Place]uint64{}
+	largest := map[pinset.PlacementKey]uint64{}
 	for v, size := range versions {
-		s.Bytes += less(size, largest[v.place])
-		largest[v.place] = max(size, largest[v.place])
+		s.Bytes += less(size, largest[v.placementKey])
+		largest[v.placementKey] = max(size, largest[v.placementKey])
 	}
 	return s, err
 }
@@ -128,9 +128,9 @@ func (fl *Follower) findings() (out []health.Finding) {
 	}
 
 	accept := follow.Acceptance{Source: name}
-	if seen.held > 0 {
-		f := follow.ProblemHeld.Found(args).About(name).Counting(seen.held)
-		f.Detail = fmt.Sprintf("the published list no longer has %d of your items; you keep them", seen.held)
+	if seen.locked > 0 {
+		f := follow.ProblemLocked.Found(args).About(name).Counting(seen.locked)
+		f.Detail = fmt.Sprintf("the published list no longer has %d of your items; you keep them", seen.locked)
 		f.Todo = pinset.Advise("if that was intended, %s", seen.surplus.Accept(accept))
 		out = append(out, f)
 	}

@@ -121,7 +121,7 @@ func (fl *Follower) syncSource(ctx context.Context, q follow.SyncQuery) (follow.
 	s, err := fl.asSource(ctx)
 	if q.Force {
 		after, _ := fl.pins(ctx)
-		s.Freed = follow.FreedBy(slices.Collect(maps.Values(before)), slices.SortedFunc(maps.Values(after), pinset.CompareVersions), follow.Marks{})
+		s.Freed = follow.FreedBy(slices.Collect(maps.Values(before)), slices.SortedFunc(maps.Values(after), pinset.CompareVersions), follow.HighWaterMarks{})
 	}
 	return s, err
 }
@@ -131,7 +131,7 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 	seen := fl.observed()
 	s := follow.Source{
 		Name: share.Source, Kind: Kind, Source: share.Address, Peer: fl.members.ID(), State: follow.StateFollowed,
-		Pins: seen.pins, Changed: share.Changed, Looked: seen.looked, OnRequest: fl.remembered().Source.Every == follow.Never,
+		Pins: seen.pins, Changed: share.Changed, Scanned: seen.scanned, OnRequest: fl.remembered().Source.Every == follow.Never,
 	}
 
 	s.Renews = fl.remembered().Source.Renews

@@ -137,8 +137,8 @@ func eraseTally(ctx context.Context, store ds.Datastore) error {
 }
 
 // setUnits makes the bits of later check-ins follow the table of a new list.
-func (t *tally) setUnits(ctx context.Context, places []pinset.Place) error {
-	next := t.numbering.next(places)
+func (t *tally) setUnits(ctx context.Context, placementKeys []pinset.PlacementKey) error {
+	next := t.numbering.next(placementKeys)
 	if next.generation != t.numbering.generation {
 		if err := t.storedNumbering().SaveAndSync(ctx, next.encode()); err != nil {
 			return err
@@ -146,8 +146,8 @@ func (t *tally) setUnits(ctx context.Context, places []pinset.Place) error {
 	}
 
 	totals := make([]unitTotal, len(next.slots))
-	t.rows = make([]int, len(places))
-	for row, p := range places {
+	t.rows = make([]int, len(placementKeys))
+	for row, p := range placementKeys {
 		number := next.numbers[p]
 		t.rows[row] = number
 		if next.isUnchanged(number, t.numbering.generation) {
@@ -273,7 +273,7 @@ func (t *tally) forget(ctx context.Context, id peer.ID) error {
 }
 
 // copiesOf returns how many volunteers say that they have a unit.
-func (t *tally) copiesOf(p pinset.Place) int {
+func (t *tally) copiesOf(p pinset.PlacementKey) int {
 	if number, ok := t.numbering.numbers[p]; ok {
 		return int(t.totals[number].copies)
 	}

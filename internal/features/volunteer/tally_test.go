@@ -17,11 +17,11 @@ import (
 
 var firstCheckIn = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func tallyOf(t *testing.T, store ds.Datastore, places ...pinset.Place) *tally {
+func tallyOf(t *testing.T, store ds.Datastore, placementKeys ...pinset.PlacementKey) *tally {
 	t.Helper()
 	tl, err := loadTally(t.Context(), store)
 	if err == nil {
-		err = tl.setUnits(t.Context(), places)
+		err = tl.setUnits(t.Context(), placementKeys)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -56,14 +56,14 @@ func coverageOfYears(t *testing.T, checksIn bool, lie lie) float64 {
 	for seed := range tiertest.Pick(t, 1, 3) {
 		y := modelYear{t: t, dice: rand.New(rand.NewPCG(uint64(seed), 0)), checksIn: checksIn, lie: lie}
 		for range tiertest.Pick(t, 500, 1000) {
-			y.places = append(y.places, pinset.Place(y.dice.Uint64()))
+			y.placementKeys = append(y.placementKeys, pinset.PlacementKey(y.dice.Uint64()))
 		}
-		y.tally = tallyOf(t, ds.NewMapDatastore(), y.places...)
+		y.tally = tallyOf(t, ds.NewMapDatastore(), y.placementKeys...)
 
 		for day := range 365 {
 			y.live(day)
 			if day >= 60 {
-				sum += 100 * float64(len(slices.Collect(y.held().all()))) / float64(len(y.places))
+				sum += 100 * float64(len(slices.Collect(y.held().all()))) / float64(len(y.placementKeys))
 				days++
 			}
 		}
@@ -81,9 +81,9 @@ type modelYear struct {
 	checksIn bool
 	lie      lie // of ten false volunteers, or nil
 
-	places []pinset.Place
-	tally  *tally
-	crowd  []*modelVolunteer
+	placementKeys []pinset.PlacementKey
+	tally         *tally
+	crowd         []*modelVolunteer
 }
 
 type modelVolunteer struct {
@@ -111,7 +111,7 @@ func (y *modelYear) live(day int) {
 			online = append(online, v)
 		}
 	}
-	for int(lent) < len(y.places)*min(day+1, 30)/30 {
+	for int(lent) < len(y.placementKeys)*min(day+1, 30)/30 {
 		v := y.arrive(day)
 		lent += v.offer.space
 		online = append(online, v)
@@ -127,36 +127,36 @@ func (y *modelYear) live(day int) {
 }
 
 func (y *modelYear) replaceUnits() {
-	for i := range y.places {
+	for i := range y.placementKeys {
 		if y.dice.IntN(1000) > 0 {
 			continue
 		}
-		y.places[i] = pinset.Place(y.dice.Uint64())
+		y.placementKeys[i] = pinset.PlacementKey(y.dice.Uint64())
 		for _, v := range y.crowd {
-			v.offer.units[i] = candidate{place: y.places[i], size: 1, allowed: true}
+			v.offer.units[i] = candidate{placementKey: y.placementKeys[i], size: 1, allowed: true}
 		}
 	}
-	if err := y.tally.setUnits(y.t.Context(), y.places); err != nil {
+	if err := y.tally.setUnits(y.t.Context(), y.placementKeys); err != nil {
 		y.t.Fatal(err)
 	}
 }
 
 func (y *modelYear) arrive(day int) *modelVolunteer {
-	units := float64(len(y.places))
+	units := float64(len(y.placementKeys))
 	space := math.Round(units / 50 * math.Exp(0.8*y.dice.NormFloat64()-0.32))
 	stay := []float64{30, 730}[y.dice.IntN(2)] * y.dice.ExpFloat64()
 
 	id := peer.ID(fmt.Sprint(y.dice.Uint64()))
-	v := &modelVolunteer{offer: emptyOffer(id, uint64(max(1, min(space, units/5))), y.places...), leaves: float64(day) + stay}
+	v := &modelVolunteer{offer: emptyOffer(id, uint64(max(1, min(space, units/5))), y.placementKeys...), leaves: float64(day) + stay}
 	y.crowd = append(y.crowd, v)
 	return v
 }
 
 func (y *modelYear) tellLie(day int, now time.Time) {
 	held := y.held()
-	told := newBitset(len(y.places))
-	for i := range y.places {
-		if y.lie(day, float64(i)/float64(len(y.places)), held.has(i)) {
+	told := newBitset(len(y.placementKeys))
+	for i := range y.placementKeys {
+		if y.lie(day, float64(i)/float64(len(y.placementKeys)), held.has(i)) {
 			told.add(i)
 		}
 	}
@@ -187,7 +187,7 @@ func (y *modelYear) visit(v *modelVolunteer, now time.Time) {
 
 // held returns the units that an honest volunteer has.
 func (y *modelYear) held() bitset {
-	held := newBitset(len(y.places))
+	held := newBitset(len(y.placementKeys))
 	for _, v := range y.crowd {
 		for i := range v.has.all() {
 			if v.offer.units[i].pinned { // not replaced since

@@ -41,7 +41,7 @@ type State interface {
 	Summary() pinset.StateSummary
 }
 
-// Config contains the parts of the program that a Server uses.
+// Config contains the components that a Server uses.
 type Config struct {
 	State     State
 	Store     ds.Datastore                                                 // remembers which items have a tag in their name

@@ -71,7 +71,7 @@ type State interface {
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Policy() identity.Policy
-	HasPlace(id peer.ID) bool
+	IsEntitled(id peer.ID) bool
 }
 
 // Members knows the time and this peer's role; see package members.

@@ -67,7 +67,7 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 		if err != nil {
 			return nil, err
 		}
-		if g.cfg.State.HasPlace(maker) {
+		if g.cfg.State.IsEntitled(maker) {
 			out = append(out, madeShare{r, id, c, maker})
 		}
 	}

@@ -16,7 +16,7 @@ type makers struct {
 
 func (m *makers) ID() peer.ID                  { return m.self }
 func (m *makers) LastNameOf(id peer.ID) string { return string(id) }
-func (m *makers) HasPlace(id peer.ID) bool     { return id != m.evicted }
+func (m *makers) IsEntitled(id peer.ID) bool   { return id != m.evicted }
 
 func (m *makers) Origin(_ context.Context, key string) (peer.ID, uint64, error) {
 	return m.authors[key], 0, nil

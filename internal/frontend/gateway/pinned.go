@@ -26,7 +26,7 @@ const (
 	publicInterval = time.Minute // time between two checks whether this peer serves strangers, unless one asks
 )
 
-// PinnedConfig contains the parts of the program that PinnedBlocks uses.
+// PinnedConfig contains the components that PinnedBlocks uses.
 type PinnedConfig struct {
 	State interface {
 		PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)

@@ -47,7 +47,7 @@ func (s *site) expectListed(root cid.Cid, unpinned bool) {
 func TestLinkWorksWhileAnyVersionHasItsContent(t *testing.T) {
 	for name, pin := range map[string]pinset.Pin{
 		"added":    {},
-		"followed": {Owner: pinset.FollowOwner + "photos", Place: 7, Notes: &pinset.Notes{From: "here"}},
+		"followed": {Owner: pinset.FollowOwner + "photos", PlacementKey: 7, Notes: &pinset.Notes{From: "here"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)

@@ -412,7 +412,7 @@ func (s *Server) listBlocks(c *call, list func(Daemon, context.Context) iter.Seq
 		return append(b, `{"peer_map":{`+id+`:{"peer":`+id+`,"peername":`+name+`,"keys":[`...)
 	})
 	comma := ""
-	failed := error(nil)
+	var failed error
 	for key, err := range list(c.daemon, c.ctx()) {
 		if err == nil {
 			err = st.Append(func(b []byte) []byte { return append(b, comma+`{"key":"`+key.String()+`"}`...) })

@@ -120,7 +120,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	want.By = nil // no request can set it
 	got = pinset.Pin{}
 	err = api.SetOptions(&got, clienttest.Options(want))
-	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Rescued", "Place", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address", "AlsoAt", "Resolution", "Linked", "Notes") // the server sets these fields
+	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Rescued", "PlacementKey", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address", "AlsoAt", "Resolution", "Linked", "Notes") // the server sets these fields
 
 	s := serve(t, Config{})
 	c := client.New(s.socket, "")

@@ -71,7 +71,7 @@ func (s *Server) pin(c *call) error {
 
 		p.CID = id
 		p.Owner = to.owner
-		p.Place = cmp.Or(p.Place, to.place)
+		p.PlacementKey = cmp.Or(p.PlacementKey, to.place)
 		p.Address = cmp.Or(address, p.Address)
 		p.Rescued = c.grant.Rescues()
 		if !exists || found {
@@ -171,9 +171,9 @@ func (c *call) resolveAtOrigins(at pinset.Address) (cid.Cid, error) {
 // target says which pin of a CID a request writes.
 type target struct {
 	owner       string
-	place       pinset.Place  // for a new pin; 0 if it needs none
-	item        pinset.ItemID // likewise
-	isAmbiguous bool          // whether the request could also mean another item
+	place       pinset.PlacementKey // for a new pin; 0 if it needs none
+	item        pinset.ItemID       // likewise
+	isAmbiguous bool                // whether the request could also mean another item
 }
 
 func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error) {
@@ -190,7 +190,7 @@ func (ch change) target(c *call, id cid.Cid, owner string) (to target, err error
 	}
 
 	item, isOnly, err := c.daemon.ItemFor(c.ctx(), pinset.Pin{CID: id, Owner: owner, Name: c.params.Get("name")})
-	return target{item.Owner, item.Place, item.Item, !isOnly}, err
+	return target{item.Owner, item.PlacementKey, item.Item, !isOnly}, err
 }
 
 func (p params) change() (ch change) {

@@ -54,7 +54,7 @@ func TestPinUpdate(t *testing.T) {
 	}
 
 	want := old.ForCID(next)
-	want.Place = allocation.PlaceOf(old)
+	want.PlacementKey = allocation.PlacementKeyOf(old)
 	want.Item = stored.ID()
 	want.Number = 1
 	want.Name = "site 2"

@@ -41,10 +41,10 @@ type Config struct {
 	Log           *slog.Logger // log for requests and errors; nil for no log
 }
 
-// Deps are the parts of the daemon that a Server uses.
+// Deps are the components of the daemon that a Server uses.
 type Deps struct {
 	Daemon    Daemon
-	Routes    []api.Route          // the declared endpoints of all parts of the program
+	Routes    []api.Route          // the declared endpoints of all components of the program
 	Authorise httpserver.Authorise // function that returns what a token allows
 	Metrics   http.Handler         // handler that answers GET /metrics
 	Web       Web                  // the web page; nil for none

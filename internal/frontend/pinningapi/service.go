@@ -17,7 +17,7 @@ import (
 // Path is the path of the API on the listener of the REST API.
 const Path = "/psa"
 
-// Config contains the parts of the program that a Service uses.
+// Config contains the components that a Service uses.
 type Config struct {
 	Self      peer.ID
 	State     State

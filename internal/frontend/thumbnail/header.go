@@ -189,7 +189,7 @@ func (h *header) jpegQuarters() int64 {
 		var all, most int64
 		for c := h.frame[componentsAt:]; len(c) >= 3; c = c[3:] {
 			n := int64(c[1]>>4) * int64(c[1]&15)
-			all = all + n
+			all += n
 			most = max(most, n)
 		}
 		samples = 4 * int64(len(h.frame)-componentsAt) / 3

@@ -60,9 +60,9 @@ func average(picture image.RGBA64Image, area image.Rectangle) color.RGBA {
 		for x := area.Min.X; x < area.Max.X; x++ {
 			c := picture.RGBA64At(x, y)
 			white := 0xffff - uint64(c.A)
-			r = r + uint64(c.R) + white
-			g = g + uint64(c.G) + white
-			b = b + uint64(c.B) + white
+			r += uint64(c.R) + white
+			g += uint64(c.G) + white
+			b += uint64(c.B) + white
 		}
 	}
 	n := uint64(area.Dx()*area.Dy()) << 8

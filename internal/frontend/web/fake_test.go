@@ -196,7 +196,7 @@ func (a *archive) goOffline(name string, since time.Time) {
 		if at := slices.Index(it.Holders, id); at >= 0 {
 			it.Holders = slices.Delete(it.Holders, at, at+1)
 			it.State = pinset.StateShortOfCopies
-			it.Copies = it.Copies - 1
+			it.Copies--
 			it.Missing = append(it.Missing, judge.MissingCopy{Cause: judge.CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: since})
 		}
 	}
@@ -230,7 +230,7 @@ func (a *archive) state() overview.Overview {
 		for _, m := range it.Missing {
 			if m.Cause == judge.CauseFetching {
 				o.Left = max(o.Left, m.Left)
-				o.Missing = o.Missing + it.Size - m.Progress.Bytes
+				o.Missing += it.Size - m.Progress.Bytes
 				continue
 			}
 			key := string(m.Cause) + m.Name
@@ -400,8 +400,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "GET /capacity":
 		c := pinset.Capacity{Members: len(a.members)}
 		for i, m := range a.members {
-			c.Lent = c.Lent + m.Lent
-			c.Used = c.Used + m.Used
+			c.Lent += m.Lent
+			c.Used += m.Used
 			c.Usable = append(c.Usable, pinset.Fit{Replication: i + 1})
 		}
 		for i := range c.Usable {
@@ -760,8 +760,8 @@ func (a *archive) samples() (out []events.Sample) {
 	for day := 30; day >= 0; day-- {
 		s := events.Sample{Time: time.Now().Add(-time.Duration(day) * 24 * time.Hour), Items: now.Items, Safe: now.Items}
 		for _, m := range a.members {
-			s.Lent = s.Lent + m.Lent
-			s.Used = s.Used + m.Used*uint64(100-day)/100
+			s.Lent += m.Lent
+			s.Used += m.Used * uint64(100-day) / 100
 		}
 
 		switch day {

@@ -302,7 +302,7 @@ func (a *archive) plan(r *http.Request) plan.Plan {
 		lent += m.Lent
 		if m.ID.String() == rest {
 			moved = m.Used
-			lent = lent - m.Lent
+			lent -= m.Lent
 			p.AtRisk = 537
 		}
 	}

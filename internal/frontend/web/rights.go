@@ -28,7 +28,7 @@ func (s *Server) dryRun(r *http.Request, c members.Change) (members.Outcome, err
 // rightsPlan is what a change of rights would do, with the items that it would lose.
 type rightsPlan struct {
 	members.Outcome
-	Loss           loss // through those who lose their place in any case
+	Loss           loss // through those who lose their entitlement in any case
 	LossWithGuests loss // if the user also drops the guests; zero unless that loses more
 }
 

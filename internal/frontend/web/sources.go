@@ -64,7 +64,7 @@ func parseName(text string) string {
 	return strings.TrimPrefix(text, "/ipns/")
 }
 
-// checkNotFollowed returns an error if the next look at a source would bring a removed pin back.
+// checkNotFollowed returns an error if the next scan of a source would bring a removed pin back.
 func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
 	name, isOfSource := pinset.PurposeSource.NameOf(p.Owner)
 	if !isOfSource {
@@ -85,12 +85,12 @@ func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
 	return err
 }
 
-// isWatched reports whether some computer looks at a source, or will when it is online again.
+// isWatched reports whether some computer scans a source, or will when it is online again.
 func isWatched(source follow.Source) bool {
 	return source.State != follow.StateInactive && source.State != follow.StateStopped
 }
 
-// changeSource looks at a source now, or stops following it.
+// changeSource scans a source now, or stops following it.
 func (s *Server) changeSource(r *http.Request) (*notice, error) {
 	name := r.PostForm.Get("source")
 	if r.PostForm.Get("do") == "remove" {

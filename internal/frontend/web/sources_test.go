@@ -38,8 +38,8 @@ func TestSourceNamesWhatItLeavesOut(t *testing.T) {
 func TestSourceLeadsToItsLastGoodVersion(t *testing.T) {
 	a := harbourStreet()
 	good := a.items[1].Pin
-	a.sources = []follow.Source{{Name: "Disk", Kind: follow.KindFolder, State: follow.StateHeld, Versions: []follow.SourceVersion{
-		{CID: a.items[0].Pin.CID, Held: "34 of 100 files"}, {CID: good.CID, Held: "34 of 100 files", LastGood: true}}}}
+	a.sources = []follow.Source{{Name: "Disk", Kind: follow.KindFolder, State: follow.StateLocked, Versions: []follow.SourceVersion{
+		{CID: a.items[0].Pin.CID, Locked: "34 of 100 files"}, {CID: good.CID, Locked: "34 of 100 files", LastGood: true}}}}
 	b := open(t, a, "/web/sources", desktop)
 	b.press("Show the last good version")
 	b.sees(good.Name)

@@ -255,8 +255,8 @@ func (s *Store) Recover(ctx context.Context) error {
 	sum, padding, err := s.countOldBlocks(ctx)
 	u.mu.Lock()
 	for _, n := range u.written {
-		sum = sum + n
-		padding = padding + u.paddingOf(n)
+		sum += n
+		padding += u.paddingOf(n)
 	}
 
 	u.written = nil
@@ -299,8 +299,8 @@ func (s *Store) countOldBlocks(ctx context.Context) (sum, padding int64, err err
 				continue
 			}
 		}
-		sum = sum + int64(b.Size)
-		padding = padding + s.usage.paddingOf(int64(b.Size))
+		sum += int64(b.Size)
+		padding += s.usage.paddingOf(int64(b.Size))
 	}
 	return sum, padding, nil
 }

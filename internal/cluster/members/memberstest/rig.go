@@ -98,7 +98,7 @@ type AnyState interface {
 	copies.State
 }
 
-// Build creates the peer's parts in the same way as package daemon. Store and Clock must be set.
+// Build creates the peer's components in the same way as package daemon. Store and Clock must be set.
 func (p *Peer) Build(key identity.Key, rendezvous identity.RendezvousKey, state AnyState, net members.Network) {
 	ctx := context.Background()
 	log := slog.New(slog.DiscardHandler)

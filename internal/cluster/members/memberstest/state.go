@@ -374,11 +374,13 @@ func (s *State) ResumeSigning(context.Context, []cid.Cid) error { return nil }
 
 // All peers share one state, so they all obey its steward.
 
-func (s *State) Stewards() identity.Line { return s.Authority().Line() }
+func (s *State) Stewards() identity.Succession { return s.Authority().Succession() }
 
-func (s *State) AcceptStewards(identity.Line) error { return nil }
+func (s *State) AcceptStewards(identity.Succession) error { return nil }
 
-func (s *State) IfAccepted(identity.Line) (*identity.Authority, bool) { return s.Authority(), false }
+func (s *State) IfAccepted(identity.Succession) (*identity.Authority, bool) {
+	return s.Authority(), false
+}
 
 func (s *State) SnapshotHash() ([]byte, error) { return nil, nil }
 

@@ -63,7 +63,7 @@ func (c *Catalog[V]) TouchParents() { c.watcher.pending.touch(anyPiece) }
 // the call. If they concern no entry, that is the previous snapshot.
 func (c *Catalog[V]) Update(ctx context.Context, changes pinset.Changes, lookup Lookup[V]) (*Snapshot[V], error) {
 	if changes.Rescan {
-		c.watcher.last = look{}
+		c.watcher.last = inputs{}
 	}
 	events := c.watcher.Take(ctx)
 	changed := slices.Concat(changes.CIDs, changes.Sized)
@@ -78,7 +78,7 @@ func (c *Catalog[V]) Update(ctx context.Context, changes pinset.Changes, lookup 
 		return nil, err
 	}
 
-	c.watcher.look(ctx) // the lookups may have seen a member go that is back before the next update
+	c.watcher.readInputs(ctx) // the lookups may have seen a member go that is back before the next update
 	c.entries = next
 	return next, nil
 }

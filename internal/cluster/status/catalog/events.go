@@ -93,7 +93,7 @@ func (e *Events) touchDifference(a, b copies.Exceptions) {
 	}
 }
 
-// Watcher finds events by comparing the members and their reports with its last look at them.
+// Watcher finds events by comparing the members and their reports with its last inputs.
 // It is not safe for concurrent use.
 type Watcher struct {
 	members *members.Members
@@ -101,13 +101,13 @@ type Watcher struct {
 	vector  func() pinset.Vector
 	nodeOf  func(peer.ID) peer.ID
 
-	last    look
+	last    inputs
 	authors []peer.ID // the order of knowledge.upTo
 	pending Events
 }
 
-// look is all that a count of copies depends on, besides the pins and their sizes.
-type look struct {
+// inputs is all that a count of copies depends on, besides the pins and their sizes.
+type inputs struct {
 	version   uint64 // see copies.Store.Version
 	authority *identity.Authority
 	vector    pinset.Vector
@@ -160,13 +160,13 @@ func NewWatcher(ms *members.Members, vector func() pinset.Vector, nodeOf func(pe
 
 // Take returns the events since the last call.
 func (w *Watcher) Take(ctx context.Context) Events {
-	w.look(ctx)
+	w.readInputs(ctx)
 	events := w.pending
 	w.pending = Events{}
 	return events
 }
 
-// Offline returns the members that were offline at the last look. Lookups must use it, so that they
+// Offline returns the members that were offline in the last inputs. Lookups must use it, so that they
 // see no state that the Watcher has missed.
 func (w *Watcher) Offline() map[peer.ID]time.Time { return w.last.offline }
 
@@ -176,7 +176,7 @@ func (w *Watcher) InputsOf(ctx context.Context, k cid.Cid, f Found) Inputs {
 
 	// Lookups read the newest reports. If the next report undid what this one says, no difference would show.
 	if w.reports.Version() != w.last.version {
-		w.look(ctx)
+		w.readInputs(ctx)
 		w.pending.touch(in.key)
 	}
 
@@ -201,20 +201,20 @@ func (w *Watcher) InputsOf(ctx context.Context, k cid.Cid, f Found) Inputs {
 	return in
 }
 
-// look adds what has changed since the last look to w.pending.
-func (w *Watcher) look(ctx context.Context) {
+// readInputs adds what has changed since the last inputs to w.pending.
+func (w *Watcher) readInputs(ctx context.Context) {
 	ctx = context.WithoutCancel(ctx) // later callers rely on the result
 	for id := range w.last.members {
 		w.reports.Counted(id) // a report that begins to count changes the version
 	}
 
-	now := look{version: w.reports.Version(), authority: w.members.Authority(), vector: w.vector(), disputes: w.reports.Disputes(), members: map[peer.ID]member{}}
+	now := inputs{version: w.reports.Version(), authority: w.members.Authority(), vector: w.vector(), disputes: w.reports.Disputes(), members: map[peer.ID]member{}}
 	now.offline, _ = w.members.OfflineSince()
 	away, uncounted, _ := w.members.Away()
 
 	if now.authority != w.last.authority {
 		w.pending.all = true
-		w.last = look{}
+		w.last = inputs{}
 		w.authors = nil
 	}
 	for id := range now.vector {
@@ -279,7 +279,7 @@ func (w *Watcher) knowledgeOf(ctx context.Context, r *copies.StatusReport, known
 	return k
 }
 
-// compare adds the events between two looks at a member.
+// compare adds the events between the old and new inputs of a member.
 func (e *Events) compare(old, now member) {
 	e.touchDifference(old.except, now.except)
 	e.touchDifference(old.refusing, now.refusing)

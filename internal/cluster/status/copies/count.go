@@ -101,8 +101,8 @@ func CountStripe(shards [][]Holder, raid pinset.Raid) Count {
 
 func (h Holder) node() peer.ID { return cmp.Or(h.Node, h.Member) }
 
-// shardsNeeded returns how many of the shards at one place must exist. In rare cases, two stripes
-// have the same place. All missing shards can then belong to one of them.
+// shardsNeeded returns how many of the shards with one placement key must exist. In rare cases, two stripes
+// have the same placement key. All missing shards can then belong to one of them.
 func shardsNeeded(shards int, raid pinset.Raid) int {
 	return max(raid.Data(), shards-raid.Parity())
 }

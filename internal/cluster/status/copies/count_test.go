@@ -121,8 +121,8 @@ func (tr *trial) splitPin(raid pinset.Raid) (parent pinset.Pin, parts []Part, da
 		p.Size = 1
 		parts = append(parts, NewPart(view, p, tr.holdings(have), tr.offline))
 	}
-	for place := range pinset.Place(1 + tr.IntN(3)) {
-		if raid == 0 || place == 2 {
+	for placementKey := range pinset.PlacementKey(1 + tr.IntN(3)) {
+		if raid == 0 || placementKey == 2 {
 			have := tr.Perm(trialMembers)[:tr.IntN(5)]
 			add(pinset.Pin{Replication: want}, have)
 			data = append(data, pieces{[][]int{have}, 1})
@@ -130,7 +130,7 @@ func (tr *trial) splitPin(raid pinset.Raid) (parent pinset.Pin, parts []Part, da
 		}
 		stripe := tr.stripe(raid, 1)
 		for i, have := range stripe.holders {
-			add(pinset.Pin{Raid: raid, Shard: uint8(i + 1), Place: place}, have)
+			add(pinset.Pin{Raid: raid, Shard: uint8(i + 1), PlacementKey: placementKey}, have)
 		}
 		data = append(data, stripe)
 	}
@@ -220,7 +220,7 @@ func TestSoleHoldersMatchBruteForce(t *testing.T) {
 }
 
 // Either stripe can be the one that lacks the shards.
-func TestTwoStripesAtOnePlaceCountAsTheWorse(t *testing.T) {
+func TestTwoStripesWithOnePlacementKeyCountAsTheWorse(t *testing.T) {
 	a := []Holder{{Member: "a"}}
 	b := []Holder{{Member: "b"}}
 	c := []Holder{{Member: "c"}}

@@ -50,17 +50,17 @@ func NewPart(view *allocation.View, p pinset.Pin, holdings []pinset.Holding, off
 type unit []Part
 
 func unitsOf(parts []Part) (units []unit) {
-	stripes := map[pinset.Place]int{}
+	stripes := map[pinset.PlacementKey]int{}
 	for _, p := range parts {
 		if p.Pin.Shard == 0 {
 			units = append(units, unit{p})
 			continue
 		}
-		if _, known := stripes[p.Pin.Place]; !known {
-			stripes[p.Pin.Place] = len(units)
+		if _, known := stripes[p.Pin.PlacementKey]; !known {
+			stripes[p.Pin.PlacementKey] = len(units)
 			units = append(units, nil)
 		}
-		i := stripes[p.Pin.Place]
+		i := stripes[p.Pin.PlacementKey]
 		units[i] = append(units[i], p)
 	}
 	return units

@@ -14,7 +14,7 @@ import (
 // stripeOn returns the parts of a stripe of 4+2 that all its holders have. Mirrors are listed first.
 func stripeOn(view *allocation.View) (parts []Part) {
 	for shard := range uint8(6) {
-		p := pinset.Pin{CID: pinset.PlaceholderCID(fmt.Sprint(shard)), Place: 1, Raid: pinset.UsualRaid, Shard: shard + 1}
+		p := pinset.Pin{CID: pinset.PlaceholderCID(fmt.Sprint(shard)), PlacementKey: 1, Raid: pinset.UsualRaid, Shard: shard + 1}
 		var holdings []pinset.Holding
 		for _, id := range slices.Backward(view.Allocate(allocation.ItemOf(p, 0)).Holders) {
 			holdings = append(holdings, pinset.Holding{Peer: id, Assigned: true, Local: pinset.Local{Status: pinset.StatusPinned}})

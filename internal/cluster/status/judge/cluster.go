@@ -95,7 +95,7 @@ func isExcused(findings []health.Finding, codes ...string) (found bool) {
 	return found
 }
 
-// Cluster returns the first verdict that fits. The findings come from a health.Tracker. A bad count or a
+// Cluster returns the first verdict that fits. The findings come from a health.Alerter. A bad count or a
 // missing proof is an alarm, unless a pending or muted problem explains it.
 func Cluster(c Counts, findings []health.Finding, p Proofs) pinset.Verdict {
 	has := func(states ...pinset.State) bool {

@@ -100,8 +100,8 @@ func missingShares(a *pinset.SplitStatus, size uint64, c Circumstances, fetches 
 	causes := map[peer.ID]MissingCopy{}
 	var held, all uint64
 	for _, m := range a.Members {
-		held = held + m.Held
-		all = all + m.Held + m.Missing
+		held += m.Held
+		all += m.Held + m.Missing
 		_, isOffline := c.Offline[m.Peer]
 		switch {
 		case m.Missing > 0 && isOffline:

@@ -15,10 +15,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// problems is the peer's one tracker of problems, with its place on the disk. If the disk fails, the
-// tracker goes on in memory, and other checks report the disk.
+// problems is the peer's one alerter, with its place on the disk. If the disk fails, the
+// alerter goes on in memory, and other checks report the disk.
 type problems struct {
-	health.Tracker
+	health.Alerter
 	store   ds.Datastore
 	changes atomic.Uint64 // rises whenever a problem has begun, ended or changed its state
 
@@ -50,17 +50,17 @@ func (p *problems) save(ctx context.Context) {
 	}
 }
 
-// News runs all checks, and returns the events about problems since the last call; see health.Tracker.News.
-func (sv *Surveyor) News(ctx context.Context, isLost func(health.Severity, time.Time) bool) []health.Event {
-	defer sv.problems.save(ctx)
-	found := sv.Health()
-	return sv.problems.News(sv.members.Moment(), found, isLost)
+// News runs all checks, and returns the events about problems since the last call; see health.Alerter.News.
+func (ag *Aggregator) News(ctx context.Context, isLost func(health.Severity, time.Time) bool) []health.Event {
+	defer ag.problems.save(ctx)
+	found := ag.Health()
+	return ag.problems.News(ag.members.Moment(), found, isLost)
 }
 
 // Delivered records that a person has got an event.
-func (sv *Surveyor) Delivered(ctx context.Context, e health.Event) {
-	sv.problems.Delivered(e)
-	sv.problems.save(ctx)
+func (ag *Aggregator) Delivered(ctx context.Context, e health.Event) {
+	ag.problems.Delivered(e)
+	ag.problems.save(ctx)
 }
 
 // MuteRequest selects current problems.
@@ -72,35 +72,35 @@ type MuteRequest struct {
 
 // Mute accepts a problem on this computer, and returns it. The error has KindNotFound if there is no
 // such problem, and KindInvalid if the request fits several.
-func (sv *Surveyor) Mute(ctx context.Context, r MuteRequest) (health.Finding, error) {
-	f, err := sv.findProblem(ctx, r, pinset.DoHealthMute)
+func (ag *Aggregator) Mute(ctx context.Context, r MuteRequest) (health.Finding, error) {
+	f, err := ag.findProblem(ctx, r, pinset.DoHealthMute)
 	if err != nil {
 		return f, err
 	}
 
 	var until time.Time
 	if r.For > 0 {
-		until = sv.members.Now().Add(r.For)
+		until = ag.members.Now().Add(r.For)
 	}
-	sv.problems.Mute(f.Problem(), until)
-	sv.problems.save(ctx)
-	return sv.findProblem(ctx, r, pinset.DoHealthMute)
+	ag.problems.Mute(f.Problem(), until)
+	ag.problems.save(ctx)
+	return ag.findProblem(ctx, r, pinset.DoHealthMute)
 }
 
 // Unmute undoes Mute, and has the same errors.
-func (sv *Surveyor) Unmute(ctx context.Context, r MuteRequest) (health.Finding, error) {
-	f, err := sv.findProblem(ctx, r, pinset.DoHealthUnmute)
+func (ag *Aggregator) Unmute(ctx context.Context, r MuteRequest) (health.Finding, error) {
+	f, err := ag.findProblem(ctx, r, pinset.DoHealthUnmute)
 	if err != nil {
 		return f, err
 	}
 
-	sv.problems.Unmute(f.Problem())
-	sv.problems.save(ctx)
-	return sv.findProblem(ctx, r, pinset.DoHealthUnmute)
+	ag.problems.Unmute(f.Problem())
+	ag.problems.save(ctx)
+	return ag.findProblem(ctx, r, pinset.DoHealthUnmute)
 }
 
-func (sv *Surveyor) findProblem(ctx context.Context, r MuteRequest, command pinset.ActionKind) (health.Finding, error) {
-	o, err := sv.Overview(ctx)
+func (ag *Aggregator) findProblem(ctx context.Context, r MuteRequest, command pinset.ActionKind) (health.Finding, error) {
+	o, err := ag.Overview(ctx)
 	if err != nil {
 		return health.Finding{}, err
 	}

@@ -17,16 +17,16 @@ type Answers struct {
 }
 
 // Answers returns the result of the last snapshot. It does not wait.
-func (sv *Surveyor) Answers() Answers { return Answers{sv.snapshot.Load(), !sv.status.IsCutOff()} }
+func (ag *Aggregator) Answers() Answers { return Answers{ag.snapshot.Load(), !ag.status.IsCutOff()} }
 
 // LatestAnswers is like Answers, but first updates the snapshot. It waits until all pins are
 // counted, because a list would otherwise be missing, or look safe without its new addresses.
-func (sv *Surveyor) LatestAnswers(ctx context.Context) (Answers, error) {
-	s, err := sv.await(ctx)
+func (ag *Aggregator) LatestAnswers(ctx context.Context) (Answers, error) {
+	s, err := ag.await(ctx)
 	if err != nil {
 		return Answers{}, err
 	}
-	return Answers{sv.withFetches(ctx, s, judge.MaxFetchesAge), !sv.status.IsCutOff()}, nil
+	return Answers{ag.withFetches(ctx, s, judge.MaxFetchesAge), !ag.status.IsCutOff()}, nil
 }
 
 // StateOf returns the state of a pinned CID.

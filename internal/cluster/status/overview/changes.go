@@ -13,12 +13,12 @@ import (
 const maxChanges = 1 << 15
 
 // readFeed tells the counter and the index about the latest changes of the pinset.
-func (sv *Surveyor) readFeed() {
-	sv.reading.Lock()
-	defer sv.reading.Unlock()
-	if changes := sv.feed.Pending(); changes.Rescan || len(changes.CIDs)+len(changes.Sized) > 0 {
-		sv.changed.add(changes)
-		sv.index.changed.add(changes)
+func (ag *Aggregator) readFeed() {
+	ag.reading.Lock()
+	defer ag.reading.Unlock()
+	if changes := ag.feed.Pending(); changes.Rescan || len(changes.CIDs)+len(changes.Sized) > 0 {
+		ag.changed.add(changes)
+		ag.index.changed.add(changes)
 	}
 }
 

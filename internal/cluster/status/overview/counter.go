@@ -27,14 +27,14 @@ const (
 )
 
 // Run keeps the counts up to date while nobody asks for them, until ctx ends.
-func (sv *Surveyor) Run(ctx context.Context) error {
-	defer sv.tasks.Stop()
-	loop := wait.Loop{Failed: func(err error) { sv.log.Warn("cannot count the copies, will retry", "err", err) }}
+func (ag *Aggregator) Run(ctx context.Context) error {
+	defer ag.tasks.Stop()
+	loop := wait.Loop{Failed: func(err error) { ag.log.Warn("cannot count the copies, will retry", "err", err) }}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
-		s, err := sv.await(ctx)
+		s, err := ag.await(ctx)
 		if err == nil && s.short > 0 { // only the members know whether they are fetching, or fail
-			sv.withFetches(ctx, s, time.Minute)
+			ag.withFetches(ctx, s, time.Minute)
 		}
 		return min(max(minPause, 100*time.Since(began)), maxPause), err
 	})
@@ -42,55 +42,55 @@ func (sv *Surveyor) Run(ctx context.Context) error {
 
 // latest returns a snapshot that includes all events before the call. After maxWait it returns the
 // last one, which can be empty, and isCounting is true. Nothing may then be called safe.
-func (sv *Surveyor) latest(ctx context.Context, fetchesAge time.Duration) (s *snapshot, isCounting bool, err error) {
+func (ag *Aggregator) latest(ctx context.Context, fetchesAge time.Duration) (s *snapshot, isCounting bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 
-	s, err = sv.await(limited)
+	s, err = ag.await(limited)
 	switch {
 	case err == nil:
-		return sv.withFetches(limited, s, fetchesAge), false, nil
+		return ag.withFetches(limited, s, fetchesAge), false, nil
 	case limited.Err() == nil || ctx.Err() != nil:
 		return nil, false, err
 	}
 
-	return sv.last(), true, nil
+	return ag.last(), true, nil
 }
 
 // last returns the last snapshot, or an empty one.
-func (sv *Surveyor) last() *snapshot {
-	if s := sv.snapshot.Load(); s != nil {
+func (ag *Aggregator) last() *snapshot {
+	if s := ag.snapshot.Load(); s != nil {
 		return s
 	}
-	return newSnapshot(sv.self, new(catalog.Snapshot[entry]), newVersions(), situation{})
+	return newSnapshot(ag.self, new(catalog.Snapshot[entry]), newVersions(), situation{})
 }
 
 // withFetches returns a snapshot that includes what the members are fetching, or s if that takes too
 // long. maxAge is the maximum age of their answers.
-func (sv *Surveyor) withFetches(ctx context.Context, s *snapshot, maxAge time.Duration) *snapshot {
+func (ag *Aggregator) withFetches(ctx context.Context, s *snapshot, maxAge time.Duration) *snapshot {
 	if s.lacking == 0 {
 		return s
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 
-	before := sv.status.KnownFetches()
-	if reflect.DeepEqual(before, sv.status.Fetches(ctx, maxAge)) {
+	before := ag.status.KnownFetches()
+	if reflect.DeepEqual(before, ag.status.Fetches(ctx, maxAge)) {
 		return s
 	}
-	if next, err := sv.await(ctx); err == nil {
+	if next, err := ag.await(ctx); err == nil {
 		return next
 	}
 	return s
 }
 
 // age returns how long ago the snapshot was last known to be current, or 0 if there is none.
-func (sv *Surveyor) age() time.Duration {
-	at := sv.confirmed.Load()
+func (ag *Aggregator) age() time.Duration {
+	at := ag.confirmed.Load()
 	if at == nil {
 		return 0
 	}
-	return max(0, sv.members.Now().Sub(*at)).Round(time.Second)
+	return max(0, ag.members.Now().Sub(*at)).Round(time.Second)
 }
 
 // rounds queues the requests for an update. All that arrive during one update share the next.
@@ -106,8 +106,8 @@ type round struct {
 }
 
 // await returns a snapshot that includes all events before the call. If ctx ends, the update goes on.
-func (sv *Surveyor) await(ctx context.Context) (*snapshot, error) {
-	q := &sv.rounds
+func (ag *Aggregator) await(ctx context.Context) (*snapshot, error) {
+	q := &ag.rounds
 	q.mu.Lock()
 	if q.next == nil {
 		q.next = &round{done: make(chan struct{})}
@@ -115,23 +115,23 @@ func (sv *Surveyor) await(ctx context.Context) (*snapshot, error) {
 	r := q.next
 	if !q.isRunning {
 		q.isRunning = true
-		sv.tasks.Go(sv.tasks.Context(), sv.countAll)
+		ag.tasks.Go(ag.tasks.Context(), ag.countAll)
 	}
 	q.mu.Unlock()
 
 	select {
 	case <-r.done:
-		return sv.snapshot.Load(), r.err
+		return ag.snapshot.Load(), r.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case <-sv.tasks.Context().Done():
+	case <-ag.tasks.Context().Done():
 		return nil, pinset.Errorf(pinset.KindUnavailable, "count the copies: pinfold is stopping")
 	}
 }
 
 // countAll is the loop that owns the catalog. It runs while somebody waits.
-func (sv *Surveyor) countAll(ctx context.Context) {
-	q := &sv.rounds
+func (ag *Aggregator) countAll(ctx context.Context) {
+	q := &ag.rounds
 	for {
 		q.mu.Lock()
 		r := q.next
@@ -142,7 +142,7 @@ func (sv *Surveyor) countAll(ctx context.Context) {
 			return
 		}
 
-		r.err = sv.update(ctx, &sv.counter)
+		r.err = ag.update(ctx, &ag.counter)
 		close(r.done)
 	}
 }
@@ -163,16 +163,16 @@ type counter struct {
 }
 
 // update brings the catalog up to date, and publishes a snapshot if it has changed.
-func (sv *Surveyor) update(ctx context.Context, c *counter) error {
-	now := sv.members.Now()
-	last := sv.snapshot.Load()
-	isAlone := len(sv.state.Authority().Members()) == 1
-	fetches := sv.status.KnownFetches()
-	c.queues.update(sv.members, c.fetches, fetches)
-	c.noteEvents(sv.status.CircumstancesNow(), fetches, sv.status.LateManifests())
+func (ag *Aggregator) update(ctx context.Context, c *counter) error {
+	now := ag.members.Now()
+	last := ag.snapshot.Load()
+	isAlone := len(ag.state.Authority().Members()) == 1
+	fetches := ag.status.KnownFetches()
+	c.queues.update(ag.members, c.fetches, fetches)
+	c.noteEvents(ag.status.CircumstancesNow(), fetches, ag.status.LateManifests())
 
-	sv.readFeed()
-	changed, all, batch := sv.changed.list()
+	ag.readFeed()
+	changed, all, batch := ag.changed.list()
 	changes := pinset.Changes{CIDs: slices.Collect(maps.Keys(changed)), Rescan: all || last == nil}
 	if changes.Rescan {
 		c.versions = newVersions()
@@ -182,10 +182,10 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 		c.waiting.load(ctx)
 	}
 
-	l := &lookups{sv: sv, waited: &c.waiting, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
+	l := &lookups{ag: ag, waited: &c.waiting, fetches: c.fetches, wasAlone: c.wasAlone, classes: shared[class]{}, missing: shared[judge.MissingCopy]{}}
 	entries, err := c.catalog.Update(ctx, changes, func(ctx context.Context, pins []pinset.Pin, old *entry) (entry, catalog.Found, error) {
 		if l.scan == nil { // it must not be older than the events
-			l.scan = sv.newScan(ctx, sv.circumstancesOfCatalog(c))
+			l.scan = ag.newScan(ctx, ag.circumstancesOfCatalog(c))
 		}
 		if changes.Rescan || old == nil || changed[pinset.V1(pins[0].CID)] > 0 {
 			c.versions.note(pins)
@@ -195,35 +195,35 @@ func (sv *Surveyor) update(ctx context.Context, c *counter) error {
 	if err != nil {
 		return err
 	}
-	if err := c.versions.update(ctx, sv.state, changes.CIDs); err != nil {
+	if err := c.versions.update(ctx, ag.state, changes.CIDs); err != nil {
 		return err
 	}
 
-	current := situation{now: sv.members.Now(), unheard: sv.members.Offline(), queues: c.queues.moved, refusing: sv.reports.Declined}
-	if sv.members.ShareLowerCluster() {
+	current := situation{now: ag.members.Now(), unheard: ag.members.Offline(), queues: c.queues.moved, refusing: ag.reports.Declined}
+	if ag.members.ShareLowerCluster() {
 		current.lone = kindOnlyLinked
-	} else if len(sv.state.Authority().EverMembers()) == 1 {
+	} else if len(ag.state.Authority().EverMembers()) == 1 {
 		current.lone = kindOnlyFounder
 	} else if isAlone {
 		current.lone = kindOnlyMember
 	}
 	if last == nil || entries != last.entries || last.shortages.isOutdated(current) {
-		sv.snapshot.Store(newSnapshot(sv.self, entries, c.versions, current))
-		sv.snapshots.Add(1)
+		ag.snapshot.Store(newSnapshot(ag.self, entries, c.versions, current))
+		ag.snapshots.Add(1)
 	}
-	if now.Sub(sv.members.AwakeSince()) > judge.MaxLate { // before that, reports can be missing
-		c.waiting.save(ctx, sv.snapshot.Load().shortages.longest, now)
+	if now.Sub(ag.members.AwakeSince()) > judge.MaxLate { // before that, reports can be missing
+		c.waiting.save(ctx, ag.snapshot.Load().shortages.longest, now)
 	}
 	c.wasAlone = isAlone
-	sv.changed.forget(batch)
-	sv.confirmed.Store(&now)
+	ag.changed.forget(batch)
+	ag.confirmed.Store(&now)
 	return nil
 }
 
 // circumstancesOfCatalog describes the members as far as the catalog has heard of their changes. Whether
 // this peer is cut off concerns all entries alike, so readers of a snapshot apply that.
-func (sv *Surveyor) circumstancesOfCatalog(c *counter) judge.Circumstances {
-	now := sv.status.CircumstancesNow()
+func (ag *Aggregator) circumstancesOfCatalog(c *counter) judge.Circumstances {
+	now := ag.status.CircumstancesNow()
 	now.Offline = c.watcher.Offline()
 	now.CutOff = false
 	now.Uncounted = c.members.Uncounted

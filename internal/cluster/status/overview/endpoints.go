@@ -44,7 +44,7 @@ type Query struct {
 	Follow bool `query:"follow"` // keep the response open, and send a line of JSON whenever the answer, an item or a member has changed
 }
 
-// service contains the methods of Surveyor that the endpoints use.
+// service contains the methods of Aggregator that the endpoints use.
 type service interface {
 	Overview(ctx context.Context) (Overview, error)
 	OverviewOf(ctx context.Context, owner string) (Overview, error)

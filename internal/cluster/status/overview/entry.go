@@ -92,7 +92,7 @@ func remarksOf(view *allocation.View, pins []pinset.Pin, it *Item) *remarks {
 		r.until = time.Time{}
 	}
 
-	isHeld := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Notes != nil && p.Notes.Held != "" })
+	isHeld := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Notes != nil && p.Notes.Locked != "" })
 	if r == (remarks{}) && !isHeld {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (s shared[T]) of(value T) *T {
 
 // lookups makes the entries of one update of the catalog.
 type lookups struct {
-	sv       *Surveyor
+	ag       *Aggregator
 	scan     *scan
 	fetches  judge.Fetches
 	waited   *waitRecord // as stored, perhaps before a restart
@@ -192,7 +192,7 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 
 	c.worst, found.Have = l.scan.copies(ctx, pins)
 	if len(pins) == 1 && pins[0].IsAlias() {
-		c.worst = l.sv.aliasCopies(ctx, l.scan, pins[0])
+		c.worst = l.ag.aliasCopies(ctx, l.scan, pins[0])
 	}
 	var it *judge.Facts
 	if !c.worst.exists {
@@ -208,7 +208,7 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 	switch {
 	case c.pins == 0:
 		var local pinset.Local
-		local, err = l.sv.tracker.Local(ctx, pins[0].CID)
+		local, err = l.ag.tracker.Local(ctx, pins[0].CID)
 		c.isDerivedHere = local.Status == pinset.StatusPinned
 	case it == nil:
 		complete := Item{Answer: judge.Complete(pins)}
@@ -222,10 +222,10 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 }
 
 func (l *lookups) inspect(ctx context.Context, pins []pinset.Pin) (*judge.Facts, error) {
-	if it := l.sv.inspectQuickly(ctx, l.scan, pins); it != nil {
+	if it := l.ag.inspectQuickly(ctx, l.scan, pins); it != nil {
 		return it, nil
 	}
-	return l.sv.inspect(ctx, pins[0].CID, l.scan.now.Offline)
+	return l.ag.inspect(ctx, pins[0].CID, l.scan.now.Offline)
 }
 
 // classOf returns the class of a CID, without its state.

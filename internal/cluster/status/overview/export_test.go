@@ -22,10 +22,10 @@ const (
 var FewPins = &fewPins
 
 // SlowDown makes each later scan of the catalog take some time for each pin.
-func (sv *Surveyor) SlowDown(each time.Duration) {
-	slow := &slowState{State: sv.state}
-	sv.counter.catalog = catalog.New[entry](slow, sv.counter.watcher)
-	_ = sv.ScanCopies(context.Background())
+func (ag *Aggregator) SlowDown(each time.Duration) {
+	slow := &slowState{State: ag.state}
+	ag.counter.catalog = catalog.New[entry](slow, ag.counter.watcher)
+	_ = ag.ScanCopies(context.Background())
 	slow.each = each
 }
 
@@ -58,25 +58,25 @@ func (s *Snapshot) Newest() (cids []cid.Cid, created []int64) {
 	return cids, created
 }
 
-func (sv *Surveyor) Stored() *Snapshot                            { return sv.snapshot.Load() }
-func (sv *Surveyor) Await(ctx context.Context) (*Snapshot, error) { return sv.await(ctx) }
-func (sv *Surveyor) DropIndex()                                   { sv.index.drop() }
-func (sv *Surveyor) Rescan()                                      { sv.changed.add(pinset.Changes{Rescan: true}) }
+func (ag *Aggregator) Stored() *Snapshot                            { return ag.snapshot.Load() }
+func (ag *Aggregator) Await(ctx context.Context) (*Snapshot, error) { return ag.await(ctx) }
+func (ag *Aggregator) DropIndex()                                   { ag.index.drop() }
+func (ag *Aggregator) Rescan()                                      { ag.changed.add(pinset.Changes{Rescan: true}) }
 
 // ScanCopies counts all pins again.
-func (sv *Surveyor) ScanCopies(ctx context.Context) error {
-	sv.Rescan()
-	_, err := sv.await(ctx)
+func (ag *Aggregator) ScanCopies(ctx context.Context) error {
+	ag.Rescan()
+	_, err := ag.await(ctx)
 	return err
 }
 
-func (sv *Surveyor) FirstPage(q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, bool) {
-	page, keys, ok := sv.firstPage(q, s)
+func (ag *Aggregator) FirstPage(q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, bool) {
+	page, keys, ok := ag.firstPage(q, s)
 	return page, cidsOf(keys), ok
 }
 
-func (sv *Surveyor) FindItems(ctx context.Context, q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, error) {
-	page, keys, err := sv.findItems(ctx, q, s, true)
+func (ag *Aggregator) FindItems(ctx context.Context, q ItemQuery, s *Snapshot) (ItemPage, []cid.Cid, error) {
+	page, keys, err := ag.findItems(ctx, q, s, true)
 	return page, cidsOf(keys), err
 }
 

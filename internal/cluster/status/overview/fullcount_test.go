@@ -35,8 +35,8 @@ func (f *Figures) addLacking(k cid.Cid, it Item) {
 }
 
 // CatalogCount returns the figures of the latest snapshot.
-func (sv *Surveyor) CatalogCount(ctx context.Context) (Figures, error) {
-	s, err := sv.await(ctx)
+func (ag *Aggregator) CatalogCount(ctx context.Context) (Figures, error) {
+	s, err := ag.await(ctx)
 	if err != nil {
 		return Figures{}, err
 	}
@@ -52,28 +52,28 @@ func (sv *Surveyor) CatalogCount(ctx context.Context) (Figures, error) {
 }
 
 // FullCount inspects each pin, without the catalog and without shortcuts.
-func (sv *Surveyor) FullCount(ctx context.Context) (Figures, error) {
+func (ag *Aggregator) FullCount(ctx context.Context) (Figures, error) {
 	f := Figures{CIDs: map[string]string{}}
 	newest := pinset.Newest{}
-	for item, err := range pinset.Items(sv.state.QueryPins(ctx, pinset.PinQuery{})) {
+	for item, err := range pinset.Items(ag.state.QueryPins(ctx, pinset.PinQuery{})) {
 		if err != nil {
 			return f, err
 		}
 		newest[item.Key] = item.Newest()
 	}
 
-	t := newTally(sv.self)
+	t := newTally(ag.self)
 	lists := listItems{}
-	now := sv.status.CircumstancesNow()
+	now := ag.status.CircumstancesNow()
 	now.CutOff = false // applies when an answer is read
-	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+	for pins, err := range stream.GroupByCID(ag.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return f, err
 		}
 		if areParts(pins) {
 			continue
 		}
-		facts, err := sv.inspect(ctx, pins[0].CID, now.Offline)
+		facts, err := ag.inspect(ctx, pins[0].CID, now.Offline)
 		if err != nil {
 			return f, err
 		}

@@ -11,19 +11,19 @@ import (
 )
 
 // Health returns all findings according to the last snapshot. Unlike Overview, it waits for nothing.
-func (sv *Surveyor) Health() []health.Finding {
-	s := sv.last()
-	count := countResult{isRunning: sv.isJoining() || sv.snapshot.Load() == nil || sv.age() > judge.MaxLate}
-	return sv.finishOverview(sv.tally(s), count, append(sv.checkItems(s), sv.checks()...)).Findings
+func (ag *Aggregator) Health() []health.Finding {
+	s := ag.last()
+	count := countResult{isRunning: ag.isJoining() || ag.snapshot.Load() == nil || ag.age() > judge.MaxLate}
+	return ag.finishOverview(ag.tally(s), count, append(ag.checkItems(s), ag.checks()...)).Findings
 }
 
 // checkItems puts the counts into findings, for `pinfold health` and for notifications.
-func (sv *Surveyor) checkItems(s *snapshot) []health.Finding {
-	return slices.Concat(sv.checkShortages(&s.shortages), sv.checkNotes(s), sv.checkUnfinished(s), checkConflicts(s), s.oneHousehold)
+func (ag *Aggregator) checkItems(s *snapshot) []health.Finding {
+	return slices.Concat(ag.checkShortages(&s.shortages), ag.checkNotes(s), ag.checkUnfinished(s), checkConflicts(s), s.oneHousehold)
 }
 
 // checkNotes reports what is worth knowing about the items, although nothing was lost.
-func (sv *Surveyor) checkNotes(s *snapshot) (out []health.Finding) {
+func (ag *Aggregator) checkNotes(s *snapshot) (out []health.Finding) {
 	if n := s.sum.Counts[pinset.StateNotFound]; n > 0 {
 		out = append(out, kindNotFound.Found(health.Args{"summary": Describe(pinset.StateNotFound, n)}))
 	}
@@ -31,12 +31,12 @@ func (sv *Surveyor) checkNotes(s *snapshot) (out []health.Finding) {
 		out = append(out, kindPartial.Found(health.Args{"summary": Describe(pinset.StatePartlyFound, n)}))
 	}
 	if d := s.dropped; d.Items > 0 {
-		out = append(out, kindDropped.Found(health.Args{"items": countItems(d.Items)}).Because(d.Text(sv.members.Now())))
+		out = append(out, kindDropped.Found(health.Args{"items": countItems(d.Items)}).Because(d.Text(ag.members.Now())))
 	}
-	if s.held > 0 {
-		out = append(out, kindHeld.Found(health.Args{"items": countItems(s.held)}))
+	if s.locked > 0 {
+		out = append(out, kindLocked.Found(health.Args{"items": countItems(s.locked)}))
 	}
-	if s.rest.count.Copies == 1 && !sv.isVolunteer() && !sv.members.ShareLowerCluster() { // the archive of a volunteer, or the lower cluster, has the other copies
+	if s.rest.count.Copies == 1 && !ag.isVolunteer() && !ag.members.ShareLowerCluster() { // the archive of a volunteer, or the lower cluster, has the other copies
 		out = append(out, kindOneCopy.Found(nil))
 	}
 	return out
@@ -46,9 +46,9 @@ func (sv *Surveyor) checkNotes(s *snapshot) (out []health.Finding) {
 const longUnfinished = time.Hour
 
 // checkUnfinished reports the add that has not grown for the longest time.
-func (sv *Surveyor) checkUnfinished(s *snapshot) []health.Finding {
+func (ag *Aggregator) checkUnfinished(s *snapshot) []health.Finding {
 	oldest := s.longestUnfinished
-	if oldest.entry == nil || sv.members.Now().Sub(oldest.began) < longUnfinished {
+	if oldest.entry == nil || ag.members.Now().Sub(oldest.began) < longUnfinished {
 		return nil
 	}
 
@@ -61,7 +61,7 @@ func (sv *Surveyor) checkUnfinished(s *snapshot) []health.Finding {
 }
 
 // isVolunteer reports whether the cluster is only a volunteer, who is meant to have a single copy.
-func (sv *Surveyor) isVolunteer() bool {
-	a := sv.state.Authority()
-	return sv.helpsArchive != nil && sv.helpsArchive() && len(a.Members()) == 1 && a.Policy().Max == 1
+func (ag *Aggregator) isVolunteer() bool {
+	a := ag.state.Authority()
+	return ag.helpsArchive != nil && ag.helpsArchive() && len(a.Members()) == 1 && a.Policy().Max == 1
 }

@@ -153,7 +153,7 @@ func TestMissingCopiesEndWhilePinsArrive(t *testing.T) {
 
 func itemsInMetrics(p *clustertest.Peer) map[string]uint64 {
 	counts := map[string]uint64{}
-	for _, m := range p.Surveyor.Metrics() {
+	for _, m := range p.Aggregator.Metrics() {
 		if m.Name == "cluster_items" {
 			m.Read(func(n uint64, labels ...string) { counts[labels[0]] = n })
 		}

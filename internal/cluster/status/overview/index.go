@@ -86,21 +86,21 @@ func appendEntry(entries []pinEntry, e pinEntry) []pinEntry {
 const indexIdle = 10 * time.Minute
 
 // pinEntries brings the index up to date, and returns its entries. The caller must hold
-// sv.index.mu until it no longer needs the entries.
-func (sv *Surveyor) pinEntries(ctx context.Context) (entries []pinEntry, err error) {
-	t := &sv.index
+// ag.index.mu until it no longer needs the entries.
+func (ag *Aggregator) pinEntries(ctx context.Context) (entries []pinEntry, err error) {
+	t := &ag.index
 	if t.idle == nil {
 		t.idle = time.AfterFunc(indexIdle, t.drop)
 	}
 
 	t.idle.Reset(indexIdle)
-	sv.readFeed()
+	ag.readFeed()
 	changed, all, count := t.changed.list()
 	switch {
 	case t.entries == nil || all:
-		entries, err = sv.readEntries(sv.tasks.Context()) // finish even if the request is cancelled, because the next one needs the entries, too
+		entries, err = ag.readEntries(ag.tasks.Context()) // finish even if the request is cancelled, because the next one needs the entries, too
 	case len(changed) > 0:
-		entries, err = sv.replaceEntries(ctx, changed)
+		entries, err = ag.replaceEntries(ctx, changed)
 	default:
 		return t.entries, nil
 	}
@@ -120,9 +120,9 @@ func (t *index) drop() {
 	t.idle = nil
 }
 
-func (sv *Surveyor) readEntries(ctx context.Context) ([]pinEntry, error) {
+func (ag *Aggregator) readEntries(ctx context.Context) ([]pinEntry, error) {
 	here := map[uint64]bool{}
-	for l, err := range sv.tracker.All(ctx) {
+	for l, err := range ag.tracker.All(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -131,16 +131,16 @@ func (sv *Surveyor) readEntries(ctx context.Context) ([]pinEntry, error) {
 		}
 	}
 
-	entries := make([]pinEntry, 0, sv.state.Summary().Count)
-	for p, err := range sv.state.SizedPins(ctx, "") {
+	entries := make([]pinEntry, 0, ag.state.Summary().Count)
+	for p, err := range ag.state.SizedPins(ctx, "") {
 		if err != nil {
 			return nil, err
 		}
 		if isPart(p) {
 			continue
 		}
-		e := sv.newEntry(&p)
-		data, err := pinset.DataOf(ctx, sv.state, p.CID)
+		e := ag.newEntry(&p)
+		data, err := pinset.DataOf(ctx, ag.state, p.CID)
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +151,7 @@ func (sv *Surveyor) readEntries(ctx context.Context) ([]pinEntry, error) {
 }
 
 // replaceEntries returns all entries of the index, with new entries for the given CIDs.
-func (sv *Surveyor) replaceEntries(ctx context.Context, cids map[cid.Cid]uint64) ([]pinEntry, error) {
+func (ag *Aggregator) replaceEntries(ctx context.Context, cids map[cid.Cid]uint64) ([]pinEntry, error) {
 	hashes := make(map[uint64]bool, len(cids))
 	var entries []pinEntry
 	for todo := slices.Collect(maps.Keys(cids)); len(todo) > 0; todo = todo[1:] {
@@ -160,7 +160,7 @@ func (sv *Surveyor) replaceEntries(ctx context.Context, cids map[cid.Cid]uint64)
 			continue
 		}
 		hashes[hashOf(k)] = true
-		pins, err := sv.state.PinsOf(ctx, k)
+		pins, err := ag.state.PinsOf(ctx, k)
 		if err != nil {
 			return nil, err
 		}
@@ -173,32 +173,32 @@ func (sv *Surveyor) replaceEntries(ctx context.Context, cids map[cid.Cid]uint64)
 			continue
 		}
 
-		size, err := sv.state.Size(ctx, k)
+		size, err := ag.state.Size(ctx, k)
 		if err != nil {
 			return nil, err
 		}
 
-		data, err := pinset.DataOf(ctx, sv.state, k)
+		data, err := pinset.DataOf(ctx, ag.state, k)
 		if err != nil {
 			return nil, err
 		}
-		l, err := sv.tracker.Local(ctx, data)
+		l, err := ag.tracker.Local(ctx, data)
 		if err != nil {
 			return nil, err
 		}
 
 		for _, p := range pins {
 			p.Size = cmp.Or(size, p.Size)
-			e := sv.newEntry(&p)
+			e := ag.newEntry(&p)
 			e.here = l.Status == pinset.StatusPinned
 			entries = appendEntry(entries, e)
 		}
 	}
-	return append(slices.DeleteFunc(sv.index.entries, func(e pinEntry) bool { return hashes[e.hash] }), entries...), nil
+	return append(slices.DeleteFunc(ag.index.entries, func(e pinEntry) bool { return hashes[e.hash] }), entries...), nil
 }
 
-func (sv *Surveyor) newEntry(p *pinset.Pin) pinEntry {
-	e := pinEntry{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, sv.sizes.UnpublishedSize(p.CID))}
+func (ag *Aggregator) newEntry(p *pinset.Pin) pinEntry {
+	e := pinEntry{cid: pinset.V1(p.CID).KeyString(), hash: hashOf(p.CID), key: catalog.KeyOf(p.CID), name: fold(p.Name), owner: p.Owner, typ: p.Type(), size: max(p.Size, ag.sizes.UnpublishedSize(p.CID))}
 	if !p.Created.IsZero() {
 		e.created = p.Created.Unix()
 	}
@@ -339,10 +339,10 @@ func cidPrefix(text string) func(cid string) bool {
 }
 
 // Owned returns the number and size of the pins that use an owner's quota, and the size of all pins.
-func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error) {
-	sv.index.mu.Lock()
-	defer sv.index.mu.Unlock()
-	entries, err := sv.pinEntries(ctx)
+func (ag *Aggregator) Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error) {
+	ag.index.mu.Lock()
+	defer ag.index.mu.Unlock()
+	entries, err := ag.pinEntries(ctx)
 	for _, e := range entries {
 		if e.owner == owner && e.typ.Quota() == pinset.OwnersQuota {
 			own.Add(e.size)
@@ -356,7 +356,7 @@ func (sv *Surveyor) Owned(ctx context.Context, owner string) (own pinset.Amount,
 	}
 
 	counted := cid.NewSet()
-	for p, err := range sv.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.PathPins, Family: pinset.FamilyOf(owner), Sized: true}) {
+	for p, err := range ag.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.PathPins, Family: pinset.FamilyOf(owner), Sized: true}) {
 		if err != nil {
 			return own, all, err
 		}

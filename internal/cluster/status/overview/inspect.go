@@ -28,16 +28,16 @@ type scan struct {
 	folders map[cid.Cid]worst // see aliasCopies
 }
 
-func (sv *Surveyor) newScan(ctx context.Context, now judge.Circumstances) *scan {
-	_, uncounted, _ := sv.members.Away()
+func (ag *Aggregator) newScan(ctx context.Context, now judge.Circumstances) *scan {
+	_, uncounted, _ := ag.members.Away()
 	except := map[peer.ID]bool{}
 	maps.Copy(except, uncounted)
-	for _, g := range sv.members.Totals().Shared.Groups { // members that share an IPFS node have only one copy, but the quick check would count several
+	for _, g := range ag.members.Totals().Shared.Groups { // members that share an IPFS node have only one copy, but the quick check would count several
 		for _, id := range g.Members {
 			except[id] = true
 		}
 	}
-	return &scan{view: sv.reports.View(), reports: sv.reports.Snapshot(ctx, except), self: sv.self, except: except, now: now, folders: map[cid.Cid]worst{}}
+	return &scan{view: ag.reports.View(), reports: ag.reports.Snapshot(ctx, except), self: ag.self, except: except, now: now, folders: map[cid.Cid]worst{}}
 }
 
 // copies counts the copies of a CID, and returns its holders. It returns the zero value if only the slower inspect can
@@ -62,20 +62,20 @@ func (s *scan) copies(ctx context.Context, pins []pinset.Pin) (worst, []peer.ID)
 }
 
 // inspect returns the copies and the size of a CID, or nil if the CID is not pinned.
-func (sv *Surveyor) inspect(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error) {
-	s, err := sv.status.ReportedCopies(ctx, k)
+func (ag *Aggregator) inspect(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error) {
+	s, err := ag.status.ReportedCopies(ctx, k)
 	if err != nil || len(s.Pins) == 0 {
 		return nil, err
 	}
-	return sv.status.Facts(ctx, s, offline)
+	return ag.status.Facts(ctx, s, offline)
 }
 
 // inspectQuickly is like inspect, but does not read the state again. It returns nil for the
 // items that only inspect can count.
-func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.Pin) *judge.Facts {
+func (ag *Aggregator) inspectQuickly(ctx context.Context, s *scan, pins []pinset.Pin) *judge.Facts {
 	p := &pins[0]
 	isPlain := len(pins) == 1 && !p.Split && !p.IsPlaceholder() && p.Size < pinset.LargeDAG
-	if !isPlain || p.Address != "" || len(sv.reports.Declined(p.CID)) > 0 || len(sv.reports.Temporary(p.CID)) > 0 {
+	if !isPlain || p.Address != "" || len(ag.reports.Declined(p.CID)) > 0 || len(ag.reports.Temporary(p.CID)) > 0 {
 		return nil
 	}
 
@@ -88,10 +88,10 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 
 		l := pinset.Local{CID: p.CID, Mode: a.Mode, Status: s.reports.Status(ctx, p, id)}
 		if l.Status != pinset.StatusPinned {
-			l.Reason = sv.reports.Why(p.CID, id)
+			l.Reason = ag.reports.Why(p.CID, id)
 		}
 		if l.Status == pinset.StatusWaiting {
-			l.NoNetwork = sv.reports.LackedNetwork(p.CID, id)
+			l.NoNetwork = ag.reports.LackedNetwork(p.CID, id)
 			l.Error = copies.ErrorOf(l.Reason)
 		}
 		holdings = append(holdings, pinset.Holding{
@@ -104,25 +104,25 @@ func (sv *Surveyor) inspectQuickly(ctx context.Context, s *scan, pins []pinset.P
 	if it.Copies == 0 {
 		isAbsentHolder := func(id peer.ID) bool {
 			_, isOffline := s.now.Offline[id]
-			return isOffline && sv.reports.CoveredEarlier(ctx, *p, id)
+			return isOffline && ag.reports.CoveredEarlier(ctx, *p, id)
 		}
-		had, err := pinset.EverHad(ctx, sv.state, p.CID, pins...)
-		if err != nil || had && len(s.now.Offline) > 0 || slices.ContainsFunc(a.Holders, isAbsentHolder) || sv.hasRemnants(ctx, s, p.CID) {
+		had, err := pinset.EverHad(ctx, ag.state, p.CID, pins...)
+		if err != nil || had && len(s.now.Offline) > 0 || slices.ContainsFunc(a.Holders, isAbsentHolder) || ag.hasRemnants(ctx, s, p.CID) {
 			return nil
 		}
 		it.Had = had
 	}
 	if it.Short > 0 && len(s.now.Offline) > 0 {
-		it.Spares = sv.status.Spares(it.Summary, it.Size, s.now.Offline)
+		it.Spares = ag.status.Spares(it.Summary, it.Size, s.now.Offline)
 	}
 	return it
 }
 
 // hasRemnants reports whether the pinset may have a remnant of a CID. Only the first call of a scan reads it.
-func (sv *Surveyor) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool {
+func (ag *Aggregator) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool {
 	if s.parents == nil {
 		s.parents = map[cid.Cid]bool{}
-		for p, err := range sv.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
+		for p, err := range ag.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.RemnantPins}) {
 			if err != nil {
 				s.parents = nil
 				return true
@@ -136,13 +136,13 @@ func (sv *Surveyor) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool {
 }
 
 // aliasCopies is scan.copies for an alias.
-func (sv *Surveyor) aliasCopies(ctx context.Context, s *scan, alias pinset.Pin) (all worst) {
-	r, err := pinset.ResolutionOf(ctx, sv.state, alias.CID)
+func (ag *Aggregator) aliasCopies(ctx context.Context, s *scan, alias pinset.Pin) (all worst) {
+	r, err := pinset.ResolutionOf(ctx, ag.state, alias.CID)
 	if err != nil || r.Target == "" || s.view.HasSharedHousehold() {
 		return worst{}
 	}
 	count := func(k cid.Cid) worst {
-		pins, err := sv.state.PinsOf(ctx, k)
+		pins, err := ag.state.PinsOf(ctx, k)
 		if err != nil || len(pins) != 1 || pins[0].Replication != alias.Replication || alias.Size >= pinset.LargeDAG {
 			return worst{}
 		}

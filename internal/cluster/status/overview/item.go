@@ -33,8 +33,8 @@ func firstItem(pins []pinset.Pin) pinset.Pin {
 }
 
 // Item returns the state of a CID. It asks the members for their status.
-func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
-	s, err := sv.status.Status(ctx, k, false)
+func (ag *Aggregator) Item(ctx context.Context, k cid.Cid) (Item, error) {
+	s, err := ag.status.Status(ctx, k, false)
 	if err != nil {
 		return Item{}, err
 	}
@@ -43,17 +43,17 @@ func (sv *Surveyor) Item(ctx context.Context, k cid.Cid) (Item, error) {
 	}
 
 	if s.Short > 0 {
-		sv.status.Fetches(ctx, judge.MaxFetchesAge) // tells which members are busy
+		ag.status.Fetches(ctx, judge.MaxFetchesAge) // tells which members are busy
 	}
-	a, err := sv.status.Judge(ctx, s, sv.status.CircumstancesNow())
+	a, err := ag.status.Judge(ctx, s, ag.status.CircumstancesNow())
 	return itemOf(s.Pins, a), err
 }
 
 // ItemOf is like Item, but returns the pin of one owner.
-func (sv *Surveyor) ItemOf(ctx context.Context, k cid.Cid, owner string) (Item, error) {
-	it, err := sv.Item(ctx, k)
+func (ag *Aggregator) ItemOf(ctx context.Context, k cid.Cid, owner string) (Item, error) {
+	it, err := ag.Item(ctx, k)
 	if err == nil {
-		it.Pin, err = sv.state.Pin(ctx, k, owner)
+		it.Pin, err = ag.state.Pin(ctx, k, owner)
 	}
 	return it, err
 }

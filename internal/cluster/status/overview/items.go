@@ -21,27 +21,27 @@ import (
 )
 
 // Items returns one page of the list of items, and counts the items that match the query.
-func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
-	s, isCounting, err := sv.latest(ctx, judge.MaxFetchesAge)
+func (ag *Aggregator) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
+	s, isCounting, err := ag.latest(ctx, judge.MaxFetchesAge)
 	if err != nil {
 		return ItemPage{}, err
 	}
 
-	now := sv.status.CircumstancesNow()
+	now := ag.status.CircumstancesNow()
 	isCurrent := !isCounting && !now.CutOff
-	page, keys, ok := sv.firstPage(q, s)
+	page, keys, ok := ag.firstPage(q, s)
 	page.Counts = proven(page.Counts, isCurrent)
 	if ok { // people often search after they have seen the first page, so prepare the index
-		sv.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
-			sv.index.mu.Lock()
-			defer sv.index.mu.Unlock()
-			_, _ = sv.pinEntries(ctx) // after an error, the search tries again
+		ag.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
+			ag.index.mu.Lock()
+			defer ag.index.mu.Unlock()
+			_, _ = ag.pinEntries(ctx) // after an error, the search tries again
 		})
-	} else if page, keys, err = sv.findItems(ctx, q, s, isCurrent); err != nil {
+	} else if page, keys, err = ag.findItems(ctx, q, s, isCurrent); err != nil {
 		return page, err
 	}
 
-	fetches := sv.status.KnownFetches()
+	fetches := ag.status.KnownFetches()
 	page.Counting = isCounting
 	for _, key := range keys {
 		if key.list != nil {
@@ -51,7 +51,7 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 		}
 
 		k := key.cid
-		found, err := sv.inspect(ctx, k, now.Offline)
+		found, err := ag.inspect(ctx, k, now.Offline)
 		if err != nil {
 			return page, err
 		}
@@ -61,14 +61,14 @@ func (sv *Surveyor) Items(ctx context.Context, q ItemQuery) (ItemPage, error) {
 
 		it := itemOf(found.Pins, judge.Item(found, now, fetches))
 		if owner := cmp.Or(key.further, q.Owner); (q.Owned || key.further != "") && it.Pin.Owner != owner {
-			if it.Pin, err = sv.state.Pin(ctx, k, owner); err != nil {
+			if it.Pin, err = ag.state.Pin(ctx, k, owner); err != nil {
 				continue
 			}
 		}
 		if n, ok := page.versions[versionKey{hashOf(k), key.further}]; ok && n != 1 {
 			it.Versions = n
 			it.Older = n == 0
-			item, err := pinset.FindItem(ctx, sv.state, it.Pin.ItemKey())
+			item, err := pinset.FindItem(ctx, ag.state, it.Pin.ItemKey())
 			if err != nil {
 				return page, err
 			}
@@ -90,20 +90,20 @@ type itemKey struct {
 
 // findItems returns the items on one page, and counts all items that match the query.
 // For isCurrent, see judge.Proven.
-func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isCurrent bool) (page ItemPage, keys []itemKey, err error) {
+func (ag *Aggregator) findItems(ctx context.Context, q ItemQuery, s *snapshot, isCurrent bool) (page ItemPage, keys []itemKey, err error) {
 	var held map[uint64]bool
 	if q.Only && q.Holder != "" {
-		held, err = sv.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...))
+		held, err = ag.itemsOnlyOn(ctx, append([]peer.ID{q.Holder}, q.With...))
 	} else {
-		held, err = sv.itemsHeldBy(ctx, q.Holder, s)
+		held, err = ag.itemsHeldBy(ctx, q.Holder, s)
 	}
 	if err != nil {
 		return page, nil, err
 	}
 
-	sv.index.mu.Lock()
-	defer sv.index.mu.Unlock()
-	entries, err := sv.pinEntries(ctx)
+	ag.index.mu.Lock()
+	defer ag.index.mu.Unlock()
+	entries, err := ag.pinEntries(ctx)
 	if err != nil {
 		return page, nil, err
 	}
@@ -185,12 +185,12 @@ func (sv *Surveyor) findItems(ctx context.Context, q ItemQuery, s *snapshot, isC
 }
 
 // itemsHeldBy returns hashes of the items that a member holds. A temporary copy counts while a holder lacks the item.
-func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (map[uint64]bool, error) {
+func (ag *Aggregator) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (map[uint64]bool, error) {
 	out := map[uint64]bool{}
 	if id == "" {
 		return out, nil
 	}
-	if last := sv.held.Load(); last != nil && last.peer == id && last.snapshot.Value() == s {
+	if last := ag.held.Load(); last != nil && last.peer == id && last.snapshot.Value() == s {
 		return last.hashes, nil
 	}
 
@@ -200,8 +200,8 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (m
 		}
 	}
 
-	scan := sv.newScan(ctx, sv.status.CircumstancesNow())
-	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+	scan := ag.newScan(ctx, ag.status.CircumstancesNow())
+	for pins, err := range stream.GroupByCID(ag.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
 		}
@@ -209,7 +209,7 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (m
 			continue
 		}
 		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split || p.IsAlias() }) {
-			found, err := sv.inspect(ctx, pins[0].CID, scan.now.Offline)
+			found, err := ag.inspect(ctx, pins[0].CID, scan.now.Offline)
 			if err != nil {
 				return nil, err
 			}
@@ -223,12 +223,12 @@ func (sv *Surveyor) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (m
 		if !slices.ContainsFunc(pins, isAssigned) {
 			continue
 		}
-		if len(pins) == 1 && scan.reports.AllHold(ctx, &pins[0], []peer.ID{id}) || sv.reports.CoversAll(ctx, copies.Assignment{Pins: pins, Size: pins[0].Size}, id) {
+		if len(pins) == 1 && scan.reports.AllHold(ctx, &pins[0], []peer.ID{id}) || ag.reports.CoversAll(ctx, copies.Assignment{Pins: pins, Size: pins[0].Size}, id) {
 			out[hashOf(pins[0].CID)] = true
 		}
 	}
 
-	sv.held.Store(&heldItems{id, weak.Make(s), out})
+	ag.held.Store(&heldItems{id, weak.Make(s), out})
 	return out, nil
 }
 
@@ -277,13 +277,13 @@ func (n *newestItems) add(c cid.Cid, e *entry) {
 
 // firstPage returns the newest items without reading the index. It returns false if the
 // caller must use the index.
-func (sv *Surveyor) firstPage(q ItemQuery, s *snapshot) (page ItemPage, keys []itemKey, ok bool) {
+func (ag *Aggregator) firstPage(q ItemQuery, s *snapshot) (page ItemPage, keys []itemKey, ok bool) {
 	isPlain := reflect.DeepEqual(q, ItemQuery{Order: q.Order, Limit: q.Limit}) && (q.Order == "" || q.Order == ItemsNewest)
 	if !isPlain || int(s.pins) < fewPins || s.newest.versions {
 		return page, nil, false
 	}
 
-	t := sv.tally(s)
+	t := ag.tally(s)
 	n := min(q.Limit, t.Items)
 	if n > len(s.newest.items) {
 		return page, nil, false
@@ -292,5 +292,5 @@ func (sv *Surveyor) firstPage(q ItemQuery, s *snapshot) (page ItemPage, keys []i
 	for _, k := range s.newest.items[:n] {
 		keys = append(keys, itemKey{cid: k.cid})
 	}
-	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: sv.itemsHere(s)}, keys, true
+	return ItemPage{Total: t.Items, All: t.Items, Counts: t.Counts, Here: ag.itemsHere(s)}, keys, true
 }

@@ -241,7 +241,7 @@ func BenchmarkManyVersions(b *testing.B) {
 		for range changed {
 			written++
 			i := written * 31 % len(listed)
-			listed[i] = parts.Listing{CID: memberstest.CID(1e6 + written), Size: 60e6, Place: pinset.Place(i + 1)}
+			listed[i] = parts.Listing{CID: memberstest.CID(1e6 + written), Size: 60e6, PlacementKey: pinset.PlacementKey(i + 1)}
 			ops = append(ops, memberstest.PinOpOf(listed[i].Pin(parent)))
 		}
 		parent, manifest := c.NewVersion(parent, listed)

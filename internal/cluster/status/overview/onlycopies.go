@@ -12,10 +12,10 @@ import (
 )
 
 // itemsOnlyOn returns the hashes of the items that would be lost without some members.
-func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
+func (ag *Aggregator) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
 	out := map[uint64]bool{}
-	now := sv.status.CircumstancesNow()
-	for pins, err := range stream.GroupByCID(sv.state.SizedPins(ctx, "")) {
+	now := ag.status.CircumstancesNow()
+	for pins, err := range stream.GroupByCID(ag.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
 		}
@@ -23,9 +23,9 @@ func (sv *Surveyor) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]
 			continue
 		}
 
-		found, err := sv.inspect(ctx, pins[0].CID, now.Offline)
+		found, err := ag.inspect(ctx, pins[0].CID, now.Offline)
 		if err == nil && found != nil && len(ids) > 1 {
-			err = sv.status.AddEachPart(ctx, found.Summary)
+			err = ag.status.AddEachPart(ctx, found.Summary)
 		}
 		if err != nil {
 			return nil, err

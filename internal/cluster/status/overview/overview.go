@@ -21,20 +21,20 @@ var fewPins = 20_000
 
 // Overview returns the verdict, and whether all items have their copies according to the latest reports.
 // It fails only if ctx ends.
-func (sv *Surveyor) Overview(ctx context.Context) (Overview, error) {
-	return sv.overview(ctx, judge.MaxFetchesAge)
+func (ag *Aggregator) Overview(ctx context.Context) (Overview, error) {
+	return ag.overview(ctx, judge.MaxFetchesAge)
 }
 
 // overview is Overview with a maximum age of what the members say about their fetches.
-func (sv *Surveyor) overview(ctx context.Context, fetchesAge time.Duration) (Overview, error) {
-	s, count, err := sv.count(ctx, fetchesAge)
+func (ag *Aggregator) overview(ctx context.Context, fetchesAge time.Duration) (Overview, error) {
+	s, count, err := ag.count(ctx, fetchesAge)
 	if err != nil {
 		return Overview{}, err
 	}
 
-	t := sv.tally(s)
-	t.Here = sv.itemsHere(s)
-	return sv.finishOverview(t, count, slices.Concat(sv.checkItems(s), sv.checks(), sv.probe(ctx))), nil
+	t := ag.tally(s)
+	t.Here = ag.itemsHere(s)
+	return ag.finishOverview(t, count, slices.Concat(ag.checkItems(s), ag.checks(), ag.probe(ctx))), nil
 }
 
 // countResult says why a snapshot is not current. It is zero if the snapshot is.
@@ -44,51 +44,51 @@ type countResult struct {
 }
 
 // count is like latest, but a count that fails is a result, too.
-func (sv *Surveyor) count(ctx context.Context, fetchesAge time.Duration) (*snapshot, countResult, error) {
-	if sv.isJoining() {
-		return sv.last(), countResult{isRunning: true}, nil
+func (ag *Aggregator) count(ctx context.Context, fetchesAge time.Duration) (*snapshot, countResult, error) {
+	if ag.isJoining() {
+		return ag.last(), countResult{isRunning: true}, nil
 	}
 
-	s, isCounting, err := sv.latest(ctx, fetchesAge)
+	s, isCounting, err := ag.latest(ctx, fetchesAge)
 	if err != nil {
-		return sv.last(), countResult{err: err}, ctx.Err()
+		return ag.last(), countResult{err: err}, ctx.Err()
 	}
 	return s, countResult{isRunning: isCounting}, nil
 }
 
-func (sv *Surveyor) isJoining() bool {
-	return !sv.members.IsMember(sv.self) && !sv.members.IsOut()
+func (ag *Aggregator) isJoining() bool {
+	return !ag.members.IsMember(ag.self) && !ag.members.IsOut()
 }
 
-func (sv *Surveyor) itemsHere(s *snapshot) int {
-	if r := sv.reports.Latest(sv.self); r != nil {
+func (ag *Aggregator) itemsHere(s *snapshot) int {
+	if r := ag.reports.Latest(ag.self); r != nil {
 		return max(0, int(r.Items)-s.derivedHere)
 	}
 	return 0
 }
 
 // tally returns the sums of a snapshot. The state of newer pins is unknown.
-func (sv *Surveyor) tally(s *snapshot) *tally {
+func (ag *Aggregator) tally(s *snapshot) *tally {
 	t := s.sum.clone()
-	if added := int(sv.state.Summary().Count) - int(s.pins); added > 0 {
+	if added := int(ag.state.Summary().Count) - int(s.pins); added > 0 {
 		t.count(pinset.StateUnknown, added)
 	}
 	return t
 }
 
 // Totals sums up the items for other features. It returns false while counting them takes too long.
-func (sv *Surveyor) Totals() (pinset.Totals, bool) {
-	s, isCounting, err := sv.latest(sv.tasks.Context(), time.Minute)
+func (ag *Aggregator) Totals() (pinset.Totals, bool) {
+	s, isCounting, err := ag.latest(ag.tasks.Context(), time.Minute)
 	if err != nil {
 		return pinset.Totals{}, false
 	}
-	t := sv.tally(s)
+	t := ag.tally(s)
 	return pinset.Totals{Items: t.Items, Safe: t.Counts[pinset.StateSafe], Lost: t.Lost(), Bytes: s.bytes}, !isCounting
 }
 
 // ShortItems returns the number of items that have too few copies, without those that no member has ever had.
-func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
-	s, err := sv.await(ctx)
+func (ag *Aggregator) ShortItems(ctx context.Context) (int, error) {
+	s, err := ag.await(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -96,9 +96,9 @@ func (sv *Surveyor) ShortItems(ctx context.Context) (int, error) {
 }
 
 // OverviewOf is like Overview, but only looks at the pins of one owner.
-func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, error) {
-	t := newTally(sv.self)
-	s, count, err := sv.count(ctx, judge.MaxFetchesAge)
+func (ag *Aggregator) OverviewOf(ctx context.Context, owner string) (Overview, error) {
+	t := newTally(ag.self)
+	s, count, err := ag.count(ctx, judge.MaxFetchesAge)
 	if err != nil {
 		return t.Overview, err
 	}
@@ -124,12 +124,12 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	}
 	for i := range t.Fetching {
 		it := &t.Fetching[i]
-		if p, err := sv.state.Pin(ctx, it.Pin.CID, owner); err == nil { // it may have just been removed
+		if p, err := ag.state.Pin(ctx, it.Pin.CID, owner); err == nil { // it may have just been removed
 			it.Pin = p
 		}
 	}
 
-	page, _, err := sv.findItems(ctx, ItemQuery{Owner: owner, Owned: true}, s, true)
+	page, _, err := ag.findItems(ctx, ItemQuery{Owner: owner, Owned: true}, s, true)
 	if err != nil {
 		return t.Overview, err
 	}
@@ -141,15 +141,15 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 	t.Counts = page.Counts
 	t.Here = page.Here
 	t.Stalled = own.stalled
-	found := sv.checkShortages(&own)
+	found := ag.checkShortages(&own)
 	for i := range found {
 		found[i].Detail = found[i].Kind.Detail // the example can have the name that another owner has given it
 	}
-	for _, f := range slices.Concat(sv.checks(), sv.probe(ctx)) {
+	for _, f := range slices.Concat(ag.checks(), ag.probe(ctx)) {
 		found = append(found, f.WithoutNames())
 	}
 
-	o := sv.finishOverview(t, count, found)
+	o := ag.finishOverview(t, count, found)
 	for i := range o.Findings {
 		o.Findings[i].Subject = ""
 	}
@@ -157,37 +157,37 @@ func (sv *Surveyor) OverviewOf(ctx context.Context, owner string) (Overview, err
 }
 
 // finishOverview adds the proofs, the states of the problems, and the verdict.
-func (sv *Surveyor) finishOverview(t *tally, count countResult, findings []health.Finding) Overview {
+func (ag *Aggregator) finishOverview(t *tally, count countResult, findings []health.Finding) Overview {
 	t.finish()
-	t.Volunteer = sv.isVolunteer()
-	t.Linked = sv.members.ShareLowerCluster()
-	t.New = len(sv.state.Authority().EverMembers()) == 1
-	t.At = sv.members.Now().UTC()
-	t.Copies = sv.reports.View().Replication().Min
+	t.Volunteer = ag.isVolunteer()
+	t.Linked = ag.members.ShareLowerCluster()
+	t.New = len(ag.state.Authority().EverMembers()) == 1
+	t.At = ag.members.Now().UTC()
+	t.Copies = ag.reports.View().Replication().Min
 
-	p := sv.proofs(count)
+	p := ag.proofs(count)
 	t.Counts = proven(t.Counts, p.AreCurrent())
 	t.Counting = !p.Counted.Holds
 	if t.Counting {
-		t.Age = sv.age()
+		t.Age = ag.age()
 	}
-	t.Reading = count.isRunning && p.Counted.Age == 0 || !p.Heard.Holds && sv.mayStillFindOthers()
+	t.Reading = count.isRunning && p.Counted.Age == 0 || !p.Heard.Holds && ag.mayStillFindOthers()
 	t.CutOff = !p.Heard.Holds && !t.Reading
 	if t.CutOff {
-		t.At = sv.lastContact()
+		t.At = ag.lastContact()
 	}
 
 	// Without current counts, views show neither obstacles nor members.
 	for i := range findings {
 		findings[i].InOverview = findings[i].InOverview && !t.Reading && !t.CutOff
 	}
-	findings = sv.members.Present(append(findings, sv.checkProofs(p, t.Reading, count.err)...))
+	findings = ag.members.Present(append(findings, ag.checkProofs(p, t.Reading, count.err)...))
 
-	moment := sv.members.Moment()
+	moment := ag.members.Moment()
 	if !t.isPartial {
-		sv.problems.Observe(moment, findings)
+		ag.problems.Observe(moment, findings)
 	}
-	t.Findings = sv.problems.Judge(moment, findings)
+	t.Findings = ag.problems.Judge(moment, findings)
 	t.Conclude(p.Proofs)
 	return t.Overview
 }
@@ -204,18 +204,18 @@ func (o *Overview) counts() judge.Counts {
 }
 
 // mayStillFindOthers reports whether this peer hears nobody only because it has just started.
-func (sv *Surveyor) mayStillFindOthers() bool {
-	offline, isolated := sv.members.OfflineSince()
-	lacksSender := sv.isIncomplete() && len(offline) == len(sv.members.IDs())-1 // nobody can send what is missing
-	return !isolated && !lacksSender && !sv.members.IsOut()
+func (ag *Aggregator) mayStillFindOthers() bool {
+	offline, isolated := ag.members.OfflineSince()
+	lacksSender := ag.isIncomplete() && len(offline) == len(ag.members.IDs())-1 // nobody can send what is missing
+	return !isolated && !lacksSender && !ag.members.IsOut()
 }
 
 // isIncomplete reports whether items can be missing from the state, as after a restore from a backup.
-func (sv *Surveyor) isIncomplete() bool { return sv.state.SigningPaused() != nil }
+func (ag *Aggregator) isIncomplete() bool { return ag.state.SigningPaused() != nil }
 
-func (sv *Surveyor) lastContact() (last time.Time) {
-	for _, id := range sv.members.IDs() {
-		if at := sv.members.LastSeen(id); id != sv.self && at.After(last) {
+func (ag *Aggregator) lastContact() (last time.Time) {
+	for _, id := range ag.members.IDs() {
+		if at := ag.members.LastSeen(id); id != ag.self && at.After(last) {
 			last = at
 		}
 	}

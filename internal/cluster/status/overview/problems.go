@@ -97,7 +97,7 @@ var (
 		Cure:  pinset.Advise("to see the dates: %s\nTo keep one for good: %s", pinset.DoPinLs, pinset.DoPinAdd.With("CID")),
 	})
 
-	kindHeld = health.Declare(health.Kind{
+	kindLocked = health.Declare(health.Kind{
 		Code: "held", Severity: health.Note,
 		Title:  "sources have lost {items}",
 		Detail: "the cluster keeps what they have lost, until somebody accepts that",

@@ -19,18 +19,18 @@ type proofs struct {
 	late map[peer.ID]time.Time // see members.LateReports
 }
 
-func (sv *Surveyor) proofs(count countResult) (p proofs) {
-	now := sv.members.Monotonic()
+func (ag *Aggregator) proofs(count countResult) (p proofs) {
+	now := ag.members.Monotonic()
 	switch {
 	case count == countResult{}:
 		p.Counted.Holds = true
-	case count.isRunning && sv.snapshot.Load() != nil && !sv.isJoining():
-		p.Counted = judge.Lapsed(sv.age())
+	case count.isRunning && ag.snapshot.Load() != nil && !ag.isJoining():
+		p.Counted = judge.Lapsed(ag.age())
 	}
 
-	p.Heard.Holds = !sv.status.IsCutOff()
+	p.Heard.Holds = !ag.status.IsCutOff()
 
-	p.late = sv.members.LateReports()
+	p.late = ag.members.LateReports()
 	p.Reported.Holds = len(p.late) == 0
 	if !p.Reported.Holds {
 		p.Reported = judge.Lapsed(now.Sub(earliest(p.late)))
@@ -43,7 +43,7 @@ func earliest(times map[peer.ID]time.Time) time.Time {
 }
 
 // checkProofs says which proofs are missing. countErr is why the count has failed, or nil.
-func (sv *Surveyor) checkProofs(p proofs, isReading bool, countErr error) (out []health.Finding) {
+func (ag *Aggregator) checkProofs(p proofs, isReading bool, countErr error) (out []health.Finding) {
 	gaps := p.Gaps()
 	if gaps.Counted != "" {
 		kind := kindNotCounted
@@ -59,7 +59,7 @@ func (sv *Surveyor) checkProofs(p proofs, isReading bool, countErr error) (out [
 		case p.Counted.Age == 0:
 			summary = "pinfold has just started, and has not counted the copies yet"
 		default:
-			summary = "pinfold is counting the copies; these figures are from " + pinset.FormatRoughly(sv.age()) + " ago"
+			summary = "pinfold is counting the copies; these figures are from " + pinset.FormatRoughly(ag.age()) + " ago"
 		}
 
 		f := kind.Found(health.Args{"summary": summary}).Because(detail)
@@ -67,22 +67,22 @@ func (sv *Surveyor) checkProofs(p proofs, isReading bool, countErr error) (out [
 		out = append(out, f)
 	}
 
-	if gaps.Heard != "" && !sv.members.IsOut() { // a finding of the members says why, and what helps
+	if gaps.Heard != "" && !ag.members.IsOut() { // a finding of the members says why, and what helps
 		kind := kindCutOff
-		if slices.ContainsFunc(sv.members.Offline(), sv.members.IsServer) {
+		if slices.ContainsFunc(ag.members.Offline(), ag.members.IsServer) {
 			kind = kindCutOffFromServers
 		}
 
-		f := kind.Found(nil).From(sv.lastContact())
+		f := kind.Found(nil).From(ag.lastContact())
 		f.LastGood = f.Since
 		out = append(out, f)
 	}
 
 	if gaps.Reported == health.Unknown { // reports are late for a moment after each change
-		now := sv.members.Monotonic()
+		now := ag.members.Monotonic()
 		maps.DeleteFunc(p.late, func(_ peer.ID, since time.Time) bool { return now.Sub(since) < judge.MaxLate/2 })
 		late := slices.Sorted(maps.Keys(p.late))
-		f := kindReportLate.Found(health.Args{"members": membership.Names(sv.state.Authority(), late)})
+		f := kindReportLate.Found(health.Args{"members": membership.Names(ag.state.Authority(), late)})
 		out = append(out, f.SeenWith(late...).From(now.Add(-p.Reported.Age)))
 	}
 	return out

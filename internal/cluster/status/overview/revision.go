@@ -8,20 +8,20 @@ import (
 )
 
 // FetchReports asks the members for the reports that the next overview needs; see package status.
-func (sv *Surveyor) FetchReports(ctx context.Context) { sv.status.FetchReports(ctx) }
+func (ag *Aggregator) FetchReports(ctx context.Context) { ag.status.FetchReports(ctx) }
 
 // Revision returns a text that changes whenever pins, copies or members change. Call it regularly
 // while a person watches, because it also makes this peer check who is online. Its cost does
 // not depend on the number of pins.
-func (sv *Surveyor) Revision(ctx context.Context) string {
+func (ag *Aggregator) Revision(ctx context.Context) string {
 	var h maphash.Hash
 	h.SetSeed(hashSeed)
-	if sv.observe != nil {
-		h.WriteString(sv.observe(ctx))
+	if ag.observe != nil {
+		h.WriteString(ag.observe(ctx))
 	}
-	sv.readFeed()
-	_, uncounted, _ := sv.members.Away()
-	fmt.Fprintln(&h, sv.state.Vector(), sv.reports.Seqs(), uncounted, sv.index.changed.batches(), sv.snapshots.Load(), sv.problems.changes.Load())
+	ag.readFeed()
+	_, uncounted, _ := ag.members.Away()
+	fmt.Fprintln(&h, ag.state.Vector(), ag.reports.Seqs(), uncounted, ag.index.changed.batches(), ag.snapshots.Load(), ag.problems.changes.Load())
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 

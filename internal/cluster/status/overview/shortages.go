@@ -128,21 +128,21 @@ func (s *shortages) isOutdated(current situation) bool {
 const newPinTime = 30 * time.Second
 
 // checkShortages returns a finding for each group.
-func (sv *Surveyor) checkShortages(s *shortages) (out []health.Finding) {
-	if !sv.members.IsMember(sv.self) || sv.members.IsEvicted() { // it no longer gets reports
+func (ag *Aggregator) checkShortages(s *shortages) (out []health.Finding) {
+	if !ag.members.IsMember(ag.self) || ag.members.IsEvicted() { // it no longer gets reports
 		return nil
 	}
 
 	for key, g := range s.groups {
-		if key.kind == kindCopiesComing && sv.members.Now().Sub(g.example.began) < newPinTime {
+		if key.kind == kindCopiesComing && ag.members.Now().Sub(g.example.began) < newPinTime {
 			continue
 		}
-		if key.kind == kindNoCopyOnline && sv.members.IsServer(key.member) {
+		if key.kind == kindNoCopyOnline && ag.members.IsServer(key.member) {
 			key.kind = kindNoServerOnline
 		}
 
-		f := g.finding(key.kind, sv.self).About(key.member.String())
-		if key.member != "" && key.member != sv.self {
+		f := g.finding(key.kind, ag.self).About(key.member.String())
+		if key.member != "" && key.member != ag.self {
 			f = f.On(key.member)
 		}
 		out = append(out, f)

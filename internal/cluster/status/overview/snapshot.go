@@ -32,7 +32,7 @@ type snapshot struct {
 
 	shortages shortages
 	dropped   Ending // the items that their sources have dropped, and that will go
-	held      int    // those that stay, because the loss was large
+	locked    int    // those that stay, because the loss was large
 
 	longestUnfinished oldest
 	conflicts         []pinset.Item // sorted by name
@@ -122,7 +122,7 @@ func (s *snapshot) addEnding(r *remarks, items int) {
 		s.sum.Ending.add(items, r.until)
 	}
 	if r.isDropped && r.until.IsZero() {
-		s.held += items
+		s.locked += items
 	} else if r.isDropped {
 		s.dropped.add(items, r.until)
 	}
@@ -151,9 +151,9 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 
 // Deficit yields the CIDs that have too few copies. It asks no other members. It waits until all
 // pins are counted, because an empty list says that they are safe.
-func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error] {
+func (ag *Aggregator) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error] {
 	return func(yield func(pinset.Summary, error) bool) {
-		last, err := sv.await(ctx)
+		last, err := ag.await(ctx)
 		if err != nil {
 			yield(pinset.Summary{}, err)
 			return
@@ -167,9 +167,9 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 		}
 		slices.SortFunc(cids, pinset.CompareCIDs)
 
-		offline := sv.members.Offline()
+		offline := ag.members.Offline()
 		for _, k := range cids {
-			s, err := sv.status.ReportedCopies(ctx, k)
+			s, err := ag.status.ReportedCopies(ctx, k)
 			if err != nil {
 				yield(s, err)
 				return
@@ -183,7 +183,7 @@ func (sv *Surveyor) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, error
 			s.Since = e.since()
 			s.Until = e.remarks().until
 			s.Omitted = e.remarks().omitted
-			sv.status.ExplainCopies(&s, offline)
+			ag.status.ExplainCopies(&s, offline)
 			if !yield(s, nil) {
 				return
 			}

@@ -16,7 +16,7 @@ import (
 
 // Contents is the data that a published list stands for.
 type Contents struct {
-	Units   []Unit    // sorted by place
+	Units   []Unit    // sorted by placement key
 	Entries [][]Entry // for each unit; a unit has none if its manifest is unread
 
 	// Unread contains the split pins whose manifest this peer or the publisher could not read. Some of
@@ -49,12 +49,12 @@ type Entry struct {
 
 // Line is what Contents needs of a pin in the list.
 type Line struct {
-	entry Entry
-	owner string
-	place pinset.Place
-	form  pinset.Form
-	raid  pinset.Raid
-	parts uint32
+	entry        Entry
+	owner        string
+	placementKey pinset.PlacementKey
+	form         pinset.Form
+	raid         pinset.Raid
+	parts        uint32
 }
 
 // LineOf returns the Line of a valid pin.
@@ -67,29 +67,29 @@ func LineOf(p pinset.Pin) Line {
 	if t.Purpose == pinset.PurposeList || t.Purpose == pinset.PurposeSource {
 		e.Collection = p.Owner
 	}
-	return Line{entry: e, owner: p.Owner, place: allocation.PlaceOf(p), form: t.Form, raid: p.Raid, parts: p.Parts}
+	return Line{entry: e, owner: p.Owner, placementKey: allocation.PlacementKeyOf(p), form: t.Form, raid: p.Raid, parts: p.Parts}
 }
 
 func (l Line) hasManifest() bool { return l.form == pinset.FormSplit && l.entry.Manifest != "" }
 
-// grouping sorts the entries of a list by their places.
+// grouping sorts the entries of a list by their placement keys.
 type grouping struct {
-	byPlace map[pinset.Place][]Entry
-	added   map[entryKey]bool
-	split   []Entry                    // the split pins that have a manifest
-	unread  map[string]bool            // by manifest
-	sharers map[string][]pinset.ItemID // the items that have entries for a manifest or one of its pages, by its CID
+	byPlacementKey map[pinset.PlacementKey][]Entry
+	added          map[entryKey]bool
+	split          []Entry                    // the split pins that have a manifest
+	unread         map[string]bool            // by manifest
+	sharers        map[string][]pinset.ItemID // the items that have entries for a manifest or one of its pages, by its CID
 }
 
 type entryKey struct {
-	place pinset.Place
-	cid   cid.Cid
-	item  pinset.ItemID
+	placementKey pinset.PlacementKey
+	cid          cid.Cid
+	item         pinset.ItemID
 }
 
 // group returns the entries of some lines. manifests has the pages of those that could be read.
 func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
-	g := &grouping{byPlace: map[pinset.Place][]Entry{}, added: map[entryKey]bool{}, unread: map[string]bool{}, sharers: map[string][]pinset.ItemID{}}
+	g := &grouping{byPlacementKey: map[pinset.PlacementKey][]Entry{}, added: map[entryKey]bool{}, unread: map[string]bool{}, sharers: map[string][]pinset.ItemID{}}
 	collections := map[string]string{} // by family
 	for _, l := range lines {
 		if l.entry.Collection != "" {
@@ -98,7 +98,7 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 	}
 
 	sizes := wholeSizes(lines)
-	cut := map[pinset.Place][]Entry{} // split pins keep their earlier remnants for a while
+	cut := map[pinset.PlacementKey][]Entry{} // split pins keep their earlier remnants for a while
 	for _, l := range slices.SortedStableFunc(slices.Values(lines), longestFirst) {
 		if pinset.IsDerivedOwner(l.owner) {
 			l.entry.Collection = collections[pinset.FamilyOf(l.owner)]
@@ -106,20 +106,20 @@ func group(lines []Line, manifests map[string]manifest) (*grouping, error) {
 		switch {
 		case l.form == pinset.FormWhole:
 			l.entry.Size = cmp.Or(l.entry.Size, sizes[l.dag()])
-			g.add(l.place, l.entry)
+			g.add(l.placementKey, l.entry)
 		case l.hasManifest():
 			g.addParts(l, manifests[l.entry.Manifest])
-			cut[l.place] = append(cut[l.place], l.entry)
+			cut[l.placementKey] = append(cut[l.placementKey], l.entry)
 		case l.form == pinset.FormSplit: // its holders keep it whole until it is cut
-			g.add(l.place, l.entry)
+			g.add(l.placementKey, l.entry)
 		}
 		if len(g.added) > MaxPins {
 			return nil, errTooLong()
 		}
 	}
 
-	for place, entries := range g.byPlace {
-		nameRemnants(entries, slices.Concat(entries, cut[place]))
+	for placementKey, entries := range g.byPlacementKey {
+		nameRemnants(entries, slices.Concat(entries, cut[placementKey]))
 	}
 	return g, nil
 }
@@ -160,10 +160,10 @@ func longestFirst(a, b Line) int {
 }
 
 // add adds an entry. Of the versions that share a part, the first one counts, because it stays longest.
-func (g *grouping) add(place pinset.Place, e Entry) {
-	if key := (entryKey{place, e.CID, e.Item}); !g.added[key] {
+func (g *grouping) add(placementKey pinset.PlacementKey, e Entry) {
+	if key := (entryKey{placementKey, e.CID, e.Item}); !g.added[key] {
 		g.added[key] = true
-		g.byPlace[place] = append(g.byPlace[place], e)
+		g.byPlacementKey[placementKey] = append(g.byPlacementKey[placementKey], e)
 	}
 }
 
@@ -208,14 +208,14 @@ func (g *grouping) addParts(parent Line, m manifest) {
 				e.Size = 0
 				e.isUnmeasured = true
 			}
-			g.add(placeOf(l), e)
+			g.add(placementKeyOf(l), e)
 		}
 	}
 }
 
-// placeOf returns the place of a part. That of a hole follows from its CID.
-func placeOf(l parts.Listing) pinset.Place {
-	return allocation.PlaceOf(pinset.Pin{CID: l.CID, Place: l.Place})
+// placementKeyOf returns the placement key of a part. That of a hole follows from its CID.
+func placementKeyOf(l parts.Listing) pinset.PlacementKey {
+	return allocation.PlacementKeyOf(pinset.Pin{CID: l.CID, PlacementKey: l.PlacementKey})
 }
 
 // remnantsOf returns the positions of the remnants in a unit, by the CIDs of their parents.
@@ -244,11 +244,11 @@ func nameRemnants(entries, parents []Entry) {
 
 // table returns the units of all entries. measured returns the size that members know of a DAG, or 0.
 func (g *grouping) table(measured func(cid.Cid) (uint64, error)) (units []Unit, err error) {
-	for _, place := range slices.Sorted(maps.Keys(g.byPlace)) {
+	for _, placementKey := range slices.Sorted(maps.Keys(g.byPlacementKey)) {
 		// Versions share most of their blocks. Shards and folder blocks share none.
 		var largest [pinset.MaxShards + 1]uint64
-		u := Unit{Place: place}
-		for _, e := range g.byPlace[place] {
+		u := Unit{PlacementKey: placementKey}
+		for _, e := range g.byPlacementKey[placementKey] {
 			if e.isUnmeasured {
 				if e.Size, err = measured(e.CID); err != nil {
 					return nil, err
@@ -273,13 +273,13 @@ func (g *grouping) table(measured func(cid.Cid) (uint64, error)) (units []Unit, 
 func (g *grouping) contents(units []Unit) Contents {
 	c := Contents{Units: units, Entries: make([][]Entry, len(units))}
 	for i, u := range units {
-		c.Entries[i] = g.byPlace[u.Place]
+		c.Entries[i] = g.byPlacementKey[u.PlacementKey]
 		sizeParts(c.Entries[i], u)
-		delete(g.byPlace, u.Place)
+		delete(g.byPlacementKey, u.PlacementKey)
 	}
 
 	// The publisher could not read the manifests of the parts that are left.
-	for _, entries := range g.byPlace {
+	for _, entries := range g.byPlacementKey {
 		for _, e := range entries {
 			g.unread[e.Manifest] = true
 		}

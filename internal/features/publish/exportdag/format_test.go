@@ -15,7 +15,7 @@ func TestPublishedListKeepsItsFormat(t *testing.T) {
 	}
 	about := About{
 		Steward: steward, Admins: []peer.ID{steward}, Contact: []string{"/ip4/192.0.2.1/tcp/9096"},
-		Units: []Unit{{Place: 1, Size: 300}, {Place: 1 << 63, Size: 1 << 40}}, Page: []byte("<p>Help"),
+		Units: []Unit{{PlacementKey: 1, Size: 300}, {PlacementKey: 1 << 63, Size: 1 << 40}}, Page: []byte("<p>Help"),
 	}
 	lines := func(yield func([]byte, error) bool) {
 		for _, line := range []string{`{"pinfold_export":1}`, `{"cid":"bafkqaaa"}`, `{"pinfold_export_pins":1}`} {

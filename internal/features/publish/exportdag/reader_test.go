@@ -110,40 +110,40 @@ func (a *archive) read(r *Reader, root cid.Cid) *List {
 
 func TestUnitsOfEachKind(t *testing.T) {
 	a := newArchive(t)
-	holey := pinset.Pin{CID: named("holey"), Owner: pinset.OwnerOfTargets("list:art"), Item: 2, Place: 2}
+	holey := pinset.Pin{CID: named("holey"), Owner: pinset.OwnerOfTargets("list:art"), Item: 2, PlacementKey: 2}
 	hole := named("hole")
 	a.sizes[hole] = 70
 	list := a.read(a.reader(), a.publish(
-		pinset.Pin{CID: named("old"), Item: 1, Place: 1, Size: 12},
-		pinset.Pin{CID: named("new"), Item: 1, Place: 1, Size: 10},
+		pinset.Pin{CID: named("old"), Item: 1, PlacementKey: 1, Size: 12},
+		pinset.Pin{CID: named("new"), Item: 1, PlacementKey: 1, Size: 10},
 		pinset.Pin{CID: pinset.AliasCID("bafkqaaa/a"), Address: "bafkqaaa/a", Owner: "list:art"},
 		holey,
 		holey.Remnant(named("remnant"), 20, 2, pinset.Kept{}),
 		pinset.Pin{CID: named("coded")}.Remnant(named("before the cut"), 40, 4, pinset.Kept{}),
-		a.split(pinset.Pin{CID: named("coded"), Item: 3, Place: 4, Raid: 2<<8 | 1},
-			parts.Listing{CID: named(1), Place: 3, Shard: 1, Size: 30},
-			parts.Listing{CID: named(2), Place: 3, Shard: 2, Size: 31},
-			parts.Listing{CID: named(3), Place: 3, Shard: 3, Size: 32},
+		a.split(pinset.Pin{CID: named("coded"), Item: 3, PlacementKey: 4, Raid: 2<<8 | 1},
+			parts.Listing{CID: named(1), PlacementKey: 3, Shard: 1, Size: 30},
+			parts.Listing{CID: named(2), PlacementKey: 3, Shard: 2, Size: 31},
+			parts.Listing{CID: named(3), PlacementKey: 3, Shard: 3, Size: 32},
 			parts.Listing{CID: hole, Unread: true}),
 	))
 
-	got := map[pinset.Place]string{}
+	got := map[pinset.PlacementKey]string{}
 	for i, u := range list.Units {
 		if list.Entries[i][0].IsManifest {
 			continue
 		}
-		got[u.Place] = fmt.Sprint(u.Size)
+		got[u.PlacementKey] = fmt.Sprint(u.Size)
 		for _, e := range list.Entries[i] {
-			got[u.Place] += strings.TrimSpace(fmt.Sprintf(", %d of item %d %s", e.Size, e.Item, e.Collection))
+			got[u.PlacementKey] += strings.TrimSpace(fmt.Sprintf(", %d of item %d %s", e.Size, e.Item, e.Collection))
 		}
 	}
-	want := map[pinset.Place]string{
+	want := map[pinset.PlacementKey]string{
 		1: "12, 12 of item 1, 10 of item 1",
 		2: "20, 0 of item 2 list:art, 20 of item 2 list:art",
 		3: "61, 30 of item 3, 31 of item 3",
 		4: "40, 40 of item 3",
 
-		allocation.PlaceOf(pinset.Pin{CID: hole}): "70, 70 of item 3",
+		allocation.PlacementKeyOf(pinset.Pin{CID: hole}): "70, 70 of item 3",
 	}
 	if !maps.Equal(got, want) || len(list.Units) != len(want)+1 {
 		t.Errorf("%d units: %v, want a manifest and %v", len(list.Units), got, want)
@@ -152,8 +152,8 @@ func TestUnitsOfEachKind(t *testing.T) {
 
 func TestUnreadManifestCostsOnlyItsOwnUnits(t *testing.T) {
 	a := newArchive(t)
-	split := a.split(pinset.Pin{CID: named("split")}, parts.Listing{CID: named(1), Place: 1, Size: 1})
-	whole := pinset.Pin{CID: named("whole"), Place: 2, Size: 1}
+	split := a.split(pinset.Pin{CID: named("split")}, parts.Listing{CID: named(1), PlacementKey: 1, Size: 1})
+	whole := pinset.Pin{CID: named("whole"), PlacementKey: 2, Size: 1}
 	complete := a.publish(split, whole)
 	r := a.reader()
 
@@ -178,8 +178,8 @@ func TestReaderFetchesOnlyWhatHasChanged(t *testing.T) {
 	var pins []pinset.Pin
 	var listed []parts.Listing
 	for i := range 1500 {
-		pins = append(pins, pinset.Pin{CID: named(i), Place: 1})
-		listed = append(listed, parts.Listing{CID: named(i), Place: 2, Size: 1})
+		pins = append(pins, pinset.Pin{CID: named(i), PlacementKey: 1})
+		listed = append(listed, parts.Listing{CID: named(i), PlacementKey: 2, Size: 1})
 	}
 	pins = append(pins, a.split(pinset.Pin{CID: named("old"), Item: 1}, listed[1:]...))
 	r := a.reader()
@@ -201,7 +201,7 @@ func TestReaderFetchesOnlyWhatHasChanged(t *testing.T) {
 func TestUnsortedTableIsRefused(t *testing.T) {
 	a := newArchive(t)
 	w := writer{put: a.put}
-	root := Root{Units: w.storeUnits([]Unit{{Place: 256}, {Place: 256}})}
+	root := Root{Units: w.storeUnits([]Unit{{PlacementKey: 256}, {PlacementKey: 256}})}
 	if units, err := Units(func(k cid.Cid) ([]byte, error) { return a.blocks[k], nil }, root); err == nil {
 		t.Errorf("Units = %v, want an error", units)
 	}
@@ -212,7 +212,7 @@ func TestManyPinsOfOneManifestCostLittle(t *testing.T) {
 	a := newArchive(t)
 	var listed []parts.Listing
 	for i := range n {
-		listed = append(listed, parts.Listing{CID: named(i), Place: pinset.Place(i + 1), Size: 1})
+		listed = append(listed, parts.Listing{CID: named(i), PlacementKey: pinset.PlacementKey(i + 1), Size: 1})
 	}
 
 	split := a.split(pinset.Pin{CID: named("split"), ExpireAt: time.Unix(2e9, 0)}, listed...)

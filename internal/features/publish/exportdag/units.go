@@ -8,26 +8,26 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Unit is everything in a published list that has one place: an item with its versions and remnants,
+// Unit is everything in a published list that has one placement key: an item with its versions and remnants,
 // or a part with its data shards. Volunteers keep whole units.
 type Unit struct {
-	Place pinset.Place
-	Size  uint64 // bytes of the largest version; 0 if no member has had any of the data
+	PlacementKey pinset.PlacementKey
+	Size         uint64 // bytes of the largest version; 0 if no member has had any of the data
 }
 
 const (
-	unitBytes   = 16      // a place and a size
+	unitBytes   = 16      // a placement key and a size
 	maxUnitSize = 1 << 50 // larger sizes count as this
 )
 
-// storeUnits writes the table of units. Places are hashes, so one in 256 ends a page.
+// storeUnits writes the table of units. Placement keys are hashes, so one in 256 ends a page.
 func (w *writer) storeUnits(units []Unit) cid.Cid {
 	pages := []cid.Cid{}
 	var page []byte
 	for i, u := range units {
-		page = binary.BigEndian.AppendUint64(page, uint64(u.Place))
+		page = binary.BigEndian.AppendUint64(page, uint64(u.PlacementKey))
 		page = binary.BigEndian.AppendUint64(page, u.Size)
-		if u.Place%256 == 0 || len(page) >= maxChunk || i+1 == len(units) {
+		if u.PlacementKey%256 == 0 || len(page) >= maxChunk || i+1 == len(units) {
 			pages = append(pages, w.storeBlock(cid.Raw, page))
 			page = nil
 		}
@@ -35,7 +35,7 @@ func (w *writer) storeUnits(units []Unit) cid.Cid {
 	return w.storeValue(pages)
 }
 
-// Units returns the table of a published list, sorted by place. The error is KindInvalid if the
+// Units returns the table of a published list, sorted by placement key. The error is KindInvalid if the
 // export has no valid table.
 func Units(get Getter, root Root) (units []Unit, err error) {
 	invalid := pinset.Invalid("the list has no valid table of what volunteers can keep")
@@ -57,11 +57,11 @@ func Units(get Getter, root Root) (units []Unit, err error) {
 		}
 
 		for ; len(page) > 0; page = page[unitBytes:] {
-			place := pinset.Place(binary.BigEndian.Uint64(page))
-			if len(units) > 0 && place <= units[len(units)-1].Place {
+			placementKey := pinset.PlacementKey(binary.BigEndian.Uint64(page))
+			if len(units) > 0 && placementKey <= units[len(units)-1].PlacementKey {
 				return nil, invalid
 			}
-			units = append(units, Unit{Place: place, Size: min(binary.BigEndian.Uint64(page[8:]), maxUnitSize)})
+			units = append(units, Unit{PlacementKey: placementKey, Size: min(binary.BigEndian.Uint64(page[8:]), maxUnitSize)})
 		}
 	}
 	return units, nil

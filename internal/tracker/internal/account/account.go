@@ -105,7 +105,7 @@ func (a *Account) Count(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		a.UpdateHeld(nil, 0, it.Entry.UsedBytes())
+		a.UpdateUsed(nil, 0, it.Entry.UsedBytes())
 	}
 
 	close(a.counted)

@@ -15,8 +15,8 @@ import (
 
 // BaseOf returns the base for pinning a DAG that has the given placement key. It is zero if this peer has no
 // other version.
-func (a *Account) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
-	base, size := a.FindBase(c, place)
+func (a *Account) BaseOf(c cid.Cid, placementKey pinset.PlacementKey) pinset.Base {
+	base, size := a.FindBase(c, placementKey)
 	if size == 0 {
 		return pinset.Base{}
 	}
@@ -25,8 +25,8 @@ func (a *Account) BaseOf(c cid.Cid, place pinset.Place) pinset.Base {
 
 // FindBase returns the latest version with the given placement key that can be the base of a DAG. The
 // size is 0 if there is none.
-func (a *Account) FindBase(c cid.Cid, place pinset.Place) (base cid.Cid, size uint64) {
-	base, size = a.latestVersion(pinset.V1(c), uint64(place))
+func (a *Account) FindBase(c cid.Cid, placementKey pinset.PlacementKey) (base cid.Cid, size uint64) {
+	base, size = a.latestVersion(pinset.V1(c), uint64(placementKey))
 	if size == 0 || a.node.IsCluster() { // another cluster charges each pin in full
 		return cid.Undef, 0
 	}
@@ -34,8 +34,8 @@ func (a *Account) FindBase(c cid.Cid, place pinset.Place) (base cid.Cid, size ui
 }
 
 // SuspectBase has the base of an incomplete DAG checked. The missing block can be one that they share.
-func (a *Account) SuspectBase(c cid.Cid, place pinset.Place) {
-	if base, size := a.FindBase(c, place); size > 0 && a.cfg.Checks != nil {
+func (a *Account) SuspectBase(c cid.Cid, placementKey pinset.PlacementKey) {
+	if base, size := a.FindBase(c, placementKey); size > 0 && a.cfg.Checks != nil {
 		a.cfg.Checks.CheckSoon(base)
 	}
 }
@@ -43,8 +43,8 @@ func (a *Account) SuspectBase(c cid.Cid, place pinset.Place) {
 // Measure returns the size of a DAG on the IPFS node, in the field Distinct. If the DAG is a version
 // with the given placement key, Measure reads only the change. Distinct is then an upper bound, and Size is
 // the declared size. The error is KindNotFound if the node lacks a block.
-func (a *Account) Measure(ctx context.Context, c cid.Cid, place pinset.Place) (pinset.Added, error) {
-	if base, baseSize := a.FindBase(c, place); baseSize > 0 {
+func (a *Account) Measure(ctx context.Context, c cid.Cid, placementKey pinset.PlacementKey) (pinset.Added, error) {
+	if base, baseSize := a.FindBase(c, placementKey); baseSize > 0 {
 		added, err := a.added(ctx, c, base)
 		declared := a.declaredSize(ctx, c)
 		if err == nil && pinset.IsAbout(declared, baseSize+added) { // the sum includes what the version has removed
@@ -81,7 +81,7 @@ func (a *Account) declaredSize(ctx context.Context, c cid.Cid) uint64 {
 func (a *Account) MeasureOverlap(ctx context.Context, k cid.Cid, e *ledger.Entry, size uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	base, baseSize := a.FindBase(k, pinset.Place(e.PlacementKey))
+	base, baseSize := a.FindBase(k, pinset.PlacementKey(e.PlacementKey))
 	found, known := a.additions.take(k, base)
 
 	kept, keptSize := a.RemnantFor(k, e.Family(k))

@@ -26,7 +26,7 @@ func (a *Account) EndUpload(bytes uint64) { a.uploading.Add(-bytes) }
 func (a *Account) NoteUnpinned(bytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.UpdateHeld(nil, 0, bytes)
+	a.UpdateUsed(nil, 0, bytes)
 	a.unpinned += bytes
 	if a.unpinned >= minRecordedUpload {
 		wait.Signal(a.uploaded)
@@ -36,7 +36,7 @@ func (a *Account) NoteUnpinned(bytes uint64) {
 // CountBatches implements batch.Account.
 func (a *Account) CountBatches(was, now uint64) {
 	if was != now {
-		a.UpdateHeld(nil, was, now)
+		a.UpdateUsed(nil, was, now)
 	}
 }
 
@@ -52,7 +52,7 @@ func (a *Account) CountGarbage(bytes uint64) {
 func (a *Account) ForgetUnpinned() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.UpdateHeld(nil, a.unpinned, 0)
+	a.UpdateUsed(nil, a.unpinned, 0)
 	a.unpinned = 0
 }
 
@@ -76,7 +76,7 @@ func (a *Account) RecordUploads(ctx context.Context) error {
 		a.mu.Lock()
 		bytes = min(bytes, a.unpinned) // the node can have collected garbage in the meantime
 		a.unpinned -= bytes
-		a.UpdateHeld(nil, bytes, 0)
+		a.UpdateUsed(nil, bytes, 0)
 		a.mu.Unlock()
 	}
 }

@@ -59,7 +59,7 @@ func (h *Holders) IsConfirmed(ctx context.Context, required []Requirement, got C
 }
 
 // Confirms reports whether a holder's confirmation counts. Its report must still cover the copy,
-// and it must be neither absent nor in doubt, because it may then be gone for good.
+// and it must be neither absent nor presumed replaced, because it may then be gone for good.
 func (h *Holders) Confirms(ctx context.Context, r *Requirement, id peer.ID, got Confirmations) bool {
 	_, uncounted, _ := h.cfg.Absence.Away()
 	return !uncounted[id] && got.has(r.Pin, id, confirmValid) && h.cfg.Coverage.Covered(ctx, r.Pin, id)

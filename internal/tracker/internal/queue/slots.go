@@ -150,7 +150,7 @@ func (q *Queue) begin(j *Job, c Class) *Slot {
 	q.started++
 	q.runs[c]++
 	o := q.ownerOf(j)
-	o.running = o.running + 1
+	o.running++
 	o.served = q.started
 	return s
 }

@@ -68,7 +68,7 @@ func (d *diskState) repoSize(without uint64) uint64 {
 func (q *DiskQuota) CountsWholeNode() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.disk.repoSize(0) < excess(q.held, q.shared)
+	return q.disk.repoSize(0) < excess(q.used, q.shared)
 }
 
 // NoteStored records that the node already has all data of a replica. Call Refresh first.
@@ -144,8 +144,8 @@ func (q *DiskQuota) BelowReserve() (free, reserve uint64, below bool) {
 func (q *DiskQuota) overhead(c *Reservation) uint64 {
 	data := q.disk.stat.Used - q.disk.stat.Dirs
 	overhead := q.disk.stat.Overhead + q.disk.stat.Dirs
-	arrived := max(c.stored, c.received, c.held) // of the replica that has the reservation
-	ours := q.held - min(q.held, q.shared+c.held) + arrived
+	arrived := max(c.stored, c.received, c.used) // of the replica that has the reservation
+	ours := q.used - min(q.used, q.shared+c.used) + arrived
 	if ours > 0 && ours >= data {
 		return overhead
 	}

@@ -23,12 +23,12 @@ func TestOverheadCountsAgainstTheLimit(t *testing.T) {
 		{"items share blocks", fixedRepo{Used: 50, Overhead: 300, Exact: true}, 350},
 	} {
 		q := NewDiskQuota(func() uint64 { return 1000 }, 0)
-		q.UpdateHeld(nil, 0, 100)
+		q.UpdateUsed(nil, 0, 100)
 		if err := q.Refresh(t.Context(), tc.repo); err != nil {
 			t.Fatal(err)
 		}
-		if held, _ := q.Held(); held != tc.want || q.Left() != 1000-tc.want {
-			t.Errorf("%s: %d bytes are used and %d are left, want %d used", tc.name, held, q.Left(), tc.want)
+		if used, _ := q.Used(); used != tc.want || q.Left() != 1000-tc.want {
+			t.Errorf("%s: %d bytes are used and %d are left, want %d used", tc.name, used, q.Left(), tc.want)
 		}
 		if got := q.CountsWholeNode(); got != (tc.repo.Used < 100) {
 			t.Errorf("%s: the whole node counts: %v", tc.name, got)

@@ -15,12 +15,12 @@ type DiskQuota struct {
 	lent func() uint64 // returns the number of bytes that pinfold may use
 
 	mu       sync.Mutex
-	held     uint64 // sum of the sizes of all replicas in bytes
+	used     uint64 // sum of the sizes of all replicas in bytes
 	running  uint64 // total size of the replicas with a reservation, in bytes; a part of their data can still be missing on the disk
 	reserved uint64 // number of bytes that running fetches may still add
 	declared uint64 // sum of the sizes that the DAGs of running fetches declare, in bytes
 	growth   uint64 // by how many bytes replicas with a reservation have grown since the reservation was made
-	shared   uint64 // bytes that held counts twice, because versions have them in common
+	shared   uint64 // bytes that used counts twice, because versions have them in common
 	disk     diskState
 
 	moving map[*Reservation]bool // fetches with a declared size that have not stood still since their last new data
@@ -32,9 +32,9 @@ func NewDiskQuota(limit func() uint64, reserve uint64) *DiskQuota {
 	return &DiskQuota{lent: limit, disk: diskState{reserve: reserve}, moving: map[*Reservation]bool{}}
 }
 
-// Held returns how many bytes are in use. The bytes that running fetches have added or
+// Used returns how many bytes are in use. The bytes that running fetches have added or
 // reserved are only in the second result.
-func (q *DiskQuota) Held() (held, reserved uint64) {
+func (q *DiskQuota) Used() (complete, reserved uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	used := q.usedByOthers(&Reservation{}, 0)
@@ -46,19 +46,19 @@ func (q *DiskQuota) Held() (held, reserved uint64) {
 
 // usedByOthers returns how many bytes all other replicas use. The mutex must be held.
 func (q *DiskQuota) usedByOthers(c *Reservation, size uint64) uint64 {
-	running := q.running - c.held
-	complete := q.held - min(q.held, running+size+q.shared+c.overlap)
+	running := q.running - c.used
+	complete := q.used - min(q.used, running+size+q.shared+c.overlap)
 	return running + min(complete, q.disk.repoSize(c.stored)) + q.overhead(c)
 }
 
-// UpdateHeld records that the disk space used by a replica has changed.
-func (q *DiskQuota) UpdateHeld(c *Reservation, was, now uint64) {
+// UpdateUsed records that the disk space used by a replica has changed.
+func (q *DiskQuota) UpdateUsed(c *Reservation, was, now uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.updateHeld(c, was, now)
+	q.updateUsed(c, was, now)
 }
 
-// UpdateShared is like UpdateHeld. It also sets how many bytes the sum of all replicas counts twice.
+// UpdateShared is like UpdateUsed. It also sets how many bytes the sum of all replicas counts twice.
 func (q *DiskQuota) UpdateShared(c *Reservation, was, now, shared uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -66,7 +66,7 @@ func (q *DiskQuota) UpdateShared(c *Reservation, was, now, shared uint64) {
 		c.overlap = 0 // shared now includes it
 	}
 	q.shared = shared
-	q.updateHeld(c, was, now)
+	q.updateUsed(c, was, now)
 }
 
 // NoteOverlap records how many bytes a replica has in common with another one that counts in full.
@@ -76,15 +76,15 @@ func (q *DiskQuota) NoteOverlap(c *Reservation, bytes uint64) {
 	c.overlap = bytes
 }
 
-func (q *DiskQuota) updateHeld(c *Reservation, was, now uint64) {
-	q.held += now - was
+func (q *DiskQuota) updateUsed(c *Reservation, was, now uint64) {
+	q.used += now - was
 	if c == nil || !c.active {
 		q.disk.added += now - min(now, was)
 		return
 	}
 
 	q.running += now - was
-	c.held += now - was
+	c.used += now - was
 	c.added += now - was
 	q.growth += now - was
 	if now > was {
@@ -97,7 +97,7 @@ func (q *DiskQuota) updateHeld(c *Reservation, was, now uint64) {
 // Reservation is disk space set aside for one fetch. The zero value reserves nothing.
 type Reservation struct {
 	active    bool
-	held      uint64 // number of bytes that the replica already uses
+	used      uint64 // number of bytes that the replica already uses
 	added     uint64 // how many bytes the replica has added since the reservation was made
 	reserved  uint64 // how many bytes the replica may still add
 	received  uint64
@@ -112,13 +112,13 @@ type Reservation struct {
 // replicaLimit returns the total size that a replica can reach without exceeding the disk
 // quota, in bytes. The mutex must be held.
 func (q *DiskQuota) replicaLimit(c *Reservation, lent uint64) uint64 {
-	return lent - min(lent, q.usedByOthers(c, c.held)+q.reserved-c.reserved)
+	return lent - min(lent, q.usedByOthers(c, c.used)+q.reserved-c.reserved)
 }
 
 // resize changes a reservation so that its replica can grow to the given total size. It does
 // not check whether this exceeds the quota. The mutex must be held.
 func (q *DiskQuota) resize(c *Reservation, bytes uint64) {
-	more := bytes - min(bytes, c.held)
+	more := bytes - min(bytes, c.used)
 	q.reserved += more - c.reserved
 	c.reserved = more
 }
@@ -153,8 +153,8 @@ func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (lef
 	lent := q.lent() + freed
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.running += used - c.held
-	c.held = used
+	q.running += used - c.used
+	c.used = used
 	c.active = true
 	c.before = used
 	q.setDeclared(c, 0)
@@ -170,7 +170,7 @@ func (q *DiskQuota) ReserveAhead(c *Reservation, used, total, freed uint64) (lef
 func (q *DiskQuota) Size(c *Reservation) uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return c.held + c.reserved
+	return c.used + c.reserved
 }
 
 // Anybody can declare any size, and the data may be gone. So a declared size reserves at most
@@ -190,7 +190,7 @@ func (q *DiskQuota) Declare(c *Reservation, bytes uint64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	limit := q.replicaLimit(c, lent)
-	if bytes > max(excess(limit, q.awaited(c)), c.held+c.reserved) {
+	if bytes > max(excess(limit, q.awaited(c)), c.used+c.reserved) {
 		return false
 	}
 
@@ -226,7 +226,7 @@ func (q *DiskQuota) Awaited(c *Reservation) uint64 {
 func (q *DiskQuota) awaited(c *Reservation) (bytes uint64) {
 	for other := range q.moving {
 		if other != c {
-			bytes += excess(other.declared, other.held+other.reserved)
+			bytes += excess(other.declared, other.used+other.reserved)
 		}
 	}
 	return bytes
@@ -236,7 +236,7 @@ func (q *DiskQuota) awaited(c *Reservation) (bytes uint64) {
 // if that exceeds the replica's limit. The mutex must be held.
 func (q *DiskQuota) reserveDeclared(c *Reservation, limit uint64) bool {
 	total := min(c.declared, c.before+aheadFactor*excess(c.received, c.before)+aheadBytes)
-	if total <= c.held+c.reserved {
+	if total <= c.used+c.reserved {
 		return true
 	}
 	if total > limit {
@@ -258,8 +258,8 @@ func (q *DiskQuota) Declared() uint64 {
 func (q *DiskQuota) Suspend(c *Reservation) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	c.suspended = max(c.suspended, c.held+c.reserved)
-	q.resize(c, min(c.granted, c.held+c.reserved))
+	c.suspended = max(c.suspended, c.used+c.reserved)
+	q.resize(c, min(c.granted, c.used+c.reserved))
 }
 
 // Extend lets a replica grow to the given total size. It returns false if there is not
@@ -268,7 +268,7 @@ func (q *DiskQuota) Extend(c *Reservation, bytes uint64) bool {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if total := max(bytes, c.suspended); total > c.held+c.reserved {
+	if total := max(bytes, c.suspended); total > c.used+c.reserved {
 		if total > q.replicaLimit(c, lent) {
 			return false
 		}
@@ -292,12 +292,12 @@ func (q *DiskQuota) Received(c *Reservation, bytes uint64) (left uint64, over bo
 		q.disk.received += bytes - c.received
 		c.received = bytes
 	}
-	if bytes > c.held+c.reserved {
+	if bytes > c.used+c.reserved {
 		q.resize(c, bytes)
 	}
 	left = q.replicaLimit(c, lent)
 	fits := bytes <= left && q.reserveDeclared(c, left)
-	return left - min(left, max(bytes, c.held)), !fits
+	return left - min(left, max(bytes, c.used)), !fits
 }
 
 // Release ends a reservation. Other fetches can then use the space that this one did not
@@ -308,8 +308,8 @@ func (q *DiskQuota) Release(c *Reservation) {
 	q.resize(c, 0)
 	q.setDeclared(c, 0)
 	q.growth -= c.added
-	q.running -= c.held
-	q.disk.added += c.held - min(c.held, c.stored)
+	q.running -= c.used
+	q.disk.added += c.used - min(c.used, c.stored)
 	if c.active && c.stored > 0 {
 		// If the node has fetched the data again after a garbage collection, the last known size
 		// of the repository is too low.

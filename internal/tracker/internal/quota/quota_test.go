@@ -12,9 +12,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func newQuota(lent, held uint64) *DiskQuota {
+func newQuota(lent, used uint64) *DiskQuota {
 	q := NewDiskQuota(func() uint64 { return lent }, 0)
-	q.UpdateHeld(nil, 0, held)
+	q.UpdateUsed(nil, 0, used)
 	return q
 }
 
@@ -51,21 +51,21 @@ func TestGrowthIsCoveredByReservation(t *testing.T) {
 	p := newQuota(100, 0)
 	var c Reservation
 	p.Reserve(&c, 0, 60)
-	p.UpdateHeld(&c, 0, 50)
+	p.UpdateUsed(&c, 0, 50)
 	if p.Left() != 40 || p.Size(&c) != 60 {
 		t.Errorf("%d left, %d claimed", p.Left(), p.Size(&c))
 	}
-	if held, reserved := p.Held(); held != 0 || reserved != 60 {
-		t.Errorf("held %d, reserved %d while it comes", held, reserved)
+	if used, reserved := p.Used(); used != 0 || reserved != 60 {
+		t.Errorf("held %d, reserved %d while it comes", used, reserved)
 	}
 	if !p.Extend(&c, 100) || p.Extend(&c, 101) {
 		t.Error("it may have all, and not more")
 	}
 
-	p.UpdateHeld(&c, 50, 20)
+	p.UpdateUsed(&c, 50, 20)
 	p.Release(&c)
-	if held, reserved := p.Held(); held != 20 || reserved != 0 || p.Left() != 80 {
-		t.Errorf("held %d, reserved %d, %d left", held, reserved, p.Left())
+	if used, reserved := p.Used(); used != 20 || reserved != 0 || p.Left() != 80 {
+		t.Errorf("held %d, reserved %d, %d left", used, reserved, p.Left())
 	}
 }
 
@@ -75,7 +75,7 @@ func TestRandomReservations(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		q := newQuota(1000, 0)
 		claims := make([]Reservation, 9)
-		held := make([]uint64, len(claims)) // bytes held by the item of each reservation
+		used := make([]uint64, len(claims)) // bytes used by the item of each reservation
 		for range 2000 {
 			i := rng.IntN(len(claims))
 			c := &claims[i]
@@ -83,7 +83,7 @@ func TestRandomReservations(t *testing.T) {
 			switch rng.IntN(6) {
 			case 0:
 				q.Release(c)
-				q.Reserve(c, held[i], n)
+				q.Reserve(c, used[i], n)
 			case 1:
 				q.Extend(c, n)
 			case 2, 3:
@@ -93,18 +93,18 @@ func TestRandomReservations(t *testing.T) {
 					continue
 				}
 				now := rng.Uint64N(q.Size(c) + 1)
-				q.UpdateHeld(c, held[i], now)
-				held[i] = now
+				q.UpdateUsed(c, used[i], now)
+				used[i] = now
 			case 5:
 				q.Release(c)
-				q.UpdateHeld(nil, held[i], 0)
-				held[i] = 0
+				q.UpdateUsed(nil, used[i], 0)
+				used[i] = 0
 			}
 
 			var sum, had uint64
 			for i := range claims {
-				sum += max(held[i], q.Size(&claims[i]))
-				had += held[i]
+				sum += max(used[i], q.Size(&claims[i]))
+				had += used[i]
 			}
 
 			if sum > 1000 || q.Left() > 1000-sum {
@@ -115,13 +115,13 @@ func TestRandomReservations(t *testing.T) {
 		for i := range claims {
 			q.Release(&claims[i])
 		}
-		sum, reserved := q.Held()
+		sum, reserved := q.Used()
 		if reserved != 0 {
 			t.Fatalf("seed %d: %d reserved by nobody", seed, reserved)
 		}
 
 		var want uint64
-		for _, n := range held {
+		for _, n := range used {
 			want += n
 		}
 
@@ -131,7 +131,7 @@ func TestRandomReservations(t *testing.T) {
 	}
 }
 
-// If an item is smaller than recorded, Held returns the correct size even before the
+// If an item is smaller than recorded, Used returns the correct size even before the
 // reservation ends.
 func TestItemSmallerThanRecorded(t *testing.T) {
 	p := newQuota(100, 10)
@@ -139,10 +139,10 @@ func TestItemSmallerThanRecorded(t *testing.T) {
 	if _, ok := p.Reserve(&c, 10, 10); !ok {
 		t.Fatal("no room for what is here")
 	}
-	p.UpdateHeld(&c, 10, 3)
+	p.UpdateUsed(&c, 10, 3)
 	for range 2 {
-		if held, reserved := p.Held(); held != 3 || reserved != 0 {
-			t.Errorf("%d held, %d reserved, want 3 and none", held, reserved)
+		if used, reserved := p.Used(); used != 3 || reserved != 0 {
+			t.Errorf("%d held, %d reserved, want 3 and none", used, reserved)
 		}
 		p.Release(&c)
 	}
@@ -215,7 +215,7 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 	type item struct {
 		c            Reservation
 		blocks, here uint64 // all blocks of the item, and those that a fetch has stored
-		held         uint64
+		used         uint64
 		fetching     bool
 	}
 
@@ -245,9 +245,9 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 					_ = q.Refresh(t.Context(), node)
 					q.NoteStored(&it.c, size)
 				}
-				if _, it.fetching = q.Reserve(&it.c, it.held, size); it.fetching {
-					q.UpdateHeld(&it.c, it.held, size)
-					it.held = size
+				if _, it.fetching = q.Reserve(&it.c, it.used, size); it.fetching {
+					q.UpdateUsed(&it.c, it.used, size)
+					it.used = size
 				} else {
 					q.Release(&it.c)
 				}
@@ -263,8 +263,8 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 				it.fetching = false
 			case 7:
 				q.Release(&it.c)
-				q.UpdateHeld(nil, it.held, 0)
-				it.held = 0
+				q.UpdateUsed(nil, it.used, 0)
+				it.used = 0
 				it.here = 0
 				it.fetching = false
 			}
@@ -273,7 +273,7 @@ func TestSharedBlocksNeverExceedQuota(t *testing.T) {
 			node.blocks = 0
 			for _, it := range items {
 				node.blocks |= it.here
-				sum += it.held
+				sum += it.used
 			}
 
 			most = max(most, sum)
@@ -307,7 +307,7 @@ func TestStoredItemIsDeletedAndFetchedAgain(t *testing.T) {
 		t.Fatal("no space for data that the node already has")
 	}
 
-	q.UpdateHeld(&c, 0, 5)
+	q.UpdateUsed(&c, 0, 5)
 	node.blocks = pinned
 	refresh()
 	node.blocks = pinned | item

@@ -28,7 +28,7 @@ func (r *Reclaimer) CollectGarbage(ctx context.Context) error {
 	garbage := r.account.Garbage()
 	lent := r.account.Lent()
 	left := r.account.Left()
-	used, _ := r.account.Held()
+	used, _ := r.account.Used()
 	_, _, diskIsLow := r.account.BelowReserve()
 	refuses := r.account.Totals().Items[pinset.StatusRefused] > 0
 	isShort := diskIsLow || refuses || used > lent || r.account.Demand.Bytes() > left

@@ -99,7 +99,7 @@ func (u *Upload) start() error {
 	left := u.r.account.Left()
 	uploading := u.r.account.Uploading()
 	u.left = left - min(left, uploading)
-	held, fetches := u.r.account.Held()
+	held, fetches := u.r.account.Used()
 	if held+fetches+uploading > u.r.account.Lent()+UploadStep { // check small uploads, too, because there can be many of them
 		return u.refused()
 	}

@@ -81,8 +81,8 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 	}
 
 	isNew := e.External == ledger.Nothing && e.Actual < ledger.WholeDAG
-	if dag.Place != 0 && isNew {
-		e.PlacementKey = uint64(dag.Place)
+	if dag.PlacementKey != 0 && isNew {
+		e.PlacementKey = uint64(dag.PlacementKey)
 		im.rc.account.NoteOverlap(&g.lease.Space, im.rc.account.MeasureOverlap(ctx, g.cid, e, dag.Size))
 	}
 

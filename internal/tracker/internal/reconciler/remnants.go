@@ -250,7 +250,7 @@ func (rc *Reconciler) rebaseRemnants(ctx context.Context, parent, largest cid.Ci
 	}
 	if slices.ContainsFunc(all, func(r account.Remnant) bool { return r.CID.String() == top.Base }) {
 		found := top.WithBaseOf(ledger.Entry{})
-		base, baseSize := rc.account.FindBase(largest, pinset.Place(top.PlacementKey))
+		base, baseSize := rc.account.FindBase(largest, pinset.PlacementKey(top.PlacementKey))
 		rc.account.MeasureShared(ctx, largest, &found, top.Size, base, baseSize)
 		if err := rc.storeBase(ctx, largest, found); err != nil {
 			return err

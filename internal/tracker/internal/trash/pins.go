@@ -95,8 +95,8 @@ func usingTrash(pins []pinset.Pin) []pinset.Pin {
 
 // placementKeyOf returns the placement key of a CID. If its pins differ, one that was given a placement key decides.
 func placementKeyOf(pins []pinset.Pin) uint64 {
-	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Place != 0 })
-	return uint64(allocation.PlaceOf(pins[max(i, 0)]))
+	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.PlacementKey != 0 })
+	return uint64(allocation.PlacementKeyOf(pins[max(i, 0)]))
 }
 
 // noteParent records in a ledger entry what the CID is a remnant of.
@@ -112,7 +112,7 @@ func noteParent(e *ledger.Entry, pins []pinset.Pin) {
 func optionsHash(pins []pinset.Pin) uint32 {
 	texts := make([]string, len(pins))
 	for i, p := range pins {
-		texts[i] = fmt.Sprint(uint64(allocation.PlaceOf(p)), p.Replication.Min, p.Replication.Max, p.Tags, p.Include, p.By, p.Split, p.Raid, p.Shard)
+		texts[i] = fmt.Sprint(uint64(allocation.PlacementKeyOf(p)), p.Replication.Min, p.Replication.Max, p.Tags, p.Include, p.By, p.Split, p.Raid, p.Shard)
 	}
 	slices.Sort(texts)
 	return shortHash(fmt.Sprint(slices.Compact(texts)))

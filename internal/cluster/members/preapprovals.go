@@ -17,10 +17,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// promise is the user's advance approval of a replacement, given by making an invite for a new
+// preapproval is the user's advance approval of a replacement, given by making an invite for a new
 // computer, or by joining as one. It is only on this peer's disk, so that nobody else can forge it.
 // It holds only for what the user was told. If it is lost or ends, the user gets the question.
-type promise struct {
+type preapproval struct {
 	Old  peer.ID `cbor:"old"`
 	Step Step    `cbor:"step"`
 	New  peer.ID `cbor:"new,omitempty"` // this peer, or "" for whoever uses the invite
@@ -33,22 +33,22 @@ type promise struct {
 
 // standing is what an invite for a new computer assumes about the old one.
 type standing struct {
-	Role      identity.Role `cbor:"role"`
-	IsSteward bool          `cbor:"steward"`
-	HasPlace  bool          `cbor:"place"`
-	Computers int           `cbor:"computers"` // how many have had the place; it rises with each replacement
-	HasSecret bool          `cbor:"secret"`    // whether a shared secret is open
+	Role       identity.Role `cbor:"role"`
+	IsSteward  bool          `cbor:"steward"`
+	IsEntitled bool          `cbor:"place"`
+	Computers  int           `cbor:"computers"` // how many have had the place; it rises with each replacement
+	HasSecret  bool          `cbor:"secret"`    // whether a shared secret is open
 }
 
 func standingOf(a *identity.Authority, old peer.ID) standing {
 	return standing{
-		Role: a.Role(old), IsSteward: old == a.Steward(), HasPlace: a.HasPlace(old),
+		Role: a.Role(old), IsSteward: old == a.Steward(), IsEntitled: a.IsEntitled(old),
 		Computers: len(membership.Computers(a, old)), HasSecret: a.HasOpenSecret(),
 	}
 }
 
-// invite returns the zero value if the promise has none, or if it is not in the state.
-func (p promise) invite(a *identity.Authority) identity.InviteState {
+// invite returns the zero value if the preapproval has none, or if it is not in the state.
+func (p preapproval) invite(a *identity.Authority) identity.InviteState {
 	for _, s := range a.Invites() {
 		if s.Key == p.Invite {
 			return s
@@ -57,8 +57,8 @@ func (p promise) invite(a *identity.Authority) identity.InviteState {
 	return identity.InviteState{}
 }
 
-// newcomer returns the peer to which the promise applies, or "".
-func (p promise) newcomer(a *identity.Authority) peer.ID {
+// newcomer returns the peer to which the preapproval applies, or "".
+func (p preapproval) newcomer(a *identity.Authority) peer.ID {
 	if joined := p.invite(a).Joined; len(joined) == 1 {
 		return joined[0]
 	}
@@ -67,7 +67,7 @@ func (p promise) newcomer(a *identity.Authority) peer.ID {
 
 // covers reports whether a plan does only what the user was told, and loses nothing. A claim counts
 // only where it is accepted, so its guests and links are shown there.
-func (p promise) covers(plan ReplacementPlan) bool {
+func (p preapproval) covers(plan ReplacementPlan) bool {
 	if plan.Step != p.Step || plan.Loss != "" {
 		return false
 	}
@@ -77,37 +77,37 @@ func (p promise) covers(plan ReplacementPlan) bool {
 	return plan.belongings() == p.Shown
 }
 
-// promises contains the open promises of this peer.
-type promises struct {
-	stored stored.Value[[]promise]
+// preapprovals contains the open preapprovals of this peer.
+type preapprovals struct {
+	stored stored.Value[[]preapproval]
 
 	mu   sync.Mutex
-	open []promise // replaced, and never changed
+	open []preapproval // replaced, and never changed
 }
 
-func openPromises(ctx context.Context, store ds.Datastore) (_ *promises, err error) {
-	ps := &promises{stored: stored.CBOR[[]promise](store, ds.NewKey("/promises"))}
+func openPreapprovals(ctx context.Context, store ds.Datastore) (_ *preapprovals, err error) {
+	ps := &preapprovals{stored: stored.CBOR[[]preapproval](store, ds.NewKey("/promises"))}
 	ps.open, err = ps.stored.Load(ctx)
 	return ps, err
 }
 
-func (ps *promises) all() []promise {
+func (ps *preapprovals) all() []preapproval {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	return ps.open
 }
 
-func (ps *promises) has(a *identity.Authority, newcomer peer.ID) bool {
-	return slices.ContainsFunc(ps.all(), func(p promise) bool { return p.newcomer(a) == newcomer })
+func (ps *preapprovals) has(a *identity.Authority, newcomer peer.ID) bool {
+	return slices.ContainsFunc(ps.all(), func(p preapproval) bool { return p.newcomer(a) == newcomer })
 }
 
-func (ps *promises) add(ctx context.Context, p promise) error    { return ps.replace(ctx, p, p) }
-func (ps *promises) remove(ctx context.Context, p promise) error { return ps.replace(ctx, p) }
+func (ps *preapprovals) add(ctx context.Context, p preapproval) error    { return ps.replace(ctx, p, p) }
+func (ps *preapprovals) remove(ctx context.Context, p preapproval) error { return ps.replace(ctx, p) }
 
-func (ps *promises) replace(ctx context.Context, old promise, by ...promise) error {
+func (ps *preapprovals) replace(ctx context.Context, old preapproval, by ...preapproval) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	open := slices.DeleteFunc(slices.Clone(ps.open), func(p promise) bool { return p == old })
+	open := slices.DeleteFunc(slices.Clone(ps.open), func(p preapproval) bool { return p == old })
 	open = append(open, by...)
 	if err := ps.stored.SaveAndSync(ctx, open); err != nil {
 		return err
@@ -160,7 +160,7 @@ func (r *Replacer) planInvite(ctx context.Context, a *identity.Authority, old pe
 			p.Effects = append(p.Effects, "take care: another member has had this name. If you mean that one, it is "+id.String())
 		}
 	}
-	if a.HasPlace(old) && old != ms.self {
+	if a.IsEntitled(old) && old != ms.self {
 		p.Effects = append(p.Effects, "if the old computer was stolen, lock the thief out first, or what they have done stays: see "+theftGuide)
 	}
 	return p, err
@@ -199,18 +199,18 @@ func (r *Replacer) InviteReplacement(ctx context.Context, q ReplacementInvite) (
 		return pinset.Invite{}, err
 	}
 
-	err = r.promises.add(ctx, promise{Old: q.ID, Step: plan.Step, Invite: key.ID(), Standing: standingOf(a, q.ID), Seen: seen, Shown: plan.belongings()})
+	err = r.preapprovals.add(ctx, preapproval{Old: q.ID, Step: plan.Step, Invite: key.ID(), Standing: standingOf(a, q.ID), Seen: seen, Shown: plan.belongings()})
 	return invite, pinset.Wrap(pinset.KindUnavailable, err, "store your yes")
 }
 
 const (
-	// listenTime is how long a peer listens for the old computer after a start, before it keeps a promise.
+	// listenTime is how long a peer listens for the old computer after a start, before it acts on a preapproval.
 	listenTime = 10 * time.Second
-	// promiseInterval is how often it then looks whether it can. Claims come with heartbeats, which wake nobody.
-	promiseInterval = time.Second
+	// preapprovalInterval is how often it then looks whether it can. Claims come with heartbeats, which wake nobody.
+	preapprovalInterval = time.Second
 )
 
-// Run keeps the promises of this peer, and closes the invites of those that no longer hold, until ctx ends.
+// Run acts on the preapprovals of this peer, and closes the invites of those that no longer hold, until ctx ends.
 func (r *Replacer) Run(ctx context.Context) error {
 	ms := r.ms
 	loop := wait.Loop{Wake: ms.looked, Failed: func(err error) { ms.cfg.Log.Debug("cannot replace a member, will retry", "err", err) }}
@@ -220,12 +220,12 @@ func (r *Replacer) Run(ctx context.Context) error {
 			return idle, nil
 		}
 
-		for _, p := range r.promises.all() {
+		for _, p := range r.preapprovals.all() {
 			isOver, err := r.keep(ctx, p)
 			if isOver && err == nil {
-				err = r.promises.remove(ctx, p)
+				err = r.preapprovals.remove(ctx, p)
 			} else if err == nil && ms.IsMember(p.newcomer(ms.state.Authority())) {
-				idle = promiseInterval
+				idle = preapprovalInterval
 			}
 			failed = errors.Join(failed, err)
 		}
@@ -233,9 +233,9 @@ func (r *Replacer) Run(ctx context.Context) error {
 	})
 }
 
-// keep carries out a promised replacement once the new computer has joined. isOver is true if the
-// promise can be deleted, because it was acted on or no longer holds.
-func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error) {
+// keep carries out a preapproved replacement once the new computer has joined. isOver is true if the
+// preapproval can be deleted, because it was acted on or no longer holds.
+func (r *Replacer) keep(ctx context.Context, p preapproval) (isOver bool, err error) {
 	ms := r.ms
 	a := ms.state.Authority()
 	if !r.holds(a, p) {
@@ -269,9 +269,9 @@ func (r *Replacer) keep(ctx context.Context, p promise) (isOver bool, err error)
 	return true, ctx.Err()
 }
 
-// holds reports whether the assumptions of a promise are still true, for example that the old
+// holds reports whether the assumptions of a preapproval are still true, for example that the old
 // computer has not returned.
-func (r *Replacer) holds(a *identity.Authority, p promise) bool {
+func (r *Replacer) holds(a *identity.Authority, p preapproval) bool {
 	ms := r.ms
 	if p.New == ms.self {
 		return p.Old == a.Steward() && !ms.isRunning(p.Old) && !ms.hasHeardOf(p.Old, ms.self)
@@ -280,7 +280,7 @@ func (r *Replacer) holds(a *identity.Authority, p promise) bool {
 	s := p.invite(a)
 	hasExpired := !s.Expire.IsZero() && !ms.Now().Before(s.Expire)
 	isUsable := s.Maker == ms.self && !s.Closed && !hasExpired
-	wasOffline := p.Step != StepDrain && p.Standing.HasPlace
+	wasOffline := p.Step != StepDrain && p.Standing.IsEntitled
 	wasSeen := ms.isRunning(p.Old) || ms.LastSeen(p.Old).UnixMilli() > p.Seen
 	hasReturned := wasOffline && (wasSeen || ms.hasHeardOf(p.Old, p.newcomer(a)))
 	return isUsable && len(s.Joined) <= 1 && !hasReturned && standingOf(a, p.Old) == p.Standing

@@ -55,9 +55,9 @@ import (
 // batchPause is how long features that work in the background let changes of the pinset accumulate.
 const batchPause = 100 * time.Millisecond
 
-// part is a part of the peer, with what it adds to the daemon. All fields but the name are
+// component is a part of the peer, with what it adds to the daemon. All fields but the name are
 // optional.
-type part struct {
+type component struct {
 	name    string
 	run     func(context.Context) error
 	routes  []api.Route
@@ -130,7 +130,7 @@ func isSendersFault(err error) bool {
 	return errors.Is(err, crdtstate.ErrRefused) && !errors.Is(err, crdtstate.ErrNotMember)
 }
 
-// openCore creates the parts that pin, fetch and count copies.
+// openCore creates the components that pin, fetch and count copies.
 func (d *Daemon) openCore(ctx context.Context) error {
 	ms := d.members
 	spool, err := split.OpenSpool(d.dir.Path("spool"), d.cfg.Tracker.Reserve)
@@ -180,7 +180,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.ready.Store(true)
 
 	changes, rights := d.state.SubscribeRecords(), d.state.SubscribeRecords()
-	d.parts = []part{
+	d.components = []component{
 		{name: "state", health: d.state.Health, isVital: true},
 		{name: "network", run: d.network.Run, health: d.network.Health, isVital: true},
 		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health, isVital: true},
@@ -370,11 +370,11 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		return err
 	}
 
-	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Survey: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
+	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
-	d.parts = append(d.parts, []part{
+	d.components = append(d.components, []component{
 		{name: "Kubo's defaults", run: kuboWatch{d}.run, health: kuboWatch{d}.health},
 		{name: "shared disk", run: d.disk.run, health: d.disk.health},
 		{name: "own pins", run: d.ownPins.run, health: d.ownPins.health},
@@ -432,9 +432,9 @@ func (d *Daemon) onKubo(ctx context.Context) bool {
 	return ok && !kubo.IsIPFSCluster(ctx)
 }
 
-// findings returns the results of the health checks of all parts.
+// findings returns the results of the health checks of all components.
 func (d *Daemon) findings() (out []health.Finding) {
-	for _, p := range d.parts {
+	for _, p := range d.components {
 		if p.health != nil {
 			out = append(out, p.health()...)
 		}
@@ -444,7 +444,7 @@ func (d *Daemon) findings() (out []health.Finding) {
 
 // faults returns the problems because of which this peer cannot work.
 func (d *Daemon) faults() (out []health.Finding) {
-	for _, p := range d.parts {
+	for _, p := range d.components {
 		if p.isVital {
 			out = append(out, p.health()...)
 		}

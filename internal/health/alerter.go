@@ -23,11 +23,11 @@ func HasWatched(awake, sinceDue time.Duration) bool {
 	return awake >= wakeTime && max(awake, sinceDue) >= settleTime
 }
 
-// Tracker decides which problems are alarms, and which are news. It has no clock, disk or network. The
+// Alerter decides which problems are alarms, and which are news. It has no clock, disk or network. The
 // zero value knows no problems. It is safe for concurrent use.
 //
 // Nothing that deletes data may ask it.
-type Tracker struct {
+type Alerter struct {
 	mu       sync.Mutex
 	records  map[Problem]*record
 	observed time.Time // the time of the last call of Observe
@@ -40,7 +40,7 @@ type Problem struct {
 	Subject string `json:"subject,omitempty"`
 }
 
-// record is what a Tracker remembers of a problem.
+// record is what an Alerter remembers of a problem.
 type record struct {
 	Problem
 	Peer      peer.ID   `json:"peer,omitempty"`
@@ -80,7 +80,7 @@ func (m Moment) concerns(f Finding) bool {
 }
 
 // Observe takes the findings of all checks. Call it at least once a minute.
-func (t *Tracker) Observe(m Moment, found []Finding) {
+func (t *Alerter) Observe(m Moment, found []Finding) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	passed := max(0, min(m.Now.Sub(t.observed), m.Now.Sub(m.Awake)))
@@ -118,7 +118,7 @@ func (f Finding) outweighs(other Finding) bool {
 }
 
 // see updates the record of a problem that exists now.
-func (t *Tracker) see(m Moment, f Finding, passed time.Duration) {
+func (t *Alerter) see(m Moment, f Finding, passed time.Duration) {
 	r := t.records[f.Problem()]
 	if r != nil && f.LastGood.After(r.Began) && !f.LastGood.After(m.Now) {
 		t.forget(r)
@@ -174,25 +174,25 @@ func (r *record) setBackTo(now time.Time) {
 	}
 }
 
-func (t *Tracker) put(r *record) {
+func (t *Alerter) put(r *record) {
 	if t.records == nil {
 		t.records = map[Problem]*record{}
 	}
 	t.records[r.Problem] = r
 }
 
-func (t *Tracker) forget(r *record) {
+func (t *Alerter) forget(r *record) {
 	delete(t.records, r.Problem)
 	if r.Told != nil {
 		t.note(r, EventSolved, "solved: "+r.Told.Title)
 	}
 }
 
-func (t *Tracker) note(r *record, code EventCode, text string) {
+func (t *Alerter) note(r *record, code EventCode, text string) {
 	t.events = append(t.events, Event{Code: code, Severity: Info, Text: text, Problem: r.Code, Subject: r.Subject})
 }
 
-func (t *Tracker) sorted() []*record {
+func (t *Alerter) sorted() []*record {
 	return slices.SortedFunc(maps.Values(t.records), func(a, b *record) int {
 		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Subject, b.Subject))
 	})
@@ -200,7 +200,7 @@ func (t *Tracker) sorted() []*record {
 
 // Judge returns findings as people see them: with their states, and the most severe first. It changes
 // nothing, so they can be a part of those that Observe has got.
-func (t *Tracker) Judge(m Moment, found []Finding) []Finding {
+func (t *Alerter) Judge(m Moment, found []Finding) []Finding {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := slices.Clone(found)
@@ -227,7 +227,7 @@ func (t *Tracker) Judge(m Moment, found []Finding) []Finding {
 	return out
 }
 
-func (t *Tracker) stateOf(f Finding) State {
+func (t *Alerter) stateOf(f Finding) State {
 	r := cmp.Or(t.records[f.Problem()], &record{})
 	switch {
 	case r.Mute != nil:
@@ -242,7 +242,7 @@ func (t *Tracker) stateOf(f Finding) State {
 
 // hides reports whether a cause of a finding is firing. A cause that is cured goes on hiding while its
 // record stays, because its effects take a while to end.
-func (t *Tracker) hides(f Finding) bool {
+func (t *Alerter) hides(f Finding) bool {
 	for _, cause := range t.records {
 		if cause.Fired.IsZero() || cause.Mute != nil || !slices.Contains(f.Kind.HiddenBy, cause.Code) {
 			continue
@@ -255,14 +255,14 @@ func (t *Tracker) hides(f Finding) bool {
 }
 
 // MarshalJSON returns what must outlast a restart. It stays the same while the problems do.
-func (t *Tracker) MarshalJSON() ([]byte, error) {
+func (t *Alerter) MarshalJSON() ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return json.Marshal(t.sorted())
 }
 
 // UnmarshalJSON adds the problems in the result of MarshalJSON.
-func (t *Tracker) UnmarshalJSON(raw []byte) error {
+func (t *Alerter) UnmarshalJSON(raw []byte) error {
 	var all []record
 	if err := json.Unmarshal(raw, &all); err != nil {
 		return err

@@ -27,7 +27,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Config contains the parts of the program that a Surveyor uses.
+// Config contains the components that an Aggregator uses.
 type Config struct {
 	State   State
 	Feed    Feed
@@ -36,7 +36,7 @@ type Config struct {
 	Sizes   Sizes
 	Store   ds.Datastore // for the longest waits, and the problems
 
-	// Checks returns the findings of all other parts of the peer. Probe returns those for which it has
+	// Checks returns the findings of all other components of the peer. Probe returns those for which it has
 	// to ask somebody, so only a request for the overview calls it.
 	Checks func() []health.Finding
 	Probe  func(context.Context) []health.Finding
@@ -49,8 +49,8 @@ type Config struct {
 	IsVolunteer func() bool
 }
 
-// Surveyor counts the copies of all items. It is safe for concurrent use.
-type Surveyor struct {
+// Aggregator counts the copies of all items. It is safe for concurrent use.
+type Aggregator struct {
 	members      *members.Members
 	helpsArchive func() bool // Config.IsVolunteer
 	reports      *members.Reports
@@ -78,24 +78,24 @@ type Surveyor struct {
 	held      atomic.Pointer[heldItems]
 }
 
-// New returns a Surveyor. Call Run to keep its results up to date.
-func New(ms *members.Members, cfg Config) *Surveyor {
-	sv := &Surveyor{
+// New returns an Aggregator. Call Run to keep its results up to date.
+func New(ms *members.Members, cfg Config) *Aggregator {
+	ag := &Aggregator{
 		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
 		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
-	sv.problems = openProblems(sv.tasks.Context(), cfg.Store)
+	ag.problems = openProblems(ag.tasks.Context(), cfg.Store)
 	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
-	sv.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher), waiting: newWaitRecord(cfg.Store)}
+	ag.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher), waiting: newWaitRecord(cfg.Store)}
 
-	cfg.Tracker.Subscribe(func(k cid.Cid) { sv.index.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
-	return sv
+	cfg.Tracker.Subscribe(func(k cid.Cid) { ag.index.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
+	return ag
 }
 
 // Metrics returns the verdict, and the metrics about the collection.
-func (sv *Surveyor) Metrics() []metrics.Metric {
+func (ag *Aggregator) Metrics() []metrics.Metric {
 	current := func() Overview {
-		o, _ := sv.overview(sv.tasks.Context(), time.Minute) // if the peer is stopping, the verdict is unknown
+		o, _ := ag.overview(ag.tasks.Context(), time.Minute) // if the peer is stopping, the verdict is unknown
 		return o
 	}
 
@@ -127,14 +127,14 @@ func (sv *Surveyor) Metrics() []metrics.Metric {
 			}},
 		{Name: "cluster_items_next_expiry_timestamp_seconds", Help: "When the next item will go, in Unix seconds. Older versions do not count. Missing if no item has a date.",
 			Read: func(add metrics.Add) {
-				if e := sv.last().sum.Ending; e.Items > 0 {
+				if e := ag.last().sum.Ending; e.Items > 0 {
 					add(uint64(max(e.First.Unix(), 0)))
 				}
 			}},
 		{Name: "cluster_items_age_seconds", Help: "Age of the counts in pinfold_cluster_items. It grows beyond two seconds only while this computer is counting.",
-			Read: func(add metrics.Add) { add(uint64(sv.age().Seconds())) }},
+			Read: func(add metrics.Add) { add(uint64(ag.age().Seconds())) }},
 		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
-			Read: func(add metrics.Add) { add(sv.last().bytes) }},
+			Read: func(add metrics.Add) { add(ag.last().bytes) }},
 	}
 }
 

@@ -28,10 +28,10 @@ var (
 	bob, _ = peer.Decode("12D3KooWGfiiSyuEtKx2wWj3J6G1yDV12zUuBWEQXEnvh6zcoJHc")
 )
 
-// computer drives a Tracker as a peer does.
+// computer drives an Alerter as a peer does.
 type computer struct {
 	t *testing.T
-	*Tracker
+	*Alerter
 	Moment
 	judged        []Finding
 	sent          []string
@@ -40,7 +40,7 @@ type computer struct {
 
 func newComputer(t *testing.T) *computer {
 	start := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	return &computer{t: t, Tracker: new(Tracker), Moment: Moment{Now: start.Add(time.Hour), Awake: start}}
+	return &computer{t: t, Alerter: new(Alerter), Moment: Moment{Now: start.Add(time.Hour), Awake: start}}
 }
 
 // run lets time pass in which the checks return the given findings.
@@ -61,9 +61,9 @@ func (c *computer) run(d time.Duration, found ...Finding) *computer {
 
 // off switches the computer off for some time.
 func (c *computer) off(d time.Duration) *computer {
-	raw, err := json.Marshal(c.Tracker)
-	c.Tracker = new(Tracker)
-	if err := errors.Join(err, json.Unmarshal(raw, c.Tracker)); err != nil {
+	raw, err := json.Marshal(c.Alerter)
+	c.Alerter = new(Alerter)
+	if err := errors.Join(err, json.Unmarshal(raw, c.Alerter)); err != nil {
 		c.t.Fatal(err)
 	}
 	c.Now = c.Now.Add(d)

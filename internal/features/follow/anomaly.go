@@ -12,7 +12,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The guard catches what the marks cannot see: files that are replaced at the same size. It holds and
+// The anomaly check catches what the high-water marks cannot see: files that are replaced at the same size. It locks and
 // warns if, within a week, more of a source was removed or changed than the policy mass_removal allows,
 // at a higher rate than the source renews itself.
 
@@ -29,7 +29,7 @@ type change struct {
 	noun      string // "files" or "pins"
 }
 
-// suspicion is the guard's answer for a change.
+// suspicion is the anomaly check's answer for a change.
 type suspicion struct {
 	text string // describes the loss; "" if it is an ordinary one
 	rate uint64 // how many files it has taken a day
@@ -56,14 +56,14 @@ func (r Pass) judge(c change) suspicion {
 // can come a little earlier or later.
 func dayOf(t, first time.Time) int { return int(t.Sub(first).Round(day) / day) }
 
-// alarm is what a watcher remembers of the guard's holds.
+// alarm is what a watcher remembers of the anomaly check's locks.
 type alarm struct {
 	Rate   uint64    `json:"rate,omitempty"`  // the highest one since the last alarm began
 	Began  time.Time `json:"began,omitzero"`  // when that was
 	Before time.Time `json:"before,omitzero"` // when the one before it began
 }
 
-// raise notes a hold. isStanding says whether the guard holds other pins of the source.
+// raise notes a retention lock. isStanding says whether the anomaly check locks other pins of the source.
 func (a *alarm) raise(rate uint64, now time.Time, isStanding bool) {
 	if !isStanding {
 		*a = alarm{Began: now, Before: a.Began}
@@ -72,8 +72,8 @@ func (a *alarm) raise(rate uint64, now time.Time, isStanding bool) {
 }
 
 // offer returns the value of --renews that the standing alarm suggests, or 0. A high one would blind
-// the guard, so it takes a second alarm within a month. A source that shrinks does not renew itself.
-func (m *Marks) offer() uint64 {
+// the anomaly check, so it takes a second alarm within a month. A source that shrinks does not renew itself.
+func (m *HighWaterMarks) offer() uint64 {
 	a := m.Alarm
 	isRepeated := !a.Before.IsZero() && a.Began.Sub(a.Before).Abs() <= 30*day
 	if m.IsShort() || 2*a.Rate > maxOffer && !isRepeated {
@@ -86,7 +86,7 @@ func (m *Marks) offer() uint64 {
 // until it has expired, because its holders can have been offline or cut off so far.
 func awaitsComparison(v pinset.Pin) bool { return !v.Noted().Compared }
 
-// compareVersions compares each version once with the next one that a member has. It holds those before
+// compareVersions compares each version once with the next one that a member has. It locks those before
 // a large loss, until all their files are back.
 func (st *settlement) compareVersions(ctx context.Context) error {
 	versions := st.versions
@@ -103,14 +103,14 @@ func (st *settlement) compareVersions(ctx context.Context) error {
 			break
 		}
 		older := slices.DeleteFunc(baselines(versions, i, st.rules.Hold), func(b int) bool { return !st.copiesOf(ctx, b).exist })
-		if err := st.holdBeforeLoss(ctx, append([]int{i}, older...), next); err != nil {
+		if err := st.lockBeforeLoss(ctx, append([]int{i}, older...), next); err != nil {
 			return err
 		}
 
 		versions[i] = versions[i].WithNotes(func(n *pinset.Notes) { n.Compared = true })
-		for held, v := range versions[:i+1] {
-			if IsHeldByGuard(v) && st.copiesOf(ctx, held).exist && st.hasReturned(ctx, v.CID, versions[next].CID) {
-				versions[held] = withHold(v, HasShrunk) // until the returned files have reached their holders
+		for locked, v := range versions[:i+1] {
+			if IsLockedByAnomaly(v) && st.copiesOf(ctx, locked).exist && st.hasReturned(ctx, v.CID, versions[next].CID) {
+				versions[locked] = withRetentionLock(v, HasShrunk) // until the returned files have reached their holders
 			}
 		}
 		markDamaged(versions[:next+1])
@@ -118,11 +118,11 @@ func (st *settlement) compareVersions(ctx context.Context) error {
 	return nil
 }
 
-// isLastGood reports whether a version is held because a loss has begun after it. Other held
+// isLastGood reports whether a version is locked because a loss has begun after it. Other locked
 // versions come from the time of such a loss.
-func isLastGood(v pinset.Pin) bool { return IsHeldByGuard(v) && !v.Noted().Damaged }
+func isLastGood(v pinset.Pin) bool { return IsLockedByAnomaly(v) && !v.Noted().Damaged }
 
-// markDamaged marks the versions after the last good one. The mark outlasts the hold of that
+// markDamaged marks the versions after the last good one. The mark outlasts the retention lock of that
 // version, so that none of them takes its place in the advice.
 func markDamaged(versions []pinset.Pin) {
 	good := slices.IndexFunc(versions, isLastGood)
@@ -159,10 +159,10 @@ func baselines(versions []pinset.Pin, last int, hold time.Duration) (older []int
 	return older
 }
 
-// holdBeforeLoss compares some versions with a later one; the newest comes first. If one has lost
-// much, it holds the last version from before that loss. Of those that have lost much, it also holds
+// lockBeforeLoss compares some versions with a later one; the newest comes first. If one has lost
+// much, it locks the last version from before that loss. Of those that have lost much, it also locks
 // the newest, and each that has lost clearly more, unless the last good version can stand in for them.
-func (st *settlement) holdBeforeLoss(ctx context.Context, older []int, later int) error {
+func (st *settlement) lockBeforeLoss(ctx context.Context, older []int, later int) error {
 	versions := st.versions
 	large := map[int]loss{}
 	var most loss
@@ -192,11 +192,11 @@ func (st *settlement) holdBeforeLoss(ctx context.Context, older []int, later int
 	}
 
 	rate := slices.MaxFunc(slices.Collect(maps.Values(large)), func(a, b loss) int { return cmp.Compare(a.rate, b.rate) }).rate
-	st.memory.Marks.Alarm.raise(rate, st.rules.Now, slices.ContainsFunc(versions, IsHeldByGuard))
-	versions[good] = withHold(versions[good], cmp.Or(lost.text, most.text))
+	st.memory.HighWaterMarks.Alarm.raise(rate, st.rules.Now, slices.ContainsFunc(versions, IsLockedByAnomaly))
+	versions[good] = withRetentionLock(versions[good], cmp.Or(lost.text, most.text))
 	for i, l := range large {
 		if i > good || !lost.covers(l) {
-			versions[i] = withHold(versions[i], l.text)
+			versions[i] = withRetentionLock(versions[i], l.text)
 		}
 	}
 	versions[later] = versions[later].WithNotes(func(n *pinset.Notes) { n.Loss = true })

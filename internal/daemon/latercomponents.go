@@ -10,7 +10,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker"
 )
 
-// A few parts call one that is built after them. docs/packages.md says why.
+// A few components call one that is built after them. docs/packages.md says why.
 
 // laterParts is for callers that do nothing before the core is complete. openCore fills it in.
 type laterParts struct {

@@ -9,18 +9,18 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// nodeLooks decides about the pins of a followed node. It has no clock, network or disk.
+// nodeScans decides about the pins of a followed node. It has no clock, network or disk.
 //
-// A busy node always has a pin that is still on its way, so its latest look would never be complete.
-// One look is therefore the goal, until it has arrived, or has lost a pin that had not.
-type nodeLooks struct {
-	goal   *goal     // nil if no look is awaited
-	latest time.Time // of the last look, unless that has been the goal
+// A busy node always has a pin that is still on its way, so its latest scan would never be complete.
+// One scan is therefore the goal, until it has arrived, or has lost a pin that had not.
+type nodeScans struct {
+	goal   *goal     // nil if no scan is awaited
+	latest time.Time // of the last scan, unless that has been the goal
 }
 
-// goal is a look whose data is awaited.
+// goal is a scan whose data is awaited.
 type goal struct {
-	Look                    // what has arrived
+	Scan                    // what has arrived
 	at      time.Time       // see Pass.Corrected
 	missing map[string]bool // keys of the other pins
 }
@@ -32,12 +32,12 @@ type arrivals interface {
 	isUnmeasured(pinset.Pin) bool // whether it has a copy, but no size
 }
 
-// isListed reports whether the node had a pin at the last look.
+// isListed reports whether the node had a pin at the last scan.
 func isListed(p pinset.Pin) bool { return endOf(p).IsZero() && p.ExpireAt.IsZero() }
 
-// plan returns the pins that must change after a look, so that the cluster has the listed pins of a node.
+// plan returns the pins that must change after a scan, so that the cluster has the listed pins of a node.
 // It lets none expire.
-func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin, template pinset.Pin, r Pass, m *memory, facts arrivals) []pinset.Pin {
+func (l *nodeScans) plan(existing []pinset.Pin, listed map[string]pinset.NodePin, template pinset.Pin, r Pass, m *memory, facts arrivals) []pinset.Pin {
 	l.latest = r.Corrected
 	added := maps.Clone(listed)
 	next := slices.Clone(existing)
@@ -52,7 +52,7 @@ func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin
 			continue
 		}
 
-		p = p.WithNotes(func(n *pinset.Notes) { n.Held, n.Ends, n.Compared = "", 0, false })
+		p = p.WithNotes(func(n *pinset.Notes) { n.Locked, n.Ends, n.Compared = "", 0, false })
 		p.Name = cmp.Or(shorten(found.Name, pinset.MaxName), p.Name)
 		p.Mode = min(found.Mode, p.Mode) // a recursive pin cannot become direct
 		p.ExpireAt = time.Time{}
@@ -65,10 +65,10 @@ func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin
 
 	left := departuresOf(next, facts)
 	if r.Accepts {
-		r.Accept(&m.Marks, left)
+		r.Accept(&m.HighWaterMarks, left)
 		l.goal = nil
 	} else if len(left) > 0 {
-		r.Guard(&m.Marks, amountsOf(next, facts), left)
+		r.CheckAnomalies(&m.HighWaterMarks, amountsOf(next, facts), left)
 	}
 
 	changed := changesOf(existing, next)
@@ -84,13 +84,13 @@ func (l *nodeLooks) plan(existing []pinset.Pin, listed map[string]pinset.NodePin
 	return changed
 }
 
-// settle notes the looks that have become complete. It returns the pins that are held or expire
+// settle notes the scans that have become complete. It returns the pins that are locked or expire
 // because of that, and those for which the goal still waits.
-func (l *nodeLooks) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals) (changed, missing []pinset.Pin) {
+func (l *nodeScans) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals) (changed, missing []pinset.Pin) {
 	next := slices.Clone(pins)
 	left := departuresOf(next, facts)
 
-	var arrived time.Time // of the last look that has become complete
+	var arrived time.Time // of the last scan that has become complete
 	for l.goal != nil || !l.latest.IsZero() {
 		if l.goal == nil {
 			l.goal = newGoal(pins, l.latest)
@@ -109,11 +109,11 @@ func (l *nodeLooks) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals)
 
 		if len(left) > 0 { // only pins that have arrived have a size
 			kept := slices.DeleteFunc(amountsOf(pins, facts), func(a Amount) bool { return a.Bytes == 0 })
-			r.Rebuild(&m.Marks, kept, slices.DeleteFunc(slices.Clone(left), func(d Departure) bool { return d.Bytes == 0 }))
+			r.Rebuild(&m.HighWaterMarks, kept, slices.DeleteFunc(slices.Clone(left), func(d Departure) bool { return d.Bytes == 0 }))
 		}
-		m.Marks.Note(l.goal.Look, r)
+		m.HighWaterMarks.Observe(l.goal.Scan, r)
 		if l.latest.IsZero() {
-			m.Marks.NoteReturn(left)
+			m.HighWaterMarks.NoteReturn(left)
 		}
 		arrived = l.goal.at
 		m.Waiting = time.Time{}
@@ -123,7 +123,7 @@ func (l *nodeLooks) settle(pins []pinset.Pin, r Pass, m *memory, facts arrivals)
 	if len(missing) > 0 {
 		m.Waiting = cmp.Or(m.Waiting, r.Now)
 	}
-	r.Keep(&m.Marks, left, func(d Departure) bool {
+	r.Keep(&m.HighWaterMarks, left, func(d Departure) bool {
 		return hasEndedBy(*d.Pin, arrived) && (d.isAccepted() || !facts.isUnmeasured(*d.Pin))
 	})
 	return changesOf(pins, next), missing
