@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"time"
 
@@ -148,6 +149,12 @@ func resolveOnce(ctx context.Context, n Namer, name string) (string, *NameRecord
 		}
 		record, err := CheckNameRecord(key, data)
 		return record.Value, &record, err
+	}
+
+	for entry := range strings.SplitSeq(os.Getenv("IPFS_NS_MAP"), ",") { // Kubo's stand-in for DNS, as in example.org:/ipfs/CID
+		if value, ok := strings.CutPrefix(entry, name+":"); ok {
+			return value, nil, nil
+		}
 	}
 
 	var value string

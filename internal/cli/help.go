@@ -49,7 +49,7 @@ func printProgramHelp(out io.Writer, a *cli.App) {
 		}
 		fmt.Fprintf(out, "%-7s %-10s %s\n", title, name, c.Usage)
 	}
-	fmt.Fprintf(out, "More:   %s\n\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
+	fmt.Fprintf(out, "More:   %s\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
 }
 
 func helpCommand() *cli.Command {

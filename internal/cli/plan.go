@@ -19,7 +19,7 @@ import (
 
 func explainCommand() *cli.Command {
 	return &cli.Command{
-		Name: "explain", Usage: "show the allocation of a CID: which members hold it, and why", ArgsUsage: "CID",
+		Name: "explain", Usage: "show the allocation of a CID, and its reasons", ArgsUsage: "CID",
 		Description: "Ranks the members for each item of the CID. The first ones hold a copy. Members\n" +
 			"that lend more are chosen more often, and copies go to different locations if\n" +
 			"possible.",

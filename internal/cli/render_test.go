@@ -281,13 +281,16 @@ func TestLeft(t *testing.T) {
 }
 
 func TestUpPrintsAddressesOnlyIfVerbose(t *testing.T) {
-	info := daemon.StartInfo{Web: "the-page", Peer: "detail", Cluster: "detail", Gateway: "detail", Addresses: []string{"detail"}, API: []string{"detail"}, Proxy: []string{"detail"}}
-	for verbose, want := range map[bool]int{false: 0, true: 12} {
+	info := daemon.StartInfo{Web: "the-page", Peer: "detail", Cluster: "detail", Addresses: []string{"detail"}, Proxy: []string{"http://127.0.0.1:9095"}}
+	for verbose, want := range map[bool]int{false: 0, true: 6} {
 		var out strings.Builder
 		printGreeting(&out, "dir", info, verbose)
 		printOnline(&out, "dir", info, true, verbose)
 		if strings.Count(out.String(), "detail") != want || strings.Count(out.String(), "the-page") != 2 {
 			t.Errorf("verbose %v:\n%s", verbose, &out)
+		}
+		if strings.Count(out.String(), "ipfs --api /ip4/127.0.0.1/tcp/9095") != 2 {
+			t.Errorf("the proxy is missing:\n%s", &out)
 		}
 	}
 }

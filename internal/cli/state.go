@@ -60,7 +60,7 @@ func stateCommand() *cli.Command {
 			},
 			Action: stateImport,
 		}, takeOverCommand(), {
-			Name: "info", Usage: "show the pinset's digest, and the heads and history of its CRDT",
+			Name: "info", Usage: "show the heads and the history of the pinset's CRDT",
 			Action: withPeer(stateInfo),
 		}, {
 			Name: "compact", Usage: "replace the history by a snapshot of the pinset",

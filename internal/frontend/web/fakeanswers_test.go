@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
@@ -35,6 +36,8 @@ func (a *archive) computer(r *http.Request) any {
 			all = append(all, api.Setting{Key: key, Value: value})
 		}
 		return all
+	case "POST /events/test":
+		return events.WebhookTest{Status: 200}
 	case "POST /config":
 		var changes map[string]string
 		_ = json.NewDecoder(r.Body).Decode(&changes)

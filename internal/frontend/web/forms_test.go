@@ -61,6 +61,7 @@ var formUses = map[string]formUse{
 	"lend":         {Page: "/web/computer", Fill: fields{"give": "1.25"}, Sends: "POST /config.*1.25"},
 	"lend-more":    {Given: withoutAttic, Page: "/web/computer", Sends: "POST /config.*give"},
 	"place":        {Page: "/web/computer", Fill: fields{"region": "Oslo"}, Sends: "POST /config.*Oslo"},
+	"alarms":       {Page: "/web/computer", Fill: fields{"notify.webhook": "https://ntfy.example/a"}, Sends: "POST /events/test"},
 	"drain":        {Page: "/web/computer", Sends: "POST /peers/.*/drain"},
 	"traffic":      {Page: "/web/computer", Fill: fields{"traffic.day": "7 GB"}, Sends: "POST /config.*7 GB"},
 	"dav":          {Page: "/web/computer", Fill: fields{"device": "tablet"}, Sends: "POST /tokens.*tablet", Shows: "Connect your file manager"},
