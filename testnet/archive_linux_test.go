@@ -3,154 +3,198 @@
 package testnet_test
 
 import (
-	"context"
+	"cmp"
 	"crypto/rand"
+	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
+	"strconv"
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api"
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
-	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
 var (
-	archiveBytes = flag.Int64("archive.bytes", 10e9, "least size of the folder in TestRealArchive")
-	archiveFiles = flag.Int("archive.files", 100_000, "least number of its files")
+	archiveParts    = flag.Int("archive.parts", 7000, "approximate number of parts in BenchmarkArchive")
+	archiveVersions = flag.Int("archive.versions", 170, "number of versions in BenchmarkArchive/versions")
+	archiveBlocks   = flag.Int("archive.blocks", 1_000_000, "number of leaves in BenchmarkArchive/blocks")
 )
 
-// The importer is killed three times, and the friend is off for the first half. The log has the figures
-// for docs/goals.md.
-func TestRealArchive(t *testing.T) {
-	tiertest.Release(t, "it needs 45 GB of disk space")
-	folder := newArchive(t)
-	t.Run("embedded", func(t *testing.T) { backUp(t, folder) })
-	t.Run("kubo", func(t *testing.T) { backUp(t, folder, kubotest.StartCollecting(t, time.Minute).API) })
+// BenchmarkArchive prints what daily work costs with the counts of a large archive, but tiny blocks.
+// It has many versions or many blocks, because making both at once would take hours.
+func BenchmarkArchive(b *testing.B) {
+	b.Run("versions", func(b *testing.B) { benchArchive(b, *archiveParts, *archiveParts, *archiveVersions) })
+	b.Run("blocks", func(b *testing.B) { benchArchive(b, *archiveParts, *archiveBlocks, 2) })
 }
 
-func backUp(t *testing.T, folder string, kubo ...string) {
-	net, err := testnet.Start(t.Context(), testnet.Options{Peers: 2, APIs: kubo, Dir: testnettest.NewDir(t), Exe: testnettest.Exe, Give: "30GB"})
-	must(t, err)
-	defer net.Close()
-	p, friend := net.Peers[0], net.Peers[1]
-	must(t, friend.Stop(t.Context()))
+func benchArchive(b *testing.B, parts, blocks, versions int) {
+	for b.Loop() {
+		a := newArchive(b, parts, blocks)
+		row := func(what string, do func()) { fmt.Printf("| %s | %s |\n", what, a.meter.measure(do)) }
+		fmt.Print("\n| step | time | importer: CPU | memory | files | member: CPU | memory | files |\n|---|--:|--:|--:|--:|--:|--:|--:|\n")
 
-	began := time.Now()
-	note := func(what string) {
-		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
-		t.Logf("%4.0f s: %s; %s", time.Since(began).Seconds(), what, regexp.MustCompile(`VmHWM:.*`).Find(status))
+		row("the first copy", a.scan)
+		row(fmt.Sprintf("versions 2 to %d", versions), func() {
+			for range versions - 1 {
+				a.change()
+			}
+		})
+		row("a look without a change", a.scan)
+		row("a change", a.change)
+		row("`status`", func() { a.run(a.member, "status", "archive") })
+
+		must(b, a.member.Quit(b.Context()))
+		row("a start", a.startMember)
+		must(b, a.member.Kill())
+		row("a start after kill -9", a.startMember)
+
+		row("a stranger's request", a.strangersRequest())
+		row("`gc`", func() { a.run(a.member, "gc") })
+		row("10 idle seconds", func() { <-time.After(10 * time.Second) })
+		b.ReportMetric(float64(a.parts), "parts")
+		row("the timers of an idle day", a.meter.skipDay)
 	}
+}
 
-	source := follow.SourceRequest{Source: folder, Folder: follow.FolderOptions{Hidden: true}}
-	for _, percent := range []uint64{25, 50, 75} {
-		note("killed while " + scanUntil(t, p, source, percent).String())
-		must(t, p.Kill())
-		must(t, p.Start(t.Context()))
-		note("back at " + scanUntil(t, p, source, percent).String())
-		if percent == 50 {
-			must(t, friend.Start(t.Context()))
+func TestOpenedBlocksDoNotGrowWithTheArchive(t *testing.T) {
+	tiertest.Release(t, "builds two archives, and waits until their peers are idle")
+	t.Parallel()
+	const small, large, blocksInPart = 60, 360, 8
+	opened := func(parts int) map[string]int64 {
+		a := newArchive(t, parts, parts*blocksInPart)
+		a.meter.measure(a.scan)
+		a.meter.measure(a.change) // the importer reads the old parts once
+		return map[string]int64{
+			"a request": a.meter.measure(a.strangersRequest()).opened(),
+			"a change":  min(a.meter.measure(a.change).opened(), a.meter.measure(a.change).opened()), // a check can run beside one
 		}
 	}
 
-	saved, err := client.Call(t.Context(), p.Client, follow.Add, api.BodyOf(source))
-	must(t, err)
-	note("saved")
-	kubotest.Eventually(t, time.Hour, "the friend has a copy", func() error {
-		if s, err := p.Client.Status(t.Context(), saved.Versions[0].CID, false); s.Copies < 2 {
-			return fmt.Errorf("%d copies, and the error %v", s.Copies, err)
+	few, many := opened(small), opened(large)
+	for what := range few {
+		t.Logf("%s opens %d files with %d parts, and %d with %d", what, few[what], small, many[what], large)
+		if many[what]-few[what] > (large-small)*blocksInPart/4 { // the changed parts differ in size by some hundred blocks
+			t.Errorf("%s opens more files in the larger archive", what)
 		}
-		return nil
-	})
-	note("copied")
-
-	must(t, p.Stop(t.Context()))
-	expectFolder(t, friend, folder)
+	}
 }
 
-// newArchive returns a folder with copies of Go's module cache, and large files.
-func newArchive(t *testing.T) string {
-	folder := filepath.Join(t.TempDir(), "archive")
-	out, err := exec.Command("go", "env", "GOMODCACHE").Output()
-	must(t, err)
-	cache := strings.TrimSpace(string(out))
+// archive is a followed folder in a public cluster. Its importer lends nothing, and one member has all parts.
+type archive struct {
+	tb               testing.TB
+	importer, member *testnet.Peer
+	meter            *meter
 
-	var files int
-	var bytes int64
-	for round := 0; files < *archiveFiles; round++ {
-		must(t, filepath.WalkDir(cache, func(path string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() || files >= *archiveFiles {
+	folder          string
+	files, fileSize int
+	changes         int
+
+	newest cid.Cid
+	parts  int // of the newest version
+}
+
+// newArchive writes the folder. The next call of look imports it.
+func newArchive(tb testing.TB, parts, blocks int) *archive {
+	const (
+		wholePart   = 33_000   // a block of this size is a part
+		averagePart = 64 << 10 // of smaller blocks
+		indexBytes  = 100      // for each block
+	)
+	blockSize := wholePart
+	blocksInFile := 1
+	if blocks > parts {
+		blockSize = max(32, averagePart/(blocks/parts)-indexBytes)
+		blocksInFile = 10
+	}
+
+	// Members who lend little get the smallest parts, and later versions keep that size.
+	n := testnettest.Start(tb, testnet.Options{Peers: 2, Give: "3MB"})
+	a := &archive{tb: tb, importer: n.Peers[0], member: n.Peers[1], folder: tb.TempDir(), files: blocks / blocksInFile, fileSize: blockSize * blocksInFile}
+	a.run(a.importer, "policy", "set", "replication=1", "public=true", "mass_removal=100", "--yes")
+	a.run(a.importer, "config", "set", "give", "0")
+	fillFolder(tb, a.folder, 1, 100)
+	a.run(a.importer, "follow", "add", a.folder, "--name", "archive", "--split", "--every", "never",
+		"--keep-last", "100000", "--chunker", "size-"+strconv.Itoa(blockSize))
+	a.run(a.member, "config", "set", "give", strconv.Itoa(1100+parts+blocks/100)+"MB")
+
+	// Without a request, the member would notice only within a minute that it has to list its blocks for strangers.
+	a.scan()
+	a.strangersRequest()()
+
+	fillFolder(tb, a.folder, a.files, a.fileSize)
+	a.meter = newMeter(tb, n.Peers)
+	a.meter.opens[0].watch(a.folder)
+	testnettest.Poll(tb, testnettest.Timeout, "the importer knows of the space", func() error {
+		for p, err := range a.importer.Client.KnownPeers(tb.Context()) {
+			if err != nil || p.Lent > 1<<30 {
 				return err
 			}
-			data, err := os.ReadFile(path)
-			must(t, err)
-			files++
-			bytes += int64(len(data))
-			to := filepath.Join(folder, fmt.Sprint("modules", round), strings.TrimPrefix(path, cache))
-			must(t, os.MkdirAll(filepath.Dir(to), 0o700))
-			return os.WriteFile(to, data, 0o600)
-		}))
-	}
-
-	const film = 500e6
-	for ; bytes < *archiveBytes; bytes += film {
-		writeNoise(t, filepath.Join(folder, fmt.Sprint("video", bytes)), film)
-	}
-	return folder
+		}
+		return errors.New("not yet")
+	})
+	a.meter.awaitRest()
+	return a
 }
 
-func writeNoise(t *testing.T, path string, size int64) {
-	f, err := os.Create(path)
-	must(t, err)
-	defer f.Close()
-	_, err = io.CopyN(f, rand.Reader, size)
-	must(t, err)
-}
-
-// scanUntil begins to follow a folder, and returns when the scan has passed a share of its bytes.
-func scanUntil(t *testing.T, p *testnet.Peer, source follow.SourceRequest, percent uint64) pinset.Work {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	ended := make(chan error, 1)
-	go func() {
-		_, err := client.Call(ctx, p.Client, follow.Add, api.BodyOf(source))
-		ended <- err
-	}()
-
-	for {
-		all, _ := client.Get(ctx, p.Client, api.GetWork) // the other request fails, too
-		if len(all) > 0 && all[0].TotalBytes > 0 && all[0].Bytes*100 >= all[0].TotalBytes*percent {
-			return all[0]
-		}
-		select {
-		case err := <-ended:
-			t.Fatalf("the scan has ended with %v before it was seen at %d %%", err, percent)
-		case <-time.After(20 * time.Millisecond):
-		}
+func (a *archive) run(p *testnet.Peer, args ...string) {
+	a.tb.Helper()
+	if code, out, errs := testnettest.PeerIn(a.tb, p.Dir).Run(args...); code != 0 {
+		a.tb.Fatalf("pinfold %q: exit code %d\n%s%s", args, code, out, errs)
 	}
 }
 
-// expectFolder compares a folder with what a peer gives for the item of its name.
-func expectFolder(t *testing.T, p *testnet.Peer, folder string) {
-	got := filepath.Join(t.TempDir(), "got")
-	for _, command := range [][]string{
-		{testnettest.Exe, "--dir", p.Dir, "get", filepath.Base(folder), "-o", got},
-		{"diff", "--recursive", "--brief", "--exclude=v*-repo", folder, got}, // Kubo's module has IPFS repositories, which no scan saves
-	} {
-		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v: %.2000s", command, err, out)
+// scan makes a pass, and waits until the member has the version.
+func (a *archive) scan() {
+	source, err := client.Call(a.tb.Context(), a.importer.Client, follow.Sync, follow.SyncQuery{Name: "archive"})
+	must(a.tb, err)
+	a.newest = source.Versions[0].CID
+	a.awaitCopy()
+}
+
+func (a *archive) awaitCopy() {
+	testnettest.Poll(a.tb, time.Hour, "the member has the newest version", func() error {
+		status, err := a.member.Client.Status(a.tb.Context(), a.newest, false)
+		if err != nil || status.Copies == 0 {
+			return cmp.Or(err, errors.New("it has no copy"))
 		}
-	}
+		a.parts = status.Split.Parts
+		return nil
+	})
+}
+
+// change replaces one file, each time another one.
+func (a *archive) change() {
+	a.changes++
+	name := filepath.Join(a.folder, numberedPath(a.changes*7919%a.files))
+	data := make([]byte, a.fileSize)
+	_, _ = rand.Read(data) // never fails
+
+	must(a.tb, os.WriteFile(name, data, 0o600))
+	must(a.tb, os.Chtimes(name, time.Time{}, time.Now().Add(-time.Minute)))
+	a.scan()
+}
+
+func (a *archive) startMember() {
+	must(a.tb, a.member.Start(a.tb.Context()))
+	a.awaitCopy()
+}
+
+// strangersRequest connects a new Kubo to the member. The result lets it read one file.
+func (a *archive) strangersRequest() func() {
+	self, err := a.member.Client.Self(a.tb.Context())
+	must(a.tb, err)
+
+	stranger := kubotest.Start(a.tb)
+	stranger.Run("swarm", "connect", self.IPFS.Addresses[0])
+	return func() { stranger.Run("cat", a.newest.String()+"/"+numberedPath(0)) }
 }

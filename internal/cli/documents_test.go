@@ -61,7 +61,7 @@ func TestShortHelpHasTheCommandsOfTheReadme(t *testing.T) {
 	var help strings.Builder
 	printProgramHelp(&help, app(Streams{}))
 	for _, m := range regexp.MustCompile("(?:`|    |\\$ )pinfold ([a-z]+)").FindAllStringSubmatch(string(readme), -1) {
-		if !regexp.MustCompile(`(?m)(^.{8}|^More:.* )` + m[1] + `\b`).MatchString(help.String()) {
+		if !regexp.MustCompile(`(?m)(^.{8}|such as.* )` + m[1] + `\b`).MatchString(help.String()) {
 			t.Errorf("the short help lacks %s", m[1])
 		}
 	}

@@ -24,6 +24,9 @@ var otherFlags = map[string]string{
 	"shard": "split", "host": "api", "l": "api", "basic-auth": "token", "encoding": "json", "enc": "json", "debug": "verbose",
 }
 
+// topics maps the words of the field to the commands whose help explains them.
+var topics = map[string]string{"proxy": "up", "secret": "up", "pinset": "pin", "replication": "pin add", "allocation": "status explain", "crdt": "state"}
+
 const secretHint = "for a shared secret, set the variables PINFOLD_SECRET and PINFOLD_PEERS (the hosts), and run: %s"
 
 // otherNames maps commands of similar programs, and words that people try, to commands of pinfold.

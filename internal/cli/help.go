@@ -35,7 +35,7 @@ var firstCommands = []string{
 }
 
 // furtherCommands are only named there. The two lists together have all commands of the README.
-const furtherCommands = "health, state, audit, down, testnet; `pinfold help --all` lists all"
+const furtherCommands = "health, state, audit, down and testnet"
 
 func printProgramHelp(out io.Writer, a *cli.App) {
 	fmt.Fprintf(out, "%s\nUsage: pinfold COMMAND [OPTIONS]\n\n", a.Description)
@@ -49,7 +49,7 @@ func printProgramHelp(out io.Writer, a *cli.App) {
 		}
 		fmt.Fprintf(out, "%-7s %-10s %s\n", title, name, c.Usage)
 	}
-	fmt.Fprintf(out, "More:   %s\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
+	fmt.Fprintf(out, "`pinfold help --all` lists more, such as %s.\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
 }
 
 func helpCommand() *cli.Command {
@@ -72,6 +72,10 @@ func helpCommand() *cli.Command {
 
 // printHelpOf prints the help of a command such as "pin add".
 func printHelpOf(c *cli.Context, path []string) error {
+	if command := topics[path[0]]; command != "" {
+		path = strings.Fields(command)
+	}
+
 	found := &cli.Command{Subcommands: c.App.Commands}
 	for _, name := range path {
 		if found = findCommand(found.Subcommands, name); found == nil {

@@ -115,6 +115,8 @@ func printLinks(c *cli.Context, l link.ClusterLinks) {
 			fmt.Fprintln(c.App.Writer, wrap(fmt.Sprintf("This computer uses cluster %q through %s (%s): %s used, %s free", u.Name, u.Member,
 				roundTrip(u.RoundTrip), pinset.FormatSize(u.Used), pinset.FormatSize(u.Free)), 0))
 		}
+	} else if len(l.Links) == 0 {
+		fmt.Fprintln(c.App.Writer, "there are no links")
 	}
 	if len(l.Links) == 0 {
 		return

@@ -231,7 +231,7 @@ func TestNextCompaction(t *testing.T) {
 	}{
 		{pinset.AutoCompaction{Long: true}, "only when you run `pinfold state compact`"},
 		{pinset.AutoCompaction{Auto: true, Long: true, NeedsUpdate: true}, "not until all members have updated"},
-		{pinset.AutoCompaction{Auto: true}, "automatic, once the history is much longer than the list of items"},
+		{pinset.AutoCompaction{Auto: true}, "automatic, once the history is much longer than the pinset"},
 		{pinset.AutoCompaction{Auto: true, Long: true}, "due; pinfold is starting it"},
 	} {
 		if got := nextCompaction(row.c); !strings.HasPrefix(got, row.want) {

@@ -399,7 +399,7 @@ func nextCompaction(c pinset.AutoCompaction) string {
 	case !c.Auto:
 		return "only when you run `pinfold state compact`, because state.compact is false"
 	case !c.Long:
-		return "automatic, once the history is much longer than the list of items"
+		return "automatic, once the history is much longer than the pinset"
 	}
 	return "due; pinfold is starting it"
 }

@@ -104,7 +104,7 @@ func (o Options) checkLeavingNode(ctx context.Context, last config.Config, next 
 
 	when := pinset.Advise("Copies of removed items stay until an admin types %q. Once it holds nothing, change the node", pinset.DoTrashEmpty)
 	if last.NodeKind().BuiltIn && isKubo {
-		when = pinset.Advise("Once %q says that the others have all data, and while pinfold and Kubo run, type %q", pinset.DoStatus, pinset.DoConfigSet.With("ipfs.node", "kubo"))
+		when = pinset.Advise("Wait until the others are online and have all data: %s\nWhile pinfold and Kubo run, type %q", pinset.DoStatus, pinset.DoConfigSet.With("ipfs.node", "kubo"))
 	}
 	return pinset.Errorf(pinset.KindConflict, "this computer would lose sight of the copies on its present IPFS node (%s), which has %d", last.IPFS.Node, copies).
 		WithHint("while it runs with that node, hand the copies over with %q. %s. Then type %q. If no other member can take them, give the new node a member of its own: %s",

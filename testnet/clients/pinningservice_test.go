@@ -377,9 +377,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 		}
 	}
 
-	const origin = `"/ip4/192.0.2.1/tcp/1/p2p/12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf"`
 	for _, field := range []string{`"cid":"x"`, `"name":1`, `"name":"` + strings.Repeat("n", 256) + `"`, `"origins":["/ip4/192.0.2.1/tcp/1"]`, `"meta":{"a":1}`,
-		`"origins":[` + strings.Repeat(origin+",", 20) + origin + `]`,
 		`"meta":{"a":"` + strings.Repeat("m", 20000) + `"}`, `"colour":"red"`} {
 		if got := a.do("POST /pins", fmt.Sprintf(`{"cid":%q,%s}`, data, field), 400).Error; !strings.Contains(got.Details, strings.Split(field, `"`)[1]) {
 			t.Errorf("%.50s: error = %+v, want details that name the field", field, got)

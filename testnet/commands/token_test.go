@@ -60,7 +60,7 @@ func TestTokenCommands(t *testing.T) {
 	}
 
 	code, out, _ = run("token", "ls")
-	for _, want := range []string{"administrator never", "read pin, items of alice, items named a/*", "by hand", "from now"} {
+	for _, want := range []string{"administrator never", "read pin, items of alice, changes only items named a/*", "by hand", "from now"} {
 		if !strings.Contains(testnettest.Unwrap(out), want) {
 			t.Errorf("ls: %d, lacks %q:\n%s", code, want, out)
 		}

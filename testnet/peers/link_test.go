@@ -75,6 +75,34 @@ func TestPinThroughThreeLevels(t *testing.T) {
 	})
 }
 
+func TestOneCopyIsNoAlarmAboveOneCluster(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
+		top := r.NewCluster("top", 0, nil)
+		above := top.JoinAbove(r.NewCluster("base", 2, nil), nil)
+		top.SetPolicy("replication", "2")
+		_, err := clienttest.Pin(t.Context(), above, daemontest.PinNumber(1), "")
+		daemontest.NoError(t, err)
+		time.Sleep(time.Minute)
+		if f := daemontest.Finding(t, above, "only-member"); f == nil || !strings.Contains(f.Advice, "replication=1") {
+			t.Errorf("with two copies in the policy, the finding is %+v", f)
+		}
+
+		top.SetPolicy("replication", "1")
+		time.Sleep(time.Minute)
+		if daemontest.Finding(t, above, "mass-removal") != nil {
+			t.Error("one copy in the lower cluster counts as a mass removal")
+		}
+
+		top.Join(nil)
+		time.Sleep(time.Minute)
+		if daemontest.Finding(t, above, "mass-removal") == nil {
+			t.Error("one copy is no alarm, although a member stores on its own disk")
+		}
+	})
+}
+
 // clusterBelow is a cluster with two peers, and a peer above that uses it as its IPFS node.
 type clusterBelow struct {
 	*daemontest.Rig

@@ -117,11 +117,8 @@ func (x *crossing) truthFor(c *computer) truth {
 		isDropped = isDropped || s.isDropped
 	}
 
-	mustAct := false
-	if x.cannotSave != nil {
-		mustAct = c == x.cannotSave || c == x.steward() && !x.diskIsFull
-	}
-	isPending := x.diskIsFull && c == x.steward() // its owner has a day to mend it
+	mustAct := c == x.cannotSave
+	isPending := x.cannotSave != nil && c == x.steward() // its owner has a day to mend it
 	isInDanger := states["lost"] > 0 || states["no_copy_online"] > 0 && x.isLong
 	isAuthorGone := x.data.Way.Name == "followed" && x.wanted != nil && !slices.Contains(slices.Concat(x.living, x.asleep), x.author)
 	mayBeHoliday := time.Since(x.authorDied) < 14*24*time.Hour
