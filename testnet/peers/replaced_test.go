@@ -205,10 +205,7 @@ func TestEverybodySaysYesToTheStewardsNewComputer(t *testing.T) {
 func TestRunningStewardHandsOverToItsNewComputer(t *testing.T) {
 	amongRelatives(t, "steward", func(h *relatives) {
 		next := h.paste(h.inviteAt(h.alice))
-		h.expect(h.writer, next, "steward")
-		if old, _ := next.Daemon.State().Authority().Member(h.old); old.State != identity.Draining {
-			h.t.Errorf("the old computer is %s, want draining", old.State)
-		}
+		h.expect(h.writer, next, "steward, old evicted") // it has nothing to hand over, so its drain ends at once
 	})
 }
 
