@@ -61,7 +61,7 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		old.Stop(t)
 	}
 
-	m.step(0, "ipfs-cluster-service state export > cluster.json")
+	m.exportOldPins()
 	m.step(0, "pinfold peers")
 	had, fetched := m.blocks(), m.blocksFetched()
 
@@ -205,6 +205,18 @@ func (m *move) fromGuide(command string) string {
 func (m *move) step(i int, command string) {
 	m.Helper()
 	m.sh(i, m.fromGuide(command))
+}
+
+// exportOldPins writes cluster.json. After its last line, ipfs-cluster 1.1.6 closes its database without
+// stopping the goroutines that read it, and Pebble panics if one still does. The guide says so, and
+// checkOptions sees whether the list is complete.
+func (m *move) exportOldPins() {
+	m.Helper()
+	out, err := m.run(0, m.fromGuide("ipfs-cluster-service state export > cluster.json"))
+	crashedInClose := strings.Contains(out, "panic: element has outstanding references") || strings.Contains(out, "panic: pebble: closed")
+	if err != nil && !crashedInClose {
+		m.Fatalf("the export fails: %v\n%s", err, out)
+	}
 }
 
 // runOperatorScript runs a script for ipfs-cluster on the first computer.
