@@ -39,7 +39,7 @@ func New(list []Metric) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
 		commits: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "pinfold_commit_seconds",
-			Help:    "Time from a change of the list of items until it is merged and on this computer's disk.",
+			Help:    "Time from a change of the pinset until it is merged and on this computer's disk.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10}}),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pinfold_api_requests_total",
 			Help: "Requests to the REST API."}, []string{"method", "route", "code"}),

@@ -156,6 +156,20 @@ func (t Todo) Or(format string, args ...any) Todo {
 	return Advise(format, args...)
 }
 
+// At returns the advice with each of its commands as Action.At makes it.
+func (t Todo) At(program string) Todo {
+	var out Todo
+	rest := t.Advice
+	for _, a := range t.Actions {
+		before, after, _ := strings.Cut(rest, a.String())
+		out.Advice += before + a.At(program).String()
+		out.Actions = append(out.Actions, a.At(program))
+		rest = after
+	}
+	out.Advice += rest
+	return out
+}
+
 // Split returns the text before each action, and then the text after the last one. The backticks
 // around a command belong to neither.
 func (t Todo) Split() []string {

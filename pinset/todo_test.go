@@ -24,3 +24,10 @@ func TestNameNeverBecomesAFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceSelectsThePeer(t *testing.T) {
+	todo := Advise("there, run %q. Here: %s", DoStatus.Elsewhere(), DoStatus).At("pinfold --dir d")
+	if want := "there, run `pinfold status`. Here: pinfold --dir d status"; todo.Advice != want {
+		t.Errorf("got %q, want %q", todo.Advice, want)
+	}
+}

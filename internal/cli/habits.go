@@ -13,7 +13,7 @@ import (
 
 // listings maps the commands that list something, but have no subcommand ls, to the words that ls stands for.
 var listings = map[string][]string{
-	"peers": nil, "queue": nil, "events": nil, "health": nil, "network": nil, "list": nil,
+	"peers": nil, "audit": nil, "queue": nil, "events": nil, "health": nil, "network": nil, "list": nil,
 	"config": {"show"}, "policy": {"show"},
 }
 
@@ -35,12 +35,12 @@ var otherNames = map[string]string{
 	"members": "peers", "nodes": "peers", "start": "up", "run": "up", "daemon": "up", "stop": "down", "upload": "add", "download": "get",
 	"evict": "peers evict", "role": "peers role", "confirm": "peers confirm", "replace": "peers replace", "undrain": "drain --stop",
 
-	"recover": "queue recover", "ipfs gc": "gc", "repo gc": "gc", "commands": "help --all", "peers rm": "peers evict", "peers add": "invite",
+	"recover": "queue recover", "ipfs gc": "gc", "repo gc": "gc", "commands": "help --all", "peers rm": "peers evict", "peers add": "invite", "state ls": "pin ls",
 	"health graph": "network", "health bandwidth": "network", "health metrics": "peers --wide", "health alerts": "health",
 }
 
 // retyped returns a command with the arguments that the user has given to one of its otherNames. If it
-// lacks one of the flags, the result asks for its help instead.
+// lacks one of the flags, the result asks for its help instead. A command without arguments gets none.
 func retyped(a *cli.App, name string, args []string) string {
 	command := &cli.Command{Subcommands: a.Commands}
 	for word := range strings.FieldsSeq(name) {
@@ -48,6 +48,9 @@ func retyped(a *cli.App, name string, args []string) string {
 	}
 
 	line := name
+	if command.ArgsUsage == "" && len(args) > 0 && !strings.HasPrefix(args[0], "-") && findCommand(command.Subcommands, args[0]) == nil {
+		return line
+	}
 	for _, arg := range args {
 		if len(arg) > 1 && arg[0] == '-' && findFlag(command.Flags, arg) == nil {
 			return name + " --help"

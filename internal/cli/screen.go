@@ -164,7 +164,7 @@ func (s *screen) titleHasCounts() bool {
 	case len(o.Counts) != 1, o.Verdict == pinset.VerdictUnknown, o.IsAboutSource():
 		return false
 	case o.State == pinset.StateSafe:
-		return !o.Volunteer && o.Fewest != 1
+		return o.Linked || !o.Volunteer && o.Fewest != 1
 	}
 	return len(o.About) > 0 || o.Verdict == pinset.VerdictAlone
 }

@@ -89,7 +89,7 @@ func startVolunteer(c *cli.Context) error {
 	if listening(dir.Socket()) {
 		text = firstShare(c, dir, source)
 	}
-	return printResult(c, made, fmt.Sprintf("created cluster %q\n%s\n%s", made.Name, wrap(text, 2), next))
+	return printResult(c, made, fmt.Sprintf("created cluster %q\nit is public, so add no private files to it\n%s\n%s", made.Name, wrap(text, 2), next))
 }
 
 // changeVolunteer gives new settings to the volunteer in an existing cluster.

@@ -328,7 +328,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 
 	log, err := events.New(ctx, ms, events.Config{
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
-		Problems: d.overview, Desktop: desktop.Session{},
+		Problems: d.overview, Desktop: desktop.Session{}, Program: d.opts.Dir.Program,
 		Urgent: func() []health.Finding {
 			return slices.Concat(ms.RightsHealth(), replacer.Health(), d.history.LateHealth())
 		},
@@ -373,6 +373,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
+	below := link.NewWatch(d.links)
 	taker := takeover.Taker{Tracker: d.tracker, OnKubo: d.onKubo}
 	d.components = append(d.components, []component{
 		{name: "Kubo's defaults", run: kuboWatch{d}.run, health: kuboWatch{d}.health},
@@ -394,7 +395,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		clusterNode,
 		d.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
-		{name: "link", routes: link.Routes(d.links)},
+		{name: "link", run: below.Run, routes: link.Routes(d.links), health: below.Health},
 		{name: "follow", run: d.sources.Run, routes: follow.Routes(d.allSources()), health: d.sources.Health, metrics: d.sources.Metrics(d.follower.Counts)},
 		{name: "volunteer", run: d.follower.Run, routes: volunteer.FollowerRoutes(d.follower), health: d.follower.Health},
 	}...)

@@ -52,6 +52,9 @@ var oldWords = []struct{ word, instead, except string }{
 	{word: `\b(an|the|this|that|your|new|other) archives?\b`, instead: "cluster", except: `help this archive|(address|people|members) of the archive|the archive (decides|last heard)`},
 }
 
+// helpForOperators matches the files that describe commands, settings, metrics and the API.
+var helpForOperators = regexp.MustCompile(`^internal/cli/|/(config/config|metrics|endpoints)\.go$`)
+
 func TestViewsHaveOneVocabulary(t *testing.T) {
 	texts := textsForUsers(t)
 	for _, old := range oldWords {
@@ -60,7 +63,7 @@ func TestViewsHaveOneVocabulary(t *testing.T) {
 		for path, text := range texts {
 			isGuide := strings.HasSuffix(path, ".md")
 			helpsArchive := old.instead == "cluster" && (strings.Contains(path, "/volunteer/") || strings.Contains(path, "/listname/"))
-			isHelp := old.instead == "list of items" && (strings.HasPrefix(path, "internal/cli/") || path == "internal/daemon/config/config.go")
+			isHelp := old.instead == "list of items" && helpForOperators.MatchString(path)
 			if isGuide || isHelp || helpsArchive || !word.MatchString(text) {
 				continue
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/link"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -100,6 +101,43 @@ func TestOneCopyIsNoAlarmAboveOneCluster(t *testing.T) {
 		if daemontest.Finding(t, above, "mass-removal") == nil {
 			t.Error("one copy is no alarm, although a member stores on its own disk")
 		}
+	})
+}
+
+func TestRiskBelowIsAProblemAbove(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 0, nil)
+		base := r.NewCluster("base", 2, nil)
+		middle := r.NewCluster("middle", 0, nil)
+		top := r.NewCluster("top", 0, nil)
+		above := []*daemontest.Peer{middle.JoinAbove(base, nil), top.JoinAbove(middle, nil)}
+		middle.SetPolicy("replication", "1")
+		_, err := clienttest.Pin(t.Context(), above[1], daemontest.PinNumber(1), "")
+		daemontest.NoError(t, err)
+
+		expect := func(want string) {
+			t.Helper()
+			time.Sleep(3 * time.Minute)
+			for i, p := range above {
+				f := daemontest.Finding(t, p, "link-at-risk")
+				if (f != nil) != (want != "") || f != nil && !strings.Contains(f.Detail, want) {
+					t.Errorf("%d levels above, the finding is %+v, want %q", i+1, f, want)
+				}
+			}
+		}
+
+		expect("")
+		base.SetPolicy("replication", "3")
+		expect("short of copies")
+		alarm := healthtest.Await(t, "link-at-risk", healthOf(t, above[0].Client))
+		base.Join(nil)
+		expect("")
+		alarm.AwaitEnd(healthOf(t, above[0].Client))
+
+		base.End(base.Peers[1])
+		base.End(base.Peers[2])
+		expect("No other member answers")
 	})
 }
 

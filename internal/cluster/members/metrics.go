@@ -12,7 +12,7 @@ func (ms *Members) Metrics() []metrics.Metric {
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Members)) }},
 		{Name: "members_online", Help: "Members that are online, including this computer.",
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Online)) }},
-		{Name: "members_in_sync", Help: "Members that have the same list of items as this computer.",
+		{Name: "members_in_sync", Help: "Members that have the same pinset as this computer.",
 			Read: func(add metrics.Add) { add(uint64(ms.Count().Agree)) }},
 		{Name: "sync_lag_seconds", Help: "Longest time for which this computer and a member that is online have differed, without coming closer.",
 			Read: func(add metrics.Add) { add(uint64(ms.SyncLag().Seconds())) }},

@@ -251,7 +251,7 @@ var (
 	kindServesStrangers = health.Declare(health.Kind{
 		Code: "serves-strangers", Severity: health.Info,
 		Title:  "strangers who know a CID can fetch files from {members}",
-		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo gives its files to everybody who asks",
+		Detail: "the cluster is for members only, but only the embedded IPFS node can enforce that. Kubo gives its files to everybody who asks, and a linked cluster has its own rules",
 		Cure:   pinset.Advise("no action is needed if the files are not secret. Otherwise keep them in another cluster: %s", pinset.DoClusterNew.With("NAME", "--isolated")),
 	})
 

@@ -32,6 +32,7 @@ type Config struct {
 	Space    func() (used, lent uint64)   // returns the disk space of all members in bytes
 	Notify   func() Notify                // returns the settings, which can change at any time
 	Print    func(text string)            // gets the alarms, and which members come and go; may be nil
+	Program  func() string                // returns how a command that Print gets must begin to reach this peer
 	Desktop  Desktop                      // may be nil
 }
 

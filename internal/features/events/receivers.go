@@ -69,7 +69,7 @@ func (ev *Log) watchDesktop(ctx context.Context) error {
 		if mustSay && ev.tellsNobody() && wait.Sleep(ctx, time.Second) == nil { // after the greeting
 			mustSay = false
 			tip := ev.members.Present([]health.Finding{kindNoReceiver.Found(nil)})[0]
-			ev.cfg.Print("tip: " + tip.Title + "\n" + tip.Advice)
+			ev.cfg.Print("tip: " + tip.Title + "\n" + tip.At(ev.cfg.Program()).Advice)
 		}
 		return desktopInterval, nil
 	})
@@ -79,6 +79,7 @@ func (ev *Log) watchDesktop(ctx context.Context) error {
 func (ev *Log) printAlarms(ctx context.Context) error {
 	return ev.eachNewEvent(ctx, func(e health.Event) {
 		if e.Severity.AtLeast(health.Warning) {
+			e.Todo = e.At(ev.cfg.Program())
 			ev.cfg.Print(string(e.Severity) + ": " + message(e))
 		} else if e.Code == health.EventSolved {
 			ev.cfg.Print(e.Text)

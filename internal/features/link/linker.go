@@ -37,6 +37,7 @@ func (list clusters) Clean() {
 	for i, c := range list {
 		list[i].Cluster = ask.Clean(c.Cluster)
 		list[i].Name = ask.Clean(c.Name)
+		list[i].Risk = ask.Clean(c.Risk)
 		list[i].Error = ask.Clean(c.Error)
 		list[i].Depth = min(max(c.Depth, 0), i, maxDepth) // all ancestors of a cluster come before it
 	}
@@ -99,4 +100,5 @@ type Network interface {
 type Items interface {
 	Owned(ctx context.Context, owner string) (own pinset.Amount, all uint64, err error)
 	ShortItems(ctx context.Context) (int, error)
+	Risk(ctx context.Context) (string, error)
 }

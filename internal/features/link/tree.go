@@ -24,10 +24,15 @@ func (lk *Linker) Tree(ctx context.Context, passed []string) ([]pinset.TreeClust
 		return nil, err
 	}
 
+	risk, err := lk.cfg.Items.Risk(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	count := lk.members.Count()
 	out := []pinset.TreeCluster{{
 		Cluster: string(lk.state.Authority().Founding().ID()), Name: lk.state.Authority().Founding().Name(), Members: count.Members, Online: count.Online,
-		Usable: lk.cfg.Capacity().Fit(lk.members.Reports().View().Replication().Max).Bytes, Short: short,
+		Usable: lk.cfg.Capacity().Fit(lk.members.Reports().View().Replication().Max).Bytes, Short: short, Risk: risk,
 	}}
 	for _, below := range lk.clustersBelow(ctx, passed) {
 		for _, t := range below {

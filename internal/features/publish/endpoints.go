@@ -14,7 +14,7 @@ import (
 // The endpoints of this package.
 var (
 	Start = api.Endpoint[api.None, Published]{Method: "POST", Path: "/state/published", Scope: pinset.ScopeAdmin,
-		Doc: "Publish the list of items under this computer's IPNS name, now and after each change. The cluster must be public."}
+		Doc: "Publish the pinset under this computer's IPNS name, now and after each change. The cluster must be public."}
 	Stop = api.Endpoint[api.None, api.None]{Method: "DELETE", Path: "/state/published", Scope: pinset.ScopeAdmin,
 		Doc: "Stop publishing, and remove the versions that this computer has published."}
 	List = api.Endpoint[api.None, []Published]{Method: "GET", Path: "/state/published", Scope: pinset.ScopeRead,

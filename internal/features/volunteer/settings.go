@@ -31,7 +31,7 @@ type Settings struct {
 func (s Settings) Check() (name string, err error) {
 	if !strings.HasPrefix(s.Address, "/ipns/") {
 		return "", pinset.Invalid("%q is not the name of a published list", s.Address).
-			WithHint("use the name that %q has printed there. It begins with /ipns/", pinset.DoStatePublish.Elsewhere())
+			WithHint("the name begins with /ipns/. An admin of that cluster gets it from: %s", pinset.DoStatePublish.Elsewhere())
 	}
 	if err := checkNickname(s.Nickname); err != nil {
 		return "", err

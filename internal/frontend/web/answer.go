@@ -218,7 +218,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	case o.Linked:
 		a.Icon = "circle-check"
 		a.Short = "All kept"
-		a.Text = "Each item has the copies that the policy of that cluster asks for."
+		a.Text = "That cluster has confirmed each item. Its own policy decides how many copies it makes."
 	case o.Fewest == 1:
 		a = oneCopy(a, o.Items)
 	default:

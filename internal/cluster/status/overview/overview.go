@@ -95,6 +95,17 @@ func (ag *Aggregator) ShortItems(ctx context.Context) (int, error) {
 	return s.short, nil
 }
 
+// Risk says why items are not safe, or why this peer cannot tell, and names none of them. It returns ""
+// if every item that has arrived has its copies or is getting them.
+func (ag *Aggregator) Risk(ctx context.Context) (string, error) {
+	o, err := ag.Overview(ctx)
+	if o.CutOff {
+		return titleCutOff, err
+	}
+	title, _ := o.counting(pinset.StateLost, pinset.StateNoCopyOnline, pinset.StateShortOfCopies)
+	return title, err
+}
+
 // OverviewOf is like Overview, but only looks at the pins of one owner.
 func (ag *Aggregator) OverviewOf(ctx context.Context, owner string) (Overview, error) {
 	t := newTally(ag.self)

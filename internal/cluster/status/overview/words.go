@@ -10,6 +10,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+const titleCutOff = "No other member answers"
+
 // Describe returns a sentence such as "2 items were not found", without a period.
 func Describe(s pinset.State, items int) string { return describe(s, Affected{Items: items}) }
 
@@ -84,7 +86,7 @@ func (o *Overview) aboutItems() (title string, about []pinset.State) {
 	case o.Reading:
 		return "Reading the cluster", nil
 	case o.CutOff:
-		return "No other member answers", nil
+		return titleCutOff, nil
 	}
 
 	for _, states := range [][]pinset.State{{pinset.StateShortOfCopies, pinset.StateRefused}, {pinset.StateFetching, pinset.StateWaiting}} {
