@@ -165,14 +165,15 @@ type owner struct {
 
 // Queue holds all jobs, and counts the running ones. It is not safe for concurrent use.
 type Queue struct {
-	limits   Limits
-	jobs     map[cid.Cid]*Job
-	later    laterHeap
-	owners   map[string]*owner
-	runs     [classes]int
-	fromLane [NumLanes]int       // number of running jobs from each lane
-	started  int                 // number of jobs that have got a slot
-	free     [Traffic + 1]uint64 // for each resource, the number of bytes passed to the last call of WakeWaiting
+	limits  Limits
+	jobs    map[cid.Cid]*Job
+	later   laterHeap
+	owners  map[string]*owner
+	runs    [classes]int
+	urgent  [classes]int        // those of them that came from the lane Urgent
+	repeats int                 // running jobs from the lane NoProvider
+	started int                 // number of jobs that have got a slot
+	free    [Traffic + 1]uint64 // for each resource, the number of bytes passed to the last call of WakeWaiting
 }
 
 // New returns an empty queue.

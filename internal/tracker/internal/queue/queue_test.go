@@ -90,7 +90,7 @@ func checkQueue(t *testing.T, q *Queue, running map[*Slot]bool) {
 		t.Fatalf("runs[Checking] = %v, want at most 2", runs[Checking])
 	case runs[Searching] > 2:
 		t.Fatalf("runs[Searching] = %v, want at most 2", runs[Searching])
-	case runs[Starting] > 2+min(q.fromLane[Urgent], 2):
+	case runs[Starting] > 2+min(q.urgent[Starting], 2):
 		t.Fatalf("runs[Starting] = %v, want at most 2, and as many urgent ones", runs[Starting])
 	}
 }

@@ -34,7 +34,7 @@ const idle = 4
 // maxRepeats is how many jobs from the lane NoProvider run at a time, however many wait.
 const maxRepeats = 2
 
-// maxOvertaking is how many jobs from the lane Urgent run even if all download slots are taken. On a full
+// maxOvertaking is how many jobs from the lane Urgent download even if all download slots are taken. On a full
 // line, it can take hours until one is free.
 const maxOvertaking = 4
 
@@ -76,7 +76,7 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 			}
 		}
 	}
-	if j := q.next(Urgent); j != nil && q.fromLane[Urgent] < min(maxOvertaking, q.limits.Downloading) {
+	if j := q.next(Urgent); j != nil && q.urgent[Starting]+q.urgent[Downloading] < min(maxOvertaking, q.limits.Downloading) {
 		return q.begin(j, Starting)
 	}
 	if q.runs[Asking] < q.limits.Searching {
@@ -85,7 +85,7 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 		}
 	}
 	if q.runs[Searching] < q.limits.Searching {
-		if j := q.next(NoProvider); j != nil && q.fromLane[NoProvider] < maxRepeats {
+		if j := q.next(NoProvider); j != nil && q.repeats < maxRepeats {
 			return q.begin(j, Searching)
 		}
 		for _, l := range q.searchOrder() {
@@ -144,11 +144,10 @@ func (q *Queue) next(l Lane) *Job {
 
 func (q *Queue) begin(j *Job, c Class) *Slot {
 	s := &Slot{j, c, j.Cached, j.Lane}
-	q.fromLane[s.lane]++
+	q.count(s, 1)
 
 	q.Take(j)
 	q.started++
-	q.runs[c]++
 	o := q.ownerOf(j)
 	o.running++
 	o.served = q.started
@@ -156,9 +155,20 @@ func (q *Queue) begin(j *Job, c Class) *Slot {
 }
 
 func (q *Queue) move(s *Slot, to Class) {
-	q.runs[s.Class]--
-	q.runs[to]++
+	q.count(s, -1)
 	s.Class = to
+	q.count(s, 1)
+}
+
+// count adds n to each number of running jobs that includes the slot.
+func (q *Queue) count(s *Slot, n int) {
+	q.runs[s.Class] += n
+	switch s.lane {
+	case Urgent:
+		q.urgent[s.Class] += n
+	case NoProvider:
+		q.repeats += n
+	}
 }
 
 // Progressed records that a fetch has received data.
@@ -206,9 +216,8 @@ func (q *Queue) Stalled(s *Slot) (goesOn bool) {
 
 // Free releases the slot of a job that has ended. Call Free before changing Job.Owner.
 func (q *Queue) Free(s *Slot) {
-	q.runs[s.Class]--
+	q.count(s, -1)
 	q.ownerOf(s.Job).running--
-	q.fromLane[s.lane]--
 }
 
 // Runs returns the number of running jobs of a class.
