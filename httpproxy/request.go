@@ -6,11 +6,9 @@ import (
 	"io"
 	"mime"
 	"mime/multipart"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -132,46 +130,20 @@ func (c *call) files() (files.Directory, error) {
 // body is the body of a request. The response can begin before the whole body was read.
 type body struct {
 	c          *call
+	duplex     *httpserver.Duplex
 	background sync.WaitGroup // waits for the goroutine of drainInBackground
-	complete   atomic.Bool    // whether the body was read to its end
-	closed     atomic.Bool
 
 	read  uint64                  // number of bytes that were read
 	check func(read uint64) error // called after each read; if it returns an error, reading fails
 }
 
-func newBody(c *call) *body {
-	b := &body{c: c}
-	if c.request.Body == nil || c.request.Body == http.NoBody {
-		b.complete.Store(true)
-		return b
-	}
-	_ = c.rc.EnableFullDuplex()         // allows a response before the whole body was read; HTTP/2 always allows this, and returns an error
-	b.setDeadline(httpserver.StallTime) // limits how long a body can stay unread
-	return b
-}
-
-func (b *body) setDeadline(d time.Duration) { _ = b.c.rc.SetReadDeadline(time.Now().Add(d)) }
-
 func (b *body) Read(p []byte) (int, error) {
-	if b.c.request.Body == nil {
-		return 0, io.EOF
-	}
-	b.setDeadline(httpserver.StallTime)
-	if b.closed.Load() { // close has set a shorter deadline in the meantime, so set that deadline again
-		b.setDeadline(drainTime)
-	}
-
-	n, err := b.c.request.Body.Read(p)
+	n, err := b.duplex.Read(p)
 	b.read += uint64(n)
 	if b.check != nil {
 		if err := b.check(b.read); err != nil {
 			return 0, err
 		}
-	}
-	if err == io.EOF {
-		_ = b.c.rc.SetReadDeadline(time.Time{})
-		b.complete.Store(true)
 	}
 	return n, err
 }
@@ -179,7 +151,7 @@ func (b *body) Read(p []byte) (int, error) {
 // drainInBackground discards the rest of the body, so that net/http can notice when the client
 // disconnects. Call it before a long wait.
 func (b *body) drainInBackground() {
-	if b.complete.Load() {
+	if b.duplex.Complete() {
 		return
 	}
 	b.background.Go(func() {
@@ -197,21 +169,4 @@ func (b *body) drain() error {
 	}
 	_, err := io.Copy(io.Discard, b)
 	return err
-}
-
-const drainTime = 200 * time.Millisecond // maximum time that body.close spends on reading
-
-// close ends all reads. Before that, it briefly discards data that the client is still
-// sending. Otherwise, the client could get a connection reset instead of the response.
-func (b *body) close() {
-	b.closed.Store(true)
-	defer b.background.Wait()
-	if b.complete.Load() {
-		return
-	}
-	if b.c.status != 0 {
-		_ = b.c.rc.Flush() // send the response now, because some clients wait for it before they send more
-	}
-	b.setDeadline(drainTime) // the short deadline also ends a read that another goroutine has begun
-	_, _ = io.Copy(io.Discard, b.c.request.Body)
 }

@@ -46,7 +46,6 @@ func (c *call) writeError(err error) {
 
 	var text *textError
 	if errors.As(err, &text) {
-		c.closeAfterUnreadBody()
 		c.status = text.status
 		http.Error(c.w, text.text, text.status)
 		return
@@ -124,17 +123,8 @@ func (c *call) begin(status int, contentType string) {
 func (c *call) header() http.Header { return c.w.Header() }
 
 func (c *call) writeHeader(status int) {
-	c.closeAfterUnreadBody()
 	c.status = status
 	c.w.WriteHeader(status)
-}
-
-// closeAfterUnreadBody closes the connection after the response if a part of the request
-// body is unread.
-func (c *call) closeAfterUnreadBody() {
-	if !c.body.complete.Load() {
-		c.header()["Connection"] = []string{"close"}
-	}
 }
 
 func encodeJSON(v any) []byte {

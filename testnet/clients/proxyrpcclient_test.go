@@ -106,6 +106,22 @@ func TestKuboRPCClientUploadsANestedSite(t *testing.T) {
 	}
 }
 
+// Node takes a broken connection for the end of a response that has said "Connection: close".
+func TestKuboRPCClientThrowsIfAnUploadBreaksOff(t *testing.T) {
+	run := script(t, "broken.mjs")
+	p := startPeer(t, nil, "give=5MB")
+
+	ends := run(p.api)
+	for i, end := range ends {
+		if !strings.HasPrefix(end, "throws") {
+			t.Errorf("upload %d %s, want an exception", i, end)
+		}
+	}
+	if ends[0] == "throws after 0 results" {
+		t.Error("the first upload fails before its response begins, so it shows nothing")
+	}
+}
+
 // The JavaScript client gets the same results from Kubo and from the proxy.
 func TestKuboRPCClient(t *testing.T) {
 	run := script(t, "calls.mjs")

@@ -132,13 +132,9 @@ func (s *Server) add(c *call) error {
 		return err
 	}
 
-	c.w.Header().Set("Connection", "close") // the connection cannot be used again, because the body was not read to its end
 	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
 	if err != nil {
 		return err
-	}
-	if err := http.NewResponseController(c.w).EnableFullDuplex(); err != nil {
-		return pinset.Wrap(pinset.KindInternal, err, "begin the response before the whole request was read")
 	}
 
 	dir = httpserver.NewUpload(c.r, dir, &opts)
@@ -177,7 +173,6 @@ func (s *Server) add(c *call) error {
 // addToFolder adds the uploaded files to a folder, as a new version of its item.
 func (s *Server) addToFolder(c *call) error {
 	at := api.FolderChange{CID: c.cid(), Path: c.params.Get("path"), Owner: c.params.Get("owner")}
-	c.w.Header().Set("Connection", "close") // see add
 	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
 	if err != nil {
 		return err
@@ -440,26 +435,19 @@ func quote(s string) string {
 	return string(q)
 }
 
-// upload returns the body of the request. Each read has a time limit, but the whole
-// upload can take any time.
+// upload returns the body of the request, which can be read after the response has begun.
 func (c *call) upload() io.Reader {
-	// Do not replace r.Body, because net/http uses it to find out whether the body was read
-	// to its end.
-	return &uploadBody{c.r.Body, http.NewResponseController(c.w)}
+	duplex := httpserver.NewDuplex(c.w, c.r)
+	c.w = duplex // ServeHTTP closes it
+	return uploadBody{duplex}
 }
 
-type uploadBody struct {
-	io.Reader
-	rc *http.ResponseController
-}
+// uploadBody blames the client for a body that cannot be read.
+type uploadBody struct{ io.Reader }
 
-func (b *uploadBody) Read(p []byte) (int, error) {
-	if err := b.rc.SetReadDeadline(time.Now().Add(httpserver.StallTime)); err != nil {
-		return 0, err
-	}
+func (b uploadBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	if err == io.EOF {
-		_ = b.rc.SetReadDeadline(time.Time{}) // remove the deadline after the end of the body
 		return n, err
 	}
 	return n, pinset.Wrap(pinset.KindInvalid, err, "read the request")

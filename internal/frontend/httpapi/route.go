@@ -163,7 +163,12 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r = web.StripPrefix(r)
 	}
 	c := &call{w: w, r: h.server.router.withoutLastSlash(r), s: h.server, guard: h.guard, daemon: h.server.deps.Daemon}
-	defer func() { h.server.observe(c, time.Since(start)) }()
+	defer func() {
+		h.server.observe(c, time.Since(start))
+		if upload, ok := c.w.(*httpserver.Duplex); ok {
+			upload.Close()
+		}
+	}()
 	if err := c.serve(); err != nil {
 		c.fail(err)
 	}

@@ -37,7 +37,6 @@ func (s *Server) importPins(c *call) error {
 	r.in.Buffer(nil, maxLine)
 	out, err := c.daemon.Import(c.ctx(), r.lines(), o)
 	if err != nil {
-		c.w.Header().Set("Connection", "close") // the connection cannot be used again, because the body was not read to its end
 		return err
 	}
 
