@@ -258,16 +258,6 @@ type Holding struct {
 	Priority bool `json:"priority_pin"` // always false; the field exists for clients of ipfs-cluster
 }
 
-// EnoughCopies returns the number of copies for which wait=pinned waits. That is the minimum, unless
-// fewer members can hold the CID.
-func EnoughCopies(s pinset.Summary) int {
-	want := s.Copies + s.Short
-	if able := len(s.Allocation); able > 0 {
-		want = min(want, able)
-	}
-	return max(want, 1)
-}
-
 // NewStatus converts the status of a CID to its JSON object.
 func NewStatus(s pinset.Summary) Status { return newStatus(s, Translate(&s)) }
 

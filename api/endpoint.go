@@ -5,6 +5,7 @@ import (
 	"iter"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/ipfs/go-cid"
 
@@ -137,6 +138,14 @@ func CallerOf(ctx context.Context) Caller {
 		return c
 	}
 	return Caller{Name: "pinfold"}
+}
+
+// CheckName returns an error of KindForbidden if the token may not change items with the given name.
+func (c Caller) CheckName(item string) error {
+	if !strings.HasPrefix(item, c.NamePrefix) {
+		return pinset.Forbidden("%s may only change items whose name starts with %q, not %q", c.Name, c.NamePrefix, item)
+	}
+	return nil
 }
 
 // Bound returns the owner in the client's token, and whether the client may see only the

@@ -52,11 +52,6 @@ func (c *call) add() error {
 	} else if err := c.importerOptions(&opts); err != nil {
 		return err
 	}
-	if pins {
-		if err := c.grant.CheckName(opts.Name); err != nil {
-			return err
-		}
-	}
 	return c.addFiles(opts)
 }
 
@@ -171,7 +166,7 @@ func parseLayout(opts options, o *pinset.AddOptions) error {
 
 // addFiles adds the files, and waits until there are as many copies as the client wants.
 func (c *call) addFiles(opts pinset.AddOptions) error {
-	level := c.waitLevel(waitOne)
+	goal := c.goal(oneCopy)
 	dir, err := c.files()
 	if err != nil {
 		return err
@@ -181,7 +176,7 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	out := c.newStream()
 	silent := c.flag("silent", false)
 	roots := 0
-	mustCount := level != waitOne
+	mustCount := goal != oneCopy
 	var incomplete []cid.Cid // CIDs of new pins that could still lack copies
 	for e, err := range httpserver.AfterUpload(c.request, c.s.deps.Cluster.Add(c.ctx, uploaded, opts, pinset.Pin{Owner: c.grant.Owner, Name: opts.Name, Split: c.flag(splitOption, false)})) {
 		if err != nil {
@@ -209,7 +204,7 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 	c.body.drainInBackground()
 
 	for _, k := range incomplete {
-		if err := c.wait(c.ctx, k, level, nil); err != nil {
+		if err := c.waitForUpload(c.ctx, k, goal); err != nil {
 			return out.end(err)
 		}
 	}

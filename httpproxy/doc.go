@@ -9,7 +9,7 @@
 // The package guarantees:
 //
 //   - Results are true for the cluster. pin/add returns when enough members hold the
-//     data (see waitLevel), pin/ls lists only pins with a copy, and repo/stat
+//     data (see package pinner), pin/ls lists only pins with a copy, and repo/stat
 //     shows the space that the cluster can really use.
 //   - No request waits for a member that is offline, unless the client asks for that or is
 //     another cluster, or only that member has the data or can take a part.

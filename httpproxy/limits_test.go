@@ -2,6 +2,7 @@ package httpproxy
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,9 +18,10 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -29,7 +31,7 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, d *pipeServer)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &pipeServer{conns: make(chan net.Conn), gone: make(chan struct{})}
 		s := &Server{cfg: Config{Anonymous: []pinset.Scope{pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdd}}, log: discard()}
-		s.deps = Deps{Cluster: d, Embedded: many{}}
+		s.deps = Deps{Cluster: d, Pinner: d, Embedded: many{}}
 		s.commands = s.commandTable()
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -49,6 +51,7 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, d *pipeServer)) {
 // add that discards the data, many pins, and a pin whose data never arrives.
 type pipeServer struct {
 	Cluster
+	Pinner
 	conns chan net.Conn
 	gone  chan struct{}
 
@@ -113,39 +116,26 @@ func (d *pipeServer) StatusAll(ctx context.Context, _ bool) iter.Seq2[pinset.Sum
 	}
 }
 
-func (d *pipeServer) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(pinset.Pin, bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
-	current, err := d.PinOf(ctx, c, owner)
-	p, err := edit(current, err == nil)
-	if err != nil {
-		return p, pinset.ChangeID{}, err
+func (d *pipeServer) CountsAsPinned(context.Context, pinset.Summary) bool { return true }
+
+func (d *pipeServer) Pin(_ context.Context, r pinner.Request) (pinner.Result, error) {
+	d.pins.Add(1)
+	return pinner.Result{Pin: pinset.Pin{CID: r.CID}}, nil
+}
+
+// Wait reports each second that the data is still missing.
+func (d *pipeServer) Wait(ctx context.Context, _ pinner.Result, _ pinner.Goal, report func(pinner.Progress) error) error {
+	d.waiting.Add(1)
+	defer d.waiting.Add(-1)
+	for {
+		if err := cmp.Or(report(pinner.Progress{Want: 1}), wait.Sleep(ctx, time.Second)); err != nil {
+			return err
+		}
 	}
-	return d.Pin(ctx, p)
 }
 
 func (d *pipeServer) PinOf(context.Context, cid.Cid, string) (pinset.Pin, error) {
 	return pinset.Pin{}, pinset.NotFound("no pin")
-}
-
-func (d *pipeServer) Pin(_ context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID, error) {
-	d.pins.Add(1)
-	return p, pinset.ChangeID{}, nil
-}
-
-// Watch yields a pin whose data is never found.
-func (d *pipeServer) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error] {
-	return func(yield func(pinset.Summary, error) bool) {
-		d.waiting.Add(1)
-		defer d.waiting.Add(-1)
-		s := pinset.Summary{CID: k, Pins: []pinset.Pin{{CID: k}}, Allocation: make([]peer.ID, 1), Holdings: []pinset.Holding{{Assigned: true}}}
-		for yield(s, nil) {
-			select {
-			case <-time.After(time.Second):
-			case <-ctx.Done():
-				yield(pinset.Summary{}, ctx.Err())
-				return
-			}
-		}
-	}
 }
 
 // dial opens a connection.

@@ -17,6 +17,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -26,13 +27,12 @@ import (
 // Kubo, which answers every request with the same text.
 type northCluster struct {
 	flat
+	fakePinner
 	kubo string
 	sent []string // commands that Kubo has received
 
 	suspects []string
 	failure  string // error that Kubo sends after the data, or ""
-	removed  []pinset.Removal
-	holdings []pinset.Holding // where new pins are; nil means that they are complete
 	quota    uint64
 	nodeErr  error // error of the IPFS node, or nil
 	refused  error // why the link may not be used, or nil
@@ -46,11 +46,6 @@ type brokenNode struct {
 
 func (n brokenNode) Identity(context.Context) (pinset.NodeID, error) { return pinset.NodeID{}, n.err }
 
-func (n *northCluster) Unpin(_ context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
-	n.removed = append(n.removed, r)
-	return pinset.Pin{}, pinset.ChangeID{}, nil
-}
-
 func (n *northCluster) Status(_ context.Context, k cid.Cid, _ bool) (pinset.Summary, error) {
 	s := pinset.Summary{CID: k, Copies: 1}
 	for _, p := range n.pins {
@@ -61,12 +56,6 @@ func (n *northCluster) Status(_ context.Context, k cid.Cid, _ bool) (pinset.Summ
 	return s, nil
 }
 
-func (n *northCluster) ChangePin(_ context.Context, k cid.Cid, owner string, edit func(pinset.Pin, bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
-	p, err := edit(pinset.Pin{}, false)
-	n.pins = append(n.pins, p)
-	return p, pinset.ChangeID{}, err
-}
-
 func (n *northCluster) Open(context.Context, string) (files.Node, error) {
 	return nil, errors.New("no such file")
 }
@@ -75,27 +64,10 @@ func (n *northCluster) RemoteReader(context.Context, string) ipld.DAGService { r
 
 func (n *northCluster) Suspect(_ context.Context, path string) { n.suspects = append(n.suspects, path) }
 
-func (n *northCluster) WillSplit(context.Context, pinset.Pin) bool { return false }
-
 func (n *northCluster) ConnectForPath(context.Context, string) {}
 
 func (n *northCluster) Owned(context.Context, string) (pinset.Amount, uint64, error) {
 	return pinset.Amount{Bytes: 1000}, 1000, nil
-}
-
-func (n *northCluster) Adopt(context.Context, pinset.Pin, ...pinset.Added) error { return nil }
-
-func (n *northCluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error] {
-	return func(yield func(pinset.Summary, error) bool) {
-		s := pinset.Summary{Copies: 1}
-		if n.holdings != nil {
-			s = pinset.Summary{CID: k, Pins: n.pins, Holdings: n.holdings, Allocation: make([]peer.ID, len(n.holdings)), Want: pinset.Replication{Min: 2, Max: 2}}
-		}
-		if yield(s, nil) {
-			<-ctx.Done()
-			yield(pinset.Summary{}, context.Cause(ctx))
-		}
-	}
 }
 
 func (n *northCluster) Forward(_ context.Context, command, _ string, _ http.Header, body io.Reader, _ bool) (*http.Response, error) {
@@ -112,7 +84,7 @@ func (n *northCluster) ask(path string, body io.Reader, contentType string) *htt
 }
 
 func (n *northCluster) server() *Server {
-	s := &Server{log: discard(), tasks: wait.NewTasks(), deps: Deps{Cluster: n, Node: brokenNode{err: n.nodeErr}, Kubo: n, AuthorisePeer: func(context.Context, peer.ID) (httpserver.Grant, error) {
+	s := &Server{log: discard(), tasks: wait.NewTasks(), deps: Deps{Cluster: n, Pinner: n, Node: brokenNode{err: n.nodeErr}, Kubo: n, AuthorisePeer: func(context.Context, peer.ID) (httpserver.Grant, error) {
 		return httpserver.Grant{User: "south", Owner: "south", Link: true, Quota: n.quota, Scopes: []pinset.Scope{pinset.ScopeRead, pinset.ScopePin, pinset.ScopeAdd}}, n.refused
 	}}}
 	s.cfg = Config{ClusterName: "north", Member: func() string { return "alice" }}
@@ -132,6 +104,7 @@ func send(s *Server, path string, body io.Reader, contentType string) *httptest.
 
 func newNorth() *northCluster {
 	n := &northCluster{}
+	n.progress.Done = true
 	for i, owner := range []string{"south", "south", "west"} {
 		k, _ := cid.V1Builder{Codec: cid.Raw, MhType: 0x12}.Sum([]byte{byte(i)})
 		p := pinset.Pin{CID: k, Owner: owner}
@@ -164,6 +137,8 @@ func TestLinkedClusterCanPinOneBlockWithAName(t *testing.T) {
 	if w := n.ask("pin/add?recursive=false&name=pinfold-abc+poster&arg="+k, nil, ""); w.Code != http.StatusOK {
 		t.Fatalf("pin/add answers %d %s, want 200", w.Code, w.Body)
 	}
+
+	n.pins = n.pinned
 	w := n.ask("pin/ls?type=direct&names=true&stream=true&arg="+k, nil, "")
 	if want := `{"Cid":"` + k + `","Name":"pinfold-abc poster","Type":"direct"}` + "\n"; w.Body.String() != want {
 		t.Errorf("%d %s, want %s", w.Code, w.Body, want)
@@ -199,8 +174,9 @@ func TestLinkedClusterMayRemoveAllItsPins(t *testing.T) {
 	if w := n.ask("pin/rm?arg="+n.pins[0].CID.String(), nil, ""); w.Code != http.StatusOK || len(n.removed) != 1 || !n.removed[0].Force {
 		t.Errorf("its own pin: %d %s, %+v", w.Code, w.Body, n.removed)
 	}
-	if w := n.ask("pin/rm?arg="+n.pins[2].CID.String(), nil, ""); w.Code != http.StatusInternalServerError || len(n.removed) != 1 {
-		t.Errorf("the pin of another cluster: %d %s, %+v", w.Code, w.Body, n.removed)
+	n.ask("pin/rm?arg="+n.pins[2].CID.String(), nil, "")
+	if len(n.removed) != 2 || n.removed[1].Owner != "south" {
+		t.Errorf("the CID of another cluster: removals = %+v, want that of south's pin", n.removed)
 	}
 }
 
@@ -221,9 +197,7 @@ func TestLinkedClusterPinsOnlyWithPinAdd(t *testing.T) {
 
 // Each kind of error has a status of its own, so that the other cluster knows what to do.
 func TestErrorsForLinkedCluster(t *testing.T) {
-	full := []pinset.Holding{{Name: "alice", Assigned: true, Local: pinset.Local{Status: pinset.StatusRefused, Error: "the disk is full"}},
-		{Name: "bob", Assigned: true, Local: pinset.Local{Status: pinset.StatusRefused, Error: "the quota is used up"}}}
-	missing := []pinset.Holding{{Name: "alice", Assigned: true, Local: pinset.Local{Status: pinset.StatusWaiting, Error: "no provider found"}}, {Name: "bob", Assigned: true}}
+	full := fakePinner{progress: pinner.Progress{Failure: pinset.Errorf(pinset.KindRefused, "no member has enough space")}}
 	for _, tc := range []struct {
 		name    string
 		cluster northCluster
@@ -232,9 +206,9 @@ func TestErrorsForLinkedCluster(t *testing.T) {
 		text    string
 	}{
 		{"not pinned", northCluster{}, "pin/ls?type=recursive&arg=", 500, "is not pinned"},
-		{"removal of an unknown pin", northCluster{}, "pin/rm?arg=", 500, "not pinned or pinned indirectly"},
-		{"no provider", northCluster{holdings: missing}, "pin/add?timeout=10ms&arg=", 500, "deadline exceeded: 0 of 2 copies: alice: no provider found"},
-		{"all members are full", northCluster{holdings: full}, "pin/add?arg=", 507, "0 of 2 copies: alice: the disk is full; bob: the quota is used up"},
+		{"removal of an unknown pin", northCluster{fakePinner: fakePinner{err: pinset.NotFound("no pin")}}, "pin/rm?arg=", 500, "not pinned or pinned indirectly"},
+		{"no provider", northCluster{}, "pin/add?timeout=10ms&arg=", 500, "deadline exceeded"},
+		{"all members are full", northCluster{fakePinner: full}, "pin/add?arg=", 507, "no member has enough space"},
 		{"removed link", northCluster{refused: pinset.Errorf(pinset.KindUnauthorised, "an admin has removed the link")}, "version?arg=", 401, "an admin has removed the link"},
 		{"forbidden command", northCluster{}, "shutdown?arg=", 403, "members of other clusters may not use this command"},
 		{"the IPFS node is off", northCluster{nodeErr: pinset.Errorf(pinset.KindUnavailable, "connection refused")}, "version?arg=", 503, "the IPFS node of alice does not work: connection refused"},
@@ -250,21 +224,14 @@ func TestErrorsForLinkedCluster(t *testing.T) {
 	}
 }
 
-type completeCluster struct{ northCluster }
-
-func (*completeCluster) Watch(_ context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error] {
-	return func(yield func(pinset.Summary, error) bool) {
-		yield(pinset.Summary{CID: k, Copies: 1, Pins: []pinset.Pin{{CID: k, Size: 60}}}, nil)
-	}
-}
-
 // The first request was interrupted, but the members fetched the data anyway.
 func TestQuotaDoesNotRemoveCompletePin(t *testing.T) {
-	n := &completeCluster{}
-	c := &call{s: &Server{deps: Deps{Cluster: n}}, grant: httpserver.Grant{Owner: "south", Quota: 100}}
+	complete := pinset.Summary{CID: held, Copies: 1, Pins: []pinset.Pin{{CID: held, Size: 60}}}
+	n := &fakePinner{progress: pinner.Progress{Status: complete, Done: true}}
+	c := &call{s: &Server{deps: Deps{Pinner: n}}, grant: httpserver.Grant{Owner: "south", Quota: 100}}
 	c.s.quotas.end(c.s.quotas.start("south", held, 50), false, false)
-	if err := c.wait(t.Context(), held, waitOne, nil); err != nil || len(n.removed) > 0 {
-		t.Errorf("%v, removed %v", err, n.removed)
+	if err := c.waitForUpload(t.Context(), held, oneCopy); err != nil || len(n.revoked) > 0 {
+		t.Errorf("%v, revoked %v", err, n.revoked)
 	}
 }
 
@@ -329,7 +296,7 @@ func (n growingCluster) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.S
 }
 
 func TestQuotaHoldsIfClientDoesNotWait(t *testing.T) {
-	for _, option := range []string{"pinfold-wait=accepted", "timeout=1s"} {
+	for _, option := range []string{"pinfold-wait=accepted&timeout=1s", "timeout=1s"} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &northCluster{quota: 2e6}
 			s := n.server()
@@ -337,7 +304,10 @@ func TestQuotaHoldsIfClientDoesNotWait(t *testing.T) {
 			send(s, "pin/add?"+option+"&arg="+held.String(), nil, "")
 			time.Sleep(time.Hour)
 			s.tasks.Stop()
-			if len(n.removed) != 1 {
+			if n.goal.Quorum == pinner.Later {
+				t.Errorf("%s: the request has waited for no copy", option)
+			}
+			if len(n.revoked) != 1 {
 				t.Errorf("%s: the pin of 20 MB has stayed", option)
 			}
 		})
@@ -364,7 +334,7 @@ func TestQuotaHoldsAfterRestart(t *testing.T) {
 		s.resumeQuotas(t.Context())
 		time.Sleep(time.Hour)
 		s.tasks.Stop()
-		if len(n.removed) != 1 {
+		if len(n.revoked) != 1 {
 			t.Error("the pin of 20 MB has stayed")
 		}
 	})

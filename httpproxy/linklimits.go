@@ -47,7 +47,7 @@ func (s *Server) watchQuota(r *quotaRequest, wasDirect bool) {
 				s.quotas.end(r, false, true)
 				return
 			case !s.quotas.fits(r, status.DataSize()):
-				if err := s.undoPin(ctx, r, wasDirect); err != nil {
+				if err := s.deps.Pinner.Revoke(ctx, r.cid, r.owner, wasDirect); err != nil {
 					s.log.Warn("cannot remove a pin that exceeds the quota of a link", "cid", r.cid, "link", r.owner, "err", err)
 					continue
 				}
@@ -84,22 +84,6 @@ func (s *Server) resumeQuotas(ctx context.Context) {
 			}
 		}
 	}
-}
-
-// undoPin removes a pin that exceeds the quota, or makes it a direct pin again.
-func (s *Server) undoPin(ctx context.Context, r *quotaRequest, wasDirect bool) (err error) {
-	if !wasDirect {
-		_, _, err = s.deps.Cluster.Unpin(ctx, pinset.Removal{CID: r.cid, Owner: r.owner, Force: true})
-		return err
-	}
-	_, _, err = s.deps.Cluster.ChangePin(ctx, r.cid, r.owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
-		if !exists {
-			return p, pinset.NotFound("the item was removed in the meantime")
-		}
-		p.Mode = pinset.Direct
-		return p, nil
-	})
-	return err
 }
 
 // setWatched records whether watchQuota watches a request, and reports whether this is a change.

@@ -39,24 +39,17 @@ func (c *call) pinReceived(roots ...cid.Cid) error {
 	if len(roots) == 0 {
 		return nil
 	}
-	if err := c.grant.CheckName(""); err != nil {
-		return err
-	}
 
 	var added []pinset.Added
 	for _, k := range roots {
-		if err := c.checkExistingPin(k); err != nil {
-			return err
-		}
 		added = append(added, pinset.Added{CID: k})
 	}
-
-	if err := c.s.deps.Cluster.Adopt(c.ctx, pinset.Pin{Owner: c.grant.Owner}, added...); err != nil {
+	if err := c.s.deps.Cluster.AdoptUpload(c.ctx, c.grant.Caller(), added...); err != nil {
 		return err
 	}
-	level := c.waitLevel(waitOne)
+
 	for _, k := range roots {
-		if err := c.wait(c.ctx, k, level, nil); err != nil {
+		if err := c.waitForUpload(c.ctx, k, c.goal(oneCopy)); err != nil {
 			return err
 		}
 	}
@@ -358,10 +351,7 @@ func (im *carImport) pinAll(file string, roots []cid.Cid) (lines []byte, err err
 	}
 
 	if len(im.whole)+len(im.incomplete) == len(roots) { // otherwise the lines tell the client that the import has failed
-		if err := im.grant.CheckName(""); err != nil {
-			return nil, err
-		}
-		size, err := im.s.deps.Cluster.AdoptOtherBlocks(im.ctx, pinset.Pin{Owner: im.grant.Owner}, file, &im.inventory, im.whole, im.incomplete)
+		size, err := im.s.deps.Cluster.AdoptOtherBlocks(im.ctx, im.grant.Caller(), file, &im.inventory, im.whole, im.incomplete)
 		if err != nil {
 			return nil, err
 		}
@@ -372,7 +362,7 @@ func (im *carImport) pinAll(file string, roots []cid.Cid) (lines []byte, err err
 	defer cancel()
 	for i, k := range roots {
 		if slices.Contains(im.incomplete, k) {
-			if err := im.wait(ctx, k, waitOne, nil); err == nil {
+			if err := im.waitForUpload(ctx, k, oneCopy); err == nil {
 				problems[i] = ""
 			} else if ctx.Err() == nil {
 				problems[i] = errorText(plain(err))
@@ -412,10 +402,7 @@ func (im *carImport) pinRoot(k cid.Cid) (missing string, err error) {
 		return "", nil
 	}
 
-	if err := cmp.Or(im.grant.CheckName(""), im.checkExistingPin(k)); err != nil {
-		return "", err
-	}
-	kept, err := im.s.deps.Cluster.AdoptIncomplete(im.ctx, pinset.Pin{Owner: im.grant.Owner}, k)
+	kept, err := im.s.deps.Cluster.AdoptIncomplete(im.ctx, im.grant.Caller(), k)
 	if err != nil {
 		return "", err
 	}

@@ -6,12 +6,13 @@ import (
 	"io"
 	"mime"
 	"mime/multipart"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/ipfs/boxo/files"
+
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,7 +34,7 @@ func (c *call) parse(pathArgs []string) error {
 	if enc, ok := c.options["encoding"]; ok && enc != "json" {
 		return badRequest("invalid encoding: %s", enc)
 	}
-	if w, given := c.options["pinfold-wait"]; given && !slices.Contains([]waitLevel{waitAccepted, waitOne, waitMin, waitAll}, waitLevel(w)) {
+	if w, given := c.options["pinfold-wait"]; given && goals[w].Quorum == pinner.None {
 		return badRequest("pinfold-wait %q: want accepted, one, min or all", w)
 	}
 

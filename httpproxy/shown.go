@@ -75,5 +75,5 @@ func (c *call) isPinned(s pinset.Summary) bool {
 	if c.isCluster() {
 		return s.Stored()
 	}
-	return s.Copies > 0 || s.Had && c.s.deps.Cluster.IsKeptOffline(c.ctx, s)
+	return c.s.deps.Cluster.CountsAsPinned(c.ctx, s)
 }

@@ -170,6 +170,9 @@ func KindOf(err error) Kind {
 	return KindInternal
 }
 
+// ErrRecursive means that a request about a direct pin has met a recursive one. It has KindConflict.
+var ErrRecursive = errors.New("the pin is recursive")
+
 // ErrMassRemoval means that a removal would exceed the policy mass_removal. It has KindRefused.
 var ErrMassRemoval = errors.New("too many items are removed")
 

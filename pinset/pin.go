@@ -231,6 +231,13 @@ func (p Pin) ForCID(to cid.Cid) Pin {
 	return p.WithNotes((*Notes).keepForNextVersion).AsNewItem(0)
 }
 
+// WithoutFormerMembers returns a copy of the pin that names only members. A new or inherited pin may name no
+// others. An existing pin can keep them, because they may return.
+func (p Pin) WithoutFormerMembers(isMember func(peer.ID) bool) Pin {
+	p.Include = slices.DeleteFunc(slices.Clone(p.Include), func(id peer.ID) bool { return !isMember(id) })
+	return p
+}
+
 // expiresKey is the key of the expiry time in the result of Pin.NodeMetadata.
 const expiresKey = "expires"
 
@@ -480,5 +487,6 @@ type Removal struct {
 	ReplacedBy cid.Cid
 	Replaced   ChangeID // change that added the new pin
 
+	OnlyDirect bool // fail with ErrRecursive if the pin is recursive
 	IfReplaced bool // remove the pin only if it still has Notes.ReplacedBy; the error then has KindConflict
 }

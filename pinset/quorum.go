@@ -11,24 +11,26 @@ import (
 // A request waits for one of two quorums. Whoever deletes something because of the answer needs the
 // strict one, Stored. All others get the sloppy one, which never waits for a member that is offline.
 
-// Stored reports whether the CID has enough copies, or one on each assigned member.
-func (s *Summary) Stored() bool {
-	need := s.Want.Min
+// Minimum returns how many copies make a CID Stored: those that its pins need, or one on each assigned member.
+func (s *Summary) Minimum() int {
 	able := len(s.Allocation)
-	if need < 0 || need > able {
-		need = able
+	if s.Want.Min < 0 {
+		return max(1, able)
 	}
-	return s.Copies >= max(1, need)
+	return max(1, min(s.Want.Min, able))
 }
 
-// HasSloppyQuorum reports whether the CID is Stored, or has a copy online and no member that is
-// online will make another. A pin by the owner of an IPFS node can go at any time, so it is enough
-// only on self, which pins a fallback beside it.
+// Stored reports whether the CID has its Minimum of copies.
+func (s *Summary) Stored() bool { return s.Copies >= s.Minimum() }
+
+// HasSloppyQuorum reports whether the CID is Stored, or has a copy online and no other is coming.
+// A pin by the owner of an IPFS node can go at any time, so it is enough only on self, which pins a
+// fallback beside it.
 func (s *Summary) HasSloppyQuorum(self peer.ID) bool {
 	isFirm := s.Split != nil || slices.ContainsFunc(s.Holdings, func(h Holding) bool {
 		return h.Status == StatusPinned && (!h.External || h.Peer == self)
 	})
-	return s.Stored() || isFirm && s.HasCopyOnline() && !s.isCopyComing()
+	return s.Stored() || isFirm && s.HasCopyOnline() && s.Outlook() != CopyComing
 }
 
 // HasCopyOnline reports whether the members that are not offline have all data of the CID.
@@ -46,36 +48,49 @@ func (s *Summary) HasCopyOnline() bool {
 	})
 }
 
-func (s *Summary) isCopyComing() bool {
-	return s.isBeingCut() || slices.ContainsFunc(s.awaited(), func(h Holding) bool {
-		isDown := h.Reason == ReasonNodeDown || h.Reason == ReasonDiskAway
-		return !h.isOut() && !isDown
-	})
-}
+// Outlook says whether a further copy is coming. A higher value is better.
+type Outlook uint8
 
-// NeedsOfflineMember reports whether the only members that can take the CID are offline.
-func (s *Summary) NeedsOfflineMember() bool {
-	if s.Split != nil || len(s.StandIns) > 0 {
-		return false
+const (
+	NoCopyComing  Outlook = iota // nobody should make one, or all of those refuse
+	CopyPostponed                // the member is offline, has paused, is outside its hours or at its traffic limit
+	CopyStalled                  // the member's IPFS node or disk does not work; if that lasts, it gets a stand-in
+	CopyComing                   // the member is fetching the data, or is about to
+)
+
+// Outlook returns the best outlook among the holders and stand-ins that lack their copy.
+func (s *Summary) Outlook() (best Outlook) {
+	isUnasked := func(id peer.ID) bool {
+		return !slices.ContainsFunc(s.Holdings, func(h Holding) bool { return h.Peer == id })
+	}
+	if s.isBeingCut() || slices.ContainsFunc(s.StandIns, isUnasked) {
+		return CopyComing
 	}
 
-	awaited := s.awaited()
-	isAnyOffline := slices.ContainsFunc(awaited, func(h Holding) bool { return h.Offline })
-	return isAnyOffline && !slices.ContainsFunc(awaited, func(h Holding) bool { return !h.isOut() })
+	for _, h := range s.awaited() {
+		best = max(best, h.Outlook())
+	}
+	return best
+}
+
+// Outlook returns that of a member which should make a copy.
+func (h Holding) Outlook() Outlook {
+	switch {
+	case h.Reason.IsHeldBack():
+		return CopyPostponed
+	case h.Status == StatusRefused:
+		return NoCopyComing
+	case h.Offline:
+		return CopyPostponed
+	case h.Reason == ReasonNodeDown, h.Reason == ReasonDiskAway:
+		return CopyStalled
+	}
+	return CopyComing
 }
 
 // ConnectTime is how long the members get to connect before a request does without them. A peer that
 // has just started takes all others for offline.
 const ConnectTime = 10 * time.Second
-
-// ErrNeedsOfflineMember returns the error of a request that ends because of NeedsOfflineMember.
-func (s *Summary) ErrNeedsOfflineMember() error {
-	return Errorf(KindUnavailable, "pin %s: no member that is online can take the data (%s)", s.CID, s.Obstacles()).
-		WithHint("pinfold keeps the item. Keep the data available until a member has fetched it")
-}
-
-// isOut reports whether a member is offline or refuses its copy.
-func (h Holding) isOut() bool { return h.Offline || h.Status == StatusRefused }
 
 // isBeingCut reports whether the parts that get holders are still being made.
 func (s *Summary) isBeingCut() bool {
@@ -99,7 +114,7 @@ func (s *Summary) WaitsFor() (names []string) {
 		switch {
 		case h.Offline, h.Silent:
 			names = append(names, h.Name+" (offline)")
-		case h.Status == StatusRefused:
+		case h.Status == StatusRefused, h.Reason.IsHeldBack():
 			names = append(names, h.Name+" ("+h.Error+")")
 		default:
 			names = append(names, h.Name)
@@ -125,5 +140,6 @@ func (s *Summary) Obstacles() string {
 			reasons = append(reasons, h.Name+": "+h.Error)
 		}
 	}
+	slices.Sort(reasons) // the holdings come in any order
 	return strings.Join(reasons[:min(len(reasons), maxObstacles)], "; ")
 }

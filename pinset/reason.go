@@ -200,5 +200,8 @@ func (r Reason) Cure(other string) Todo {
 // NeedsLentSpace reports whether the member would make the copy if it lent more.
 func (r Reason) NeedsLentSpace() bool { return r == ReasonLentSpace || r == ReasonExtraCopy }
 
+// IsHeldBack reports whether the member's own limits on downloads keep it from fetching now.
+func (r Reason) IsHeldBack() bool { return r == ReasonPaused || r == ReasonHours || r == ReasonTraffic }
+
 // IsTrouble reports whether the reason says more than that the copy is on its way.
 func (r Reason) IsTrouble() bool { return r > ReasonFetching && r != ReasonUnreported }

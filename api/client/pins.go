@@ -76,7 +76,13 @@ func cursorOf(onCursor func(cursor string)) func(http.Header) {
 
 // Status shows which members hold a CID. If local is true, it asks only the daemon's own peer.
 func (c *Client) Status(ctx context.Context, id cid.Cid, local bool) (pinset.Summary, error) {
-	s, err := get[api.Status](ctx, c, "/pins/"+id.String(), url.Values{"local": {strconv.FormatBool(local)}})
+	return c.StatusWith(ctx, id, url.Values{"local": {strconv.FormatBool(local)}})
+}
+
+// StatusWith is Status with the query parameters of GET /pins/{path} in docs/openapi.json. With
+// wait=pinned, it returns once the CID has its copies.
+func (c *Client) StatusWith(ctx context.Context, id cid.Cid, options url.Values) (pinset.Summary, error) {
+	s, err := get[api.Status](ctx, c, "/pins/"+id.String(), options)
 	if err != nil {
 		return pinset.Summary{}, err
 	}

@@ -2,10 +2,13 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -19,14 +22,17 @@ import (
 
 // copyWait is `pinfold add --wait`. It begins when all items are stored, so a timeout loses nothing.
 type copyWait struct {
-	copies  int               // 0 for as many as each item needs
+	query   url.Values        // parameters of the requests that wait
 	options pinset.AddOptions // say which entries become items
 	items   []cid.Cid
 }
 
 func newCopyWait(c *cli.Context) (*copyWait, error) {
-	w := &copyWait{options: pinset.AddOptions{Wrap: c.Bool("wrap-with-directory")}}
 	state := c.String("wait")
+	w := &copyWait{query: url.Values{"wait": {state}}, options: pinset.AddOptions{Wrap: c.Bool("wrap-with-directory")}}
+	if c.IsSet("owner") {
+		w.query.Set("owner", c.String("owner"))
+	}
 	if state != "" && c.Bool("only-hash") {
 		return nil, pinset.Invalid("--wait does not work with --only-hash, which adds nothing")
 	}
@@ -34,11 +40,12 @@ func newCopyWait(c *cli.Context) (*copyWait, error) {
 		return w, nil
 	}
 
+	// The peer would refuse a wrong value only after the upload.
 	copies, err := strconv.Atoi(strings.TrimPrefix(state, "pinned:"))
-	if err != nil || copies < 1 {
+	if err != nil || copies < 1 || copies > pinset.MaxCopies {
 		return nil, pinset.Invalid("--wait %q: want pinned, or pinned:N for N copies", state)
 	}
-	w.copies = copies
+	w.query.Set("wait", fmt.Sprint("pinned:", copies))
 	return w, nil
 }
 
@@ -67,13 +74,18 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 
 	end := time.Now().Add(c.Duration("wait-timeout"))
 	for _, id := range w.items {
-		s, err := w.awaitItem(c, running, id, end, notes)
+		w.query.Set("wait-timeout", max(time.Until(end).Round(time.Second), time.Second).String()) // in Go's format
+		stop := showCopies(c, running, id, func(s pinset.Summary) {
+			fmt.Fprintf(notes, "%s: waiting for %s\n", summaryName(s), awaited(s))
+		})
+		s, err := running.StatusWith(c.Context, id, w.query)
+		stop()
 		if err != nil {
 			return err
 		}
 
 		text := summaryName(s) + ": " + copyProgress(s)
-		if w.copies == 0 && s.Short > 0 {
+		if c.String("wait") == "pinned" && s.Short > 0 {
 			printProblem(c.App.ErrWriter, "warning", text+"; no further member can hold it")
 		} else {
 			fmt.Fprintln(notes, text)
@@ -82,39 +94,37 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 	return nil
 }
 
-// awaitItem returns the status of an item once it has its copies. It notes for whom it waits, and shows the progress.
-func (w *copyWait) awaitItem(c *cli.Context, running *client.Client, id cid.Cid, end time.Time, notes io.Writer) (pinset.Summary, error) {
-	bar := newProgressBar(c, "", -1)
-	defer bar.Clear()
+// showCopies shows the progress of a CID while the peer waits for its copies, until stop is called.
+// It calls tell each time that other members are awaited.
+func showCopies(c *cli.Context, running *client.Client, id cid.Cid, tell func(pinset.Summary)) (stop func()) {
+	ctx, cancel := context.WithCancel(c.Context)
+	var showing sync.WaitGroup
+	showing.Go(func() {
+		bar := newProgressBar(c, "", -1)
+		defer bar.Clear()
 
-	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: time.Second}
-	for noted := ""; ; {
-		s, err := running.Status(c.Context, id, false)
-		if err != nil {
-			return s, fmt.Errorf("the files are stored, but their copies cannot be counted: %w", err)
+		for told := ""; wait.Sleep(ctx, showInterval) == nil; {
+			s, err := running.Status(ctx, id, false)
+			if err != nil {
+				continue
+			}
+			if whom := awaited(s); whom != told {
+				bar.Clear()
+				tell(s)
+				told = whom
+			}
+			bar.set(copyWork(s))
 		}
+	})
 
-		want := cmp.Or(w.copies, api.EnoughCopies(s))
-		if s.Copies >= want {
-			return s, nil
-		}
-		if time.Now().After(end) {
-			details := pinset.OnlineNote(s.Copies, copiesOnline(s)) + missingCopies(s)
-			return s, pinset.Errorf(pinset.KindTimeout, "%s is stored, but has only %d of %d copies so far%s. The members continue in the background", summaryName(s), s.Copies, want, details).
-				WithHint("%s", pinset.DoStatus.With(id))
-		}
-
-		if whom := awaited(s); whom != noted {
-			bar.Clear()
-			fmt.Fprintf(notes, "%s: waiting for %s\n", summaryName(s), whom)
-			noted = whom
-		}
-		bar.set(copyWork(s))
-		if err := wait.Sleep(c.Context, backoff.Next()); err != nil {
-			return s, err
-		}
+	return func() {
+		cancel()
+		showing.Wait()
 	}
 }
+
+// showInterval is the time between two questions of showCopies. Most waits end before the first.
+const showInterval = 500 * time.Millisecond
 
 // awaited names the members whose copies of an item are missing.
 func awaited(s pinset.Summary) string {

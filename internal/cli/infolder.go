@@ -123,6 +123,7 @@ func addToFolder(c *cli.Context, running *client.Client, ins inputs, copies *cop
 
 	err = ins.printSummary(c)
 	copies.note(&api.Added{CID: &made.CID})
+	copies.query.Set("owner", made.Owner)
 	return cmp.Or(copies.await(c, running), err)
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"iter"
 	"net/url"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -20,7 +18,6 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -542,38 +539,21 @@ func isStillPinned(c *cli.Context, running *client.Client, p pinset.Pin) bool {
 	return slices.ContainsFunc(s.Pins, func(other pinset.Pin) bool { return other.Owner == p.Owner })
 }
 
-// pinWatched shows what happens while the API waits for copies.
+// pinWatched shows what happens while the API waits for copies. If a holder makes no copy now, it says
+// for whom the command waits.
 func pinWatched(c *cli.Context, running *client.Client, path string, options url.Values) (api.Pin, error) {
 	if id, err := cid.Decode(path); err == nil && !c.Bool("json") {
-		ctx, cancel := context.WithCancel(c.Context)
-		var watch sync.WaitGroup
-		defer watch.Wait()
-		defer cancel()
-		watch.Go(func() { showCopies(ctx, c, running, id) })
+		isMissed := func(h pinset.Holding) bool {
+			return h.Status != pinset.StatusPinned && h.Outlook() == pinset.CopyPostponed
+		}
+		stop := showCopies(c, running, id, func(s pinset.Summary) {
+			if slices.ContainsFunc(s.Holdings, isMissed) {
+				fmt.Fprintf(c.App.ErrWriter, "the pin is saved; waiting for %s\n", oneLine(awaited(s)))
+			}
+		})
+		defer stop()
 	}
 	return running.PinWith(c.Context, path, options)
-}
-
-// showCopies shows the progress of a CID until ctx ends. If a holder is offline, it says
-// for whom the command waits.
-func showCopies(ctx context.Context, c *cli.Context, running *client.Client, id cid.Cid) {
-	bar := newProgressBar(c, "", -1)
-	defer bar.Clear()
-
-	isMissed := func(h pinset.Holding) bool { return h.Offline && h.Status != pinset.StatusPinned }
-	for told := ""; wait.Sleep(ctx, time.Second) == nil; {
-		s, err := running.Status(ctx, id, false)
-		if err != nil {
-			continue
-		}
-
-		if whom := awaited(s); whom != told && slices.ContainsFunc(s.Holdings, isMissed) {
-			bar.Clear()
-			fmt.Fprintf(c.App.ErrWriter, "the pin is saved; waiting for %s\n", oneLine(whom))
-			told = whom
-		}
-		bar.set(copyWork(s))
-	}
 }
 
 func pinRemove(c *cli.Context, running *client.Client) error {

@@ -14,6 +14,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/carfile"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
@@ -59,7 +60,7 @@ type carImport struct {
 var emptyRoot = cid.NewCidV1(cid.Raw, []byte{0, 0})
 
 func (im *carImport) run(ctx context.Context, dir files.Directory) (added []pinset.Added, err error) {
-	if err := im.c.checkTemplate(im.template); err != nil {
+	if err := cmp.Or(checkName(im.opts, im.template.Name), im.c.checkTemplate(im.template)); err != nil {
 		return nil, err
 	}
 	var pinned uint64
@@ -212,14 +213,14 @@ func (im *carImport) damageError() error {
 	return pinset.Invalid("%s", text).WithHint("all good blocks were imported. If you find a better copy, import that too")
 }
 
-// AdoptIncomplete is like Adopt, for a DAG of which this peer's IPFS node lacks blocks. It keeps those
+// AdoptIncomplete is like AdoptUpload, for a DAG of which this peer's IPFS node lacks blocks. It keeps those
 // that the node has as a remnant, and returns their size in bytes.
-func (c *Cluster) AdoptIncomplete(ctx context.Context, template pinset.Pin, root cid.Cid) (bytes uint64, err error) {
-	if err := c.checkTemplate(template); err != nil {
+func (c *Cluster) AdoptIncomplete(ctx context.Context, by api.Caller, root cid.Cid) (bytes uint64, err error) {
+	a, err := c.adderFor(by)
+	if err != nil {
 		return 0, err
 	}
 
-	a := adder{c: c, opts: pinset.AddOptions{RenameExisting: true}, template: template}
 	uploads := new(pinset.PendingUploads)
 	bytes, err = a.adoptIncomplete(ctx, uploads, pinset.Added{CID: root})
 	uploads.Done(bytes)
@@ -228,8 +229,9 @@ func (c *Cluster) AdoptIncomplete(ctx context.Context, template pinset.Pin, root
 
 // AdoptOtherBlocks pins the blocks of an import that its pinned roots do not reach, as one item. file is the
 // name of the first CAR file. The result is the item's size, or 0.
-func (c *Cluster) AdoptOtherBlocks(ctx context.Context, template pinset.Pin, file string, inventory *carfile.Inventory, whole, incomplete []cid.Cid) (bytes uint64, err error) {
-	if err := c.checkTemplate(template); err != nil {
+func (c *Cluster) AdoptOtherBlocks(ctx context.Context, by api.Caller, file string, inventory *carfile.Inventory, whole, incomplete []cid.Cid) (bytes uint64, err error) {
+	a, err := c.adderFor(by)
+	if err != nil {
 		return 0, err
 	}
 	for i, root := range slices.Concat(whole, incomplete) {
@@ -238,7 +240,6 @@ func (c *Cluster) AdoptOtherBlocks(ctx context.Context, template pinset.Pin, fil
 		}
 	}
 
-	a := adder{c: c, opts: pinset.AddOptions{RenameExisting: true}, template: template}
 	uploads := new(pinset.PendingUploads)
 	other, err := a.adoptUnreached(ctx, uploads, inventory, file)
 	uploads.Done(other.Size)

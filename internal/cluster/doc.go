@@ -5,6 +5,7 @@
 // packages in the folder features use the core, and the core never imports them.
 // To follow a pin, read these files:
 //
+//   - pinner/pin.go: Pin turns a client's request into a pin.
 //   - pin.go: ChangePin writes a pin to the replicated state, in package crdtstate. From
 //     there, internal/daemon/peer.go passes the change to package gossip, which sends it to the
 //     other members.

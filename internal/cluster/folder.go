@@ -200,7 +200,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		if !p.Split { // the copies of a split pin are those of its parts
 			p.Replication = last.Replication
 			p.Tags = last.Tags
-			p.Include = f.cluster.withoutFormerMembers(last).Include
+			p.Include = last.WithoutFormerMembers(f.cluster.members.IsMember).Include
 		}
 		return overOlder(p, old), nil
 	})
@@ -232,10 +232,7 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item 
 	if !own {
 		p = append(pinset.DefaultPins(pins), pins...)[0]
 	}
-	if !strings.HasPrefix(p.Name, by.NamePrefix) {
-		return item, nil, pinset.Forbidden("%s may only change items whose name starts with %q", by.Name, by.NamePrefix)
-	}
-	if err := f.cluster.members.CheckWriter(); err != nil {
+	if err := cmp.Or(by.CheckName(p.Name), f.cluster.members.CheckWriter()); err != nil {
 		return item, nil, err
 	}
 
@@ -343,7 +340,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 		return result, 0, nil
 	}
 
-	model := f.cluster.withoutFormerMembers(last)
+	model := last.WithoutFormerMembers(f.cluster.members.IsMember)
 	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.members.Now())
 	size, err := f.storeVersion(ctx, e, next, item)
 	if err != nil {
@@ -495,7 +492,10 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 		}
 		return overOlder(p, old), check(old, exists)
 	})
-	return p.Owner, err
+	if err != nil {
+		return "", err
+	}
+	return p.Owner, f.cluster.tracker.RequireFallback(ctx, p.CID)
 }
 
 func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

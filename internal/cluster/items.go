@@ -165,7 +165,7 @@ func (a *adder) keepAddedItem(ctx context.Context, p, old pinset.Pin, existing [
 
 	old.Item = old.ID() // the ID would otherwise change with the owner
 	old.Owner = old.Item.FurtherOwner()
-	op, _, err := a.c.pinOp(a.c.withoutFormerMembers(old), existing)
+	op, _, err := a.c.pinOp(old.WithoutFormerMembers(a.c.members.IsMember), existing)
 	if err == nil {
 		_, err = a.c.state.Commit(ctx, op)
 	}

@@ -41,8 +41,8 @@ func (c *Cluster) noteRemoval(p pinset.Pin) {
 	}
 }
 
-// pinOrTarget is like PinOf, but also finds the target of an owner's aliases.
-func (c *Cluster) pinOrTarget(ctx context.Context, k cid.Cid, owner string) (pinset.Pin, error) {
+// PinOrTarget is like PinOf, but also finds the target of an owner's aliases.
+func (c *Cluster) PinOrTarget(ctx context.Context, k cid.Cid, owner string) (pinset.Pin, error) {
 	p, err := c.PinOf(ctx, k, owner)
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		if target, err := c.state.Pin(ctx, k, pinset.OwnerOfTargets(owner)); err == nil {

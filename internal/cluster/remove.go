@@ -23,7 +23,7 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 	if err := c.members.CheckWriter(); err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
-	p, err := c.pinOrTarget(ctx, r.CID, r.Owner)
+	p, err := c.PinOrTarget(ctx, r.CID, r.Owner)
 	if err != nil {
 		return pinset.Pin{}, pinset.ChangeID{}, err
 	}
@@ -261,7 +261,7 @@ func (c *Cluster) Repin(ctx context.Context, removed []pinset.Pin) (restored []p
 			return pinset.Op{}, err
 		}
 
-		op, p, err := c.pinOp(c.withoutFormerMembers(p), existing)
+		op, p, err := c.pinOp(p.WithoutFormerMembers(c.members.IsMember), existing)
 		if pinset.KindOf(err) == pinset.KindInvalid { // the pin has expired
 			return pinset.Op{}, nil
 		}

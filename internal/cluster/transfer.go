@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
@@ -304,7 +303,7 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 		}
 	}
 
-	p := c.withoutFormerMembers(l.Pin).AddedBy(c.members.AsAdder())
+	p := l.Pin.WithoutFormerMembers(c.members.IsMember).AddedBy(c.members.AsAdder())
 	if o.Gateway != "" || c.members.Authority().Policy().Isolated { // an isolated cluster imports pins without their gateways
 		p.Gateway = o.Gateway
 	}
@@ -337,9 +336,4 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 
 	out.Dropped += uint64(len(l.Pin.Include) - len(p.Include))
 	return op, nil
-}
-
-func (c *Cluster) withoutFormerMembers(p pinset.Pin) pinset.Pin {
-	p.Include = slices.DeleteFunc(slices.Clone(p.Include), func(id peer.ID) bool { return !c.members.IsMember(id) })
-	return p
 }

@@ -84,7 +84,7 @@ func (c *Cluster) itemOf(ctx context.Context, p pinset.Pin) (pinset.Item, error)
 // newest version of its item. It does not store the pin.
 func (c *Cluster) NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
 	item, err := c.itemOf(ctx, old)
-	return allocation.NextVersion(old, to, item.Versions, c.self, c.members.Now()), err
+	return allocation.NextVersion(old.WithoutFormerMembers(c.members.IsMember), to, item.Versions, c.self, c.members.Now()), err
 }
 
 func sameCID(a, b cid.Cid) bool {
@@ -312,7 +312,7 @@ func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 
 	next := p
 	if !last.Expired(a.c.members.Now()) {
-		next = a.applyTo(a.c.withoutFormerMembers(last).ForCID(p.CID), p).AddedBy(p.By).WithOmitted(0)
+		next = a.applyTo(last.WithoutFormerMembers(a.c.members.IsMember).ForCID(p.CID), p).AddedBy(p.By).WithOmitted(0)
 		next.ExpireAt = p.ExpireAt // each version has its own end
 		next.Rescued = p.Rescued
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
@@ -79,7 +78,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	d.api, err = httpapi.New(cfg, httpapi.Deps{
-		Daemon: functions, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
+		Daemon: functions, Pinner: d.pinner, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
 		PinningAPI: pinning.Serve, DAV: d.newDAV().Serve,
 	})
 	if err != nil {
@@ -116,13 +115,8 @@ func (a apiDaemon) ResolveName(ctx context.Context, path string) (string, error)
 
 func (a apiDaemon) Bandwidth() map[string]pinset.Bandwidth { return a.d.network.Bandwidth() }
 
-func (a apiDaemon) StateInfo() (pinset.StateInfo, error)          { return a.d.state.Info() }
-func (a apiDaemon) Compact() error                                { return a.d.state.Compact() }
-func (a apiDaemon) AdoptPin(ctx context.Context, c cid.Cid) error { return a.d.tracker.Adopt(ctx, c) }
-
-func (a apiDaemon) WithFallback(ctx context.Context, c cid.Cid, wait func() error) error {
-	return a.d.tracker.WithFallback(ctx, c, wait)
-}
+func (a apiDaemon) StateInfo() (pinset.StateInfo, error) { return a.d.state.Info() }
+func (a apiDaemon) Compact() error                       { return a.d.state.Compact() }
 
 // Join replaces this peer's cluster with the cluster of the invite. It stops the daemon
 // with ErrRestart, and the next start opens the new cluster. If this peer's cluster is in

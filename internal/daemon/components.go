@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/paths"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/split"
@@ -175,6 +176,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	})
 	d.cluster.SetPaths(d.paths)
 	d.folders = cluster.NewFolders(d.cluster)
+	d.pinner = pinner.New(pinner.Config{Self: d.key.ID(), Cluster: d.cluster, Status: d.status, Tracker: d.tracker, Now: ms.Now, Log: d.log})
 
 	later.Remnants = d.remnants
 	d.ready.Store(true)
@@ -197,6 +199,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "repair", run: d.repair.Run, health: d.repair.Health},
 		{name: "status", run: d.status.Run, health: d.status.Health, isVital: true},
 		{name: "cluster", run: d.cluster.Run, routes: cluster.Routes(d.cluster), metrics: d.cluster.Metrics()},
+		{name: "pinner", run: d.pinner.Run},
 		{name: "split", run: d.splitter.Run, routes: split.Routes(d.splitter), health: d.splitter.Health},
 		{name: "remnants", run: d.remnants.Run, routes: remnants.Routes(d.remnants)},
 		{name: "paths", run: d.paths.Run, health: d.paths.Health},

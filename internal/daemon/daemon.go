@@ -26,6 +26,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/paths"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/split"
@@ -164,6 +165,7 @@ type Daemon struct {
 	cluster    *cluster.Cluster
 	splitter   *split.Splitter
 	folders    *cluster.Folders
+	pinner     *pinner.Pinner
 	overview   *overview.Aggregator
 	history    *history.History
 	links      *link.Linker

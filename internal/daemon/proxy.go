@@ -75,7 +75,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	}
 	deps := httpproxy.Deps{
 		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links, d.tracker}, Node: d.node, Authorise: d.authorise,
-		Tracker: d.tracker,
+		Pinner: d.pinner,
 	}
 	switch n := d.node.Node.(type) {
 	case *ipfsclient.Client:

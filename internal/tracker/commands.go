@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/reclaimer"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -78,19 +79,11 @@ func (t *Tracker) AddFallback(ctx context.Context, c cid.Cid) error {
 	return t.importer.AddFallback(ctx, c)
 }
 
-// WithFallback calls a function that waits for the copies of a CID. If both succeed, the node's owner
-// can remove their own pin of it; see AddFallback.
-func (t *Tracker) WithFallback(ctx context.Context, c cid.Cid, wait func() error) error {
-	// On a peer that is no holder, only this makes the owner's pin count. An error does not
-	// matter yet, because other members can make the copies.
-	_ = t.AddFallback(ctx, c)
-	if err := wait(); err != nil {
-		return err
-	}
-
-	// The owner's pin can also have appeared during the wait.
-	local, err := t.Local(ctx, c)
-	if err != nil || !local.External || local.Status != pinset.StatusPinned {
+// RequireFallback is AddFallback if the owner's pin is this peer's copy of a CID, and otherwise asks the
+// node nothing. Call it before a user is told that data is stored. Its error is for that user.
+func (t *Tracker) RequireFallback(ctx context.Context, c cid.Cid) error {
+	isCopy, _, err := t.OwnersPin(ctx, c)
+	if err != nil || !isCopy {
 		return err
 	}
 	if err := t.AddFallback(ctx, c); err != nil {
@@ -98,6 +91,14 @@ func (t *Tracker) WithFallback(ctx context.Context, c cid.Cid, wait func() error
 			WithHint("keep that pin until pinning the CID here succeeds")
 	}
 	return nil
+}
+
+// OwnersPin reports whether a pin by the node's owner is this peer's copy of a CID, and whether a fallback
+// for all of it has been ordered. It reads only the ledger.
+func (t *Tracker) OwnersPin(ctx context.Context, c cid.Cid) (isCopy, hasFallback bool, err error) {
+	e, err := t.account.Get(ctx, pinset.V1(c))
+	isCopy = e.External > ledger.Nothing && e.State == pinset.StatusPinned && !t.node.IsCluster()
+	return isCopy, e.Fallback > ledger.Nothing && e.Fallback >= e.Desired, err
 }
 
 // TakeOver turns a pin that ipfs-cluster has made on the IPFS node into a pin by pinfold. Call it

@@ -26,7 +26,7 @@ func (n *needs) add(alias pinset.Pin, at pinset.Address, r pinset.Resolution) {
 	if n.isolated {
 		shared.Gateway = ""
 	}
-	alias.Include = slices.DeleteFunc(slices.Clone(alias.Include), func(id peer.ID) bool { return !n.isMember(id) })
+	alias = alias.WithoutFormerMembers(n.isMember)
 
 	folder := shared
 	folder.Owner = pinset.OwnerOfFolders(alias.Owner, at.Root)

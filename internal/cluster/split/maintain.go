@@ -112,8 +112,9 @@ func (s *Splitter) hasStaleParts(ctx context.Context, p pinset.Pin) bool {
 	found, _ := s.partPins(ctx, p) // after an error, the next round looks again
 	return slices.ContainsFunc(found, func(part pinset.Pin) bool {
 		want := parts.ListingOf(part).Pin(p)
-		include := slices.DeleteFunc(slices.Clone(want.Include), func(id peer.ID) bool { return !s.members.IsMember(id) || slices.Contains(part.Include, id) })
-		return want.Replication != part.Replication || !slices.Equal(want.Tags, part.Tags) || len(include) > 0 || len(part.Include) > len(want.Include)
+		isUnnamed := func(id peer.ID) bool { return !slices.Contains(part.Include, id) }
+		lacksMember := slices.ContainsFunc(want.WithoutFormerMembers(s.members.IsMember).Include, isUnnamed)
+		return want.Replication != part.Replication || !slices.Equal(want.Tags, part.Tags) || lacksMember || len(part.Include) > len(want.Include)
 	})
 }
 

@@ -44,8 +44,7 @@ func (h *handover) arrivesSoon(ctx context.Context, k cid.Cid) bool {
 	ctx, cancel := context.WithTimeout(ctx, memoryTime)
 	defer cancel()
 	declines := func(m pinset.Holding) bool {
-		isHeldBack := slices.Contains([]pinset.Reason{pinset.ReasonPaused, pinset.ReasonHours, pinset.ReasonTraffic}, m.Reason)
-		return m.Peer == h.members.ID() && (isHeldBack || m.Status == pinset.StatusRefused || m.Status == pinset.StatusPinError)
+		return m.Peer == h.members.ID() && (m.Reason.IsHeldBack() || m.Status == pinset.StatusRefused || m.Status == pinset.StatusPinError)
 	}
 
 	for s, err := range h.cfg.Status.Watch(ctx, k) {

@@ -18,7 +18,7 @@ var (
 
 	kindPartWaits = health.Declare(health.Kind{
 		Code: PartWaitsCode, Severity: health.Info,
-		Title: "a part of {item} waits for a member that is offline",
+		Title: "a part of {item} waits for a member that is offline or has paused",
 	})
 
 	kindSplitFailed = health.Declare(health.Kind{

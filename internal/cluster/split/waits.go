@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// partWaits knows the parts that only an offline member can take. Followed folders, the page and Kubo's
+// partWaits knows the parts that only a member can take which is offline or has paused. Followed folders, the page and Kubo's
 // clients get no reports of a handover, so the health check says for whom they wait.
 type partWaits struct {
 	mu     sync.Mutex
@@ -22,7 +22,7 @@ type partWaits struct {
 
 // note records the latest status of a part of the named item.
 func (w *partWaits) note(item string, s pinset.Summary) {
-	if !s.NeedsOfflineMember() {
+	if s.Outlook() != pinset.CopyPostponed {
 		w.end(s.CID)
 		return
 	}

@@ -10,6 +10,11 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// CountsAsPinned reports whether a CID has a copy, or IsKeptOffline. A member's silence does not change that.
+func (rp *Reporter) CountsAsPinned(ctx context.Context, s pinset.Summary) bool {
+	return s.Copies > 0 || s.Had && rp.IsKeptOffline(ctx, s)
+}
+
 // IsKeptOffline reports whether a CID has had a copy since it was pinned, and a member that may still have
 // it does not answer. That member's last report stops counting when the pin or the policy changes, or when
 // it stays away. So this is no count of copies: nothing is safe or deleted because of it.

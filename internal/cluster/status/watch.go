@@ -164,7 +164,7 @@ func (rp *Reporter) Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summa
 
 			began := time.Now()
 			s, err := rp.withParts(ctx, a.Summary(k, rp.holdings(ctx, k, a, w)))
-			s.StandIns = rp.standIns(s)
+			s.StandIns = rp.StandIns(s)
 			took := time.Since(began)
 			if !yield(s, err) || err != nil {
 				return

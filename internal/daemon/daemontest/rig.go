@@ -74,6 +74,7 @@ func (r *Rig) Elsewhere() *Rig { return &Rig{T: r.T, World: r.World, Net: r.Net}
 type Peer struct {
 	*client.Client
 	api    localAPI
+	proxy  localAPI
 	Host   *sim.HostConfig // nil means TCP on loopback
 	Dir    datadir.Dir
 	Node   ipfsclient.Node
@@ -81,7 +82,8 @@ type Peer struct {
 	Cancel context.CancelFunc
 	Done   chan error
 
-	Version string // version of pinfold that the peer claims to have
+	Version  string // version of pinfold that the peer claims to have
+	HasProxy bool   // whether the peer opens the IPFS proxy for Proxy; its Node must be an EmbeddedNode
 }
 
 // EmbeddedNode is a simulated node for which the IPFS proxy works, except for the commands
@@ -235,6 +237,9 @@ func (p *Peer) connect() *client.Client {
 // Options returns the options with which to open the peer.
 func (p *Peer) Options() daemon.Options {
 	o := daemon.Options{Dir: p.Dir, Node: p.Node, Version: p.Version}
+	if p.HasProxy {
+		o.Proxy = p.proxy.listen()
+	}
 	if p.Host != nil {
 		o.API = p.api.listen()
 		o.Network = func(c *gossip.Config) {
@@ -378,4 +383,9 @@ func NoError(t *testing.T, err error) {
 // The peer must run in virtual time.
 func (p *Peer) HTTP() *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: p.api.dial, DisableKeepAlives: true}}
+}
+
+// Proxy is like HTTP for the peer's IPFS proxy; see HasProxy. It also works in real time.
+func (p *Peer) Proxy() *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: p.proxy.dial, DisableKeepAlives: true}}
 }

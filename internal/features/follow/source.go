@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/progress"
@@ -271,7 +270,7 @@ func (s source) template(here bool) (pinset.Pin, error) {
 	p, err := s.def.Template()
 	p.Owner = s.owner()
 	p.Replication = p.Replication.Complete(s.cfg.Pins.Replication())
-	p.Include = slices.DeleteFunc(p.Include, func(id peer.ID) bool { return !s.members.IsMember(id) })
+	p = p.WithoutFormerMembers(s.members.IsMember)
 	if here {
 		p.Include = append(p.Include, s.members.ID())
 	}

@@ -147,9 +147,8 @@ func (r Rule) pinFor(it item, def pinset.Replication, now time.Time) (best pinse
 	best.Replication = r.Replication()
 	best.Metadata = nil
 	best.Origins = nil
-	best.Include = slices.DeleteFunc(slices.Clone(best.Include), func(id peer.ID) bool { return !it.isMember(id) })
 	best.Notes = nil
-	return best.AsNewItem(0), found
+	return best.WithoutFormerMembers(it.isMember).AsNewItem(0), found
 }
 
 // demandEnd returns until when the demand for a CID adds copies. old is the rule's pin of the

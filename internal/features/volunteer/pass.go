@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -256,7 +255,7 @@ func (fl *Follower) template(m memory) (pinset.Pin, error) {
 	p, err := m.Source.template()
 	p.Owner = Owner(fl.members.ID())
 	p.Replication = p.Replication.Complete(fl.cfg.Pins.Replication())
-	p.Include = slices.DeleteFunc(p.Include, func(id peer.ID) bool { return !fl.members.IsMember(id) })
+	p = p.WithoutFormerMembers(fl.members.IsMember)
 	p.Include = append(p.Include, fl.members.ID())
 	p.By = fl.members.AsAdder()
 	p.Rescued = true

@@ -88,8 +88,6 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	got := reply.Pin
 	change := reply.Change
 	switch {
-	case time.Since(got.Created) > time.Minute:
-		t.Errorf("Created = %v, want within the last minute", got.Created)
 	case change == nil:
 		t.Error("change is nil")
 	case change.Seq == 0:
@@ -100,15 +98,11 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("change.Author = %v, want %v", change.Author, testPeer("self").String())
 	}
 
-	want.Created = got.Created
-	want.Rescued = true
 	if diff := cmp.Diff(want, got, same); diff != "" {
 		t.Errorf("pin (-want +got)\n%s", diff)
 	}
-	if diff := cmp.Diff(want, s.pins[want.Key()], same); diff != "" {
-		t.Errorf("the cluster got (-want +got)\n%s", diff)
-	}
 
+	s.put(want)
 	again, holders, err := c.PinOf(ctx, want.CID, "zoë")
 	if err != nil || cmp.Diff(want, again, same) != "" || len(holders) != 2 {
 		t.Errorf("PinOf: %v, %v, %s", err, holders, cmp.Diff(want, again, same))
@@ -118,24 +112,18 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	}
 
 	plain := pinset.Pin{CID: testCID("x")}
-	if plain, err = clienttest.Pin(ctx, c, plain, ""); err != nil {
-		t.Fatal(err)
-	}
+	s.put(plain)
 	if diff := cmp.Diff([]pinset.Pin{plain, want}, all(t, c.Pins(ctx)), same); diff != "" {
 		t.Errorf("list (-want +got)\n%s", diff)
 	}
 
-	removed, err := c.Unpin(ctx, pinset.Removal{CID: want.CID})
-	if err != nil || removed.Owner != "" {
+	removal := pinset.Removal{CID: want.CID, Owner: want.Owner, Force: true}
+	removed, err := c.Unpin(ctx, removal)
+	if err != nil || removed.Owner != want.Owner {
 		t.Fatalf("unpin: %+v, %v", removed, err)
 	}
-	if _, ok := s.pins[want.Key()]; !ok {
-		t.Error("the other owner's pin went too")
-	}
-
-	_, err = c.Unpin(ctx, pinset.Removal{CID: want.CID})
-	if pinset.KindOf(err) != pinset.KindNotFound || pinset.HintOf(err) != "pinfold pin ls" {
-		t.Errorf("second unpin: %v (hint %q)", err, pinset.HintOf(err))
+	if diff := cmp.Diff(removal, s.pinner.removal, same); diff != "" {
+		t.Errorf("removal (-want +got)\n%s", diff)
 	}
 
 	s.files["/ipfs/"+testCID("dir").String()+"/a b/č"] = "data"
@@ -160,10 +148,8 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("empty list: %v", got)
 	}
 
-	p, err := clienttest.Pin(ctx, c, pinset.Pin{CID: testCID("x"), Name: "n"}, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := pinset.Pin{CID: testCID("x"), Name: "n"}
+	s.put(p)
 
 	want, _ := s.Status(ctx, p.CID, false)
 	got, err := c.Status(ctx, p.CID, false)
@@ -204,22 +190,10 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("agreement: %+v, %v", a, err)
 	}
 
-	_, err = c.PinWith(ctx, testCID("x").String(), query(t, "wait=pinned:1&wait-timeout=30ms"))
-	if pinset.KindOf(err) != pinset.KindTimeout || !strings.Contains(err.Error(), "pinned at 0 of 1 members") {
-		t.Errorf("wait for a copy that does not come: %v", err)
-	}
-
 	changes := s.count()
 	_, err = clienttest.Pin(ctx, c, pinset.Pin{CID: testCID("x")}, "seen:3")
 	if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(err.Error(), "has 2 members") || s.count() != changes {
 		t.Errorf("wait for more members than there are: %v, %d changes", err, s.count()-changes)
-	}
-
-	s.mu.Lock()
-	s.copies = 2
-	s.mu.Unlock()
-	if _, err = clienttest.Pin(ctx, c, pinset.Pin{CID: testCID("x")}, "seen:1,pinned:2,pinned"); err != nil {
-		t.Errorf("wait for copies that are there: %v", err)
 	}
 }
 

@@ -110,11 +110,8 @@ func (s *Server) add(c *call) error {
 		c.params.bad("wait", "no value, because pinfold always waits until this computer has pinned the data")
 	}
 
-	template, err := c.withOptions(pinset.Pin{})
-	if err != nil {
-		return err
-	}
-	if template.Include, err = c.preferred(template, pinset.Pin{}); err != nil {
+	var template pinset.Pin
+	if err := c.setOptions(&template, pinset.Pin{}); err != nil {
 		return err
 	}
 
@@ -128,7 +125,7 @@ func (s *Server) add(c *call) error {
 
 	check := template
 	check.CID = cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn") // Validate needs a CID, so use any valid one until the real CID is known
-	if err := cmp.Or(c.grant.CheckName(template.Name), check.Validate()); err != nil {
+	if err := check.Validate(); err != nil {
 		return err
 	}
 

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"path"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -22,11 +24,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
 	"github.com/pinfold/pinfold/internal/cluster/split"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -61,8 +63,10 @@ func testCID(text string) cid.Cid {
 
 func testPeer(text string) peer.ID { return peer.ID(testCID(text).Hash()) }
 
-// fake is a daemon in memory. Its cluster has one peer.
+// fake answers with what a test has set, and records what it gets. It has none of the core's rules.
 type fake struct {
+	Daemon // nil; has the methods that no test calls
+	nilCore
 	*fakeMirrors
 	*fakePlanner
 	*fakeAudit
@@ -71,11 +75,10 @@ type fake struct {
 	byOwner    atomic.Bool // the argument of the last Leave or EmptyTrash
 	mu         sync.Mutex
 	pins       map[string]pinset.Pin
-	seq        uint64
+	pinner     fakePinner
 	files      map[string]string // content by path
 	changes    int               // number of changes of any kind
 	joined     string
-	copies     int
 	adminCalls []string
 	tokens     []api.Token
 	err        error // if set, all methods return this error
@@ -94,16 +97,16 @@ type fake struct {
 	imported     []pinset.Pin       // pins that were imported
 	queue        func(context.Context, int) (pinset.Queue, error)
 	previewLeave func(context.Context) (pinset.LeaveResult, error)
-	adopt        func(context.Context, cid.Cid) error
 }
 
 func newFake() *fake {
-	return &fake{
+	f := &fake{
 		pins: map[string]pinset.Pin{}, files: map[string]string{}, fakeMirrors: &fakeMirrors{}, fakePlanner: &fakePlanner{}, fakeAudit: &fakeAudit{},
 		queue:        func(context.Context, int) (pinset.Queue, error) { return pinset.Queue{}, nil },
 		previewLeave: func(context.Context) (pinset.LeaveResult, error) { return pinset.LeaveResult{}, nil },
-		adopt:        func(context.Context, cid.Cid) error { return nil },
 	}
+	f.pinner.daemon = f
+	return f
 }
 
 func (f *fake) Queue(ctx context.Context, most int) (pinset.Queue, error) { return f.queue(ctx, most) }
@@ -111,10 +114,6 @@ func (f *fake) Queue(ctx context.Context, most int) (pinset.Queue, error) { retu
 func (f *fake) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	return f.previewLeave(ctx)
 }
-
-func (f *fake) WithFallback(_ context.Context, _ cid.Cid, wait func() error) error { return wait() }
-
-func (f *fake) AdoptPin(ctx context.Context, c cid.Cid) error { return f.adopt(ctx, c) }
 
 func (f *fake) UsedCluster(context.Context) *link.UsedCluster {
 	return &link.UsedCluster{Name: "north"}
@@ -191,30 +190,9 @@ func (f *fake) Replace(_ context.Context, r members.Replacement) (members.Replac
 	return members.ReplacementPlan{Old: r.ID, Effects: []string{}}, f.recordCall("replace by "+r.By.String(), r.ID)
 }
 
-func (f *fake) NewComputers(context.Context) ([]members.NewComputer, error) {
-	return []members.NewComputer{}, f.err
-}
+func (f *fake) Drain(_ context.Context, id peer.ID) error { return f.recordCall("drain", id) }
 
-func (f *fake) PlanReplacement(context.Context, members.ReplacementQuery) (members.ReplacementPlan, error) {
-	return members.ReplacementPlan{Old: testPeer("bob"), Effects: []string{}}, f.err
-}
-
-func (f *fake) InviteReplacement(ctx context.Context, _ members.ReplacementInvite) (pinset.Invite, error) {
-	return f.Invite(ctx, members.InviteOptions{})
-}
-
-func (f *fake) Drain(_ context.Context, id peer.ID) error        { return f.recordCall("drain", id) }
-func (f *fake) Steward(context.Context) (members.Steward, error) { return members.Steward{}, nil }
-
-func (f *fake) ListNewcomers(context.Context) ([]members.NewMember, error) { return nil, nil }
-func (f *fake) Vouch(context.Context, []peer.ID) error                     { return nil }
-
-func (f *fake) Change(_ context.Context, c members.Change) (members.Outcome, error) {
-	return members.Outcome{}, f.recordCall("change", c.Member)
-}
-
-func (f *fake) Undrain(_ context.Context, id peer.ID) error           { return f.recordCall("undrain", id) }
-func (f *fake) RotateSecret(context.Context) (members.Rotated, error) { return members.Rotated{}, nil }
+func (f *fake) Undrain(_ context.Context, id peer.ID) error { return f.recordCall("undrain", id) }
 
 func (f *fake) SetRole(_ context.Context, id peer.ID, role string) error {
 	return f.recordCall("role "+role, id)
@@ -238,56 +216,63 @@ func (f *fake) SetPolicy(_ context.Context, rules map[string]string) error {
 	return f.err
 }
 
-func (f *fake) ItemFor(_ context.Context, p pinset.Pin) (pinset.Pin, bool, error) {
-	return p, true, nil
+// fakePinner records the last request of each kind. The rules of pinning are tested in package pinner.
+type fakePinner struct {
+	daemon *fake
+
+	request    pinner.Request
+	isReplaced bool
+	awaited    pinset.Pin
+	goal       pinner.Goal
+	remover    api.Caller
+	removal    pinset.Removal
 }
 
-func (f *fake) VersionOwner(_ context.Context, p pinset.Pin) (string, error) { return p.Owner, nil }
+var testChange = pinset.ChangeID{Author: testPeer("self"), Seq: 1, Head: testCID("head")}
 
-func (f *fake) NextVersion(_ context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
-	return allocation.NextVersion(old, to, nil, "", time.Now()), nil
-}
-
-func (f *fake) ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(pinset.Pin, bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error) {
-	current, err := f.PinOf(ctx, c, owner)
-	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
-		return current, pinset.ChangeID{}, err
+// Pin returns a pin with the options in the request.
+func (f *fakePinner) Pin(_ context.Context, r pinner.Request) (pinner.Result, error) {
+	p := pinset.Pin{CID: r.CID, Owner: r.Owner}
+	if err := cmp.Or(r.Options(&p, pinset.Pin{}), p.Validate()); err != nil {
+		return pinner.Result{}, err
 	}
-	p, err := edit(current, err == nil)
-	if err != nil {
-		return p, pinset.ChangeID{}, err
-	}
-	return f.Pin(ctx, p)
+	return pinner.Result{Pin: p, Change: testChange}, f.record(func() { f.request = r })
 }
 
-func (f *fake) Pin(_ context.Context, p pinset.Pin) (pinset.Pin, pinset.ChangeID, error) {
+func (f *fakePinner) Replace(ctx context.Context, r pinner.Request, goal pinner.Goal) (pinner.Result, error) {
+	f.isReplaced = true
+	f.goal = goal
+	return f.Pin(ctx, r)
+}
+
+func (f *fakePinner) Remove(_ context.Context, by api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
+	return pinset.Pin{CID: r.CID, Owner: r.Owner}, testChange, f.record(func() { f.remover, f.removal = by, r })
+}
+
+func (f *fakePinner) Wait(_ context.Context, of pinner.Result, goal pinner.Goal, _ func(pinner.Progress) error) error {
+	f.daemon.mu.Lock()
+	defer f.daemon.mu.Unlock()
+	f.awaited = of.Pin
+	f.goal = goal
+	return nil
+}
+
+// record counts a change, calls set, and returns the daemon's error.
+func (f *fakePinner) record(set func()) error {
+	f.daemon.mu.Lock()
+	defer f.daemon.mu.Unlock()
+	f.daemon.changes++
+	set()
+	return f.daemon.err
+}
+
+// put adds pins to the lists.
+func (f *fake) put(pins ...pinset.Pin) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.err != nil {
-		return pinset.Pin{}, pinset.ChangeID{}, f.err
+	for _, p := range pins {
+		f.pins[p.Key()] = p
 	}
-	f.changes++
-	f.seq++
-	if p.Created.IsZero() {
-		p.Created = time.Now().UTC().Truncate(time.Second)
-	}
-	f.pins[p.Key()] = p
-	return p, pinset.ChangeID{Author: testPeer("self"), Seq: f.seq, Head: testCID("head")}, nil
-}
-
-func (f *fake) Unpin(_ context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
-	c := r.CID
-	owner := r.Owner
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	p, ok := f.pins[pinset.Key(c, owner)]
-	if !ok {
-		return p, pinset.ChangeID{}, pinset.NotFound("pin %s of owner %q: not in the pinset", c, owner).WithHint("pinfold pin ls")
-	}
-	f.changes++
-	f.seq++
-	delete(f.pins, p.Key())
-	return p, pinset.ChangeID{Author: testPeer("self"), Seq: f.seq, Head: testCID("head")}, f.err
 }
 
 func (f *fake) Removed(_ context.Context, w history.RemovedFilter) iter.Seq2[history.Removed, error] {
@@ -303,9 +288,7 @@ func (f *fake) Removed(_ context.Context, w history.RemovedFilter) iter.Seq2[his
 func (f *fake) Restore(ctx context.Context, w history.RemovedFilter) iter.Seq2[history.Restored, error] {
 	return func(yield func(history.Restored, error) bool) {
 		for r, err := range f.Removed(ctx, w) {
-			if err == nil {
-				_, _, err = f.Pin(ctx, r.Pin)
-			}
+			f.changed()
 			if !yield(history.Restored{Pin: api.Pin{Pin: r.Pin}}, err) {
 				return
 			}
@@ -382,7 +365,7 @@ func sequence[T any](all []T, err error) iter.Seq2[T, error] {
 func (f *fake) Status(_ context.Context, c cid.Cid, local bool) (pinset.Summary, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := pinset.Summary{CID: c, Copies: f.copies, Want: pinset.Replication{Min: 2, Max: 3}, Short: max(0, 2-f.copies), Allocation: []peer.ID{testPeer("self")}}
+	s := pinset.Summary{CID: c, Want: pinset.Replication{Min: 2, Max: 3}, Short: 2, Allocation: []peer.ID{testPeer("self")}}
 	for _, k := range slices.Sorted(maps.Keys(f.pins)) {
 		if p := f.pins[k]; p.CID.Equals(c) {
 			s.Pins = append(s.Pins, p)
@@ -415,16 +398,6 @@ func (f *fake) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summa
 				return
 			}
 		}
-	}
-}
-
-func (f *fake) Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error] {
-	return func(yield func(pinset.Summary, error) bool) {
-		if s, err := f.Status(ctx, c, false); !yield(s, err) {
-			return
-		}
-		<-ctx.Done()
-		yield(pinset.Summary{}, ctx.Err())
 	}
 }
 
@@ -467,39 +440,9 @@ func (f *fake) KnownPeers(ctx context.Context) (out []pinset.Peer) {
 	return out
 }
 
-func (f *fake) Invites(context.Context) (members.InviteList, error) {
-	return members.InviteList{Invites: []members.ListedInvite{}, Roles: []string{"writer"}}, f.err
-}
-
-func (f *fake) CloseInvite(context.Context, string) error { return f.err }
-
 func (f *fake) Invite(context.Context, members.InviteOptions) (pinset.Invite, error) {
 	f.changed()
 	return pinset.Invite{Text: "pinfold-secret", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}}, f.err
-}
-
-func (f *fake) Versions(context.Context, cid.Cid, *string, time.Duration) ([]cluster.Version, error) {
-	return []cluster.Version{}, f.err
-}
-
-func (f *fake) FileVersions(context.Context, cid.Cid, *string, string) ([]cluster.FileVersion, error) {
-	return []cluster.FileVersion{}, f.err
-}
-
-func (f *fake) DeletedFiles(context.Context, cid.Cid, *string, string) (cluster.DeletedFiles, error) {
-	return cluster.DeletedFiles{Files: []cluster.DeletedFile{}}, f.err
-}
-
-func (f *fake) OpenEntry(ctx context.Context, p string, _ cid.Cid) (files.Node, error) {
-	return f.Open(ctx, p)
-}
-
-func (f *fake) ListEntry(ctx context.Context, p string, _ cid.Cid) iter.Seq2[pinset.Link, error] {
-	return f.List(ctx, p)
-}
-
-func (f *fake) ResolveKept(ctx context.Context, at pinset.Address) (cid.Cid, error) {
-	return f.Resolve(ctx, "/ipfs/"+at.String())
 }
 
 func (f *fake) Resolve(ctx context.Context, p string) (cid.Cid, error) {
@@ -512,62 +455,7 @@ func (f *fake) Resolve(ctx context.Context, p string) (cid.Cid, error) {
 	return cid.Undef, pinset.NotFound("path %s: %q does not exist", p, p[slash+1:])
 }
 
-func (f *fake) BlockLinks(ctx context.Context, p string) iter.Seq2[pinset.Link, error] {
-	return f.List(ctx, p)
-}
-
 func (f *fake) DialOrigins(context.Context, []string) {}
-
-func (f *fake) OpenCAR(context.Context, string) (io.ReadCloser, error) {
-	return io.NopCloser(strings.NewReader("")), f.err
-}
-
-func (f *fake) ListFolder(context.Context, cluster.FolderQuery) (api.FolderPage, error) {
-	return api.FolderPage{Entries: []api.Link{}}, f.err
-}
-
-func (f *fake) newVersion() (api.NewVersion, error) {
-	f.changed()
-	return api.NewVersion{}, f.err
-}
-
-func (f *fake) AddToFolder(context.Context, api.Caller, api.FolderChange, files.Directory) (api.NewVersion, error) {
-	return f.newVersion()
-}
-
-func (f *fake) RemoveFromFolder(context.Context, api.Caller, api.FolderChange) (api.NewVersion, error) {
-	return f.newVersion()
-}
-
-func (f *fake) MakeFolder(context.Context, api.Caller, cluster.NewFolderQuery) (api.NewVersion, error) {
-	return f.newVersion()
-}
-
-func (f *fake) MoveInFolder(context.Context, api.Caller, cluster.MoveQuery) (api.NewVersion, error) {
-	return f.newVersion()
-}
-
-func (f *fake) RestoreFile(context.Context, api.Caller, api.FolderChange) (api.NewVersion, error) {
-	return f.newVersion()
-}
-
-func (f *fake) MergeVersion(context.Context, api.Caller, cid.Cid) (api.NewVersion, error) {
-	return f.newVersion()
-}
-
-func (f *fake) RestoreVersion(context.Context, api.Caller, cid.Cid, cid.Cid) (api.NewVersion, error) {
-	return f.newVersion()
-}
-
-func (f *fake) Preview(ctx context.Context, p string) (files.Node, error) { return f.Open(ctx, p) }
-
-func (f *fake) OnlyFiles(context.Context, cid.Cid, *string, bool) (cluster.OnlyFiles, error) {
-	return cluster.OnlyFiles{}, nil
-}
-
-func (f *fake) NameConflicts(context.Context, string, []cluster.NewName) ([]pinset.Pin, error) {
-	return []pinset.Pin{}, f.err
-}
 
 func (f *fake) Connectivity(context.Context) (pinset.Connectivity, error) {
 	return pinset.Connectivity{Online: true, Relays: []peer.ID{testPeer("bob")}, Port: 9096, Members: []pinset.Peer{{ID: testPeer("bob"), Connection: pinset.ConnectionRelayed, RoundTrip: time.Second}}}, f.err
@@ -601,8 +489,6 @@ func (f *fake) Faults() []health.Finding {
 	return slices.DeleteFunc(slices.Clone(f.entries), func(e health.Finding) bool { return e.Severity != health.Error })
 }
 
-func (f *fake) Seen(context.Context, pinset.ChangeID) (int, error) { return 1, f.err }
-
 // Add yields each file or directory after reading it. A directory comes after its
 // entries.
 func (f *fake) Add(_ context.Context, dir files.Directory, o pinset.AddOptions, t pinset.Pin) iter.Seq2[pinset.Added, error] {
@@ -615,10 +501,6 @@ func (f *fake) Add(_ context.Context, dir files.Directory, o pinset.AddOptions, 
 			yield(pinset.Added{}, err)
 		}
 	}
-}
-
-func (f *fake) AddCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
-	return f.Add(ctx, dir, opts, template)
 }
 
 func (f *fake) Bandwidth() map[string]pinset.Bandwidth {
@@ -754,7 +636,7 @@ func serve(t testing.TB, cfg Config) *served {
 	cfg.Version = "1.2.3"
 	cfg.ClusterID = "bafycluster"
 	cfg.ClusterName = "home"
-	s, err := New(cfg, Deps{Daemon: f, Routes: f.routes(), Authorise: grants, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "pinfold_pins 1") })})
+	s, err := New(cfg, Deps{Daemon: f, Pinner: &f.pinner, Routes: f.routes(), Authorise: grants, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "pinfold_pins 1") })})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -839,55 +721,55 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 	return overview.Item{Pin: p}, err
 }
 
-// routes returns the declared endpoints of all packages, which the fake answers.
+// routes returns the declared endpoints of all packages. If no test reads the answer of an endpoint, its
+// handler only counts a change.
 func (f *fake) routes() []api.Route {
-	return slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), members.ReplacerRoutes(f), cluster.Routes(f), cluster.FolderRoutes(f), overview.Routes(f), events.Routes(f),
-		history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), rules.Routes(f), gateway.Routes(f), publish.Routes(f), follow.Routes(fakeSources{f}), split.Routes(fakeSplitPins{}),
-		unlisted.Routes(fakeUnlisted{}), lists.Routes(fakeLists{}), remnants.Routes(fakeRemnants{}),
-		volunteer.FollowerRoutes(fakeFollower{}),
-		takeover.Taker{Tracker: fakeOldPins{}, OnKubo: func(context.Context) bool { return true }}.Routes(),
-		volunteer.RegistryRoutes(func(context.Context, cid.Cid) ([]volunteer.ReportedCopy, error) {
-			return []volunteer.ReportedCopy{}, f.err
-		}),
-		gateway.NodeRoutes(func() gateway.NodeInfo { return gateway.NodeInfo{Addresses: []string{}} }))
+	routes := slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), members.ReplacerRoutes(f),
+		cluster.Routes(f), overview.Routes(f), events.Routes(f), history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), gateway.Routes(f),
+		follow.Routes(fakeSources{f}), volunteer.FollowerRoutes(fakeFollower{}))
+	for i, r := range routes {
+		if slices.Contains(unreadEndpoints, r.Spec) {
+			routes[i] = f.stub(r)
+		}
+	}
+
+	unread := slices.Concat(cluster.FolderRoutes(new(cluster.Folders)), rules.Routes(new(rules.Rules)), publish.Routes(new(publish.Publisher)),
+		split.Routes(new(split.Splitter)), unlisted.Routes(new(unlisted.Finder)), lists.Routes(new(lists.Service)), remnants.Routes(new(remnants.Controller)),
+		takeover.Taker{}.Routes(), volunteer.RegistryRoutes(nil), gateway.NodeRoutes(nil))
+	for _, r := range unread {
+		routes = append(routes, f.stub(r))
+	}
+	return routes
 }
 
-type fakeUnlisted struct{}
-
-func (fakeUnlisted) ListUnlisted(context.Context) ([]unlisted.Item, error) {
-	return []unlisted.Item{}, nil
+// unreadEndpoints are the endpoints whose methods the fake gets from nilCore.
+var unreadEndpoints = []api.Spec{
+	api.Spec(members.ListNewComputers), api.Spec(members.PlanReplacement), api.Spec(members.InviteReplacement),
+	api.Spec(members.GetSteward), api.Spec(members.ListNewcomers), api.Spec(members.Vouch), api.Spec(members.ChangeRights),
+	api.Spec(members.RotateSecret), api.Spec(members.ListInvites), api.Spec(members.CloseInvite),
+	api.Spec(overview.Mute), api.Spec(overview.Unmute), api.Spec(events.TestWebhook),
+	api.Spec(cluster.ListVersions), api.Spec(cluster.ListFileVersions), api.Spec(cluster.ListDeleted),
+	api.Spec(cluster.ListOnlyFiles), api.Spec(cluster.FindNameConflicts), api.Spec(history.ListMassRemovals),
 }
 
-func (fakeUnlisted) PinUnlisted(context.Context, unlisted.Selection) (unlisted.Result, error) {
-	return unlisted.Result{}, nil
+// nilCore has the methods that the routes ask for, and that no test calls.
+type nilCore struct {
+	*members.Members
+	*members.Replacer
+	*cluster.Cluster
+	*overview.Aggregator
+	*events.Log
+	*history.History
 }
 
-func (fakeUnlisted) DeleteUnlisted(context.Context, unlisted.Selection) (unlisted.Result, error) {
-	return unlisted.Result{}, nil
-}
-
-type fakeOldPins struct{}
-
-func (fakeOldPins) UnnamedPins() uint64 { return 0 }
-
-func (fakeOldPins) TakeOver(context.Context, cid.Cid, pinset.TakeOverOptions) (pinset.TakeOver, error) {
-	return pinset.TakeOver{Outcome: pinset.PinAbsent}, nil
-}
-
-type fakeRemnants struct{}
-
-func (fakeRemnants) Missing(context.Context, cid.Cid) iter.Seq2[remnants.MissingFile, error] {
-	return func(yield func(remnants.MissingFile, error) bool) { yield(remnants.MissingFile{Path: "a"}, nil) }
-}
-
-type fakeSplitPins struct{}
-
-func (fakeSplitPins) Parts(context.Context, cid.Cid) iter.Seq2[split.Part, error] {
-	return func(yield func(split.Part, error) bool) { yield(split.Part{Holders: []string{"ann"}}, nil) }
-}
-
-func (fakeSplitPins) FilesAtRisk(context.Context, cid.Cid) iter.Seq2[split.FileAtRisk, error] {
-	return func(yield func(split.FileAtRisk, error) bool) { yield(split.FileAtRisk{Path: "a", Copies: 1}, nil) }
+// stub returns a route that counts a change, and answers with nothing.
+func (f *fake) stub(r api.Route) api.Route {
+	if r.Stream != nil {
+		r.Stream = func(context.Context, any) iter.Seq2[any, error] { f.changed(); return sequence[any](nil, nil) }
+		return r
+	}
+	r.Call = func(context.Context, any) (any, error) { f.changed(); return reflect.Zero(r.Out).Interface(), nil }
+	return r
 }
 
 // allRoutes returns the routes with handlers of their own, and those of the declared endpoints.
@@ -914,26 +796,8 @@ func (f *fake) EmptyTrash(_ context.Context, _ *history.RemovedFilter, byOwner b
 	return history.Emptied{}, f.err
 }
 
-func (f *fake) MassRemovals(context.Context) ([]history.MassRemoval, error) { return nil, f.err }
-
 func (f *fake) JoinAgain(context.Context, string) (api.Joined, error) {
 	return api.Joined{}, f.recordCall("join again", "")
 }
 
-func (f *fake) ResolveName(_ context.Context, path string) (string, error) {
-	return "/ipfs/" + testCID(path).String(), nil
-}
-
-func (f *fake) Mute(_ context.Context, r overview.MuteRequest) (health.Finding, error) {
-	return health.Finding{Code: r.Code, Severity: health.Note, State: health.Muted}, nil
-}
-
-func (f *fake) Unmute(_ context.Context, r overview.MuteRequest) (health.Finding, error) {
-	return health.Finding{Code: r.Code, Severity: health.Warning, State: health.Firing}, nil
-}
-
 func (f *fake) Work() *progress.Board { return new(progress.Board) }
-
-func (f *fake) TestWebhook(context.Context) (events.WebhookTest, error) {
-	return events.WebhookTest{Status: 200}, nil
-}

@@ -297,11 +297,7 @@ func TestTokensOfOneOwner(t *testing.T) {
 	alice := client.New(s.tcp, "alice")
 	news := client.New(s.tcp, "news")
 	pinner := client.New(s.tcp, "pinner")
-	for _, p := range []pinset.Pin{{CID: id, Name: "default's"}, {CID: id, Owner: "bob"}, {CID: testCID("y"), Name: "news/1"}} {
-		if _, err := clienttest.Pin(ctx, admin, p, ""); err != nil {
-			t.Fatal(err)
-		}
-	}
+	s.put(pinset.Pin{CID: id, Name: "default's"}, pinset.Pin{CID: id, Owner: "bob"}, pinset.Pin{CID: id, Owner: "alice"}, pinset.Pin{CID: testCID("y"), Name: "news/1"})
 
 	p, err := clienttest.Pin(ctx, alice, pinset.Pin{CID: id}, "")
 	if err != nil || p.Owner != "alice" {
@@ -335,23 +331,16 @@ func TestTokensOfOneOwner(t *testing.T) {
 	refused("alice reads bob's", err)
 	_, err = clienttest.Pin(ctx, pinner, pinset.Pin{CID: id, Owner: "bob"}, "")
 	refused("a token without an owner pins for bob", err)
-	_, err = clienttest.Pin(ctx, news, pinset.Pin{CID: id, Name: "other"}, "")
-	refused("news pins another name", err)
-	_, err = news.Unpin(ctx, pinset.Removal{CID: id})
-	refused("news unpins another name", err)
-	_, err = clienttest.Pin(ctx, news, pinset.Pin{CID: id, Name: "news/2"}, "")
-	refused("news takes another name's pin", err)
-	if _, err = clienttest.Pin(ctx, news, pinset.Pin{CID: testCID("z"), Name: "news/2"}, ""); err != nil {
-		t.Errorf("news pins its own: %v", err)
+
+	// The pinner checks the names, so it must get the prefix.
+	if _, err = clienttest.Pin(ctx, news, pinset.Pin{CID: id}, ""); err != nil || s.pinner.request.By.NamePrefix != "news/" {
+		t.Errorf("news pins as %+v, %v", s.pinner.request.By, err)
 	}
-	if _, err = news.Unpin(ctx, pinset.Removal{CID: testCID("y")}); err != nil {
-		t.Errorf("news unpins its own: %v", err)
+	if _, err = news.Unpin(ctx, pinset.Removal{CID: id}); err != nil || s.pinner.remover.NamePrefix != "news/" {
+		t.Errorf("news unpins as %+v, %v", s.pinner.remover, err)
 	}
 	if removed, err := alice.Unpin(ctx, pinset.Removal{CID: id}); err != nil || removed.Owner != "alice" {
 		t.Errorf("alice unpins her own: %q, %v", removed.Owner, err)
-	}
-	if len(s.pins) != 3 {
-		t.Errorf("%d pins left, want the default's, bob's and news/2", len(s.pins))
 	}
 }
 

@@ -48,7 +48,7 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 		}
 	}
 
-	if n := len(all(t, client.Stream(t.Context(), c, history.Restore, history.RestoreQuery{Query: history.Query{Name: "news/*"}}))); n != 2 || len(s.pins) != 2 {
+	if n := len(all(t, client.Stream(t.Context(), c, history.Restore, history.RestoreQuery{Query: history.Query{Name: "news/*"}}))); n != 2 {
 		t.Errorf("restored %d, there are %d", n, len(s.pins))
 	}
 	both := history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{testCID("other"), testCID("hers")}}}

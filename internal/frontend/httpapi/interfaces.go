@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
@@ -23,25 +24,14 @@ import (
 // client disconnects, the API stops reading a sequence.
 type Daemon interface {
 	// Pins
-	ItemFor(ctx context.Context, p pinset.Pin) (item pinset.Pin, isOnly bool, err error)
-	VersionOwner(ctx context.Context, p pinset.Pin) (string, error)
-	ChangePin(ctx context.Context, c cid.Cid, owner string, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error)
-	// NextVersion returns a pin of another CID with the options of an old pin, as the newest version of its item.
-	NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error)
-	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
-	AdoptPin(ctx context.Context, c cid.Cid) error
-	// WithFallback waits for copies so that the owner of the IPFS node can remove their pin afterwards.
-	WithFallback(ctx context.Context, c cid.Cid, wait func() error) error
-	Seen(ctx context.Context, r pinset.ChangeID) (members int, err error)
 	Export(ctx context.Context, begin func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error)
 	Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine, error], o pinset.ImportOptions) (pinset.Import, error)
 
 	// Copies. If local is true, the results cover only this peer.
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
-	Watch(ctx context.Context, c cid.Cid) iter.Seq2[pinset.Summary, error]
 	StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.Summary, error]
 	Recover(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	RecoverAll(ctx context.Context) error
@@ -85,6 +75,14 @@ type Daemon interface {
 	Health(ctx context.Context) (api.Health, error)
 	Faults() []health.Finding // the problems because of which this peer cannot work; quicker than Health
 	Bandwidth() map[string]pinset.Bandwidth
+}
+
+// Pinner writes pins and waits for their copies; see package pinner.
+type Pinner interface {
+	Pin(ctx context.Context, r pinner.Request) (pinner.Result, error)
+	Replace(ctx context.Context, r pinner.Request, goal pinner.Goal) (pinner.Result, error)
+	Remove(ctx context.Context, by api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	Wait(ctx context.Context, of pinner.Result, goal pinner.Goal, report func(pinner.Progress) error) error
 }
 
 // Web is the web page. It answers all requests for / and for paths below /web.

@@ -47,7 +47,7 @@ var clusterPaths = map[string][2][]string{
 	"GET /peers":                  {},
 	"DELETE /peers/{id}":          {},
 	"GET /pins":                   {{"filter", "local", "cids"}, append([]string{"newest"}, filterParams...)},
-	"GET /pins/{path...}":         {{"local"}},
+	"GET /pins/{path...}":         {{"local"}, {"owner", "wait", "wait-timeout"}},
 	"POST /pins/{path...}":        {append([]string{"pin-update"}, clusterPinOptions...), {"owner", "wait", "wait-timeout"}},
 	"DELETE /pins/{path...}":      {nil, {"owner", "force", "all-versions"}},
 	"POST /pins/{cid}/recover":    {{"local"}},
@@ -226,7 +226,7 @@ func (c *call) preferred(p, current pinset.Pin) ([]peer.ID, error) {
 			return nil, pinset.Invalid("query parameter user-allocations: %s is not a member", id).WithHint("%s", pinset.DoPeers)
 		}
 	}
-	if current.CID.Defined() && !current.Expired(c.s.now()) {
+	if current.CID.Defined() {
 		status, err := c.daemon.Status(c.ctx(), current.CID, false)
 		if err != nil {
 			return nil, err

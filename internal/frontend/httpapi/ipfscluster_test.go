@@ -155,17 +155,6 @@ func TestPathsOfIPFSClusterHaveRoutes(t *testing.T) {
 	}
 }
 
-func TestPinningAgainKeepsTheChosenMembers(t *testing.T) {
-	s := serve(t, Config{})
-	old := pinset.Pin{CID: testCID("x"), Name: "old", Include: []peer.ID{testPeer("bob")}}
-	s.pins[old.Key()] = old
-
-	code, _, _ := ask(t, http.DefaultClient, "POST", s.tcp+"/pins/"+old.CID.String()+"?name=new&user-allocations=", "Authorization: Bearer admin")
-	if got := s.pins[old.Key()].Include; code != 200 || !slices.Equal(got, old.Include) {
-		t.Errorf("status = %d and members = %v, want 200 and %v", code, got, old.Include)
-	}
-}
-
 // unequalMembers is a cluster whose members differ in space and in state.
 type unequalMembers struct {
 	*fake

@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -168,35 +169,23 @@ func parseAddress(s string) (pinset.Address, error) {
 	return a, pinset.Wrap(pinset.KindInvalid, err, "cid")
 }
 
-// waitGoal is the condition that must be met before the server responds to a pin request.
-type waitGoal struct {
-	seen   int // number of members that must know the new pin
-	pinned int // number of copies that must exist, or one of the quorums
-	limit  time.Duration
-}
-
-// Values of waitGoal.pinned.
-const (
-	strictQuorum = -1 // the pin's minimum number of copies
-	sloppyQuorum = -2 // see pinset.Summary.HasSloppyQuorum
-)
-
 const waitLimit = 2 * time.Minute
 
 // waitGoal parses the query parameter "wait", which docs/openapi.json describes.
-func (p params) waitGoal() waitGoal {
-	w := waitGoal{limit: p.duration("wait-timeout", waitLimit)}
+func (p params) waitGoal() pinner.Goal {
+	w := pinner.Goal{Limit: p.duration("wait-timeout", waitLimit)}
 	for _, s := range p.words("wait") {
 		what, count, counted := strings.Cut(s, ":")
 		n, err := strconv.Atoi(count)
 		switch {
 		case what == "accepted" && !counted:
 		case what == "pinned" && !counted:
-			w.pinned = strictQuorum
+			w.Quorum = pinner.Strict
 		case what == "pinned" && err == nil && n > 0 && n <= pinset.MaxCopies:
-			w.pinned = n
+			w.Quorum = pinner.Count
+			w.Copies = n
 		case what == "seen" && err == nil && n > 0 && n <= pinset.MaxCopies:
-			w.seen = n
+			w.Seen = n
 		default:
 			p.bad("wait", "accepted, seen:N, pinned:N or pinned, where N is at least 1")
 		}

@@ -4,11 +4,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -49,13 +51,13 @@ func TestMalformed(t *testing.T) {
 		{"POST", good + "?meta-=x", []string{`"meta-"`}},
 		{"POST", good + "?tags=a%20b", []string{"tag", `"a b"`}},
 		{"POST", good + "?pin-update=y", []string{"pin-update", `"y"`}},
-		{"POST", good + "?pin-update=" + testCID("x").String(), []string{"pin-update", "is the CID that this request pins"}},
 		{"POST", good + "?unpin=true", []string{"unpin", "pin-update"}},
 		{"POST", good + "?priority=urgent", []string{"priority", `"urgent"`, "high, normal or bulk"}},
 		{"GET", "/queue?limit=-1", []string{"limit", `"-1"`}},
 		{"POST", good + "?wait=pinned:0", []string{"wait", "pinned:0", "seen:N"}},
 		{"POST", good + "?wait=forever", []string{"wait", `"forever"`}},
 		{"POST", good + "?wait=pinned&wait-timeout=long", []string{"wait-timeout", `"long"`}},
+		{"GET", good + "?wait=seen:2", []string{"wait", "pinned:N", "changes nothing"}},
 		{"GET", "/pins?filter=pined", []string{"filter", `"pined"`, "pinned"}},
 		{"GET", "/pins?local=maybe", []string{"local", `"maybe"`, "true or false"}},
 		{"GET", "/pins?cids=x", []string{"cids", `"x"`}},
@@ -155,6 +157,45 @@ func TestPinOptionsAreRead(t *testing.T) {
 		if diff := cmp.Diff(row.want, got, same); diff != "" || err != nil {
 			t.Errorf("%s: %v (-want +got)\n%s", row.query, err, diff)
 		}
+	}
+}
+
+// With merge=true, the options in a request are applied to those of the existing pin.
+func TestOnlyNamedOptionsChange(t *testing.T) {
+	old := pinset.Pin{Name: "holiday", Replication: pinset.Replication{Min: 1, Max: 4}, Tags: []string{"ssd"}, Include: []peer.ID{testPeer("bob")},
+		Metadata: map[string]string{"k": "v"}, Priority: pinset.PriorityHigh, ExpireAt: time.Now().Add(time.Hour).UTC().Truncate(time.Second), Mode: pinset.Direct}
+	for raw, change := range map[string]func(p *pinset.Pin){
+		"":                  func(*pinset.Pin) {},
+		"name=":             func(p *pinset.Pin) { p.Name = "" },
+		"tags=":             func(p *pinset.Pin) { p.Tags = nil },
+		"user-allocations=": func(p *pinset.Pin) { p.Include = nil },
+		"priority=":         func(p *pinset.Pin) { p.Priority = pinset.PriorityNormal },
+		"expire-in=0":       func(p *pinset.Pin) { p.ExpireAt = time.Time{} },
+		"replication=0":     func(p *pinset.Pin) { p.Replication = pinset.Replication{} },
+		"replication-max=5": func(p *pinset.Pin) { p.Replication.Max = 5 },
+		"mode=recursive":    func(p *pinset.Pin) { p.Mode = pinset.Recursive },
+		"meta-a=b":          func(p *pinset.Pin) { p.Metadata = map[string]string{"a": "b"} },
+	} {
+		want := old
+		change(&want)
+
+		c := &call{s: &Server{now: time.Now}, daemon: newFake(), params: params{query(t, "merge=true&"+raw)}}
+		got, err := c.withOptions(old)
+		if diff := cmp.Diff(want, got, same); diff != "" || err != nil {
+			t.Errorf("%q: %v (-want +got)\n%s", raw, err, diff)
+		}
+	}
+}
+
+// A client of ipfs-cluster always sends user-allocations, also if its user has named nobody.
+func TestEmptyAllocationsOfIPFSClusterKeepTheChosenMembers(t *testing.T) {
+	s := serve(t, Config{})
+	ask(t, http.DefaultClient, "POST", s.tcp+"/pins/"+testCID("x").String()+"?name=new&user-allocations=", "Authorization: Bearer admin")
+
+	old := pinset.Pin{CID: testCID("x"), Include: []peer.ID{testPeer("bob")}}
+	p := old
+	if err := s.pinner.request.Options(&p, old); err != nil || !slices.Equal(p.Include, old.Include) {
+		t.Errorf("members = %v (%v), want %v", p.Include, err, old.Include)
 	}
 }
 

@@ -58,7 +58,7 @@ func (s *Server) routes() []route {
 		{"GET", "/peers", read, []string{"local"}, s.peers},
 		{"DELETE", "/peers/{id}", admin, nil, s.removePeer},
 		{"GET", "/pins", read, append([]string{"filter", "local", "cids", "newest"}, filterParams...), s.statuses},
-		{"GET", "/pins/{path...}", read, []string{"local"}, s.status},
+		{"GET", "/pins/{path...}", read, []string{"local", "owner", "wait", "wait-timeout"}, s.status},
 		{"POST", "/pins/{path...}", pin, changes(), s.pin},
 		{"DELETE", "/pins/{path...}", pin, unpinQuery, s.unpin},
 		{"POST", "/pins/{cid}/recover", pin, []string{"local"}, s.recover},
@@ -324,8 +324,9 @@ func (c *call) cid() cid.Cid {
 
 // caller describes the client's token.
 func (c *call) caller() api.Caller {
-	return api.Caller{Name: c.grant.Name(), Admin: c.grant.Has(pinset.ScopeAdmin), Owner: c.grant.Owner, NamePrefix: c.grant.NamePrefix,
-		Local: c.guard.Socket && c.guard.IsLocal(c.r)}
+	caller := c.grant.Caller()
+	caller.Local = c.guard.Socket && c.guard.IsLocal(c.r)
+	return caller
 }
 
 // listedOwner returns the owner whose pins the client wants to list, or false if the

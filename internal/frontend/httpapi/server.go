@@ -44,6 +44,7 @@ type Config struct {
 // Deps are the components of the daemon that a Server uses.
 type Deps struct {
 	Daemon    Daemon
+	Pinner    Pinner
 	Routes    []api.Route          // the declared endpoints of all components of the program
 	Authorise httpserver.Authorise // function that returns what a token allows
 	Metrics   http.Handler         // handler that answers GET /metrics

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -163,7 +164,19 @@ func (c *call) hideOtherOwners(s *pinset.Summary) bool {
 
 func (s *Server) status(c *call) error {
 	local := c.params.flag("local")
+	goal := c.params.waitGoal()
+	if goal.Seen > 0 {
+		c.params.bad("wait", "pinned or pinned:N, because this request changes nothing")
+	}
+	owner, isNamed := c.listedOwner()
+	if !isNamed {
+		owner = c.grant.Owner
+	}
+
 	return c.statusBy(func(ctx context.Context, id cid.Cid) (pinset.Summary, error) {
+		if err := s.deps.Pinner.Wait(ctx, pinner.Result{Pin: pinset.Pin{CID: id, Owner: owner}}, goal, nil); err != nil {
+			return pinset.Summary{}, err
+		}
 		return c.daemon.Status(ctx, id, local)
 	})
 }

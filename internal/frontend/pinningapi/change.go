@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,7 +33,17 @@ func (s *Service) add(ctx context.Context, g httpserver.Grant, r request, replac
 		return r, again, err
 	}
 
-	if err := s.pin(ctx, r, old, ops); err != nil {
+	asked := pinner.Request{By: g.Caller(), Records: ops}
+	if replaces != "" && !again {
+		_, exists, err := s.pinOf(ctx, old.cid, old.Owner)
+		if err != nil {
+			return r, again, err
+		}
+		if exists { // the new pin gets the same holders, which then fetch only the new blocks
+			asked.From = old.cid
+		}
+	}
+	if err := s.pin(ctx, r, asked); err != nil {
 		return r, again, err
 	}
 	if replaces != "" {
@@ -48,7 +58,7 @@ func (s *Service) changeable(ctx context.Context, g httpserver.Grant, id string)
 	if err != nil {
 		return r, err
 	}
-	return r, g.CheckName(r.Name)
+	return r, g.Caller().CheckName(r.Name)
 }
 
 // admit returns the changes that store a new request, or an error if the quota is used up. again says
@@ -132,42 +142,32 @@ func (s *Service) newQuotaCheck(ctx context.Context, a *account, r request, repl
 	return quotaChecks.Set(r.recordID(), s.newTask(r, quota))
 }
 
-// pin stores the pin of a request. An existing pin keeps its name and options, but is written again,
-// so that it survives a removal by a member that does not know the request yet. If the request replaces
-// old, a new pin gets the same holders, which then fetch only the new blocks.
+// pin completes asked with the CID and the options of r, and stores the pin. An existing pin keeps its name and
+// options, but is written again, so that it survives a removal by a member that does not know the request yet.
 //
 // The request's records are in the same delta as the pin. A member that had only the pin would not
 // know who needs it. One that had only the records could delete the request, and the pin would stay.
-func (s *Service) pin(ctx context.Context, r, old request, records []pinset.Op) error {
-	fresh := pinset.Pin{CID: r.cid}
-	if old.id != "" {
-		before, exists, err := s.pinOf(ctx, old.cid, old.Owner)
-		if err != nil {
-			return err
-		}
-		if exists {
-			if fresh, err = s.cfg.Pins.NextVersion(ctx, before, r.cid); err != nil {
-				return err
-			}
-			fresh.Include = slices.DeleteFunc(slices.Clone(fresh.Include), func(id peer.ID) bool { return !s.cfg.Members.IsMember(id) })
-			fresh.Metadata = nil
-			fresh.Origins = nil
-			fresh.Notes = nil
-		}
-	}
-
-	fresh.Name = strings.ToValidUTF8(r.Name[:min(len(r.Name), pinset.MaxName)], "")
-	fresh.Rescued = httpserver.Grant{Owner: r.Owner}.Rescues()
-	_, _, err := s.cfg.Pins.ChangePinWith(ctx, r.cid, r.Owner, records, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
-		if !exists || !isUsable(p) {
-			p = fresh
+func (s *Service) pin(ctx context.Context, r request, asked pinner.Request) error {
+	asked.CID = r.cid
+	asked.Owner = r.Owner
+	asked.Options = func(p *pinset.Pin, current pinset.Pin) error {
+		if !current.CID.Defined() { // the specification lets a request inherit nothing that its client can see
+			p.Name = strings.ToValidUTF8(r.Name[:min(len(r.Name), pinset.MaxName)], "")
+			p.Metadata = nil
+			p.Origins = nil
+			p.Notes = nil
 		}
 		p.Mode = pinset.Recursive
 		p.ExpireAt = time.Time{}
 		p.Origins = httpserver.BestAddrs(slices.Concat(httpserver.PublicAddrs(r.Origins), p.Origins), pinset.MaxOrigins)
-		return p, nil
-	})
-	return err
+		return nil
+	}
+
+	done, err := s.cfg.Pinner.Pin(ctx, asked)
+	if err != nil {
+		return err
+	}
+	return s.cfg.Pinner.Wait(ctx, done, pinner.Goal{Quorum: pinner.Later}, nil)
 }
 
 // markReplaced hides a request from its client, and leaves the rest to settle.
@@ -203,13 +203,13 @@ func (s *Service) delete(ctx context.Context, g httpserver.Grant, id string) err
 	}
 
 	for _, r := range all {
-		if err := g.CheckName(r.Name); err != nil {
+		if err := g.Caller().CheckName(r.Name); err != nil {
 			return err
 		}
 	}
 
 	for _, r := range all {
-		if err := s.remove(ctx, r, false); err != nil {
+		if err := s.remove(ctx, g.Caller(), r, false); err != nil {
 			return err
 		}
 	}
@@ -217,9 +217,9 @@ func (s *Service) delete(ctx context.Context, g httpserver.Grant, id string) err
 }
 
 // remove removes a request, and its pin unless another request needs it. The owner must be locked.
-func (s *Service) remove(ctx context.Context, r request, force bool) error {
+func (s *Service) remove(ctx context.Context, by api.Caller, r request, force bool) error {
 	if r.needsPin() {
-		if err := s.release(ctx, r, force); err != nil {
+		if err := s.release(ctx, by, r, force); err != nil {
 			return err
 		}
 	}
@@ -227,11 +227,11 @@ func (s *Service) remove(ctx context.Context, r request, force bool) error {
 }
 
 // release removes the pin of a request, unless another request needs it.
-func (s *Service) release(ctx context.Context, r request, force bool) error {
+func (s *Service) release(ctx context.Context, by api.Caller, r request, force bool) error {
 	if _, needed, err := s.otherRequest(ctx, r); err != nil || needed {
 		return err
 	}
-	_, _, err := s.cfg.Pins.Unpin(ctx, pinset.Removal{CID: r.cid, Owner: r.Owner, Force: force})
+	_, _, err := s.cfg.Pinner.Remove(ctx, by, pinset.Removal{CID: r.cid, Owner: r.Owner, Force: force})
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return err
 	}
@@ -242,7 +242,7 @@ func (s *Service) release(ctx context.Context, r request, force bool) error {
 	if err != nil || !needed {
 		return err
 	}
-	return s.pin(ctx, other, request{}, nil)
+	return s.pin(ctx, other, pinner.Request{By: other.caller()})
 }
 
 // otherRequest returns another request that needs the same pin as r.

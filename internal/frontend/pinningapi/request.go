@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -65,6 +66,9 @@ func plainRequest(p pinset.Pin) request {
 func (r request) recordID() string   { return hash(r.Owner) + r.id }
 func (r request) created() time.Time { return time.UnixMilli(r.Created).Add(r.tie).UTC() }
 func (r request) needsPin() bool     { return r.Failed == "" }
+
+// caller stands for the client in work that goes on after its request.
+func (r request) caller() api.Caller { return api.Caller{Owner: r.Owner} }
 
 // stored returns the records of an owner whose request ID has a prefix: "", the hash of a CID, or a
 // whole ID.

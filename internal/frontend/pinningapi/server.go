@@ -149,7 +149,7 @@ func (s *Service) get(ctx context.Context, owner, id string) (pinStatus, error) 
 func (s *Service) post(h *http.Request, g httpserver.Grant, replaces string) (pinStatus, error) {
 	ctx := h.Context()
 	r, err := parseRequest(h.Body)
-	if err = cmp.Or(err, g.CheckName(r.Name), s.cfg.Members.CheckWriter()); err != nil {
+	if err = cmp.Or(err, g.Caller().CheckName(r.Name), s.cfg.Members.CheckWriter()); err != nil {
 		return pinStatus{}, err
 	}
 

@@ -10,6 +10,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,6 +25,7 @@ type Config struct {
 	State     State
 	Feed      Feed
 	Pins      Pins
+	Pinner    Pinner
 	Status    Status
 	Members   Members
 	Authorise httpserver.Authorise
@@ -43,15 +46,18 @@ type Feed interface {
 	Next(ctx context.Context) (pinset.Changes, error)
 }
 
-// Pins reads and changes pins; see package cluster.
+// Pins reads pins; see package cluster.
 type Pins interface {
 	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
-	ChangePinWith(ctx context.Context, c cid.Cid, owner string, records []pinset.Op, edit func(current pinset.Pin, exists bool) (pinset.Pin, error)) (pinset.Pin, pinset.ChangeID, error)
-	// NextVersion returns a pin of another CID with the options of an old pin, as the newest version of its item.
-	NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error)
-	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
-	WillSplit(ctx context.Context, p pinset.Pin) bool
+}
+
+// Pinner writes pins and knows how far they are; see package pinner.
+type Pinner interface {
+	Pin(ctx context.Context, r pinner.Request) (pinner.Result, error)
+	Remove(ctx context.Context, by api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	Wait(ctx context.Context, of pinner.Result, goal pinner.Goal, report func(pinner.Progress) error) error
+	Check(ctx context.Context, p pinset.Pin, s pinset.Summary) (pinner.Progress, error)
 }
 
 // Status counts copies; see package internal/cluster/status.
@@ -63,7 +69,6 @@ type Status interface {
 
 // Members knows the members and their roles; see package internal/cluster/members.
 type Members interface {
-	IsMember(id peer.ID) bool
 	Offline() []peer.ID
 	CheckWriter() error
 	MayReplace(successor pinset.Summary) bool

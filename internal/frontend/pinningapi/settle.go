@@ -131,7 +131,7 @@ func (s *Service) finishReplacement(ctx context.Context, old request) error {
 		}
 	}
 	defer s.lock(old.Owner).Unlock()
-	return s.remove(context.WithoutCancel(ctx), old, true)
+	return s.remove(context.WithoutCancel(ctx), old.caller(), old, true)
 }
 
 // unchecked returns the quota checks of an owner by the IDs of their records; see stored for prefix.
@@ -199,7 +199,7 @@ func (s *Service) recordFetched(ctx context.Context, r request, check task, size
 
 // refuse removes the pin of a request, and stores the reason for the client.
 func (s *Service) refuse(ctx context.Context, r request, reason string) (string, error) {
-	if err := s.release(ctx, r, true); err != nil {
+	if err := s.release(ctx, r.caller(), r, true); err != nil {
 		return "", err
 	}
 	r.Failed = reason

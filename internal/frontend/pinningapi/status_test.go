@@ -10,6 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,16 +21,24 @@ func TestRequestFailsOnlyIfNoMemberTakesIt(t *testing.T) {
 	away := pinset.Holding{Peer: "b", Name: "bob", Assigned: true, Offline: true}
 	sleeper := pinset.Holding{Peer: "d", Assigned: true, Offline: true, Local: pinset.Local{Status: pinset.StatusPinned}}
 	busy := pinset.Holding{Peer: "c", Name: "carol", Assigned: true, Local: pinset.Local{Status: pinset.StatusPinning}}
+	has := pinset.Holding{Peer: "e", Assigned: true, Local: sleeper.Local}
+	done := pinner.Progress{Done: true}
+	noSpace := pinner.Progress{Failure: pinset.Errorf(pinset.KindRefused, "no member has enough space")}
+	removed := pinner.Progress{Failure: pinset.NotFound("removed")}
+
 	for name, tc := range map[string]struct {
+		checked         pinner.Progress
 		holdings        []pinset.Holding
 		status, details string
 		holders         []peer.ID
 	}{
-		"the only copy is offline":    {[]pinset.Holding{sleeper}, pinning, "No member that has the data is online", nil},
-		"nobody has space":            {nil, failed, "no member has enough space", nil},
-		"the only holder refuses":     {[]pinset.Holding{full}, failed, "alice: the disk is full", []peer.ID{"a"}},
-		"the other holder is offline": {[]pinset.Holding{full, away}, queued, "alice: the disk is full", []peer.ID{"a"}},
-		"the other holder fetches":    {[]pinset.Holding{full, busy}, pinning, "copies: 0", []peer.ID{"a", "c"}},
+		"the copy is there":                 {done, []pinset.Holding{has}, pinned, "copies: 1", []peer.ID{"e"}},
+		"the copy still lacks its fallback": {pinner.Progress{}, []pinset.Holding{has}, pinning, "copies: 1", []peer.ID{"e"}},
+		"the only copy is offline":          {done, []pinset.Holding{sleeper}, pinning, "No member that has the data is online", nil},
+		"nobody has space":                  {noSpace, []pinset.Holding{full}, failed, "no member has enough space", []peer.ID{"a"}},
+		"the status lacks the pin":          {removed, nil, queued, "copies: 0", nil},
+		"the other holder is offline":       {pinner.Progress{}, []pinset.Holding{full, away}, queued, "alice: the disk is full", []peer.ID{"a"}},
+		"the other holder fetches":          {pinner.Progress{}, []pinset.Holding{full, busy}, pinning, "copies: 0", []peer.ID{"a", "c"}},
 	} {
 		s := pinset.Summary{Pins: []pinset.Pin{{}}, Holdings: tc.holdings}
 		for _, h := range tc.holdings {
@@ -38,7 +47,8 @@ func TestRequestFailsOnlyIfNoMemberTakesIt(t *testing.T) {
 				s.Copies++
 			}
 		}
-		got := describe(s)
+		tc.checked.Status = s
+		got := describe(tc.checked)
 		if got.status != tc.status || !strings.Contains(got.details, tc.details) || !slices.Equal(got.holders, tc.holders) {
 			t.Errorf("%s: %+v, want %s with %q and the holders %q", name, got, tc.status, tc.details, tc.holders)
 		}

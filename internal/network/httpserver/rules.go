@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -239,19 +240,12 @@ func (g Grant) Has(s pinset.Scope) bool {
 	return slices.Contains(g.Scopes, s) || slices.Contains(g.Scopes, pinset.ScopeAdmin)
 }
 
-// Rescues reports whether a CID that the client pins is a rescue; see pinset.Pin.Rescued. That holds
-// for a member, and not for a link or the token of one owner.
-func (g Grant) Rescues() bool { return g.Owner == "" }
-
 // Name returns the name of the user, for error messages.
 func (g Grant) Name() string { return cmp.Or(g.User, "this token") }
 
-// CheckName returns an error if the token may not change pins with the given name.
-func (g Grant) CheckName(pin string) error {
-	if !strings.HasPrefix(pin, g.NamePrefix) {
-		return pinset.Forbidden("%s may only change items whose name starts with %q, not %q", g.Name(), g.NamePrefix, pin)
-	}
-	return nil
+// Caller describes the client to the core.
+func (g Grant) Caller() api.Caller {
+	return api.Caller{Name: g.Name(), Admin: g.Has(pinset.ScopeAdmin), Owner: g.Owner, NamePrefix: g.NamePrefix}
 }
 
 // ScopeList returns the scopes as text, such as "read, pin".

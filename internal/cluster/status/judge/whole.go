@@ -167,7 +167,7 @@ func missingCopy(h pinset.Holding, c Circumstances) MissingCopy {
 	case pinset.StatusPinError, pinset.StatusUnexpected:
 		m.Cause = CauseError
 	default:
-		if h.Reason == pinset.ReasonPaused || h.Reason == pinset.ReasonHours || h.Reason == pinset.ReasonTraffic {
+		if h.Reason.IsHeldBack() {
 			m.Cause = CausePaused
 		} else if since, isSilent := c.Silent[h.Peer]; isSilent {
 			m.Cause = CauseError

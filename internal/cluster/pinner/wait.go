@@ -1,0 +1,279 @@
+package pinner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Quorum is the kind of copies for which a request waits.
+type Quorum uint8
+
+const (
+	// None waits for no copy. The answer must say only that the pin is saved.
+	None Quorum = iota
+	// Later waits for no copy either. It is for a protocol whose clients take the data for pinned anyway.
+	Later
+	// Sloppy is like Strict, but one copy is enough if no other is coming; see pinset.Summary.HasSloppyQuorum.
+	Sloppy
+	// Count waits for Goal.Copies copies.
+	Count
+	// Strict waits for the pin's minimum. Whoever deletes something because of the answer needs it.
+	Strict
+	// All waits for a copy on every assigned member.
+	All
+)
+
+// Goal says what a request waits for. The zero value waits for nothing.
+type Goal struct {
+	Seen   int // number of members that must know the change, with this peer
+	Quorum Quorum
+	Copies int           // for the quorum Count
+	Limit  time.Duration // 0 for none but that of the context
+}
+
+// copies returns how many copies a goal asks of a CID.
+func (g Goal) copies(s *pinset.Summary) int {
+	able := len(s.Allocation)
+	switch {
+	case g.Quorum == Count:
+		return g.Copies
+	case g.Quorum == All && s.Split == nil:
+		return max(1, able)
+	case s.Short > 0: // the target of an alias may not have the alias's options yet
+		return max(s.Minimum(), min(s.Copies+s.Short, able))
+	}
+	return s.Minimum()
+}
+
+// Progress says how far a pin is from its goal.
+type Progress struct {
+	Status pinset.Summary
+	Want   int // number of copies
+	Done   bool
+
+	// Failure says why the wait ends without the copies, or is nil. It has KindNotFound if the item was removed or its
+	// path is wrong, KindRefused if no member has space, and KindUnavailable if a sloppy wait needs absent members.
+	Failure error
+}
+
+// Missing says why copies are missing, as in "1 of 2 copies: bob: offline". It is "" if the members are only fetching.
+func (at Progress) Missing() string {
+	obstacles := at.Status.Obstacles()
+	if obstacles == "" {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d copies: %s", at.Status.Copies, at.Want, obstacles)
+}
+
+// words returns a text such as "pinned at 1 of 2 members, and waits for bob (offline)".
+func (at Progress) words() string {
+	s := &at.Status
+	switch {
+	case at.Want == 0:
+		return "queued"
+	case s.Split != nil:
+		return fmt.Sprintf("partly stored (%s; %s)", s.Split.Layout(s.SplitSize()), s.Split.Coverage()) + waitingFor(s.WaitsFor())
+	}
+	return fmt.Sprintf("pinned at %d of %d members", s.Copies, at.Want) + waitingFor(s.WaitsFor())
+}
+
+// waitingFor returns the end of a sentence that names members, or "" if there are none.
+func waitingFor(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return ", and waits for " + strings.Join(names, ", ")
+}
+
+// Wait returns once a pin has reached a goal. It fails with Progress.Failure, with KindTimeout after goal.Limit,
+// or with the cause of ctx. No error removes the pin.
+//
+// report gets the progress after each change, and every few seconds. Its error ends the wait. It can be nil.
+func (pn *Pinner) Wait(ctx context.Context, of Result, goal Goal, report func(Progress) error) error {
+	limited := ctx
+	if goal.Limit > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, goal.Limit)
+		defer cancel()
+	}
+
+	k := of.Pin.CID
+	var at Progress
+	state, err := pn.waitSeen(limited, of, goal.Seen)
+	switch {
+	case err != nil, goal.Quorum == None:
+	case goal.Quorum == Later:
+		pn.fallbacks.add(k)
+	default:
+		// On a peer that is no holder, only the fallback makes the owner's pin count. An error does not
+		// matter yet, because other members can make the copies.
+		_ = pn.cfg.Tracker.AddFallback(limited, k)
+		if at, err = pn.waitCopies(limited, of, goal, report); err == nil {
+			return pn.requireFallbacks(limited, at.Status)
+		}
+		state = at.words()
+	}
+
+	switch {
+	case err == nil || limited.Err() == nil:
+		return err
+	case ctx.Err() == nil:
+		return pinset.Errorf(pinset.KindTimeout, "pin %s: the item is saved, but after %s it is only %s. The members continue in the background", k, pinset.FormatDuration(goal.Limit), state).
+			WithHint("%s", pinset.DoStatus.With(k))
+	case at.Missing() != "":
+		return fmt.Errorf("%w: %s", err, at.Missing())
+	}
+	return err
+}
+
+// waitSeen waits until a number of members have received a change. With an error, it also returns a
+// text such as "seen by 1 of 3 members".
+func (pn *Pinner) waitSeen(ctx context.Context, of Result, want int) (state string, err error) {
+	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: 500 * time.Millisecond}
+	for want > 0 {
+		n, err := pn.cfg.Status.Seen(ctx, of.Change)
+		if err != nil || n >= want {
+			return "", err
+		}
+		if pins, err := pn.cluster.PinsOf(ctx, of.Pin.CID); err == nil && of.isGoneFrom(pins) {
+			return "", about(of, errRemoved)
+		}
+		if err := wait.Sleep(ctx, backoff.Next()); err != nil {
+			return fmt.Sprintf("seen by %d of %d members", n, want) + waitingFor(pn.offlineMembers(ctx)), err
+		}
+	}
+	return "", nil
+}
+
+func (pn *Pinner) offlineMembers(ctx context.Context) (names []string) {
+	for _, p := range pn.cluster.KnownPeers(ctx) {
+		if !p.Self && !p.Connected {
+			names = append(names, p.Name+" (offline)")
+		}
+	}
+	return names
+}
+
+// waitCopies is the one loop that waits for copies. It returns the last progress, also after an error.
+func (pn *Pinner) waitCopies(ctx context.Context, of Result, goal Goal, report func(Progress) error) (at Progress, err error) {
+	began := time.Now()
+	for s, err := range pn.cfg.Status.Watch(ctx, of.Pin.CID) {
+		if err != nil {
+			return at, err
+		}
+
+		if end, ok := ctx.Deadline(); ok && at.Want > 0 && !time.Now().Before(end) {
+			continue // the deadline has cut off the members' answers, so s lacks their reasons
+		}
+
+		at = pn.progress(ctx, of, goal, s)
+		isStuck := !at.Done && at.Failure == nil && s.Split == nil && s.Outlook() == pinset.CopyPostponed
+		if goal.Quorum == Sloppy && isStuck && time.Since(began) > pinset.ConnectTime {
+			at.Failure = pinset.Errorf(pinset.KindUnavailable, "no member that is online can take the data (%s)", s.Obstacles()).
+				WithHint("pinfold keeps the item. Keep the data available until a member has fetched it")
+		}
+
+		if report != nil {
+			if err := report(at); err != nil {
+				return at, err
+			}
+		}
+		if at.Done || at.Failure != nil {
+			return at, about(of, at.Failure)
+		}
+	}
+	return at, context.Cause(ctx)
+}
+
+// about puts the CID in front of an error, unless that is nil.
+func about(of Result, err error) error {
+	return pinset.Wrap(pinset.KindOf(err), err, "pin %s", of.Pin.CID)
+}
+
+// Check is for clients that poll. Given the status of a pin, it returns the progress of a strict wait. It asks
+// neither the members nor the IPFS node. So an owner's pin on this peer counts only once it has its fallback.
+func (pn *Pinner) Check(ctx context.Context, p pinset.Pin, s pinset.Summary) (Progress, error) {
+	s.StandIns = pn.cfg.Status.StandIns(s)
+	at := pn.progress(ctx, Result{Pin: p}, Goal{Quorum: Strict}, s)
+	if !at.Done || s.Copies > at.Want { // then the minimum does not rest on this peer
+		return at, nil
+	}
+
+	isQueued := pn.fallbacks.has(p.CID) // the ledger names a fallback before the node has pinned it
+	isCopy, hasFallback, err := pn.cfg.Tracker.OwnersPin(ctx, p.CID)
+	if isCopy && !hasFallback && !isQueued {
+		pn.fallbacks.add(p.CID)
+	}
+	at.Done = err == nil && (!isCopy || hasFallback && !isQueued)
+	return at, err
+}
+
+var errRemoved = pinset.NotFound("the item was removed in the meantime")
+
+// isGoneFrom reports whether the pins of a CID lack the one that is awaited. That can have moved to a further owner.
+func (r Result) isGoneFrom(pins []pinset.Pin) bool {
+	return !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return pinset.UserOf(p.Owner) == pinset.UserOf(r.Pin.Owner) })
+}
+
+// progress decides whether a wait ends, for all reasons that do not depend on its duration.
+func (pn *Pinner) progress(ctx context.Context, of Result, goal Goal, s pinset.Summary) Progress {
+	at := Progress{Status: s, Want: goal.copies(&s)}
+	switch {
+	case of.isGoneFrom(s.Pins):
+		at.Failure = errRemoved
+	case s.Path != nil && s.Path.Wrong != "":
+		at.Failure = pinset.NotFound("%s", s.Reason).WithHint("to remove it: %s", pinset.DoPinRm.With(s.CID))
+	case pn.isReached(ctx, of, goal, s):
+		at.Done = true
+	case !pn.lacksSpace(ctx, s):
+	case at.Missing() == "":
+		at.Failure = pinset.Errorf(pinset.KindRefused, "no member has enough space").
+			WithHint("pinfold keeps the item. A member will fetch the data when it has enough space")
+	default:
+		at.Failure = pinset.Errorf(pinset.KindRefused, "%s", at.Missing()).WithHint("pinfold keeps the item, and the members will try again")
+	}
+	return at
+}
+
+func (pn *Pinner) isReached(ctx context.Context, of Result, goal Goal, s pinset.Summary) bool {
+	if goal.Quorum == Sloppy {
+		if of.Repeated && !s.HasCopyOnline() {
+			return pn.cfg.Status.CountsAsPinned(ctx, s)
+		}
+		if of.Repeated {
+			s.StandIns = nil // they begin at once only for a new pin
+		}
+		return s.HasSloppyQuorum(pn.cfg.Self)
+	}
+
+	isAwaited := func(m pinset.SplitShare) bool { return m.Awaited }
+	if goal.Quorum == All && s.Split != nil && slices.ContainsFunc(s.Split.Members, isAwaited) {
+		return false
+	}
+	return s.Copies >= goal.copies(&s)
+}
+
+// lacksSpace reports whether no member takes a CID, not even as a stand-in or in parts.
+func (pn *Pinner) lacksSpace(ctx context.Context, s pinset.Summary) bool {
+	if s.Path != nil { // an alias has no holders of its own
+		return slices.ContainsFunc(s.Path.Pins, func(needed pinset.Summary) bool {
+			needed.StandIns = pn.cfg.Status.StandIns(needed)
+			return len(needed.Pins) > 0 && pn.lacksSpace(ctx, needed)
+		})
+	}
+
+	isHolder := func(h pinset.Holding) bool { return h.Assigned && h.Status == pinset.StatusPinned }
+	switch {
+	case s.Outlook() != pinset.NoCopyComing, slices.ContainsFunc(s.Holdings, isHolder):
+		return false
+	case s.Split != nil:
+		return s.Split.Complete // otherwise the parts that get holders are still being made
+	}
+	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return pn.cluster.WillSplit(ctx, p) })
+}
