@@ -82,7 +82,7 @@ func (t *Tracker) AddFallback(ctx context.Context, c cid.Cid) error {
 // RequireFallback is AddFallback if the owner's pin is this peer's copy of a CID, and otherwise asks the
 // node nothing. Call it before a user is told that data is stored. Its error is for that user.
 func (t *Tracker) RequireFallback(ctx context.Context, c cid.Cid) error {
-	isCopy, _, err := t.OwnersPin(ctx, c)
+	isCopy, _, err := t.OwnersPin(context.WithoutCancel(ctx), c) // a node that hangs can have used up the request's time
 	if err != nil || !isCopy {
 		return err
 	}

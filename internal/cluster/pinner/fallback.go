@@ -13,6 +13,30 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// headStart is how long a wait lets the first try for a fallback run before it counts the copies.
+const headStart = 2 * time.Second
+
+// startFallback tries to make a fallback before a wait. On a peer that is no holder, only that makes the owner's
+// pin count. A node that fails or hangs does not matter yet, because other members can make the copies.
+func (pn *Pinner) startFallback(ctx context.Context, k cid.Cid) (await, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = pn.cfg.Tracker.AddFallback(ctx, k) // requireFallbacks reports an error that matters
+	}()
+
+	select {
+	case <-done:
+	case <-time.After(headStart):
+	}
+	await = func() { <-done }
+	return await, func() {
+		cancel()
+		await()
+	}
+}
+
 // requireFallbacks ends a wait that has succeeded. The owner's pin can have appeared during the wait, or
 // can be that of an alias's target.
 func (pn *Pinner) requireFallbacks(ctx context.Context, s pinset.Summary) error {
@@ -34,15 +58,16 @@ type fallbackQueue struct {
 	log     *slog.Logger
 	wake    chan struct{}
 
-	mu  sync.Mutex
-	due map[cid.Cid]time.Time // when to try next; a CID stays here until it has its fallback, or needs none
+	mu   sync.Mutex
+	due  map[cid.Cid]time.Time // when to try next; a CID stays here until it has its fallback, or needs none
+	made map[cid.Cid]bool      // the CIDs whose fallbacks the node has confirmed since the start
 }
 
 // retryPause is the time until the next try for a fallback that has failed.
 const retryPause = 30 * time.Second
 
 func newFallbackQueue(tracker Tracker, log *slog.Logger) *fallbackQueue {
-	return &fallbackQueue{tracker: tracker, log: log, wake: make(chan struct{}, 1), due: map[cid.Cid]time.Time{}}
+	return &fallbackQueue{tracker: tracker, log: log, wake: make(chan struct{}, 1), due: map[cid.Cid]time.Time{}, made: map[cid.Cid]bool{}}
 }
 
 func (q *fallbackQueue) add(k cid.Cid) {
@@ -52,11 +77,11 @@ func (q *fallbackQueue) add(k cid.Cid) {
 	wait.Signal(q.wake)
 }
 
-func (q *fallbackQueue) has(k cid.Cid) bool {
+func (q *fallbackQueue) state(k cid.Cid) (isQueued, isMade bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	_, found := q.due[k]
-	return found
+	_, isQueued = q.due[k]
+	return isQueued, q.made[k]
 }
 
 func (q *fallbackQueue) run(ctx context.Context) error {
@@ -87,9 +112,13 @@ func (q *fallbackQueue) try(ctx context.Context, k cid.Cid) {
 		q.log.Debug("cannot pin a fallback, will retry", "cid", k, "err", err)
 		return
 	}
+	_, isOrdered, _ := q.tracker.OwnersPin(ctx, k) // after an error, Check adds the CID again
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if isOrdered {
+		q.made[k] = true
+	}
 	if q.due[k].Equal(retry) { // otherwise a further request has come, which may need more of the data
 		delete(q.due, k)
 	}

@@ -143,3 +143,40 @@ func TestCheckNeedsNoFallbackUnlessTheMinimumRestsOnTheOwnersPin(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckTrustsNeitherAnOldLedgerNorAnOrderedFallback(t *testing.T) {
+	for name, isInLedger := range map[string]bool{"the owner has just pinned it": false, "the peer has crashed while it pinned the fallback": true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.tracker.isCopy = isInLedger
+			r.tracker.hasFallback = isInLedger
+			if !isInLedger {
+				r.fallbacks.add(first)
+			}
+			s := heldBy(has, has)
+			s.Holdings[0].Peer = r.cfg.Self
+
+			if at, err := r.Check(t.Context(), awaited.Pin, s); err != nil || at.Done {
+				t.Errorf("%s: done = %t (%v) before the node has answered", name, at.Done, err)
+			}
+			r.run(t)
+			synctest.Wait()
+			if at, err := r.Check(t.Context(), awaited.Pin, s); err != nil || !at.Done {
+				t.Errorf("%s: done = %t (%v) after the node has answered", name, at.Done, err)
+			}
+		})
+	}
+}
+
+func TestHangingNodeDoesNotFailAWaitForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.status.summaries = []pinset.Summary{heldBy(has, has)}
+		r.tracker.node = hangingNode
+
+		began := time.Now()
+		if err := r.Wait(t.Context(), awaited, Goal{Quorum: Strict, Limit: time.Minute}, nil); err != nil || time.Since(began) > headStart {
+			t.Errorf("error = %v after %s, want none after %s", err, time.Since(began), headStart)
+		}
+	})
+}

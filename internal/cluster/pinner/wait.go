@@ -111,10 +111,12 @@ func (pn *Pinner) Wait(ctx context.Context, of Result, goal Goal, report func(Pr
 	case goal.Quorum == Later:
 		pn.fallbacks.add(k)
 	default:
-		// On a peer that is no holder, only the fallback makes the owner's pin count. An error does not
-		// matter yet, because other members can make the copies.
-		_ = pn.cfg.Tracker.AddFallback(limited, k)
+		awaitFallback, stop := pn.startFallback(limited, k)
+		defer stop()
 		if at, err = pn.waitCopies(limited, of, goal, report); err == nil {
+			if pn.restsOnThisPeer(at) { // the ledger may not know the owner's pin yet
+				awaitFallback()
+			}
 			return pn.requireFallbacks(limited, at.Status)
 		}
 		state = at.words()
@@ -141,7 +143,7 @@ func (pn *Pinner) waitSeen(ctx context.Context, of Result, want int) (state stri
 		if err != nil || n >= want {
 			return "", err
 		}
-		if pins, err := pn.cluster.PinsOf(ctx, of.Pin.CID); err == nil && of.isGoneFrom(pins) {
+		if pins, err := pn.cluster.PinsOf(ctx, of.Pin.CID); err == nil && of.isGoneFrom(pins, pn.cfg.Now()) {
 			return "", about(of, errRemoved)
 		}
 		if err := wait.Sleep(ctx, backoff.Next()); err != nil {
@@ -199,33 +201,51 @@ func about(of Result, err error) error {
 // Check is for clients that poll. Given the status of a pin, it returns the progress of a strict wait. It asks
 // neither the members nor the IPFS node. So an owner's pin on this peer counts only once it has its fallback.
 func (pn *Pinner) Check(ctx context.Context, p pinset.Pin, s pinset.Summary) (Progress, error) {
-	s.StandIns = pn.cfg.Status.StandIns(s)
-	at := pn.progress(ctx, Result{Pin: p}, Goal{Quorum: Strict}, s)
-	if !at.Done || s.Copies > at.Want { // then the minimum does not rest on this peer
+	at := pn.Describe(ctx, p, s)
+	if !at.Done || s.Copies > at.Want {
 		return at, nil
 	}
 
-	isQueued := pn.fallbacks.has(p.CID) // the ledger names a fallback before the node has pinned it
-	isCopy, hasFallback, err := pn.cfg.Tracker.OwnersPin(ctx, p.CID)
-	if isCopy && !hasFallback && !isQueued {
+	isCopy, isOrdered, err := pn.cfg.Tracker.OwnersPin(ctx, p.CID)
+	isQueued, isMade := pn.fallbacks.state(p.CID)
+	switch {
+	case isQueued: // the ledger may not know the owner's pin yet
+		at.Done = !isCopy && !pn.restsOnThisPeer(at)
+	case isCopy && !(isOrdered && isMade): // the ledger names a fallback before the node has it, and a crash can come in between
 		pn.fallbacks.add(p.CID)
+		at.Done = false
 	}
-	at.Done = err == nil && (!isCopy || hasFallback && !isQueued)
+	at.Done = at.Done && err == nil
 	return at, err
+}
+
+// Describe is like Check, for a pin that the client only lists, such as an imported one. There can be
+// thousands of these, so an owner's pin counts without a fallback.
+func (pn *Pinner) Describe(ctx context.Context, p pinset.Pin, s pinset.Summary) Progress {
+	s.StandIns = pn.cfg.Status.StandIns(s)
+	return pn.progress(ctx, Result{Pin: p}, Goal{Quorum: Strict}, s)
+}
+
+// restsOnThisPeer reports whether a wait may be done only because of this peer's copy.
+func (pn *Pinner) restsOnThisPeer(at Progress) bool {
+	isOwnCopy := func(h pinset.Holding) bool { return h.Peer == pn.cfg.Self && h.Status == pinset.StatusPinned }
+	return at.Status.Copies <= at.Want && slices.ContainsFunc(at.Status.Holdings, isOwnCopy)
 }
 
 var errRemoved = pinset.NotFound("the item was removed in the meantime")
 
 // isGoneFrom reports whether the pins of a CID lack the one that is awaited. That can have moved to a further owner.
-func (r Result) isGoneFrom(pins []pinset.Pin) bool {
-	return !slices.ContainsFunc(pins, func(p pinset.Pin) bool { return pinset.UserOf(p.Owner) == pinset.UserOf(r.Pin.Owner) })
+func (r Result) isGoneFrom(pins []pinset.Pin, now time.Time) bool {
+	return !slices.ContainsFunc(pins, func(p pinset.Pin) bool {
+		return pinset.UserOf(p.Owner) == pinset.UserOf(r.Pin.Owner) && !p.Expired(now)
+	})
 }
 
 // progress decides whether a wait ends, for all reasons that do not depend on its duration.
 func (pn *Pinner) progress(ctx context.Context, of Result, goal Goal, s pinset.Summary) Progress {
 	at := Progress{Status: s, Want: goal.copies(&s)}
 	switch {
-	case of.isGoneFrom(s.Pins):
+	case of.isGoneFrom(s.Pins, pn.cfg.Now()):
 		at.Failure = errRemoved
 	case s.Path != nil && s.Path.Wrong != "":
 		at.Failure = pinset.NotFound("%s", s.Reason).WithHint("to remove it: %s", pinset.DoPinRm.With(s.CID))

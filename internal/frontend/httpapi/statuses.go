@@ -168,6 +168,9 @@ func (s *Server) status(c *call) error {
 	if goal.Seen > 0 {
 		c.params.bad("wait", "pinned or pinned:N, because this request changes nothing")
 	}
+	if goal.Quorum != pinner.None && !c.grant.Has(pinset.ScopePin) && !c.grant.Has(pinset.ScopeAdd) { // a wait also protects the data on this peer's node
+		return pinset.Forbidden("%s may not wait for copies: this needs scope %s or %s", c.grant.Name(), pinset.ScopePin, pinset.ScopeAdd)
+	}
 	owner, isNamed := c.listedOwner()
 	if !isNamed {
 		owner = c.grant.Owner

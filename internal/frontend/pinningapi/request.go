@@ -127,7 +127,7 @@ func (s *Service) find(ctx context.Context, owner, id string) (request, error) {
 	if err != nil || found && r.ReplacedBy == "" {
 		return r, err
 	}
-	if !found && strings.HasSuffix(id, strings.Repeat("0", randomLength)) {
+	if !found && isPlain(id) {
 		all, err := s.list(ctx, owner, nil)
 		if i := slices.IndexFunc(all, func(r request) bool { return r.id == id }); i >= 0 {
 			return all[i], err
@@ -137,6 +137,9 @@ func (s *Service) find(ctx context.Context, owner, id string) (request, error) {
 	}
 	return r, pinset.NotFound("no request has the requestid %q", id)
 }
+
+// isPlain reports whether an ID is that of a plainRequest, which no client of this service has made.
+func isPlain(id string) bool { return strings.HasSuffix(id, strings.Repeat("0", randomLength)) }
 
 // requestsFor returns an owner's requests for a CID, the newest first. It returns none if the text is no CID.
 func (s *Service) requestsFor(ctx context.Context, owner, text string) ([]request, error) {

@@ -58,6 +58,7 @@ type Pinner interface {
 	Remove(ctx context.Context, by api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	Wait(ctx context.Context, of pinner.Result, goal pinner.Goal, report func(pinner.Progress) error) error
 	Check(ctx context.Context, p pinset.Pin, s pinset.Summary) (pinner.Progress, error)
+	Describe(ctx context.Context, p pinset.Pin, s pinset.Summary) pinner.Progress
 }
 
 // Status counts copies; see package internal/cluster/status.
