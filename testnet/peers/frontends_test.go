@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package peers_test
 
 import (
@@ -10,7 +12,6 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
 
@@ -296,7 +297,6 @@ var pinCases = []pinCase{{
 }}
 
 func TestEveryFrontEndTreatsAPinAlike(t *testing.T) {
-	tiertest.Second(t, "starts peers for each of more than 40 cases")
 	t.Parallel()
 	for _, c := range slices.Concat(ownersPinCases(), absentFriendCases(), pinCases) {
 		t.Run(c.name, func(t *testing.T) {
