@@ -122,6 +122,14 @@ func (v *View) Has(id peer.ID) bool {
 	return ok
 }
 
+// Incarnation returns that of a member, or 0 if it is not in the view.
+func (v *View) Incarnation(id peer.ID) uint64 {
+	if i, ok := v.index[id]; ok {
+		return v.members[i].Incarnation
+	}
+	return 0
+}
+
 // Without returns a copy of the view without the given members.
 func (v *View) Without(ids ...peer.ID) *View {
 	if !slices.ContainsFunc(ids, v.Has) {

@@ -149,10 +149,9 @@ func (s *State) moveSome() (more bool, err error) {
 
 // moveDisplaced moves the displaced items of some keys. s.write must be held.
 func (s *State) moveDisplaced(keys []string) error {
-	values := &elementReader{r: s.epoch.Reader()}
 	var moves []*move
 	for _, key := range keys {
-		found, err := movesOf(s.epoch, values, key)
+		found, err := movesOf(s.epoch, key)
 		if err != nil {
 			return err
 		}
@@ -180,7 +179,7 @@ type move struct {
 }
 
 // movesOf returns the moves for the displaced items of a key.
-func movesOf(e *epoch.Epoch, values *elementReader, key string) ([]*move, error) {
+func movesOf(e *epoch.Epoch, key string) ([]*move, error) {
 	state, err := merge.ReadKeyState(e.DB(), key)
 	if err != nil || len(state.Live) < 2 {
 		return nil, err
@@ -201,7 +200,7 @@ func movesOf(e *epoch.Epoch, values *elementReader, key string) ([]*move, error)
 		}
 
 		tombstone := &pb.Element{Key: key, Id: blocklog.ElementID(meta.CID)}
-		value, height, err := values.read(tombstone)
+		value, by, err := removedValue(e.Reader(), tombstone)
 		if err != nil {
 			return nil, err
 		}
@@ -218,7 +217,7 @@ func movesOf(e *epoch.Epoch, values *elementReader, key string) ([]*move, error)
 			m = &move{to: furtherKey(p)}
 			moves[p.Item] = m
 		}
-		m.best.Choose(key, value, height)
+		m.best.Choose(key, value, by.Height)
 		if len(m.from) < blocklog.MaxChanges-1 {
 			m.from = append(m.from, tombstone)
 		}
@@ -272,13 +271,12 @@ func onlyMoves(r *blocklog.Reader, d *pb.Delta) (bool, error) {
 		set[el.Key] = el.Value
 	}
 
-	values := elementReader{r: r}
 	moved := map[string]bool{}
 	for _, t := range d.Tombstones {
 		if !canHideItem(t.Key) {
 			return false, nil
 		}
-		value, _, err := values.read(t)
+		value, _, err := removedValue(r, t)
 		if err != nil || value == nil {
 			return false, err
 		}

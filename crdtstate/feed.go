@@ -45,7 +45,7 @@ func (s *State) announce(a Announcement) {
 }
 
 // maxChanges is the number of changed CIDs above which a feed tells its reader to read
-// all pins.
+// all pins, unless it comes from SubscribeUpTo.
 const maxChanges = 32768
 
 // Feed reports changes after they are merged.
@@ -54,6 +54,7 @@ type Feed struct {
 	wake  chan struct{}
 
 	ignoresPins bool          // see SubscribeRecords
+	limit       int           // see SubscribeUpTo
 	pause       time.Duration // see SubscribeBatches
 	resume      time.Time     // end of the current pause; only Next uses it
 
@@ -77,6 +78,9 @@ type feeds struct {
 
 // Subscribe opens a feed of all changes that are merged after this call.
 func (s *State) Subscribe() *Feed { return s.feeds.subscribe(&Feed{}) }
+
+// SubscribeUpTo is like Subscribe, for a reader that must know which pins have changed, even if they are many.
+func (s *State) SubscribeUpTo(cids int) *Feed { return s.feeds.subscribe(&Feed{limit: cids}) }
 
 // SubscribeRecords is like Subscribe, but the feed leaves out changes of pins and sizes.
 func (s *State) SubscribeRecords() *Feed { return s.feeds.subscribe(&Feed{ignoresPins: true}) }
@@ -227,7 +231,7 @@ func (f *Feed) add(changed []changedCID, authority, records bool) {
 		}
 	}
 
-	if len(f.cids) > maxChanges {
+	if len(f.cids) > max(f.limit, maxChanges) {
 		f.rescan = true
 		f.cids = map[cid.Cid]bool{}
 	}

@@ -237,12 +237,11 @@ func separateReplaced(gone []pinset.RemovedKey, d *pb.Delta) (removed []pinset.R
 func removedValues(r *blocklog.Reader, d *pb.Delta, selects func(key string) bool) (out []pinset.RemovedKey, err error) {
 	index := map[string]int{} // index maps the key of a pin to its position in both out and winners
 	winners := []merge.KeyState{}
-	reader := elementReader{r: r}
 	for _, t := range d.Tombstones {
 		if !selects(t.Key) {
 			continue
 		}
-		value, height, err := reader.read(t)
+		value, by, err := removedValue(r, t)
 		if err != nil {
 			return nil, err
 		}
@@ -258,57 +257,32 @@ func removedValues(r *blocklog.Reader, d *pb.Delta, selects func(key string) boo
 			winners = append(winners, merge.KeyState{})
 		}
 
-		winners[i].Choose(t.Key, value, height)
+		winners[i].Choose(t.Key, value, by.Height)
 		out[i].Value = winners[i].Value
 		if bytes.Equal(value, out[i].Value) {
-			out[i].SetBy = []byte(reader.author)
+			out[i].SetBy = []byte(by.Author)
 		}
 	}
 	return out, nil
 }
 
-// elementReader reads removed values, which stay in the log until the next compaction. It
-// caches the block from which it last read, because many values often come from the same
-// block.
-type elementReader struct {
-	r      *blocklog.Reader
-	id     string
-	author peer.ID
-	height uint64
-	values map[string][]byte
-}
-
-// read returns the value that a tombstone removes, and the height of its block. If a
-// compaction has dropped the block, the value is nil.
-func (r *elementReader) read(t *pb.Element) (value []byte, height uint64, err error) {
-	if t.Id == r.id {
-		return r.values[t.Key], r.height, nil
-	}
-	r.id = t.Id
-	r.height = 0
-	r.values = nil
+// removedValue returns the value that a tombstone removes, and the block that has set it. Removed values stay
+// in the log until the next compaction, after which the value is nil.
+func removedValue(r *blocklog.Reader, t *pb.Element) (value []byte, by blocklog.Source, err error) {
 	c, err := blocklog.RemovedBlock(t)
 	if err != nil {
-		return nil, 0, err
+		return nil, by, err
 	}
-
-	pos, err := r.r.Position(c)
+	pos, err := r.Position(c)
 	if err != nil || pos < 0 {
-		return nil, 0, err
+		return nil, by, err
 	}
 
-	b, err := r.r.Block(uint64(pos))
-	if err != nil {
-		return nil, 0, err
+	if by, err = r.Source(uint64(pos)); err != nil {
+		return nil, by, err
 	}
-
-	r.author = b.Author
-	r.height = b.Delta.Priority
-	r.values = make(map[string][]byte, len(b.Delta.Elements))
-	for _, el := range b.Delta.Elements {
-		r.values[el.Key] = el.Value
-	}
-	return r.values[t.Key], r.height, nil
+	changes, err := r.Changes(uint64(pos))
+	return changes.Values[t.Key], by, err
 }
 
 // findConflicts fills in the fields Conflicts and Restored of a log entry.
@@ -404,14 +378,9 @@ func descendsFrom(r *blocklog.Reader, later, earlier uint64) (bool, error) {
 
 // valueIn returns the value that the block at a position has set for a key.
 func valueIn(r *blocklog.Reader, pos uint64, key string) ([]byte, error) {
-	b, err := r.Block(pos)
-	if err != nil {
-		return nil, err
-	}
-	for _, el := range b.Delta.Elements {
-		if el.Key == key {
-			return el.Value, nil
-		}
+	changes, err := r.Changes(pos)
+	if value, found := changes.Values[key]; found || err != nil {
+		return value, err
 	}
 	return nil, fmt.Errorf("find %s in the block at position %d: %w", key, pos, blocklog.ErrUnknown)
 }

@@ -182,6 +182,7 @@ type HoldingReport struct {
 	Refused          []cid.Cid // missing pins that this peer refuses
 	RefusedTemporary []cid.Cid // temporary copies that this peer refuses
 	Temporary        []cid.Cid // temporary copies that this peer holds
+	Surplus          []cid.Cid // intact copies that are not assigned to this peer, and have all that the pins of their CIDs need
 	DiskAway         bool      // whether the IPFS node or its disk does not work
 
 	// Reasons says why pins are missing or refused. It leaves out those that have ReasonQueued.

@@ -124,6 +124,8 @@ type Summary struct {
 
 	StandIns []peer.ID `json:"stand_ins,omitempty"` // members that are to keep a temporary copy for holders that do not answer or refuse
 
+	Behind []peer.ID `json:"-"` // only while counting: members whose next report can change the copies without naming the CID
+
 	Remnant *Remnant `json:"remnant,omitempty"` // what the members keep of the data, if nobody has all of it
 
 	Path *PathStatus `json:"path,omitempty"` // how far the path is resolved, if the CID stands for an address with a path

@@ -73,7 +73,7 @@ func (u unsafeItems) find(ctx context.Context, running *client.Client, search st
 		}
 
 		for _, it := range page.Items {
-			state := judge.Proven(it.State, !page.Counting && !isCutOff)
+			state := judge.Proven(it.State, !isCutOff)
 			switch {
 			case state == pinset.StateSafe: // it has got its copies since the count
 			case it.List != nil:

@@ -120,7 +120,7 @@ func (s *screen) verdict() string {
 		return "This computer is no longer a member, and gets no new items.\n"
 	case o.CutOff && len(o.About) == 0:
 		return wrap(text+" This computer cannot tell whether your items are safe.", 0) + "\n"
-	case (o.Reading || o.Counting) && len(o.About) == 0:
+	case (o.Reading || o.Counting && o.Counts[pinset.StateSafe] == 0) && len(o.About) == 0:
 		return wrap(text+" It is not known yet whether your items are safe.", 0) + "\n"
 	case o.Verdict == pinset.VerdictNoted && o.Holes:
 		text += " The members keep searching."
@@ -133,6 +133,9 @@ func (s *screen) verdict() string {
 	lines := []string{text}
 	if o.Items > 0 && !s.titleHasCounts() {
 		lines = append(lines, s.counts())
+	}
+	if o.Coming > 0 {
+		lines = append(lines, o.ComingText()+".")
 	}
 
 	var slugs []string

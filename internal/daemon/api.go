@@ -69,7 +69,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	pinning := d.newPinningAPI()
-	functions := apiDaemon{d.cluster, d.folders, status.Answers{Reporter: d.status}, d.members, d}
+	functions := apiDaemon{d.cluster, d.folders, d.status.LastKnown(), d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
 	routes = append(routes, httpapi.ClusterRoutes(functions)...)
 	routes = append(routes, httpapi.ComputerRoutes(functions)...)
@@ -95,10 +95,12 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 type apiDaemon struct {
 	*cluster.Cluster
 	*cluster.Folders
-	status.Answers
+	status.LastKnown
 	*members.Members
 	d *Daemon
 }
+
+func (a apiDaemon) RecoverAll(ctx context.Context) error { return a.d.status.RecoverAll(ctx) }
 
 func (a apiDaemon) Faults() []health.Finding { return a.d.faults() }
 

@@ -321,7 +321,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	}
 
 	d.overview = overview.New(ms, overview.Config{
-		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Status: d.status, Sizes: d.fetcher, Store: d.store,
+		State: d.timed, Feed: d.state.SubscribeUpTo(overview.MaxChanges), Tracker: d.tracker, Status: d.status, Counter: d.status.LastKnown(), Sizes: d.fetcher, Store: d.store,
 		Checks: d.findings, Probe: d.probeNode, Observe: d.observe, IsVolunteer: d.follower.IsVolunteer,
 	})
 	replacer, err := d.openReplacer(ctx)
@@ -373,7 +373,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		return err
 	}
 
-	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.ReportedCopies, Reader: d.fetcher.Reader})
+	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.LastKnown().Copies, Reader: d.fetcher.Reader})
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	below := link.NewWatch(d.links)

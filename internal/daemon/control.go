@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
 	"github.com/pinfold/pinfold/internal/tracker"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -103,6 +104,9 @@ func (d *Daemon) Network() *gossip.Network { return d.network }
 
 // Members returns the component that knows who is online.
 func (d *Daemon) Members() *members.Members { return d.members }
+
+// Reporter returns the component that counts copies.
+func (d *Daemon) Reporter() *status.Reporter { return d.status }
 
 // Fetcher returns the component that copies blocks from other members.
 func (d *Daemon) Fetcher() *fetch.Fetcher { return d.fetcher }

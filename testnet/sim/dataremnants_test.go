@@ -269,8 +269,11 @@ func (w *world) expectUsed(h *holeyItem) {
 	})
 }
 
-func (w *world) emptyTrash() {
-	_, err := client.Call(w.t.Context(), w.computers[0].api, history.EmptyTrash, history.EmptyQuery{All: true})
+func (w *world) emptyTrash() { w.emptyTrashAt(w.computers[0]) }
+
+// emptyTrashAt empties the trash of the members that an admin reaches.
+func (w *world) emptyTrashAt(admin *computer) {
+	_, err := client.Call(w.t.Context(), admin.api, history.EmptyTrash, history.EmptyQuery{All: true})
 	w.must(err)
 	for _, c := range w.computers {
 		if c.api != nil {

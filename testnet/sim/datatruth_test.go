@@ -147,6 +147,10 @@ func (c *computer) claims() (all []claim, o overview.Overview) {
 	c.w.must(err)
 	for _, it := range page.Items {
 		all = append(all, claim{"list", it.Pin, max(it.Copies, it.Online), it.State == pinset.StateSafe})
+
+		one, err := client.Call(ctx, c.api, overview.GetItem, overview.OneItem{CID: it.Pin.CID})
+		c.w.must(err)
+		all = append(all, claim{"status of one item", it.Pin, max(one.Copies, one.Online), one.State == pinset.StateSafe})
 	}
 
 	o, err = client.Get(ctx, c.api, overview.Get)

@@ -136,6 +136,7 @@ func simulate(t *testing.T, seed uint64, lent []uint64, scenario func(w *world))
 		scenario(w)
 		w.settle()
 		w.checkTruth()
+		w.checkExact()
 	})
 }
 

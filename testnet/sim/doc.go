@@ -35,6 +35,8 @@
 //   - readable: if a split item is said to have its copies, all its blocks exist (datasplitchecks).
 //   - remnant: a peer gives up a block of an item with holes only if enough others keep it (dataremnants).
 //   - truth: each count is compared with the result of losing every set of members (datatruth).
+//   - exact: once nothing moves, each view counts all copies of a whole file that pinfold keeps (datacounts).
+//   - steady: a join, a drain or a change that moves no data leaves safe items safe or unknown (datasteady).
 //
 // The members use badger and pebble in turn, and the seed chooses who begins.
 //

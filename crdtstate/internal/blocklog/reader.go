@@ -27,6 +27,8 @@ type Reader struct {
 	snapshot   *snapshot // nil if the log does not begin with a snapshot
 	sources    cache.LRU[uint64, Source]
 	sizes      cache.LRU[uint64, blockSizes]
+	removes    cache.LRU[uint64, bool] // whether a block has tombstones
+	changes    *changeCache
 }
 
 // cachedSources is enough for the deltas that have published a million sizes.
@@ -49,9 +51,17 @@ func NewReader(db store.DB) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	removes, err := lru.New[uint64, bool](cachedSources)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := newChangeCache()
+	if err != nil {
+		return nil, err
+	}
 
 	s, err := readSnapshot(db)
-	return &Reader{db: db, compressor: c, snapshot: s, sources: sources, sizes: sizes}, err
+	return &Reader{db: db, compressor: c, snapshot: s, sources: sources, sizes: sizes, removes: removes, changes: changes}, err
 }
 
 // Source describes the block that has written a value.

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/ipfs/go-cid"
-	"github.com/ipfs/go-ds-crdt/pb"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
@@ -108,13 +107,56 @@ func (e *Epoch) Origin(key string, c merge.KeyState) (origin peer.ID, seq uint64
 }
 
 func (e *Epoch) setsValue(pos uint64, key string, value []byte) (bool, error) {
-	b, err := e.reader.Block(pos)
-	if err != nil {
-		return false, err
+	changes, err := e.reader.Changes(pos)
+	set, found := changes.Values[key]
+	return found && bytes.Equal(set, value), err
+}
+
+// AuthorityAmong returns the members and their permissions according to some of the control blocks below
+// the given heads. It is safe for concurrent use.
+func (e *Epoch) AuthorityAmong(heads []cid.Cid, includes func(blocklog.Source) bool) (*identity.Authority, error) {
+	var positions []uint64
+	for _, head := range heads {
+		set, err := e.controlsBelow(head)
+		if err != nil {
+			return nil, err
+		}
+		positions = append(positions, set...)
 	}
-	return slices.ContainsFunc(b.Delta.Elements, func(el *pb.Element) bool {
-		return el.Key == key && bytes.Equal(el.Value, value)
-	}), nil
+	slices.Sort(positions)
+
+	var entries []identity.Entry
+	for _, pos := range slices.Compact(positions) {
+		source, err := e.reader.Source(pos)
+		if err != nil {
+			return nil, err
+		}
+		if !includes(source) {
+			continue
+		}
+		b, err := e.reader.Block(pos)
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, b.ControlEntries()...)
+	}
+	return e.controls.founding.With(entries...), nil
+}
+
+// controlsBelow returns the positions of the control blocks among a committed block and its ancestors.
+func (e *Epoch) controlsBelow(block cid.Cid) ([]uint64, error) {
+	pos, err := e.reader.Position(block)
+	if err != nil {
+		return nil, err
+	}
+	if pos < 0 {
+		return nil, fmt.Errorf("find the block %s: %w", block, blocklog.ErrUnknown)
+	}
+	m, err := e.reader.Meta(uint64(pos))
+	if err != nil {
+		return nil, err
+	}
+	return readSet(e.db, e.reader.Snapshot(), m.Set)
 }
 
 // KnownUpTo returns a sequence number up to which a peer with the given deltas has every

@@ -82,6 +82,7 @@ func (e *RandomEvents) Next() string {
 	report.Refused = refused
 	report.Temporary = e.some()
 	report.RefusedTemporary = e.some()
+	report.Surplus = e.some()
 	switch rnd.Intn(8) {
 	case 0:
 		report.Vector = nil

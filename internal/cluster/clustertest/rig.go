@@ -167,7 +167,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 		Exchange: func() *pinset.Exchange { return nil },
 	})
 	p.Aggregator = overview.New(p.Members, overview.Config{
-		State: state, Feed: subscribe(), Tracker: p.Tracker, Status: p.Reporter, Sizes: p.Fetcher, Store: p.Store,
+		State: state, Feed: subscribe(), Tracker: p.Tracker, Status: p.Reporter, Counter: p.Reporter.LastKnown(), Sizes: p.Fetcher, Store: p.Store,
 		Checks: p.checks, Probe: func(context.Context) []health.Finding { return nil },
 	})
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -65,7 +66,7 @@ func (rp *Reporter) Facts(ctx context.Context, s pinset.Summary, offline map[pee
 		f.Spares = rp.Spares(s, f.Size, offline)
 	}
 	if s.Copies == 0 {
-		f.AbsentHolders = rp.absentHolders(ctx, s, offline)
+		f.AbsentHolders = rp.absentHolders(ctx, s, size, offline)
 	}
 	return f, rp.addRemnantFacts(ctx, f, offline)
 }
@@ -97,10 +98,10 @@ func (rp *Reporter) Spares(s pinset.Summary, size uint64, offline map[peer.ID]ti
 }
 
 // absentHolders returns the offline members that have had the item, although their copies no longer count.
-// They have been away for too long, or the policy has changed since their last report. Or they are presumed replaced,
+// They have been away for too long, or their last report cannot be read with certainty. Or they are presumed replaced,
 // and their namesake may have taken the item from their share. Or they have uploaded it, and were switched off
 // before their next report.
-func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (out []peer.ID) {
+func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, size uint64, offline map[peer.ID]time.Time) (out []peer.ID) {
 	presumedReplaced := rp.members.PresumedReplaced()
 	_, uncounted, _ := rp.members.Away()
 	for _, id := range rp.members.IDs() {
@@ -117,7 +118,8 @@ func (rp *Reporter) absentHolders(ctx context.Context, s pinset.Summary, offline
 		}
 
 		wasHolder := (isAssigned || presumedReplaced[id]) && slices.ContainsFunc(s.Pins, hasHad)
-		if wasHolder || slices.ContainsFunc(s.Pins, hasJustUploaded) {
+		mayHaveIt := rp.reading == lastKnown && s.Had && rp.reports.LastKnown(ctx).MayHave(ctx, copies.Assign(rp.reports.View(), s.Pins, size), id)
+		if wasHolder || mayHaveIt || slices.ContainsFunc(s.Pins, hasJustUploaded) {
 			out = append(out, id)
 		}
 	}

@@ -108,12 +108,12 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 	var entries []*partEntry
 	var pinned int
 	err := rp.withSets(ctx, func(x *partSets) { // after an error, all entries are made again
-		x.dropCounts(&events)
+		x.dropCounts(&events, rp.reading)
 		numbers, own := x.partsOf(parent, listed)
 		pinned = numbers.len()
 		if listed != nil && !withEach {
 			s, _ := x.setOf(parent.OwnerOfParts())
-			sum = s.sumOf(parent)
+			sum = s.sumOf(parent, rp.reading)
 		}
 		if sum.status == nil {
 			entries = make([]*partEntry, 0, pinned)
@@ -181,7 +181,7 @@ func (rp *Reporter) addUnits(ctx context.Context, parent pinset.Pin, entries []*
 	isKept = true
 	counts := make([]*unitCount, 0, len(entries))
 	for unit := range unitsOf(entries) {
-		u := unit[0].count
+		u := unit[0].counts[rp.reading]
 		if u == nil || u.raid != parent.Raid || unit[0].isShard && !slices.Equal(u.entries, unit) {
 			if u, err = rp.countUnit(ctx, parent, unit, declared); err != nil {
 				return nil, false, err
@@ -202,15 +202,15 @@ func (rp *Reporter) addUnits(ctx context.Context, parent pinset.Pin, entries []*
 }
 
 // dropCounts forgets the counts that some events concern.
-func (x *partSets) dropCounts(events *catalog.Events) {
+func (x *partSets) dropCounts(events *catalog.Events, of reading) {
 	if events.IsEmpty() {
 		return
 	}
 	for _, s := range x.sets {
 		for _, own := range s.owned {
 			for n, r := range own.entries {
-				if r != nil && r.count != nil && slices.ContainsFunc(r.count.inputs, events.Affect) {
-					r.count = nil
+				if r != nil && r.counts[of] != nil && slices.ContainsFunc(r.counts[of].inputs, events.Affect) {
+					r.counts[of] = nil
 					s.changed.add(n)
 				}
 			}
@@ -275,11 +275,11 @@ func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*pa
 		u.inputs = append(u.inputs, c.watcher.InputsOf(ctx, p.CID, catalog.FoundIn(&p.Summary)))
 	}
 	if isMeasured {
-		if old := unit[0].count; old != nil { // the sums of versions with other shards still rely on it
+		if old := unit[0].counts[rp.reading]; old != nil { // the sums of versions with other shards still rely on it
 			u.inputs = append(u.inputs, slices.DeleteFunc(old.inputs, func(in catalog.Inputs) bool { return slices.Contains(u.inputs, in) })...)
 		}
 		u.isKept = true
-		unit[0].count = u
+		unit[0].counts[rp.reading] = u
 	}
 	return u, nil
 }

@@ -53,21 +53,21 @@ type partEntry struct {
 	isShard      bool
 	created      int64 // in Unix seconds
 
-	count *unitCount // of the unit that begins with this part, or nil; guarded by partCounts.mu
+	counts [numReadings]*unitCount // of the unit that begins with this part, or nil; each is guarded by its partCounts.mu
 }
 
 type version struct {
 	pin    pinset.Pin
-	listed bitSet      // nil until its manifest was read
-	sum    *versionSum // nil after one of its parts has changed
+	listed bitSet                   // nil until its manifest was read
+	sums   *[numReadings]versionSum // nil after one of its parts has changed
 }
 
 // sumOf returns where the sum of a version's parts is kept.
-func (s *partSet) sumOf(parent pinset.Pin) *versionSum {
+func (s *partSet) sumOf(parent pinset.Pin, r reading) *versionSum {
 	if s.changed != nil {
 		for _, v := range s.versions {
 			if v.listed.and(s.changed).len() > 0 {
-				v.sum = nil
+				v.sums = nil
 			}
 		}
 		s.changed = nil
@@ -77,10 +77,10 @@ func (s *partSet) sumOf(parent pinset.Pin) *versionSum {
 	if v == nil || v.listed == nil || v.pin.Manifest != parent.Manifest || v.pin.OwnerOfParts() != parent.OwnerOfParts() {
 		return &versionSum{}
 	}
-	if v.sum == nil {
-		v.sum = &versionSum{}
+	if v.sums == nil {
+		v.sums = new([numReadings]versionSum)
 	}
-	return v.sum
+	return &v.sums[r]
 }
 
 // setOf returns the set of an owner of parts, and the owner's pins in it.

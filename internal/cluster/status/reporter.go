@@ -2,7 +2,8 @@
 // and reads the signed status reports of the others. It also publishes this peer's reports,
 // wakes clients that wait for copies, and gathers the facts for package judge.
 //
-// A pin is shown as pinned only if the member that holds it has reported this.
+// A pin is shown as pinned only if the member that holds it has reported this. Reports are read in two ways.
+// Reporter is for all that deletes or lets others delete, and LastKnown for what people see.
 package status
 
 import (
@@ -53,6 +54,15 @@ type Config struct {
 
 // Reporter reports the status of CIDs. It is safe for concurrent use.
 type Reporter struct {
+	*common
+	reading  reading
+	counts   partCounts
+	blocking blockingFolders
+}
+
+// common is what the Reporters of both readings share.
+type common struct {
+	forPeople LastKnown
 	members   *members.Members
 	reports   *members.Reports
 	self      peer.ID
@@ -66,9 +76,7 @@ type Reporter struct {
 	watches   watches
 	feed      Feed
 	sets      partSets
-	counts    partCounts
 	manifests manifests
-	blocking  blockingFolders
 	fresh     freshReports
 	fetches   fetches
 
@@ -82,15 +90,15 @@ type Reporter struct {
 
 // New returns a Reporter, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Reporter {
-	rp := &Reporter{
+	both := &common{
 		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
 		repairs:   cfg.Repairs,
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}
 
-	rp.blocking.watcher = catalog.NewWatcher(ms, cfg.State.Vector, rp.NodeOf)
-	rp.counts.watcher = catalog.NewWatcher(ms, cfg.State.Vector, rp.NodeOf)
+	rp := newReporter(both, upToDate)
+	both.forPeople = LastKnown{newReporter(both, lastKnown)}
 
 	cfg.Tracker.Subscribe(rp.statusChanged)
 	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
@@ -103,6 +111,17 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	ask.Handle(ms.Mux(), fetch.KeptRequest, func(ctx context.Context, _ peer.ID, items ask.Items) (ask.Statuses, error) {
 		return cfg.Tracker.Kept(ctx, items.CIDs)
 	})
+	return rp
+}
+
+func newReporter(both *common, r reading) *Reporter {
+	rp := &Reporter{common: both, reading: r}
+	newWatcher := catalog.NewWatcher
+	if r == lastKnown {
+		newWatcher = catalog.NewLastKnownWatcher
+	}
+	rp.blocking.watcher = newWatcher(both.members, both.state.Vector, rp.NodeOf)
+	rp.counts.watcher = newWatcher(both.members, both.state.Vector, rp.NodeOf)
 	return rp
 }
 

@@ -39,6 +39,11 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			withParts = rp.withOwnParts
 		}
 
+		isListed := func(id peer.ID) bool {
+			return slices.ContainsFunc(lists, func(l memberList) bool { return l.peer == id && l.Err == nil })
+		}
+		everyone := rp.members.IDs()
+
 		var group []pinset.Pin
 		var holdings []pinset.Holding
 		for {
@@ -64,6 +69,9 @@ func (rp *Reporter) StatusAll(ctx context.Context, local bool) iter.Seq2[pinset.
 			}
 			a := copies.Assign(view, group, 0) // size 0, because pins from SizedPins already contain their size
 			holdings = rp.appendHoldings(ctx, holdings[:0], k, a, lists, local)
+			if !local && (len(lists) < len(everyone) || slices.ContainsFunc(lists, memberList.hasFailed)) {
+				holdings = rp.withLastKnown(ctx, k, a, holdings, isListed)
+			}
 			markOffline(holdings, offline)
 			rp.markDisputed(k, holdings)
 			if len(group) > 0 && !slices.ContainsFunc(group, func(p pinset.Pin) bool { return p.Type().Listed() }) {
@@ -81,6 +89,8 @@ type memberList struct {
 	peer  peer.ID
 	empty pinset.Holding // what newHolding returns for a CID that is not assigned to the member
 }
+
+func (l memberList) hasFailed() bool { return l.Err != nil }
 
 // memberLists returns each connected member's list of CIDs. The list of this peer comes
 // first.

@@ -134,6 +134,9 @@ func exceptionsOf(r pinset.HoldingReport) copies.Exceptions {
 	for _, k := range r.Temporary {
 		add(k, copies.HeldTemporary)
 	}
+	for _, k := range r.Surplus {
+		add(k, copies.Surplus)
+	}
 	return copies.NewExceptions(entries...)
 }
 

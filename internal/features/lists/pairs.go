@@ -93,7 +93,7 @@ type linkCache struct {
 func (c *linkCache) get(answers overview.Answers, list ByName) map[cid.Cid]linkedRow {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.answers != answers {
+	if !c.answers.IsSameCount(answers) {
 		return nil
 	}
 	return c.rows[list]
@@ -102,7 +102,7 @@ func (c *linkCache) get(answers overview.Answers, list ByName) map[cid.Cid]linke
 func (c *linkCache) set(answers overview.Answers, list ByName, rows map[cid.Cid]linkedRow) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.rows == nil || c.answers != answers {
+	if c.rows == nil || !c.answers.IsSameCount(answers) {
 		c.answers = answers
 		c.rows = map[ByName]map[cid.Cid]linkedRow{}
 	}

@@ -49,7 +49,7 @@ var endpointDocs = map[string]endpointDoc{
 	"GET /peers":                  {"List the members.", linesOf[api.Peer]{}, nil},
 	"DELETE /peers/{id}":          {"Remove a member from the cluster. If it is this peer, the peer leaves.", nil, nil},
 	"GET /pins":                   {"Show which members hold each CID.", linesOf[api.Status]{}, nil},
-	"GET /pins/{path}":            {"Show which members hold a CID. The request can first wait for copies, without changing the pin.", api.Status{}, nil},
+	"GET /pins/{path}":            {"Show which members hold a CID. With scope pin or add, the request can first wait for copies, without changing the pin.", api.Status{}, nil},
 	"POST /pins/{path}":           {"Pin a CID, or a file or directory by its path. The response is sent when the pin is on this computer's disk.", api.Pin{}, nil},
 	"DELETE /pins/{path}":         {"Remove one owner's pin. The error is 429 if too many items are removed within ten minutes.", api.Pin{}, nil},
 	"POST /pins/{cid}/recover":    {"Retry a failed pin at once.", api.Status{}, nil},

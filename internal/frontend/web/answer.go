@@ -72,6 +72,9 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 		}
 	}
 
+	if o.Coming > 0 && len(o.About) == 0 && !isUrgent(o) { // otherwise the title says what is missing
+		a.Text = strings.TrimSpace(a.Text + " " + o.ComingText() + ".")
+	}
 	if o.Counting && o.Age > 0 {
 		a.Text = strings.TrimSpace(a.Text + " Still counting: these figures are from " + pinset.FormatRoughly(o.Age) + " ago.")
 	}

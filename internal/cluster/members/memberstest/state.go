@@ -278,6 +278,14 @@ func (s *State) Vector() pinset.Vector {
 // KnownUpTo goes by the number, because no author of a SharedState uses a number twice.
 func (s *State) KnownUpTo(v pinset.Vector, author peer.ID) uint64 { return v[author].Seq }
 
+// Past knows nothing, because a SharedState has no log. Tests of earlier values need whole peers.
+func (s *State) Past(pinset.Vector, bool) identity.Past { return noPast{} }
+
+type noPast struct{}
+
+func (noPast) Authority() (*identity.Authority, error) { return nil, pinset.NotFound("no log") }
+func (noPast) Value(string) ([]byte, bool)             { return nil, false }
+
 func (s *State) Authority() *identity.Authority {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()

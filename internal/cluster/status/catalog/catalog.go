@@ -7,7 +7,8 @@
 //   - The members or the policy change: all entries.
 //   - A part, a remnant, a target or a folder was looked up: the entries that count by it.
 //
-// The caller does the lookups, and decides what an entry keeps.
+// The caller does the lookups, and decides what an entry keeps. While they take long, Snapshot.Doubtful says
+// which entries of the last snapshot can no longer be trusted.
 package catalog
 
 import (
@@ -71,7 +72,7 @@ func (c *Catalog[V]) Update(ctx context.Context, changes pinset.Changes, lookup 
 		return c.entries, nil
 	}
 
-	u := &update[V]{Catalog: c, lookup: lookup, events: events, done: map[cid.Cid]bool{}}
+	u := &update[V]{Catalog: c, lookup: lookup, events: events, inputs: c.watcher.last, done: map[cid.Cid]bool{}}
 	next, err := u.run(ctx, changed)
 	if err != nil {
 		c.watcher.pending.all = true
@@ -88,6 +89,7 @@ type update[V any] struct {
 	*Catalog[V]
 	lookup Lookup[V]
 	events Events
+	inputs inputs           // at the beginning
 	done   map[cid.Cid]bool // CIDs whose old entries are replaced
 	fresh  Snapshot[V]      // their new entries, unsorted
 }
@@ -98,7 +100,7 @@ const readCost = 8
 func (u *update[V]) run(ctx context.Context, changed []cid.Cid) (*Snapshot[V], error) {
 	if u.events.all {
 		err := u.scan(ctx, func(cid.Cid) bool { return true })
-		return new(Snapshot[V]).with(&u.fresh, nil), err
+		return new(Snapshot[V]).with(&u.fresh, nil, u.inputs), err
 	}
 
 	due := map[cid.Cid]bool{}
@@ -115,7 +117,7 @@ func (u *update[V]) run(ctx context.Context, changed []cid.Cid) (*Snapshot[V], e
 	if len(u.done) == 0 {
 		return u.entries, nil
 	}
-	return u.entries.with(&u.fresh, u.done), nil
+	return u.entries.with(&u.fresh, u.done, u.inputs), nil
 }
 
 // addAffected adds the entries that the events concern, and that were not looked up yet.
@@ -214,7 +216,8 @@ func (u *update[V]) add(ctx context.Context, pins []pinset.Pin) error {
 
 // Snapshot is the catalog at one time. It is never modified. The zero value is empty.
 type Snapshot[V any] struct {
-	pages [256][]entry[V] // each sorted by key; snapshots share the pages that have not changed
+	pages  [256][]entry[V] // each sorted by key; snapshots share the pages that have not changed
+	inputs inputs          // no entry is older than these
 }
 
 func (k Key) page() uint8 { return uint8(k >> 56) }
@@ -267,7 +270,7 @@ func (s *Snapshot[V]) len() (n int) {
 }
 
 // with returns a copy of s without the replaced entries, and moves the fresh ones there.
-func (s *Snapshot[V]) with(fresh *Snapshot[V], replaced map[cid.Cid]bool) *Snapshot[V] {
+func (s *Snapshot[V]) with(fresh *Snapshot[V], replaced map[cid.Cid]bool, at inputs) *Snapshot[V] {
 	gone := map[uint8]map[*entry[V]]bool{}
 	for k := range replaced {
 		if r := s.find(KeyOf(k), k.KeyString()); r != nil {
@@ -278,12 +281,12 @@ func (s *Snapshot[V]) with(fresh *Snapshot[V], replaced map[cid.Cid]bool) *Snaps
 		}
 	}
 
-	next := *s
+	next := &Snapshot[V]{inputs: at}
 	for i := range next.pages {
 		next.pages[i] = merge(s.pages[i], fresh.pages[i], gone[uint8(i)])
 		fresh.pages[i] = nil
 	}
-	return &next
+	return next
 }
 
 // merge returns a sorted page with further entries, and without those that are gone.

@@ -35,6 +35,7 @@ const (
 // Found is what a lookup has found out about the holders of a CID.
 type Found struct {
 	Have, Lack []peer.ID // members whose copies count, and holders whose copies do not
+	Behind     []peer.ID // see copies.Proofs
 	IsShort    bool      // whether it has too few copies, so that any member may have to step in
 	HasRemnant bool
 }
@@ -45,7 +46,7 @@ func FoundIn(s *pinset.Summary) Found {
 		return Found{HasRemnant: s.Remnant != nil}
 	}
 
-	f := Found{IsShort: s.Short > 0, HasRemnant: s.Remnant != nil}
+	f := Found{Behind: s.Behind, IsShort: s.Short > 0, HasRemnant: s.Remnant != nil}
 	for i := range s.Holdings {
 		switch h := &s.Holdings[i]; {
 		case h.Status == pinset.StatusPinned:
@@ -101,6 +102,8 @@ type Watcher struct {
 	vector  func() pinset.Vector
 	nodeOf  func(peer.ID) peer.ID
 
+	isLastKnown bool // whether the lookups read the reports with copies.LastKnown
+
 	last    inputs
 	authors []peer.ID // the order of knowledge.upTo
 	pending Events
@@ -110,6 +113,7 @@ type Watcher struct {
 type inputs struct {
 	version   uint64 // see copies.Store.Version
 	authority *identity.Authority
+	view      *allocation.View
 	vector    pinset.Vector
 	offline   map[peer.ID]time.Time
 	disputes  map[copies.HeldBy]bool
@@ -130,6 +134,7 @@ type condition struct {
 	node                               peer.ID
 	lastSeen                           int64 // in Unix seconds, if it is offline
 	offline, away, uncounted, diskAway bool
+	isLoose                            bool // see copies.LastKnown.ViewOf
 }
 
 // knowledge says which changes the author of a report knew.
@@ -156,6 +161,13 @@ func (k knowledge) includes(earlier knowledge) bool {
 // of the state, and nodeOf a member's IPFS node.
 func NewWatcher(ms *members.Members, vector func() pinset.Vector, nodeOf func(peer.ID) peer.ID) *Watcher {
 	return &Watcher{members: ms, reports: ms.Reports(), vector: vector, nodeOf: nodeOf}
+}
+
+// NewLastKnownWatcher is like NewWatcher, for lookups that use copies.LastKnown.
+func NewLastKnownWatcher(ms *members.Members, vector func() pinset.Vector, nodeOf func(peer.ID) peer.ID) *Watcher {
+	w := NewWatcher(ms, vector, nodeOf)
+	w.isLastKnown = true
+	return w
 }
 
 // Take returns the events since the last call.
@@ -193,6 +205,9 @@ func (w *Watcher) InputsOf(ctx context.Context, k cid.Cid, f Found) Inputs {
 			in.awaited |= m.bit
 		}
 	}
+	for _, id := range f.Behind {
+		in.awaited |= w.last.members[id].bit
+	}
 	for _, id := range w.reports.TemporaryHolders(uint64(in.key)) {
 		if !slices.Contains(f.Have, id) {
 			in.awaited |= w.last.members[id].bit
@@ -208,7 +223,7 @@ func (w *Watcher) readInputs(ctx context.Context) {
 		w.reports.Counted(id) // a report that begins to count changes the version
 	}
 
-	now := inputs{version: w.reports.Version(), authority: w.members.Authority(), vector: w.vector(), disputes: w.reports.Disputes(), members: map[peer.ID]member{}}
+	now := inputs{version: w.reports.Version(), authority: w.members.Authority(), view: w.reports.View(), vector: w.vector(), disputes: w.reports.Disputes(), members: map[peer.ID]member{}}
 	now.offline, _ = w.members.OfflineSince()
 	away, uncounted, _ := w.members.Away()
 
@@ -239,7 +254,11 @@ func (w *Watcher) readInputs(ctx context.Context) {
 		m.condition = condition{node: w.nodeOf(id), lastSeen: lastSeen.Unix(), offline: isOffline, away: away[id], uncounted: uncounted[id], diskAway: w.members.DiskAway(id)}
 		if r := m.counted.report; r != nil {
 			m.except = r.Except
-			if m.counted.policy && r.Except.IsKnown() {
+			switch {
+			case !r.Except.IsKnown():
+			case w.isLastKnown:
+				m.view, m.isLoose = w.reports.LastKnown(ctx).ViewOf(id)
+			case m.counted.policy:
 				m.view = w.reports.ByDigest(r.View)
 			}
 			if m.view == nil && isOffline {
@@ -248,6 +267,9 @@ func (w *Watcher) readInputs(ctx context.Context) {
 		}
 
 		now.members[id] = m
+		if w.isLastKnown && m.mayProveOthers(old, now.view) {
+			w.pending.all = true
+		}
 		if !w.pending.all {
 			w.pending.compare(old, m)
 		}
@@ -261,6 +283,14 @@ func (w *Watcher) readInputs(ctx context.Context) {
 		}
 	}
 	w.last = now
+}
+
+// mayProveOthers reports whether a member's report may newly prove copies that are neither assigned to it nor named
+// in the report. Their entries do not know of the member.
+func (m member) mayProveOthers(old member, current *allocation.View) bool {
+	isReadAnew := m.view != old.view || m.isLoose != old.isLoose
+	countsAgain := old.uncounted && !m.uncounted || old.counted.report != nil && !old.except.IsKnown() && m.except.IsKnown()
+	return isReadAnew && m.view != nil && m.view != current || countsAgain
 }
 
 // knowledgeOf returns known if that is about the same report.

@@ -24,21 +24,24 @@ type State interface {
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Vector() pinset.Vector
 	Summary() pinset.StateSummary
+	Past(v pinset.Vector, isExact bool) identity.Past
 }
 
 // Coverage tells which members hold a pin, according to their latest status reports. A
-// report counts only if its author knew the current pin and policy. Coverage is safe for
-// concurrent use.
+// report counts only if its author knew the current pin and policy, so that others may delete on its
+// word. People see LastKnown instead. Coverage is safe for concurrent use.
 type Coverage struct {
 	*membership.Views
 
 	state State
 	store *Store
+
+	lastKnown lastKnownCache
 }
 
 // NewCoverage creates a Coverage, which tells which members hold a pin.
 func NewCoverage(state State, store *Store, views *membership.Views) *Coverage {
-	return &Coverage{views, state, store}
+	return &Coverage{Views: views, state: state, store: store}
 }
 
 // Counted returns the status report by which a member's copies count, or nil. This is its
@@ -142,6 +145,17 @@ func (c *Coverage) Why(k cid.Cid, id peer.ID) pinset.Reason {
 	return s.Except.Why(hash)
 }
 
+// Missing returns the status of a member that has no copy of a CID, and does not refuse it.
+func (c *Coverage) Missing(k cid.Cid, id peer.ID) pinset.Local {
+	l := pinset.Local{Reason: c.Why(k, id)}
+	if c.HasNotFound(k, id) {
+		l.Status = pinset.StatusWaiting
+		l.NoNetwork = c.LackedNetwork(k, id)
+		l.Error = ErrorOf(l.Reason)
+	}
+	return l
+}
+
 // ErrorOf returns the text for pinset.Local.Error if only the reason is known.
 func ErrorOf(why pinset.Reason) string { return why.Text("this member") }
 
@@ -210,92 +224,6 @@ func (c *Coverage) knowledgeOfSize(ctx context.Context, p pinset.Pin) func(*Stat
 		isUnknown := func(change pinset.ChangeID) bool { return !s.Knows(c.state, change.Author, change.Seq) }
 		return err == nil && !(matters && slices.ContainsFunc(changes, isUnknown))
 	}
-}
-
-// Snapshot contains the latest status reports, for a fast scan of all pins. It is not
-// safe for concurrent use.
-type Snapshot struct {
-	c       *Coverage
-	view    *allocation.View
-	counted map[peer.ID]*StatusReport
-	members map[peer.ID]reporter // those whose reports can show a copy
-	digest  [32]byte             // of the state for which reporter.knowsAll is valid
-
-	// The last result of KnowledgeOf, because callers ask about one pin several times.
-	lastCID   cid.Cid
-	lastOwner string
-	knows     func(*StatusReport) bool
-}
-
-type reporter struct {
-	*StatusReport
-	view     *allocation.View // members that the author of the report knew
-	knowsAll bool             // whether the author of the report knew all changes that this peer knows
-}
-
-// Snapshot returns a snapshot of all status reports, except those of the given members.
-func (c *Coverage) Snapshot(ctx context.Context, except map[peer.ID]bool) *Snapshot {
-	out := &Snapshot{c: c, view: c.View(), counted: map[peer.ID]*StatusReport{}, members: map[peer.ID]reporter{}, digest: c.state.Summary().Digest}
-	vector := c.state.Vector()
-	knowsPolicy := c.knowledgeOfPolicy(ctx)
-	for _, m := range c.state.Authority().Members() {
-		s := c.Counted(m.Peer)
-		out.counted[m.Peer] = s
-		if s == nil || except[m.Peer] || !knowsPolicy(s) {
-			continue
-		}
-		r := reporter{s, c.ByDigest(s.View), true}
-		for author, p := range vector {
-			r.knowsAll = r.knowsAll && s.Knows(c.state, author, p.Seq)
-		}
-		if r.view != nil {
-			out.members[m.Peer] = r
-		}
-	}
-	return out
-}
-
-// AllHold reports whether the given holders of a pin certainly have it. It is faster than
-// CoversAll, but can miss copies. The pin must come from SizedPins.
-func (s *Snapshot) AllHold(ctx context.Context, p *pinset.Pin, holders []peer.ID) bool {
-	if p.Size >= pinset.LargeDAG {
-		return false // the size influences which members hold a large pin, but the author of a report may not have known it
-	}
-	hash := ItemHash(p.CID)
-	unchanged := s.c.state.Summary().Digest == s.digest // otherwise the pin can be newer than the snapshot
-	for _, id := range holders {
-		r, ok := s.members[id]
-		if !ok || r.Except.Lacks(hash) || s.c.store.Disputed(id, hash) || r.view != s.view && !r.view.Holds(id, allocation.ItemOf(*p, 0)) {
-			return false
-		}
-		if r.knowsAll && unchanged {
-			continue
-		}
-		if s.lastCID != p.CID || s.lastOwner != p.Owner {
-			knows, err := s.c.KnowledgeOf(ctx, *p)
-			if err != nil {
-				return false
-			}
-			s.lastCID = p.CID
-			s.lastOwner = p.Owner
-			s.knows = knows
-		}
-		if !s.knows(r.StatusReport) {
-			return false
-		}
-	}
-	return true
-}
-
-// Status returns whether a holder has a pin, as AllHold does, or has searched for it in vain.
-func (s *Snapshot) Status(ctx context.Context, p *pinset.Pin, holder peer.ID) (status pinset.Status) {
-	if s.AllHold(ctx, p, []peer.ID{holder}) {
-		return pinset.StatusPinned
-	}
-	if r := s.counted[holder]; r != nil && r.Except.Has(ItemHash(p.CID), NotFound) {
-		return pinset.StatusWaiting
-	}
-	return status
 }
 
 // KnowledgeOf returns a function that tells whether the author of a status report knew a

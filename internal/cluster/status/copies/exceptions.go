@@ -29,6 +29,7 @@ const (
 	RefusedTemporary             // the member refuses to hold the pin in place of another member
 	HeldTemporary                // the member holds the pin in place of another member
 	NoNetwork                    // in addition to NotFound: the search could not reach the public IPFS network
+	Surplus                      // the pin is not assigned to the member, who has all that any pin of the CID needs; only LastKnown reads it
 )
 
 // The last byte of an entry has the Kind in its upper three bits, and a pinset.Reason in the others.
@@ -124,6 +125,11 @@ func (x Exceptions) Why(hash uint64) pinset.Reason {
 func (x Exceptions) Lacks(hash uint64) bool {
 	_, found := x.find(hash, Waiting, Refused)
 	return found || !x.IsKnown()
+}
+
+// HasUnassigned reports whether the member is known to have a copy that is not assigned to it.
+func (x Exceptions) HasUnassigned(hash uint64) bool {
+	return x.Has(hash, Surplus) || x.Has(hash, HeldTemporary)
 }
 
 // Refuses reports whether the member is known to refuse a permanent or temporary copy of a pin.

@@ -11,7 +11,8 @@
 // sequence number. A member can therefore not change an earlier report without others
 // noticing.
 //
-// Store keeps the reports, and Coverage compares them with the pins.
+// Store keeps the reports. Coverage compares them with the present pins, and LastKnown with those that
+// their authors knew.
 package copies
 
 import (
@@ -50,7 +51,7 @@ type StatusReport struct {
 	Shared        uint64        `cbor:"shared,omitempty"`   // bytes that Bytes and Trash count more than once, because versions share them
 	Overhead      uint64        `cbor:"over,omitempty"`     // disk space that the copies take in addition to their sizes, in bytes
 	Missing       uint64        `cbor:"missing,omitempty"`  // number of pins that are assigned to the author but not held by it
-	Except        Exceptions    `cbor:"-"`                  // the missing pins, and the temporary copies that the author holds or refuses
+	Except        Exceptions    `cbor:"-"`                  // the missing pins, and the unassigned copies that the author holds or refuses
 	Refused       uint64        `cbor:"refused,omitempty"`  // number of missing pins that the author refuses, for example for lack of space
 	CompleteSince time.Time     `cbor:"-"`                  // time since which the author has held all pins that are assigned to it, zero if any is missing now
 	DiskAway      bool          `cbor:"nodisk,omitempty"`   // whether the author's IPFS node or its disk does not work

@@ -52,6 +52,21 @@ func (a *Answer) HasMinimum() bool {
 	return a.State == pinset.StateSafe || isOnlyOmitted
 }
 
+// Coming returns how many assigned copies of data that exists are on their way. An item can be safe meanwhile,
+// because of its other copies. Members that are offline, fail or refuse do not count.
+func (a *Answer) Coming() (n int) {
+	if !a.hasData() || a.State.IsOutOfReach() {
+		return 0
+	}
+	for _, m := range a.Missing {
+		switch m.Cause {
+		case CauseFetching, CauseUnconfirmed, CauseQueued, CausePaused:
+			n++
+		}
+	}
+	return n
+}
+
 // StallsAt returns when waiting becomes an alarm for an item that has made no progress since the given
 // time. unheard are the members that this peer does not hear. ok is false if the item does not wait for copies.
 func (a *Answer) StallsAt(since time.Time, unheard []peer.ID) (at time.Time, ok bool) {

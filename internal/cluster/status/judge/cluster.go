@@ -12,6 +12,7 @@ import (
 type Counts struct {
 	States  map[pinset.State]int // number of items in each state
 	Stalled int                  // number of CIDs for which waiting has become an alarm; see Answer.StallsAt
+	Coming  int                  // see Answer.Coming
 
 	NeverShared bool // whether the cluster has never had a second member
 }
@@ -52,7 +53,7 @@ func (p Proof) gap(limit time.Duration) health.Severity {
 	return health.Unknown
 }
 
-// AreCurrent reports whether an item may be called safe; see Proven.
+// AreCurrent reports whether all items together may be called safe; see Proven.
 func (p Proofs) AreCurrent() bool { return p.Counted.Holds && p.Heard.Holds }
 
 // Worst returns the state of the worst item, or unknown if the counts are not current.
@@ -129,7 +130,7 @@ func Cluster(c Counts, findings []health.Finding, p Proofs) pinset.Verdict {
 		return pinset.VerdictAttention
 	case found(health.Unknown) || slices.Contains(gaps, health.Unknown):
 		return pinset.VerdictUnknown
-	case isPending || has(pinset.StateFetching, pinset.StateWaiting, pinset.StateUnknown) || slices.Contains(gaps, health.Note):
+	case isPending || c.Coming > 0 || has(pinset.StateFetching, pinset.StateWaiting, pinset.StateUnknown) || slices.Contains(gaps, health.Note):
 		return pinset.VerdictBusy
 	case has(pinset.StateNotFound, pinset.StatePartlyFound) || found(health.Note):
 		return pinset.VerdictNoted

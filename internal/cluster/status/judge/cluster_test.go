@@ -23,6 +23,8 @@ func TestVerdict(t *testing.T) {
 	founder := items(pinset.StateShortOfCopies)
 	stalled.Stalled = 1
 	founder.NeverShared = true
+	moving := items()
+	moving.Coming = 1
 	onlyMember := health.Finding{Code: judge.CodeOnlyMember, Severity: health.Warning}
 	found := func(s health.Severity) []health.Finding { return []health.Finding{{Severity: s}} }
 	excused := func(code string, s health.State) []health.Finding {
@@ -42,6 +44,7 @@ func TestVerdict(t *testing.T) {
 		"a note":                   {items(), found(health.Note), all, pinset.VerdictNoted},
 		"dead addresses":           {items(pinset.StateNotFound, pinset.StatePartlyFound), nil, all, pinset.VerdictNoted},
 		"fetching":                 {items(pinset.StateFetching, pinset.StateNotFound), nil, all, pinset.VerdictBusy},
+		"safe copies on their way": {moving, nil, all, pinset.VerdictBusy},
 		"waiting":                  {items(pinset.StateWaiting), nil, all, pinset.VerdictBusy},
 		"waiting for too long":     {stalled, nil, all, pinset.VerdictAttention},
 		"short of copies":          {items(pinset.StateShortOfCopies), nil, all, pinset.VerdictAttention},

@@ -85,7 +85,7 @@ func Complete(pins []pinset.Pin) Answer {
 	return a
 }
 
-// Proven returns a state as a peer may show it. Nothing is safe unless the count is current, and the
+// Proven returns a state as a peer may show it. Nothing is safe unless its count still holds, and the
 // peer hears the others.
 func Proven(s pinset.State, isCurrent bool) pinset.State {
 	if s == pinset.StateSafe && !isCurrent {

@@ -33,6 +33,7 @@ type Config struct {
 	Feed    Feed
 	Tracker Tracker
 	Status  Status
+	Counter Counter
 	Sizes   Sizes
 	Store   ds.Datastore // for the longest waits, and the problems
 
@@ -60,6 +61,7 @@ type Aggregator struct {
 	feed         Feed
 	tracker      Tracker
 	status       Status
+	lastKnown    Counter
 	sizes        Sizes
 	checks       func() []health.Finding
 	probe        func(context.Context) []health.Finding
@@ -81,11 +83,12 @@ type Aggregator struct {
 // New returns an Aggregator. Call Run to keep its results up to date.
 func New(ms *members.Members, cfg Config) *Aggregator {
 	ag := &Aggregator{
-		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, sizes: cfg.Sizes,
+		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, lastKnown: cfg.Counter, sizes: cfg.Sizes,
 		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
+	ag.changed.limit = MaxChanges
 	ag.problems = openProblems(ag.tasks.Context(), cfg.Store)
-	watcher := catalog.NewWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
+	watcher := catalog.NewLastKnownWatcher(ms, cfg.State.Vector, cfg.Status.NodeOf)
 	ag.counter = counter{watcher: watcher, catalog: catalog.New[entry](cfg.State, watcher), waiting: newWaitRecord(cfg.Store)}
 
 	cfg.Tracker.Subscribe(func(k cid.Cid) { ag.index.changed.add(pinset.Changes{CIDs: []cid.Cid{k}}) })
@@ -118,13 +121,15 @@ func (ag *Aggregator) Metrics() []metrics.Metric {
 				}
 			}},
 		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. " +
-			"Items are unknown, and not safe, while this computer hears no other member or is counting them.", Labels: []string{"state"},
+			"Items are unknown, and not safe, while this computer hears no other member, or until it has counted a change that concerns them.", Labels: []string{"state"},
 			Read: func(add metrics.Add) {
 				counts := current().Counts
 				for _, s := range pinset.States() {
 					add(uint64(counts[s]), s.String())
 				}
 			}},
+		{Name: "cluster_copies_coming", Help: "Assigned copies that members who are online still have to make. The items can be safe meanwhile. Wait for 0 before the next host goes.",
+			Read: func(add metrics.Add) { add(uint64(current().Coming)) }},
 		{Name: "cluster_items_next_expiry_timestamp_seconds", Help: "When the next item will go, in Unix seconds. Older versions do not count. Missing if no item has a date.",
 			Read: func(add metrics.Add) {
 				if e := ag.last().sum.Ending; e.Items > 0 {
@@ -173,9 +178,17 @@ type Tracker interface {
 	Subscribe(changed func(cid.Cid))
 }
 
-// Status tells which members have a copy of a CID; see package status.
-type Status interface {
+// Counter counts the copies that people see; see status.LastKnown.
+type Counter interface {
+	Copies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
+	Facts(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (*judge.Facts, error)
+	Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error)
+}
+
+// Status knows the members and their reports; see package status. Only the search for only copies counts
+// with it, because an eviction relies on that.
+type Status interface {
 	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
 	AddEachPart(ctx context.Context, s pinset.Summary) error
 	ExplainCopies(s *pinset.Summary, offline []peer.ID)
@@ -190,7 +203,6 @@ type Status interface {
 	Spares(s pinset.Summary, size uint64, offline map[peer.ID]time.Time) int
 	Fetches(ctx context.Context, maxAge time.Duration) judge.Fetches
 	KnownFetches() judge.Fetches
-	Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error)
 }
 
 // Sizes knows the sizes that this peer has measured; see package fetch.

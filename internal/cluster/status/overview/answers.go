@@ -13,26 +13,47 @@ import (
 // Answers tells the answer for any CID according to one snapshot. The zero value knows no pins.
 type Answers struct {
 	snapshot  *snapshot
-	isCurrent bool // see judge.Proven
+	lists     listItems
+	isCurrent bool // false if this peer is cut off; see judge.Proven
 }
 
 // Answers returns the result of the last snapshot. It does not wait.
-func (ag *Aggregator) Answers() Answers { return Answers{ag.snapshot.Load(), !ag.status.IsCutOff()} }
+func (ag *Aggregator) Answers() Answers { return ag.answersOf(ag.last()) }
 
-// LatestAnswers is like Answers, but first updates the snapshot. It waits until all pins are
-// counted, because a list would otherwise be missing, or look safe without its new addresses.
+func (ag *Aggregator) answersOf(s *snapshot) Answers {
+	return Answers{snapshot: s, lists: s.lists, isCurrent: !ag.status.IsCutOff()}
+}
+
+// LatestAnswers is like Answers, but first waits a moment for the count, as the overview does.
 func (ag *Aggregator) LatestAnswers(ctx context.Context) (Answers, error) {
-	s, err := ag.await(ctx)
+	s, isCounting, err := ag.latest(ctx, judge.MaxFetchesAge)
 	if err != nil {
 		return Answers{}, err
 	}
-	return Answers{ag.withFetches(ctx, s, judge.MaxFetchesAge), !ag.status.IsCutOff()}, nil
+	a := ag.answersOf(s)
+	if !isCounting {
+		return a, nil
+	}
+
+	// Without the pins that are not counted yet, a list would be missing, or look safe without its new addresses.
+	ag.index.mu.Lock()
+	defer ag.index.mu.Unlock()
+	index, err := ag.pinEntries(ctx)
+	a.lists = s.lists.clone()
+	for range a.lists.group(index, &ItemQuery{}) {
+	}
+	return a, err
+}
+
+// IsSameCount reports whether both give the same answer for each CID.
+func (a Answers) IsSameCount(b Answers) bool {
+	return a.snapshot == b.snapshot && a.isCurrent == b.isCurrent
 }
 
 // StateOf returns the state of a pinned CID.
 func (a Answers) StateOf(k cid.Cid) (state pinset.State) {
 	if e := a.entryOf(k); e != nil {
-		state = judge.Proven(e.state, a.isCurrent)
+		state = judge.Proven(a.snapshot.stateOf(e), a.isCurrent)
 	}
 	return state
 }
@@ -57,11 +78,8 @@ func (a Answers) entryOf(k cid.Cid) *entry {
 
 // Lists returns the item of each list, in no particular order. ListItem.Created is not set.
 func (a Answers) Lists() (all []Item) {
-	if a.snapshot == nil {
-		return nil
-	}
-	for _, it := range a.snapshot.lists.clone() {
-		it.prove(a.isCurrent)
+	for _, it := range a.lists.clone() {
+		it.prove(a.isCurrent && !a.snapshot.isOutdated)
 		all = append(all, *it)
 	}
 	return all

@@ -12,6 +12,10 @@ import (
 // maxChanges is the number of changed CIDs above which all pins are read again.
 const maxChanges = 1 << 15
 
+// MaxChanges is the number of changed CIDs that Config.Feed should be able to list. After more changes, all
+// items are unknown until they are counted.
+const MaxChanges = 1 << 18
+
 // readFeed tells the counter and the index about the latest changes of the pinset.
 func (ag *Aggregator) readFeed() {
 	ag.reading.Lock()
@@ -24,6 +28,8 @@ func (ag *Aggregator) readFeed() {
 
 // changedItems collects changed CIDs until they have been processed.
 type changedItems struct {
+	limit int // replaces maxChanges if it is higher
+
 	mu    sync.Mutex
 	count uint64             // number of batches of changes that were added so far
 	cids  map[cid.Cid]uint64 // maps each changed CID, converted to version 1, to the index of the last batch that contains it, counted from 1
@@ -44,7 +50,7 @@ func (c *changedItems) add(changes pinset.Changes) {
 		}
 	}
 
-	if changes.Rescan || len(c.cids) > maxChanges {
+	if changes.Rescan || len(c.cids) > max(c.limit, maxChanges) {
 		c.all = c.count
 		clear(c.cids)
 	}

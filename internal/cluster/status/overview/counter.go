@@ -40,10 +40,10 @@ func (ag *Aggregator) Run(ctx context.Context) error {
 	})
 }
 
-// latest returns a snapshot that includes all events before the call. After maxWait it returns the
-// last one, which can be empty, and isCounting is true. Nothing may then be called safe.
+// latest returns a snapshot that includes all events before the call. If the count takes longer than
+// maxWait, it returns the result of aged, which can be empty, and isCounting is true.
 func (ag *Aggregator) latest(ctx context.Context, fetchesAge time.Duration) (s *snapshot, isCounting bool, err error) {
-	limited, cancel := context.WithTimeout(ctx, maxWait)
+	limited, cancel := context.WithTimeout(ctx, maxWait-ag.rounds.runningFor())
 	defer cancel()
 
 	s, err = ag.await(limited)
@@ -54,7 +54,7 @@ func (ag *Aggregator) latest(ctx context.Context, fetchesAge time.Duration) (s *
 		return nil, false, err
 	}
 
-	return ag.last(), true, nil
+	return ag.aged(), true, nil
 }
 
 // last returns the last snapshot, or an empty one.
@@ -96,8 +96,20 @@ func (ag *Aggregator) age() time.Duration {
 // rounds queues the requests for an update. All that arrive during one update share the next.
 type rounds struct {
 	mu        sync.Mutex
-	next      *round // nil if nobody waits
-	isRunning bool   // whether countAll runs
+	next      *round    // nil if nobody waits
+	isRunning bool      // whether countAll runs
+	began     time.Time // when its present update began; zero if there is none
+}
+
+// runningFor returns how long the present update has taken. That counts as waiting, so that a view which
+// asks several times does not wait for a slow count each time.
+func (q *rounds) runningFor() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.began.IsZero() {
+		return 0
+	}
+	return time.Since(q.began)
 }
 
 type round struct {
@@ -137,6 +149,10 @@ func (ag *Aggregator) countAll(ctx context.Context) {
 		r := q.next
 		q.next = nil
 		q.isRunning = r != nil
+		q.began = time.Time{}
+		if q.isRunning {
+			q.began = time.Now()
+		}
 		q.mu.Unlock()
 		if r == nil {
 			return

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -67,7 +67,7 @@ func TestEventsReadOnlyTheirPins(t *testing.T) {
 	})
 }
 
-func TestNothingIsSafeWhileCounting(t *testing.T) {
+func TestNothingIsSafeWhileUnknownChangesAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		me, _ := safePins(t, 10)
 		me.SlowDown(time.Second)
@@ -136,9 +136,9 @@ func TestScanDoesNotCountNewerPin(t *testing.T) {
 	for _, o := range r.Peers {
 		o.Says()
 	}
-	reports := p.Reports.Snapshot(t.Context(), nil)
+	reports := p.Reports.LastKnown(t.Context())
 	pin := p.MustPin(pinset.Pin{CID: memberstest.CID(1)})
-	if reports.AllHold(t.Context(), &pin, []peer.ID{r.Peers[1].ID()}) {
+	if proofs := reports.Proofs(t.Context(), copies.Assign(p.View(), []pinset.Pin{pin}, 0)); len(proofs.Copies) > 0 {
 		t.Error("a report covers a pin that was added after it")
 	}
 }

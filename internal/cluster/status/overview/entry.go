@@ -190,14 +190,22 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 		e.created = pins[0].Created.Unix()
 	}
 
-	c.worst, found.Have = l.scan.copies(ctx, pins)
+	plain, isPlain := l.scan.read(ctx, pins)
+	if isPlain {
+		c.worst, found = l.scan.complete(plain)
+	}
 	if len(pins) == 1 && pins[0].IsAlias() {
 		c.worst = l.ag.aliasCopies(ctx, l.scan, pins[0])
 	}
 	var it *judge.Facts
 	if !c.worst.exists {
-		if it, err = l.inspect(ctx, pins); err != nil {
-			return e, found, err
+		if isPlain {
+			it = l.ag.inspectQuickly(ctx, l.scan, plain)
+		}
+		if it == nil {
+			if it, err = l.ag.inspect(ctx, pins[0].CID, l.scan.now.Offline); err != nil {
+				return e, found, err
+			}
 		}
 		if it == nil { // the pins were removed a moment ago
 			return entry{class: l.classes.of(classOf(nil))}, catalog.Found{}, nil
@@ -219,13 +227,6 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 	}
 	e.class = l.classes.of(c)
 	return e, found, err
-}
-
-func (l *lookups) inspect(ctx context.Context, pins []pinset.Pin) (*judge.Facts, error) {
-	if it := l.ag.inspectQuickly(ctx, l.scan, pins); it != nil {
-		return it, nil
-	}
-	return l.ag.inspect(ctx, pins[0].CID, l.scan.now.Offline)
 }
 
 // classOf returns the class of a CID, without its state.

@@ -17,12 +17,13 @@ type Figures struct {
 	CIDs                      map[string]string
 	Counts                    map[pinset.State]int
 	Obstacles                 map[string]int
-	Short                     int
+	Short, Coming             int
 	Bytes, Missing, NeedSpace uint64
 }
 
 func (f *Figures) addSums(t *tally) {
 	f.Counts = t.Counts
+	f.Coming = t.Coming
 	f.Missing, f.NeedSpace = t.Missing, t.NeedSpace
 	f.Obstacles = map[string]int{}
 	for _, o := range t.Obstacles {
@@ -95,6 +96,7 @@ func (ag *Aggregator) FullCount(ctx context.Context) (Figures, error) {
 			t.sizes.items[pinset.V1(facts.CID)] = items[0].Key
 		}
 		t.addFetches(it)
+		t.Coming += it.Coming()
 		if !isSought {
 			t.addCopies(it)
 		}
@@ -105,7 +107,7 @@ func (ag *Aggregator) FullCount(ctx context.Context) (Figures, error) {
 		}
 		for _, p := range pins {
 			if isRow(p) {
-				lists.add(p.Owner, &entry{size: p.Size, class: &class{state: it.State, isSought: it.IsSought()}})
+				lists.add(p.Owner, &entry{size: p.Size, class: &class{state: it.State, isSought: it.IsSought()}}, it.State)
 			}
 		}
 	}

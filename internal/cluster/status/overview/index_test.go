@@ -61,7 +61,7 @@ func TestItemsEqualAllPins(t *testing.T) {
 				continue
 			}
 			all++
-			if s := memberstest.Value(c.ReportedCopies(t.Context(), pins[0].CID)); s.Short == 0 || q.States == nil {
+			if s := memberstest.Value(c.Reporter.LastKnown().Copies(t.Context(), pins[0].CID)); s.Short == 0 || q.States == nil {
 				want = append(want, pins[0])
 			}
 		}

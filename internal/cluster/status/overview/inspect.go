@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/pinset"
@@ -18,7 +19,7 @@ import (
 // scan quickly finds the items that certainly have all their copies.
 type scan struct {
 	view    *allocation.View
-	reports *copies.Snapshot
+	reports *copies.LastKnown
 	self    peer.ID
 	except  map[peer.ID]bool // members whose copies only inspect can count
 	now     judge.Circumstances
@@ -37,77 +38,102 @@ func (ag *Aggregator) newScan(ctx context.Context, now judge.Circumstances) *sca
 			except[id] = true
 		}
 	}
-	return &scan{view: ag.reports.View(), reports: ag.reports.Snapshot(ctx, except), self: ag.self, except: except, now: now, folders: map[cid.Cid]worst{}}
+	return &scan{view: ag.reports.View(), reports: ag.reports.LastKnown(ctx), self: ag.self, except: except, now: now, folders: map[cid.Cid]worst{}}
 }
 
-// copies counts the copies of a CID, and returns its holders. It returns the zero value if only the slower inspect can
-// count them.
-func (s *scan) copies(ctx context.Context, pins []pinset.Pin) (worst, []peer.ID) {
+// plainPin is a CID with one whole pin, and what the reports say about it.
+type plainPin struct {
+	copies.Assignment
+	proofs copies.Proofs
+}
+
+// read returns false for the CIDs that only the slower inspect can count.
+func (s *scan) read(ctx context.Context, pins []pinset.Pin) (p plainPin, isPlain bool) {
 	if len(pins) != 1 || pins[0].Split || pinset.AddressPins.Includes(&pins[0]) {
-		return worst{}, nil
+		return p, false
 	}
-	placed := s.view.Allocate(allocation.ItemOf(pins[0], 0))
-	holders := placed.Holders
-	if placed.Short > 0 || !s.reports.AllHold(ctx, &pins[0], holders) {
-		return worst{}, nil
+
+	p.Assignment = copies.Assign(s.view, pins, 0) // the pin has its size
+	p.proofs = s.reports.Proofs(ctx, p.Assignment)
+	if len(s.except) == 0 {
+		return p, true
 	}
+	hasException := slices.ContainsFunc(p.Holders, func(id peer.ID) bool { return s.except[id] }) ||
+		slices.ContainsFunc(p.proofs.Copies, func(c copies.Proof) bool { return s.except[c.Member] })
+	return p, !hasException
+}
+
+// complete counts the copies of a CID whose holders all have it. Otherwise it returns the zero value.
+func (s *scan) complete(p plainPin) (worst, catalog.Found) {
+	lacksCopy := func(id peer.ID) bool {
+		_, hasCopy := p.proofs.Of(id)
+		return !hasCopy
+	}
+	if p.Needed > len(p.Required) || slices.ContainsFunc(p.Holders, lacksCopy) {
+		return worst{}, catalog.Found{}
+	}
+
+	found := catalog.Found{Have: p.Holders, Behind: p.proofs.Behind}
 	s.holders = s.holders[:0]
-	for _, id := range holders {
-		_, isOffline := s.now.Offline[id]
-		s.holders = append(s.holders, copies.Holder{Member: id, Offline: isOffline})
+	for _, c := range p.proofs.Copies {
+		_, isOffline := s.now.Offline[c.Member]
+		s.holders = append(s.holders, copies.Holder{Member: c.Member, Offline: isOffline})
+		if !p.Includes(c.Member) {
+			found.Have = append(found.Have, c.Member)
+		}
 	}
 
 	n := copies.CountWhole(s.holders)
-	return worst{exists: n.Online > 0, count: n, members: placed.Required}, holders
+	return worst{exists: n.Online > 0, count: n, members: len(p.Required)}, found
 }
 
 // inspect returns the copies and the size of a CID, or nil if the CID is not pinned.
 func (ag *Aggregator) inspect(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error) {
-	s, err := ag.status.ReportedCopies(ctx, k)
+	s, err := ag.lastKnown.Copies(ctx, k)
 	if err != nil || len(s.Pins) == 0 {
 		return nil, err
 	}
-	return ag.status.Facts(ctx, s, offline)
+	return ag.lastKnown.Facts(ctx, s, offline)
 }
 
 // inspectQuickly is like inspect, but does not read the state again. It returns nil for the
 // items that only inspect can count.
-func (ag *Aggregator) inspectQuickly(ctx context.Context, s *scan, pins []pinset.Pin) *judge.Facts {
-	p := &pins[0]
-	isPlain := len(pins) == 1 && !p.Split && !p.IsPlaceholder() && p.Size < pinset.LargeDAG
-	if !isPlain || p.Address != "" || len(ag.reports.Declined(p.CID)) > 0 || len(ag.reports.Temporary(p.CID)) > 0 {
+func (ag *Aggregator) inspectQuickly(ctx context.Context, s *scan, plain plainPin) *judge.Facts {
+	a := plain.Assignment
+	p := &a.Pins[0]
+	if p.IsPlaceholder() || p.Address != "" || len(ag.reports.Declined(p.CID)) > 0 {
 		return nil
 	}
 
-	a := copies.Assign(s.view, pins, p.Size)
-	holdings := make([]pinset.Holding, 0, len(a.Holders))
+	holdings := make([]pinset.Holding, 0, len(a.Holders)+1)
+	add := func(id peer.ID, l pinset.Local) {
+		l.CID = p.CID
+		l.Mode = a.Mode
+		holdings = append(holdings, pinset.Holding{Local: l, Peer: id, Name: s.now.Name(id), Assigned: a.Includes(id), Required: slices.Contains(a.Required, id)})
+	}
 	for _, id := range a.Holders {
-		if s.except[id] {
-			return nil
+		if _, hasCopy := plain.proofs.Of(id); hasCopy {
+			add(id, pinset.Local{Status: pinset.StatusPinned})
+		} else {
+			add(id, ag.reports.Missing(p.CID, id))
 		}
-
-		l := pinset.Local{CID: p.CID, Mode: a.Mode, Status: s.reports.Status(ctx, p, id)}
-		if l.Status != pinset.StatusPinned {
-			l.Reason = ag.reports.Why(p.CID, id)
+	}
+	for _, c := range plain.proofs.Copies {
+		if !a.Includes(c.Member) {
+			add(c.Member, pinset.Local{Status: pinset.StatusPinned, Temporary: true})
 		}
-		if l.Status == pinset.StatusWaiting {
-			l.NoNetwork = ag.reports.LackedNetwork(p.CID, id)
-			l.Error = copies.ErrorOf(l.Reason)
-		}
-		holdings = append(holdings, pinset.Holding{
-			Peer: id, Name: s.now.Name(id), Assigned: true, Required: slices.Contains(a.Required, id),
-			Local: l,
-		})
 	}
 
 	it := &judge.Facts{Summary: a.Summary(p.CID, holdings), Size: p.Size}
+	it.Behind = plain.proofs.Behind
 	if it.Copies == 0 {
 		isAbsentHolder := func(id peer.ID) bool {
 			_, isOffline := s.now.Offline[id]
 			return isOffline && ag.reports.CoveredEarlier(ctx, *p, id)
 		}
-		had, err := pinset.EverHad(ctx, ag.state, p.CID, pins...)
-		if err != nil || had && len(s.now.Offline) > 0 || slices.ContainsFunc(a.Holders, isAbsentHolder) || ag.hasRemnants(ctx, s, p.CID) {
+		had, err := pinset.EverHad(ctx, ag.state, p.CID, a.Pins...)
+		mayBeElsewhere := had && len(s.now.Offline)+len(s.except) > 0
+		if err != nil || mayBeElsewhere || slices.ContainsFunc(a.Holders, isAbsentHolder) || ag.hasRemnants(ctx, s, p.CID) {
 			return nil
 		}
 		it.Had = had
@@ -135,7 +161,7 @@ func (ag *Aggregator) hasRemnants(ctx context.Context, s *scan, k cid.Cid) bool 
 	return s.parents[pinset.V1(k)]
 }
 
-// aliasCopies is scan.copies for an alias.
+// aliasCopies is scan.complete for an alias.
 func (ag *Aggregator) aliasCopies(ctx context.Context, s *scan, alias pinset.Pin) (all worst) {
 	r, err := pinset.ResolutionOf(ctx, ag.state, alias.CID)
 	if err != nil || r.Target == "" || s.view.HasSharedHousehold() {
@@ -146,7 +172,11 @@ func (ag *Aggregator) aliasCopies(ctx context.Context, s *scan, alias pinset.Pin
 		if err != nil || len(pins) != 1 || pins[0].Replication != alias.Replication || alias.Size >= pinset.LargeDAG {
 			return worst{}
 		}
-		w, _ := s.copies(ctx, pins)
+		plain, isPlain := s.read(ctx, pins)
+		if !isPlain {
+			return worst{}
+		}
+		w, _ := s.complete(plain)
 		return w
 	}
 

@@ -34,7 +34,7 @@ func firstItem(pins []pinset.Pin) pinset.Pin {
 
 // Item returns the state of a CID. It asks the members for their status.
 func (ag *Aggregator) Item(ctx context.Context, k cid.Cid) (Item, error) {
-	s, err := ag.status.Status(ctx, k, false)
+	s, err := ag.lastKnown.Status(ctx, k, false)
 	if err != nil {
 		return Item{}, err
 	}
@@ -45,7 +45,7 @@ func (ag *Aggregator) Item(ctx context.Context, k cid.Cid) (Item, error) {
 	if s.Short > 0 {
 		ag.status.Fetches(ctx, judge.MaxFetchesAge) // tells which members are busy
 	}
-	a, err := ag.status.Judge(ctx, s, ag.status.CircumstancesNow())
+	a, err := ag.lastKnown.Judge(ctx, s, ag.status.CircumstancesNow())
 	return itemOf(s.Pins, a), err
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/stream"
@@ -28,7 +28,7 @@ func (ag *Aggregator) Items(ctx context.Context, q ItemQuery) (ItemPage, error) 
 	}
 
 	now := ag.status.CircumstancesNow()
-	isCurrent := !isCounting && !now.CutOff
+	isCurrent := !now.CutOff
 	page, keys, ok := ag.firstPage(q, s)
 	page.Counts = proven(page.Counts, isCurrent)
 	if ok { // people often search after they have seen the first page, so prepare the index
@@ -45,7 +45,7 @@ func (ag *Aggregator) Items(ctx context.Context, q ItemQuery) (ItemPage, error) 
 	page.Counting = isCounting
 	for _, key := range keys {
 		if key.list != nil {
-			key.list.prove(isCurrent)
+			key.list.prove(isCurrent && !s.isOutdated)
 			page.Items = append(page.Items, *key.list)
 			continue
 		}
@@ -89,7 +89,7 @@ type itemKey struct {
 }
 
 // findItems returns the items on one page, and counts all items that match the query.
-// For isCurrent, see judge.Proven.
+// isCurrent is false if this peer is cut off.
 func (ag *Aggregator) findItems(ctx context.Context, q ItemQuery, s *snapshot, isCurrent bool) (page ItemPage, keys []itemKey, err error) {
 	var held map[uint64]bool
 	if q.Only && q.Holder != "" {
@@ -129,13 +129,10 @@ func (ag *Aggregator) findItems(ctx context.Context, q ItemQuery, s *snapshot, i
 			continue
 		}
 
-		var state pinset.State // unknown if the pin is newer than the snapshot
-		hasMinimum := false
+		state := s.stateOf(e) // unknown if the pin is newer than the snapshot
+		hasMinimum := e != nil && e.hasMinimum
 		if r.isList() {
-			state = lists[r.owner].State
-		} else if e != nil && e.pins > 0 {
-			state = e.state
-			hasMinimum = e.hasMinimum
+			state = judge.Proven(lists[r.owner].State, !s.isOutdated)
 		}
 		state = judge.Proven(state, isCurrent)
 
@@ -184,20 +181,14 @@ func (ag *Aggregator) findItems(ctx context.Context, q ItemQuery, s *snapshot, i
 	return page, keys, nil
 }
 
-// itemsHeldBy returns hashes of the items that a member holds. A temporary copy counts while a holder lacks the item.
+// itemsHeldBy returns hashes of the items that a member holds.
 func (ag *Aggregator) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) (map[uint64]bool, error) {
 	out := map[uint64]bool{}
 	if id == "" {
 		return out, nil
 	}
-	if last := ag.held.Load(); last != nil && last.peer == id && last.snapshot.Value() == s {
+	if last := ag.held.Load(); last != nil && last.peer == id && last.entries.Value() == s.entries {
 		return last.hashes, nil
-	}
-
-	for k, e := range s.entries.All {
-		if e.lacksCopy && slices.Contains(e.details.holders, id) {
-			out[hashOf(k)] = true
-		}
 	}
 
 	scan := ag.newScan(ctx, ag.status.CircumstancesNow())
@@ -219,24 +210,20 @@ func (ag *Aggregator) itemsHeldBy(ctx context.Context, id peer.ID, s *snapshot) 
 			continue
 		}
 
-		isAssigned := func(p pinset.Pin) bool { return scan.view.Holds(id, allocation.ItemOf(p, 0)) }
-		if !slices.ContainsFunc(pins, isAssigned) {
-			continue
-		}
-		if len(pins) == 1 && scan.reports.AllHold(ctx, &pins[0], []peer.ID{id}) || ag.reports.CoversAll(ctx, copies.Assignment{Pins: pins, Size: pins[0].Size}, id) {
+		if _, hasCopy := scan.reports.Proofs(ctx, copies.Assign(scan.view, pins, 0)).Of(id); hasCopy {
 			out[hashOf(pins[0].CID)] = true
 		}
 	}
 
-	ag.held.Store(&heldItems{id, weak.Make(s), out})
+	ag.held.Store(&heldItems{id, weak.Make(s.entries), out})
 	return out, nil
 }
 
 // heldItems caches the last result of itemsHeldBy for the next page of the same list.
 type heldItems struct {
-	peer     peer.ID
-	snapshot weak.Pointer[snapshot]
-	hashes   map[uint64]bool
+	peer    peer.ID
+	entries weak.Pointer[catalog.Snapshot[entry]]
+	hashes  map[uint64]bool
 }
 
 // newestItems contains the newest items, for the first page of a list.

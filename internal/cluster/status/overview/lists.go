@@ -54,15 +54,15 @@ func (all listItems) clone() listItems {
 }
 
 // addRows adds a CID to the lists that have pinned it.
-func (all listItems) addRows(e *entry) {
+func (all listItems) addRows(e *entry, state pinset.State) {
 	for owner := range e.allOwners {
 		if pinset.PurposeOf(owner) == pinset.PurposeList {
-			all.add(owner, e)
+			all.add(owner, e, state)
 		}
 	}
 }
 
-func (all listItems) add(owner string, row *entry) {
+func (all listItems) add(owner string, row *entry, state pinset.State) {
 	it := all[owner]
 	if it == nil {
 		name, _ := pinset.PurposeList.NameOf(owner)
@@ -71,7 +71,7 @@ func (all listItems) add(owner string, row *entry) {
 	}
 
 	l := it.List
-	l.rows.Add(row.state, row.isSought)
+	l.rows.Add(state, row.isSought)
 	it.State = l.rows.State()
 	it.Size += row.size
 
@@ -80,9 +80,9 @@ func (all listItems) add(owner string, row *entry) {
 	}
 
 	l.Total++
-	l.Counts[row.state]++
+	l.Counts[state]++
 	l.OnDisk += row.sizeOnDisk()
-	l.NoNetwork = l.NoNetwork || row.state == pinset.StateWaiting && row.lacksFor(judge.CauseNoNetwork)
+	l.NoNetwork = l.NoNetwork || state == pinset.StateWaiting && row.lacksFor(judge.CauseNoNetwork)
 }
 
 // prove applies judge.Proven to a list and its rows.
@@ -132,7 +132,7 @@ func (all listItems) group(index []pinEntry, q *ItemQuery) iter.Seq[*pinEntry] {
 
 		for owner, l := range lists {
 			for all[owner] == nil || all[owner].List.Total < pins[owner] { // these pins are newer than the snapshot
-				all.add(owner, &entry{class: new(class)})
+				all.add(owner, &entry{class: new(class)}, pinset.StateUnknown)
 			}
 
 			it := all[owner]

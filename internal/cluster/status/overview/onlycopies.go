@@ -3,7 +3,9 @@ package overview
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -23,7 +25,7 @@ func (ag *Aggregator) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint6
 			continue
 		}
 
-		found, err := ag.inspect(ctx, pins[0].CID, now.Offline)
+		found, err := ag.inspectStrictly(ctx, pins[0].CID, now.Offline)
 		if err == nil && found != nil && len(ids) > 1 {
 			err = ag.status.AddEachPart(ctx, found.Summary)
 		}
@@ -37,6 +39,15 @@ func (ag *Aggregator) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint6
 		}
 	}
 	return out, nil
+}
+
+// inspectStrictly is like inspect, but counts only the copies on which an eviction may rely.
+func (ag *Aggregator) inspectStrictly(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error) {
+	s, err := ag.status.ReportedCopies(ctx, k)
+	if err != nil || len(s.Pins) == 0 {
+		return nil, err
+	}
+	return ag.status.Facts(ctx, s, offline)
 }
 
 // isOnlyOn reports whether no other member has reported the item, and one of the given members

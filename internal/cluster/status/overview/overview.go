@@ -46,12 +46,12 @@ type countResult struct {
 // count is like latest, but a count that fails is a result, too.
 func (ag *Aggregator) count(ctx context.Context, fetchesAge time.Duration) (*snapshot, countResult, error) {
 	if ag.isJoining() {
-		return ag.last(), countResult{isRunning: true}, nil
+		return ag.last().outdated(), countResult{isRunning: true}, nil
 	}
 
 	s, isCounting, err := ag.latest(ctx, fetchesAge)
 	if err != nil {
-		return ag.last(), countResult{err: err}, ctx.Err()
+		return ag.last().outdated(), countResult{err: err}, ctx.Err()
 	}
 	return s, countResult{isRunning: isCounting}, nil
 }
@@ -70,6 +70,7 @@ func (ag *Aggregator) itemsHere(s *snapshot) int {
 // tally returns the sums of a snapshot. The state of newer pins is unknown.
 func (ag *Aggregator) tally(s *snapshot) *tally {
 	t := s.sum.clone()
+	t.Counts = proven(t.Counts, !s.isOutdated)
 	if added := int(ag.state.Summary().Count) - int(s.pins); added > 0 {
 		t.count(pinset.StateUnknown, added)
 	}
@@ -177,7 +178,7 @@ func (ag *Aggregator) finishOverview(t *tally, count countResult, findings []hea
 	t.Copies = ag.reports.View().Replication().Min
 
 	p := ag.proofs(count)
-	t.Counts = proven(t.Counts, p.AreCurrent())
+	t.Counts = proven(t.Counts, p.Heard.Holds)
 	t.Counting = !p.Counted.Holds
 	if t.Counting {
 		t.Age = ag.age()
@@ -211,7 +212,7 @@ func (o *Overview) Conclude(p judge.Proofs) {
 }
 
 func (o *Overview) counts() judge.Counts {
-	return judge.Counts{States: o.Counts, Stalled: o.Stalled, NeverShared: o.New}
+	return judge.Counts{States: o.Counts, Stalled: o.Stalled, Coming: o.Coming, NeverShared: o.New}
 }
 
 // mayStillFindOthers reports whether this peer hears nobody only because it has just started.
@@ -266,8 +267,19 @@ func (t *tally) count(state pinset.State, n int) {
 	}
 }
 
+// recount moves n items to another state.
+func (t *tally) recount(from, to pinset.State, n int) {
+	t.count(to, n)
+	t.Items -= n
+	t.Counts[from] -= n
+	if t.Counts[from] == 0 {
+		delete(t.Counts, from)
+	}
+}
+
 func (t *tally) add(it Item) {
 	t.count(it.State, 1)
+	t.Coming += it.Coming()
 	t.addFetches(it)
 	t.addHoles(it)
 	t.addCopies(it)

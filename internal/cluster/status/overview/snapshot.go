@@ -3,6 +3,7 @@ package overview
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -37,6 +39,75 @@ type snapshot struct {
 	longestUnfinished oldest
 	conflicts         []pinset.Item // sorted by name
 	oneHousehold      []health.Finding
+
+	older map[cid.Cid]int // for each older version, how many of its items are in the sums while it is safe
+
+	// These are set only in a result of aged.
+	doubtful   map[*entry]bool // safe entries whose state is unknown now
+	isOutdated bool            // whether that holds for all
+}
+
+// stateOf returns the state of an entry, which can be nil. See judge.Proven for a peer that is cut off.
+func (s *snapshot) stateOf(e *entry) (state pinset.State) {
+	if e == nil || e.pins == 0 {
+		return state
+	}
+	return judge.Proven(e.state, !s.isOutdated && !s.doubtful[e])
+}
+
+// outdated returns a copy of the snapshot in which nothing is safe.
+func (s *snapshot) outdated() *snapshot {
+	c := *s
+	c.isOutdated = true
+	return &c
+}
+
+// aged returns the last snapshot as it may be shown while a newer one is counted. Items keep their states,
+// unless something has happened that can have made them unsafe.
+func (ag *Aggregator) aged() *snapshot {
+	ag.readFeed()
+	changed, lacksChanges, _ := ag.changed.list() // before the snapshot is read, because a count forgets its changes afterwards
+	s := *ag.last()
+	doubtful, all := s.entries.Doubtful(ag.members, maps.Keys(changed))
+	if all || lacksChanges || ag.age() > judge.MaxLate {
+		return s.outdated()
+	}
+
+	s.doubtful = map[*entry]bool{}
+	s.sum = s.sum.clone()
+	concernsLists := false
+	for k, e := range doubtful {
+		if e.state != pinset.StateSafe || e.pins == 0 {
+			continue
+		}
+		items, isOlder := s.older[k]
+		if !isOlder {
+			items = e.items
+		}
+
+		s.doubtful[e] = true
+		s.sum.recount(pinset.StateSafe, pinset.StateUnknown, items)
+		concernsLists = concernsLists || e.inLists
+	}
+
+	if concernsLists {
+		s.recountLists()
+	}
+	return &s
+}
+
+// recountLists adds up the rows of all lists again, after some have become doubtful.
+func (s *snapshot) recountLists() {
+	before := s.lists
+	s.lists = listItems{}
+	for _, e := range s.entries.All {
+		if e.pins > 0 && e.inLists {
+			s.lists.addRows(e, s.stateOf(e))
+		}
+	}
+	for owner, list := range s.lists {
+		s.sum.recount(before[owner].State, list.State, 1)
+	}
 }
 
 // oldest is the CID that has had a problem for the longest time. Its entry is nil if there is none.
@@ -54,7 +125,7 @@ func (o *oldest) add(k cid.Cid, e *entry, began time.Time) {
 
 // newSnapshot adds up the catalog. It reads nothing from the state.
 func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, now situation) *snapshot {
-	s := &snapshot{entries: entries, sum: newTally(self), lists: listItems{}, shortages: newShortages(now), conflicts: v.conflicts()}
+	s := &snapshot{entries: entries, sum: newTally(self), lists: listItems{}, shortages: newShortages(now), conflicts: v.conflicts(), older: map[cid.Cid]int{}}
 	households := newHouseholdCount()
 	kept := make([]int, len(pinset.States())) // items that have their minimum, by state
 	for k, e := range entries.All {
@@ -69,7 +140,7 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 		s.bytes += e.size
 		s.newest.add(k, e)
 		if e.inLists {
-			s.lists.addRows(e)
+			s.lists.addRows(e, e.state)
 		}
 		if e.details != nil && e.details.remarks != nil {
 			households.add(e.details.remarks.risk)
@@ -99,7 +170,8 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 			s.bytes -= e.size
 		}
 		if e.hasMinimum {
-			kept[e.state] -= e.items - v.currentItems(k, e)
+			s.older[k] = v.currentItems(k, e)
+			kept[e.state] -= e.items - s.older[k]
 		}
 	}
 
@@ -133,6 +205,7 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 	s.lacking++
 	s.sum.addFetches(it)
 	s.sum.addHoles(it)
+	s.sum.Coming += it.Coming()
 	if !e.isOnlyInLists() || !e.isSought {
 		s.sum.addCopies(it)
 	}
@@ -169,7 +242,7 @@ func (ag *Aggregator) Deficit(ctx context.Context) iter.Seq2[pinset.Summary, err
 
 		offline := ag.members.Offline()
 		for _, k := range cids {
-			s, err := ag.status.ReportedCopies(ctx, k)
+			s, err := ag.lastKnown.Copies(ctx, k)
 			if err != nil {
 				yield(s, err)
 				return

@@ -100,10 +100,12 @@ type Overview struct {
 
 	Holes bool `json:"holes,omitempty"` // whether some data was not found, also of an item or list that is in a worse state
 
+	Coming int `json:"coming,omitempty"` // number of assigned copies that members who are online still have to make; the items can be safe meanwhile
+
 	Short   int `json:"short,omitempty"`   // number of CIDs with fewer copies than their minimum
 	Stalled int `json:"stalled,omitempty"` // number of those that wait, and have made no progress for a day or expect no copy
 
-	Counting bool          `json:"counting,omitempty"` // whether the latest changes are still being counted; the figures are then older, and the state is never safe
+	Counting bool          `json:"counting,omitempty"` // whether the latest changes are still being counted; the figures are then older, and the state is unknown
 	Age      time.Duration `json:"age,omitempty"`      // only while counting: age of the figures in nanoseconds
 
 	Revision string `json:"revision,omitempty"` // only with follow: a text that changes whenever pins, copies, members or problems change

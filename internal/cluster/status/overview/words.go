@@ -144,6 +144,17 @@ func (o *Overview) counting(states ...pinset.State) (title string, about []pinse
 	return title, about
 }
 
+// ComingText returns a sentence such as "3 copies are still on their way", without a period. It is "" if there are none.
+func (o *Overview) ComingText() string {
+	switch o.Coming {
+	case 0:
+		return ""
+	case 1:
+		return "1 copy is still on its way"
+	}
+	return humanize.Comma(int64(o.Coming)) + " copies are still on their way"
+}
+
 // FirstScan returns the finding about a followed folder that has no version yet, or nil.
 func (o *Overview) FirstScan() *health.Finding {
 	i := slices.IndexFunc(o.Findings, func(f health.Finding) bool { return f.Code == health.FirstScanCode })

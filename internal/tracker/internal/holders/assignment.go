@@ -21,6 +21,7 @@ type Assignment struct {
 	Depth    ledger.Depth
 	Handoff  ledger.Depth // part of the DAG that this peer should hold as a handoff replica, because other members are offline or full
 	Unserved ledger.Depth // part of the DAG that a holder cannot serve; an excess replica of it is reported, but nothing is fetched
+	Pinned   ledger.Depth // part of the DAG that the deepest pin asks for, whoever should hold it
 	Required bool         // the copy counts towards the pin's minimum number of copies
 	Excess   bool         // the copy is assigned, but the holders that are ranked before this peer make enough copies
 	Rank     int          // this peer's position in the list of holders, starting at 0, or -1 if it is not in the list
@@ -60,6 +61,7 @@ func (h *Holders) AssignmentOf(ctx context.Context, view *allocation.View, pins 
 		return w
 	}
 
+	w.Pinned = ledger.PinnedDepth(pins)
 	needed := false
 	for _, p := range pins {
 		it := allocation.ItemOf(p, size)

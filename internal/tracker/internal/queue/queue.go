@@ -121,6 +121,7 @@ type Job struct {
 	Excess    bool          // the holders that are ranked before this peer make enough copies
 	Mirrored  bool          // this peer has asked for the copy as a mirror
 	Handoff   bool          // this peer holds the CID as a handoff replica, in place of other members
+	Surplus   bool          // this peer has all that the pins need, although less or nothing is assigned to it
 	Suspect   bool          // the pin is perhaps missing on the node, so a worker must check the CID
 	Changed   bool          // the CID has changed since a worker took the job
 	NotFound  bool          // a whole search for the data has failed
@@ -137,6 +138,9 @@ type Job struct {
 // Missing reports whether the CID is assigned to this peer, but perhaps not pinned on
 // the node.
 func (j *Job) Missing() bool { return j.Assigned && (!j.Confirmed || j.Suspect) }
+
+// HasSurplus reports whether the CID is Surplus, and certainly pinned on the node.
+func (j *Job) HasSurplus() bool { return j.Surplus && !j.Suspect }
 
 // AwaitsFirstSearch reports whether the job is ready, and stands in a lane of FirstSearchLane.
 func (j *Job) AwaitsFirstSearch() bool {

@@ -24,11 +24,22 @@ type Outcome struct {
 	quiet    bool          // true if finishJob need not notify the subscribers
 }
 
+// isIntact reports whether the entry's copy is whole, and not about to go.
+func (o Outcome) isIntact() bool {
+	return !o.Entry.Retention.IsDamaged() && !o.Entry.Unpinning() && !o.Entry.IsUnlisted()
+}
+
 // servesAsHandoff reports whether this peer has an excess replica that counts in place of a holder's.
 func (o Outcome) servesAsHandoff() bool {
 	e := o.Entry
-	isIntact := !e.Retention.IsDamaged() && !e.Unpinning() && !e.IsUnlisted()
-	return o.Assigned.Unserved > ledger.Nothing && e.Desired == ledger.Nothing && e.Held() >= o.Assigned.Unserved && isIntact
+	return o.Assigned.Unserved > ledger.Nothing && e.Desired == ledger.Nothing && e.Held() >= o.Assigned.Unserved && o.isIntact()
+}
+
+// isSurplus reports whether this peer keeps a copy for the pins of a CID that their allocation does not show.
+func (o Outcome) isSurplus() bool {
+	e := o.Entry
+	isKept := o.isIntact() && e.State == pinset.StatusPinned && !e.InTrash()
+	return isKept && e.Desired < o.Assigned.Pinned && e.Held() >= o.Assigned.Pinned
 }
 
 // finishJob updates a job after the work on its CID, and puts it back into the queue if
@@ -44,6 +55,7 @@ func (s *Scheduler) finishJob(j *queue.Job, o Outcome) {
 		j.Refused = failed && max(e.Desired, e.Handoff) > ledger.Nothing
 		j.Handoff = o.Assigned.Handoff > ledger.Nothing && e.Desired == ledger.Nothing && e.Handoff > ledger.Nothing && e.Held() >= e.Handoff
 		j.Handoff = j.Handoff || o.servesAsHandoff()
+		j.Surplus = o.isSurplus()
 	})
 
 	notFound := e.State == pinset.StatusWaiting && e.Attempts > 0
