@@ -295,10 +295,11 @@ func (q *question) read(ctx context.Context, r *reading) (f finding) {
 		q.addAssigned(ctx, r, i, p, &f)
 	}
 
-	// A surplus copy is as deep as the deepest pin that its member knew. A temporary one can be for any of them.
+	// A surplus copy is as deep as the deepest pin that its member knew. A temporary one can be for any of them, also
+	// for a direct pin that has been removed since.
 	switch {
 	case !isSurplus && !isTemporary, r.isReborn:
-	case knewRecursive && (isSurplus || !knewDirect):
+	case knewRecursive && (isSurplus || !knewDirect && r.knowsAll && q.isUnchanged):
 		f.add(pinset.Recursive)
 	default:
 		f.add(pinset.Direct)
