@@ -63,6 +63,16 @@ func (m *Member) effective(fillDays uint64) uint64 {
 	return lent
 }
 
+// SizeLimit returns the size in bytes from which a DAG is too large for the member: an eighth to a quarter of
+// its capacity, and at least 1 GiB.
+func (m *Member) SizeLimit() uint64 {
+	class := 0
+	for minCapacity(class+1) <= min(m.Cap, maxCap) {
+		class++
+	}
+	return 1 << 30 << min(class, 32)
+}
+
 // location returns the member's domains, up to the finest one that it has.
 func (m *Member) location() []string {
 	d := m.Domains

@@ -130,7 +130,7 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 		m := view.Method(i)
 		for in := 1; in < m.Type.NumIn(); in++ {
 			kind := m.Type.In(in)
-			isExempt := m.Name == "TemporaryHolders" || m.Name == "Without"
+			isExempt := m.Name == "TemporaryHolders" || m.Name == "Without" || m.Name == "SaltFor" // its result is stored in a new pin, and places nothing by itself
 			isAllowed := kind == reflect.TypeFor[Item]() || kind == reflect.TypeFor[peer.ID]() || kind.Kind() == reflect.Int
 			if !isExempt && !isAllowed {
 				t.Errorf("%s takes a %v", m.Name, kind)

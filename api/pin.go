@@ -82,7 +82,7 @@ type ExportEnd struct {
 
 // DecodeForeignPin decodes a line of an export by pinfold or ipfs-cluster. It returns an
 // error for unknown fields, and for the types that ipfs-cluster uses for sharded pins.
-func DecodeForeignPin(line []byte) (p pinset.Pin, err error) {
+func DecodeForeignPin(line []byte) (p Pin, err error) {
 	var o pinset.PinObject
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
@@ -104,12 +104,13 @@ func DecodeForeignPin(line []byte) (p pinset.Pin, err error) {
 	} else if err == nil {
 		o.CID = a.Root.String()
 	}
-	if p, err = o.Pin(); err != nil {
+	if p.Pin, err = o.Pin(); err != nil {
 		return p, pinset.Wrap(pinset.KindInvalid, err, "cid %q", o.CID)
 	}
 
+	p.Allocations = o.Allocations
 	p.Normalise()
-	check := p
+	check := p.Pin
 	check.Include = nil // accept unknown members, because the import removes them
 	return p, check.Validate()
 }

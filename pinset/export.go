@@ -143,6 +143,8 @@ type Import struct {
 	// These two are set if most pins from ipfs-cluster have another number of copies than new pins get here.
 	UsualReplication  string `json:"usual_replication,omitempty"`  // that of the old pins, such as "all" or "2..3"
 	PolicyReplication string `json:"policy_replication,omitempty"` // that of the policy
+
+	Move *Move `json:"move,omitempty"` // only for pins from ipfs-cluster
 }
 
 // BadLine is an invalid line of an import, which was skipped.
@@ -172,6 +174,8 @@ type ImportOptions struct {
 	Replace bool // replace existing pins that have other options
 
 	Gateway string // if set, replaces Pin.Gateway in all lines
+
+	OldPeers OldPeers // wins over what the members say about themselves
 }
 
 // ImportLine is one line of an import, with either a pin or an error.
@@ -182,6 +186,8 @@ type ImportLine struct {
 	Err  error
 	// Foreign reports whether the pin comes from ipfs-cluster. Such a pin has no Salt yet.
 	Foreign bool
+	// OldHolders has the peers of ipfs-cluster to which such a pin was allocated.
+	OldHolders []peer.ID
 	// Records is set only for the lines of an export that come before its pins; see Export.Records.
 	Records map[string][]byte
 }

@@ -12,19 +12,30 @@ const (
 	WorkScan   = "scan"
 	WorkVerify = "verify"
 	WorkGC     = "gc"
+	WorkRemove = "remove"
 )
 
 // Work says how far some long work has come in its present step. Figures that are not known are 0.
 type Work struct {
-	Kind string `json:"kind"`           // scan, verify or gc
-	Name string `json:"name,omitempty"` // for a scan, the name of the source
+	Kind string `json:"kind"`           // scan, verify, gc or remove
+	Name string `json:"name,omitempty"` // name of the source that is scanned, or of the list that is removed
 	Step string `json:"step"`           // for people, such as "reading"
 
+	Items      uint64 `json:"items,omitempty"`
+	TotalItems uint64 `json:"total_items,omitempty"`
 	Files      uint64 `json:"files,omitempty"`
 	TotalFiles uint64 `json:"total_files,omitempty"`
 	Blocks     uint64 `json:"blocks,omitempty"`
 	Bytes      uint64 `json:"bytes,omitempty"`
 	TotalBytes uint64 `json:"total_bytes,omitempty"`
+}
+
+// Amounts returns how much of the step is done, and its total or 0. Both are items if it has any, and otherwise bytes.
+func (w Work) Amounts() (done, total uint64) {
+	if w.TotalItems > 0 {
+		return w.Items, w.TotalItems
+	}
+	return w.Bytes, w.TotalBytes
 }
 
 // String returns a text such as "reading 12 of 300 files, 6 MB of 150 MB".
@@ -34,6 +45,8 @@ func (w Work) String() string {
 
 	var figures []string
 	switch {
+	case w.TotalItems > 0:
+		figures = append(figures, number(w.Items)+" of "+count(w.TotalItems, "item"))
 	case w.TotalFiles > 0:
 		figures = append(figures, number(min(w.Files, w.TotalFiles))+" of "+count(w.TotalFiles, "file"))
 	case w.Files > 0:

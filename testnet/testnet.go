@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,6 +32,8 @@ type Options struct {
 	Exe   string   // path of the pinfold program
 	Give  string   // disk space that each peer lends, such as "10GB"
 	Env   []string // further environment variables of the running peers, as NAME=VALUE
+
+	PeerEnv [][]string // like Env; the first peer gets the first list, and so on
 
 	Cluster string   // name of the cluster; default: a name that contains the name of the first peer
 	Links   []string // invites from other clusters, which the peers use as their IPFS nodes; the first peer uses the first invite, and so on
@@ -116,6 +119,9 @@ func (n *Network) AddPeer(ctx context.Context, link string) error {
 	p := newPeer(n.opts.Dir, len(n.Peers))
 	p.exe = n.opts.Exe
 	p.env = n.opts.Env
+	if i := len(n.Peers); i < len(n.opts.PeerEnv) {
+		p.env = slices.Concat(p.env, n.opts.PeerEnv[i])
+	}
 	p.internet = n.internet
 	n.Peers = append(n.Peers, p)
 	if err := n.startPeer(ctx, p, len(n.Peers)-1, link); err != nil {

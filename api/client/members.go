@@ -134,6 +134,9 @@ func (c *Client) Import(ctx context.Context, lines io.Reader, o pinset.ImportOpt
 	if o.Gateway != "" {
 		q.Set("gateway", o.Gateway)
 	}
+	if len(o.OldPeers) > 0 {
+		q.Set("old-peers", o.OldPeers.String())
+	}
 	body := io.NopCloser(bufio.NewReaderSize(lines, 64<<10))
 	err = c.doJSON(ctx, request{method: http.MethodPost, path: "/state/import", query: q, kind: "application/x-ndjson", body: body}, &out)
 	return out, err

@@ -198,9 +198,9 @@ func printVersion(c *cli.Context, made api.NewVersion, text string) error {
 
 // removesFiles reports whether the arguments of `pinfold pin rm` are paths inside items, and not
 // whole items. It returns an error if that is not clear.
-func removesFiles(c *cli.Context, running *client.Client) (bool, error) {
+func removesFiles(c *cli.Context, running *client.Client, args []string) (bool, error) {
 	paths := 0
-	for _, arg := range c.Args().Slice() {
+	for _, arg := range args {
 		isPath, err := isPathInItem(c, running, arg)
 		if err != nil {
 			return false, err
@@ -210,7 +210,7 @@ func removesFiles(c *cli.Context, running *client.Client) (bool, error) {
 		}
 	}
 
-	if paths > 0 && paths < c.NArg() {
+	if paths > 0 && paths < len(args) {
 		return false, pinset.Invalid("nothing was removed: some arguments are whole items, and others are files in an item").
 			WithHint("remove them with separate commands")
 	}
@@ -264,14 +264,14 @@ func checkIsNoFile(c *cli.Context, running *client.Client, name, id string) erro
 }
 
 // removeFromFolders is `pinfold pin rm NAME/PATH`. It checks all paths before it removes the first.
-func removeFromFolders(c *cli.Context, running *client.Client) error {
+func removeFromFolders(c *cli.Context, running *client.Client, args []string) error {
 	if c.IsSet("version") || c.IsSet("all-versions") {
 		return pinset.Invalid("a file cannot be removed from older versions").
 			WithHint("leave out --version and --all-versions to make a new version without it")
 	}
 
 	var changes []api.FolderChange
-	for _, arg := range c.Args().Slice() {
+	for _, arg := range args {
 		at, err := findInFolder(c, running, arg)
 		if err != nil {
 			return err
@@ -287,7 +287,7 @@ func removeFromFolders(c *cli.Context, running *client.Client) error {
 		if err != nil {
 			return err
 		}
-		text := fmt.Sprintf("removed %s; the version before still has it: %s", c.Args().Get(i), made.Before)
+		text := fmt.Sprintf("removed %s; the version before still has it: %s", args[i], made.Before)
 		if err := printVersion(c, made, text); err != nil {
 			return err
 		}

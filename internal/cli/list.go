@@ -147,11 +147,39 @@ func addToList(c *cli.Context, running *client.Client) error {
 		return printDone(c, "changed the options of the list "+list.Name)
 	}
 
-	total, err := lists.AddAll(list, options, readList(c, c.Args().Get(1)), send)
+	total, err := addRecords(c, running, options, readList(c, c.Args().Get(1)))
 	if errors.Is(err, lists.ErrEmpty) && c.Args().Get(1) == "-" { // `list links` has found nothing new
 		err = nil
 	}
 	return printTally(c, total, err)
+}
+
+// addRecords is lists.AddAll with progress. It reads all records first, to know their number.
+func addRecords(c *cli.Context, running *client.Client, options lists.Options, records iter.Seq2[lists.Record, error]) (lists.Tally, error) {
+	var all []lists.Record
+	var readErr error
+	var done, total int
+	for r, err := range records {
+		all = append(all, r)
+		readErr = err
+		total += len(r.Entries)
+	}
+	again := func(yield func(lists.Record, error) bool) {
+		for _, r := range all {
+			if !yield(r, readErr) { // AddAll returns the error only after the last record
+				return
+			}
+		}
+	}
+
+	bar := newProgressBar(c, "adding", -1)
+	defer bar.Clear()
+	running.Notify = nil // the bar says that the peer is busy
+	return lists.AddAll(listNamed(c), options, again, func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
+		bar.countItems(done, total)
+		done += len(r.Entries)
+		return listSender(c, running)(r)
+	})
 }
 
 func listSender(c *cli.Context, running *client.Client) func(lists.AddRequest) iter.Seq2[lists.Tally, error] {
@@ -287,7 +315,9 @@ func removeAddressList(c *cli.Context, running *client.Client) error {
 	}
 
 	list := listNamed(c)
+	stop := showWork(c, running, pinset.WorkRemove, list.Name)
 	removed, err := client.Call(c.Context, running, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
+	stop()
 	if pinset.KindOf(err) == pinset.KindRefused && !c.Bool("force") {
 		return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("to remove it anyway: %s", pinset.DoListRm.With("--force", pinset.Name(list.Name)))
 	}

@@ -88,7 +88,7 @@ func newTable(c *cli.Context, titles ...string) *table {
 // asker returns a function that asks a yes-or-no question, or nil without a terminal. Enter means
 // yes, so a question about a removal or a publication needs agrees or insist.
 func asker(c *cli.Context) func(question string) bool {
-	if c.Bool("json") || !onTerminal(c.App.Reader) || !onTerminal(c.App.ErrWriter) {
+	if c.Bool("json") || readsArguments(c) || !onTerminal(c.App.Reader) || !onTerminal(c.App.ErrWriter) {
 		return nil
 	}
 	return func(question string) bool { return askYesOrNo(c, question) }

@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
-	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,7 +33,8 @@ func pinCommand() *cli.Command {
 				"A CID with another --name is a second item. To rename one, give its name.\n" +
 				"Pins everything below the CID, unless you give --direct.\n\n" +
 				"In place of a CID, you can give ipfs://CID, its address at a gateway, or a CAR\n" +
-				"file. An argument that fails does not stop the others.\n\n" +
+				"file. An argument that fails does not stop the others. With -, each line of\n" +
+				"standard input is an argument.\n\n" +
 				"Example: pinfold pin add --name holiday CID",
 			Flags: append(pinFlags(),
 				&cli.BoolFlag{Name: "direct", Usage: "pin this block only, not the blocks below it"},
@@ -61,6 +61,7 @@ func pinCommand() *cli.Command {
 				"A name stands for all versions, and the command asks before it removes several.\n\n" +
 				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
 				"without that file or folder. An address that was pinned stands for its item.\n\n" +
+				"With -, each line of standard input is an argument, and a question counts as no.\n\n" +
 				"Example: pinfold pin rm CID",
 			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"), yesToRemovalFlag(),
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has"}},
@@ -443,18 +444,18 @@ func printPinned(c *cli.Context, p api.Pin) error {
 		return printJSON(c, p)
 	}
 
-	note := ""
+	var notes []string
 	switch {
 	case len(p.Changed) > 0:
-		note = "already pinned; changed: " + strings.Join(p.Changed, ", ") + "\n"
+		notes = append(notes, "already pinned; changed: "+strings.Join(p.Changed, ", "))
 	case p.Changed != nil:
-		note = "already pinned with these options\n"
+		notes = append(notes, "already pinned with these options")
 	case pinset.IsFurtherOwner(p.Pin.Owner):
-		note = "another item has the same data; both stay, and share their space\n"
+		notes = append(notes, "another item has the same data; both stay, and share their space")
 	}
 
 	if c.Bool("adopt") {
-		note += "your own pin on this IPFS node now belongs to the cluster\n"
+		notes = append(notes, "your own pin on this IPFS node now belongs to the cluster")
 	}
 	state := "accepted" // perhaps no IPFS node has fetched the data yet, so do not say "pinned"
 	if strings.HasPrefix(c.String("wait"), "pinned") {
@@ -462,15 +463,18 @@ func printPinned(c *cli.Context, p api.Pin) error {
 	}
 
 	if p.IsAlias() && state == "accepted" && p.Changed == nil {
-		note += "the members look for the folders on its path\n"
+		notes = append(notes, "the members look for the folders on its path")
 	}
 
 	if !p.ExpireAt.IsZero() {
-		note += "it expires on " + endText(p.ExpireAt) + "\n"
+		notes = append(notes, "it expires on "+endText(p.ExpireAt))
 	}
 
-	what := shownAddress(p.Pin)
-	_, err := fmt.Fprintf(c.App.Writer, "%s %s\n%s%s\n", state, what, note, advise(c, "next: %s", pinset.DoStatus.With(what)))
+	line := state + " " + shownAddress(p.Pin)
+	if len(notes) > 0 {
+		line += " (" + strings.Join(notes, "; ") + ")"
+	}
+	_, err := fmt.Fprintln(c.App.Writer, line)
 	return err
 }
 
@@ -554,79 +558,4 @@ func pinWatched(c *cli.Context, running *client.Client, path string, options url
 		defer stop()
 	}
 	return running.PinWith(c.Context, path, options)
-}
-
-func pinRemove(c *cli.Context, running *client.Client) error {
-	onlyFiles, err := removesFiles(c, running)
-	if err != nil {
-		return err
-	}
-	if onlyFiles {
-		return removeFromFolders(c, running)
-	}
-
-	var removals []pinset.Removal
-	for _, arg := range c.Args().Slice() {
-		more, err := findRemovals(c, running, arg)
-		if err != nil {
-			return err
-		}
-		removals = append(removals, more...)
-	}
-
-	note := trashNote
-	if slices.ContainsFunc(removals, func(r pinset.Removal) bool { return isNewRescue(c, running, r) }) {
-		note = pinset.UndoNote
-		if err := confirmRescueRemoval(c, running); err != nil {
-			return err
-		}
-	}
-
-	var gone []gateway.RemovedData
-	defer func() { warnOfShares(c, running, gone...) }()
-
-	var address string // of the last removal
-	for i, r := range removals {
-		r.Force = c.Bool("force")
-		if i == 0 {
-			r.Batch = uint64(len(removals)) // the daemon compares this total with its limit before it removes the first pin
-		}
-
-		if err := confirmRemoval(c, running, r); err != nil {
-			return err
-		}
-
-		removed, err := running.Unpin(c.Context, r)
-		if err != nil {
-			return err
-		}
-
-		gone = append(gone, gateway.RemovedData{CID: r.CID})
-		address = r.CID.String() // as the user has spelled it
-		if removed.IsAlias() {
-			address = shownAddress(removed.Pin)
-		}
-		if c.Bool("json") {
-			err = printJSON(c, removed)
-		} else {
-			_, err = fmt.Fprintf(c.App.Writer, "unpinned %s\n", address)
-		}
-		if err != nil {
-			return err
-		}
-	}
-
-	if len(removals) == 1 {
-		mentionTrashWith(c, note, address)
-	} else if c.NArg() == 1 {
-		mentionTrashWith(c, note, c.Args().First())
-	} else if len(removals) > 1 {
-		mentionTrashWith(c, note, "")
-	}
-	return nil
-}
-
-func isNewRescue(c *cli.Context, running *client.Client, r pinset.Removal) bool {
-	p, _, err := running.PinOf(c.Context, r.CID, r.Owner)
-	return err == nil && p.IsNewRescue(time.Now()) // the removal itself reports a missing pin
 }

@@ -1,18 +1,16 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 
 	"github.com/ipfs/boxo/files"
 	car "github.com/ipld/go-car/v2"
 	"github.com/urfave/cli/v2"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
@@ -21,17 +19,15 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// parallelPins is the number of requests of pin add that wait for the network at the same time.
-const parallelPins = 32
-
 // pinBatch pins the arguments of pin add. One that is bad, dead or slow does not stop the others.
 type pinBatch struct {
 	c       *cli.Context
 	running *client.Client
 	options url.Values
 
-	mu     sync.Mutex // also guards the output
-	failed []error
+	isSingle bool            // whether there is one argument
+	named    map[string]bool // what the tasks so far pin
+	pinned   []string        // the addresses that were printed
 }
 
 // pinRequest is one CID or path that an argument stands for.
@@ -44,66 +40,62 @@ type pinRequest struct {
 }
 
 func (b *pinBatch) pinAll() error {
-	var slow []pinRequest
-	start := func(r pinRequest) {
-		if strings.Contains(r.path, "/") || b.c.IsSet("wait") {
-			slow = append(slow, r)
-		} else {
-			b.fail(r.arg, b.pin(r))
-		}
+	args, err := allArguments(b.c)
+	if err != nil {
+		return err
 	}
+	b.isSingle = len(args) == 1
+	b.named = map[string]bool{}
 
 	// An argument is an address, or else the name of a pin, or else a CAR file.
+	var tasks []task
 	var cars []string
-	for _, arg := range b.c.Args().Slice() {
+	firstCAR := 0
+	for _, arg := range args {
 		to, err := findPinTarget(b.c, b.running, arg)
 		if err == nil {
-			start(pinRequest{pinTarget: to, arg: arg})
+			tasks = append(tasks, b.task(pinRequest{pinTarget: to, arg: arg}))
 			continue
 		}
 		if info, missing := os.Stat(arg); pinset.KindOf(err) == pinset.KindNotFound && missing == nil && info.Mode().IsRegular() {
-			if err = checkCAR(arg); err == nil {
-				cars = append(cars, arg)
-			}
+			err = checkCAR(arg)
 		}
-		b.fail(arg, err)
+		if err != nil {
+			tasks = append(tasks, failedTask(arg, err))
+			continue
+		}
+
+		if len(cars) == 0 {
+			firstCAR = len(tasks)
+		}
+		cars = append(cars, arg)
 	}
 
+	// CAR files are imported together, because one can have blocks that another needs.
 	if len(cars) > 0 {
 		requests, err := b.importCARs(cars)
+		var imported []task
 		for _, r := range requests {
-			start(r)
+			imported = append(imported, b.task(r))
 		}
-		b.fail("import", err)
+		if err != nil {
+			imported = append(imported, failedTask("import", err))
+		}
+		tasks = slices.Insert(tasks, firstCAR, imported...)
 	}
 
-	var g errgroup.Group
-	g.SetLimit(parallelPins)
-	for _, r := range slow {
-		g.Go(func() error {
-			b.fail(r.arg, b.pin(r))
-			return nil
-		})
-	}
-	_ = g.Wait() // no call returns an error
-
-	if len(b.failed) == 0 || b.c.NArg() == 1 {
-		return errors.Join(b.failed...)
-	}
-	first := b.failed[0]
-	return pinset.Errorf(pinset.KindOf(first), "%s; see above", count(len(b.failed), "error")).WithHint("%s", pinset.TodoOf(first))
+	err = runTasks(b.c, b.running, "pinning", tasks)
+	b.printNext()
+	return err
 }
 
-// fail records an error, unless it is nil. With several arguments, it prints the error at once.
-func (b *pinBatch) fail(arg string, err error) {
-	if err == nil {
-		return
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.failed = append(b.failed, err)
-	if b.c.NArg() > 1 {
-		printProblem(b.c.App.ErrWriter, "error", fmt.Sprintf("%s: %v", oneLine(arg), err))
+func (b *pinBatch) printNext() {
+	switch {
+	case len(b.pinned) == 0 || b.c.Bool("json"):
+	case len(b.pinned) == 1:
+		fmt.Fprintln(b.c.App.ErrWriter, advise(b.c, "next: %s", pinset.DoStatus.With(b.pinned[0])))
+	default:
+		fmt.Fprintln(b.c.App.ErrWriter, advise(b.c, "next: %s", pinset.DoStatus))
 	}
 }
 
@@ -156,37 +148,51 @@ func (b *pinBatch) importCARs(names []string) (requests []pinRequest, err error)
 	return requests, err
 }
 
-func (b *pinBatch) pin(r pinRequest) (err error) {
+func (b *pinBatch) task(r pinRequest) task {
+	var p api.Pin
+	t := task{arg: r.arg, print: func() error { return b.print(r, p) }}
+	t.send = func() (err error) {
+		p, err = b.send(r)
+		return err
+	}
+
+	switch {
+	case b.isSingle && !r.imported, b.named[r.path]:
+		t.pace = inTurn
+	case strings.Contains(r.path, "/") || b.c.IsSet("wait"):
+		t.pace = slow
+	}
+	b.named[r.path] = true
+	return t
+}
+
+func (b *pinBatch) send(r pinRequest) (api.Pin, error) {
 	options := r.options(b.options)
 	if strings.Contains(r.path, "/") {
 		options.Set("lookup", "true")
 	}
-
 	if r.otherBlocks > 0 {
 		options.Set("name", r.arg)
 	}
 
-	var p api.Pin
-	if b.c.NArg() == 1 && !r.imported {
-		p, err = pinWatched(b.c, b.running, r.path, options)
-	} else { // the terminal has only one line for progress
-		p, err = b.running.PinWith(b.c.Context, r.path, options)
+	if b.isSingle && !r.imported { // the terminal has only one line for progress
+		return pinWatched(b.c, b.running, r.path, options)
 	}
-	if err != nil {
-		return err
-	}
+	return b.running.PinWith(b.c.Context, r.path, options)
+}
+
+func (b *pinBatch) print(r pinRequest, p api.Pin) error {
 	if r.imported {
 		p.Changed = nil // the import has just made the pin
 	}
-
-	b.mu.Lock()
-	defer b.mu.Unlock()
 	if r.imported && p.Size == 0 && p.Mode == pinset.Recursive { // the import measures each complete DAG
 		printProblem(b.c.App.ErrWriter, "warning", fmt.Sprintf("%s lacks blocks. The members keep those that it has, and search for the rest", oneLine(r.arg)))
 	}
 	if r.otherBlocks > 0 {
 		printProblem(b.c.App.ErrWriter, "warning", fmt.Sprintf("the item %q keeps %s that no root reaches", r.arg, count(r.otherBlocks, "block")))
 	}
+
+	b.pinned = append(b.pinned, shownAddress(p.Pin))
 	if err := printPinned(b.c, p); err != nil {
 		return err
 	}

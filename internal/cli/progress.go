@@ -39,8 +39,8 @@ type progressBar struct {
 }
 
 type sample struct {
-	at    time.Time
-	bytes uint64
+	at   time.Time
+	done uint64 // see pinset.Work.Amounts
 }
 
 // newProgressBar returns a bar for a step with the given number of bytes, or -1.
@@ -60,8 +60,9 @@ func (b *progressBar) change(edit func(*pinset.Work)) {
 	defer b.mu.Unlock()
 	edit(&b.work)
 
-	now := sample{time.Now(), b.work.Bytes}
-	if b.older.at.IsZero() || now.bytes < b.newer.bytes {
+	done, _ := b.work.Amounts()
+	now := sample{time.Now(), done}
+	if b.older.at.IsZero() || now.done < b.newer.done {
 		b.older, b.newer = now, now
 	} else if now.at.Sub(b.newer.at) >= rateWindow {
 		b.older, b.newer = b.newer, now
@@ -92,14 +93,16 @@ func (b *progressBar) columns() int {
 func (b *progressBar) text(now sample) string {
 	text := oneLine(b.work.String())
 	seconds := now.at.Sub(b.older.at).Seconds()
-	if seconds < 1 || now.bytes == b.older.bytes {
+	if seconds < 1 || now.done == b.older.done {
 		return text
 	}
 
-	rate := float64(now.bytes-b.older.bytes) / seconds
-	text += ", " + pinset.FormatSize(uint64(rate)) + "/s"
-	if total := b.work.TotalBytes; total > now.bytes {
-		left := int64(float64(total-now.bytes) / rate)
+	rate := float64(now.done-b.older.done) / seconds
+	if b.work.TotalItems == 0 {
+		text += ", " + pinset.FormatSize(uint64(rate)) + "/s"
+	}
+	if _, total := b.work.Amounts(); total > now.done {
+		left := int64(float64(total-now.done) / rate)
 		text += fmt.Sprintf(", %d:%02d:%02d left", left/3600, left/60%60, left%60)
 	}
 	return text
@@ -107,11 +110,12 @@ func (b *progressBar) text(now sample) string {
 
 // withBar fits a text into one line. If the total is known, it adds a percentage, and a bar where that fits.
 func withBar(text string, w pinset.Work, columns int) string {
-	if w.TotalBytes == 0 || w.Bytes == 0 {
+	amount, total := w.Amounts()
+	if total == 0 || amount == 0 {
 		return fmt.Sprintf("%.*s", columns, text)
 	}
 
-	share := min(1, float64(w.Bytes)/float64(w.TotalBytes))
+	share := min(1, float64(amount)/float64(total))
 	text = fmt.Sprintf("%d%% %s", int(100*share), text)
 	if length := min(columns-len([]rune(text))-3, 30); length >= 3 {
 		done := int(float64(length) * share)
@@ -121,6 +125,20 @@ func withBar(text string, w pinset.Work, columns int) string {
 }
 
 func (b *progressBar) set(to pinset.Work) { b.change(func(w *pinset.Work) { *w = to }) }
+
+func (b *progressBar) countItems(done, total int) {
+	b.change(func(w *pinset.Work) {
+		w.Items = uint64(done)
+		w.TotalItems = uint64(total)
+	})
+}
+
+// makeRoom clears the bar if standard output is on the terminal, too.
+func (b *progressBar) makeRoom() {
+	if b.isLive && onTerminal(b.c.App.Writer) {
+		b.Clear()
+	}
+}
 
 // Add counts files and bytes. The bytes can be negative.
 func (b *progressBar) Add(files int, bytes int64) {

@@ -137,6 +137,9 @@ func (s *screen) verdict() string {
 	if o.Coming > 0 {
 		lines = append(lines, o.ComingText()+".")
 	}
+	if o.Left > 0 {
+		lines = append(lines, "About "+pinset.FormatRoughly(o.Left)+" left.")
+	}
 
 	var slugs []string
 	for _, state := range o.About {

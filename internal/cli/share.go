@@ -237,6 +237,12 @@ func otherShares(all []gateway.Share, name string) (text string) {
 
 // warnOfShares names the links that still show data which was just removed or restored.
 func warnOfShares(c *cli.Context, running *client.Client, removed ...gateway.RemovedData) {
+	if len(removed) > 1 {
+		if all, err := client.Get(c.Context, running, gateway.ListShares); err == nil && len(all.Shares) == 0 {
+			return // this saves a request for each item
+		}
+	}
+
 	named := map[cid.Cid]bool{}
 	for _, data := range removed {
 		list, _ := client.Call(c.Context, running, gateway.ListShowing, data) // the token of an owner sees no links

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
@@ -49,13 +50,16 @@ func stateCommand() *cli.Command {
 			Name: "import", Usage: "add the items of an export from pinfold or ipfs-cluster", ArgsUsage: "FILE",
 			Description: "Checks the whole FILE first, and changes nothing if a line is wrong. Existing\n" +
 				"items keep their options. If it is interrupted, you can run it again. With -,\n" +
-				"reads standard input, without checking it first. FILE can also be the\n" +
+				"reads standard input, and skips wrong lines. FILE can also be the\n" +
 				"/ipns/ name or the CID of a published list.\n\n" +
+				"Pins from ipfs-cluster stay on the Kubos that have them. The members say which\n" +
+				"old peer each one was. If one cannot, name it with --old-peer.\n\n" +
 				"Example: pinfold state import --dry-run pins.jsonl",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing it"},
 				&cli.BoolFlag{Name: "replace", Usage: "overwrite the options of existing items"},
 				&cli.BoolFlag{Name: "partial", Usage: "skip invalid lines and import the others"},
+				&cli.StringSliceFlag{Name: "old-peer", Usage: "`ID=MEMBER` says who has the Kubo of a peer of ipfs-cluster, and ID=none that it is gone; can be repeated"},
 				fromFlag(),
 			},
 			Action: stateImport,
@@ -144,26 +148,19 @@ func writeLines(lines iter.Seq2[[]byte, error], out io.Writer) error {
 
 func stateImport(c *cli.Context) error {
 	o := pinset.ImportOptions{DryRun: c.Bool("dry-run"), Replace: c.Bool("replace"), Gateway: c.String("from")}
-	if c.Args().First() == "-" {
-		running, err := connect(c)
-		if err != nil {
-			return err
-		}
-		out, err := running.Import(c.Context, onePerLine(c.App.Reader), o)
-		return reportImport(c, out, err)
-	}
+	source := c.Args().First()
 
 	open := openFile
-	if isPublished(c.Args().First()) {
+	if source == "-" || isPublished(source) { // the check and the import must read the same lines
 		tmp, err := os.MkdirTemp("", "pinfold-import-")
 		if err != nil {
 			return err
 		}
 		defer os.RemoveAll(tmp)
-		open = func(path string) (*os.File, error) { return fetchPublished(c, path, filepath.Join(tmp, "pins.jsonl")) }
+		open = func(path string) (*os.File, error) { return saveImport(c, path, filepath.Join(tmp, "pins.jsonl")) }
 	}
 
-	f, err := open(c.Args().First())
+	f, err := open(source)
 	if err != nil {
 		return err
 	}
@@ -173,14 +170,27 @@ func stateImport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if !o.DryRun && !c.Bool("partial") {
-		check, err := importFile(c, running, f, pinset.ImportOptions{DryRun: true, Replace: o.Replace, Gateway: o.Gateway})
-		if err != nil || check.Bad > 0 {
-			return reportImport(c, check, err)
-		}
+	o.OldPeers, err = pinset.ParseOldPeers(c.StringSlice("old-peer"), func(name string) (peer.ID, error) { return memberNamed(c, running, name) })
+	if err != nil {
+		return err
 	}
 
+	dryRun := o
+	dryRun.DryRun = true
+	check, err := importFile(c, running, f, dryRun)
+	skipsBadLines := c.Bool("partial") || source == "-"
+	if err != nil || o.DryRun || check.Bad > 0 && !skipsBadLines || check.Move != nil && check.Move.Check() != nil {
+		return reportImport(c, check, err)
+	}
+
+	if check.Move != nil { // a member can go offline before the import asks again
+		o.OldPeers = check.Move.Pairs()
+	}
 	out, err := importFile(c, running, f, o)
+	if check.Move != nil && out.Move != nil {
+		out.Move.OldPeers = check.Move.OldPeers
+		out.Move.Notes = check.Move.Notes
+	}
 	return reportImport(c, out, err)
 }
 
@@ -190,9 +200,8 @@ func isPublished(arg string) bool {
 	return missing != nil && (parseCID(arg).Defined() || isIPNS(arg))
 }
 
-// fetchPublished saves a published state in a new file, so that the check and the import read
-// the same version.
-func fetchPublished(c *cli.Context, path, file string) (*os.File, error) {
+// saveImport saves standard input, or a published state, in a new file.
+func saveImport(c *cli.Context, source, file string) (*os.File, error) {
 	running, err := connect(c)
 	if err != nil {
 		return nil, err
@@ -203,8 +212,13 @@ func fetchPublished(c *cli.Context, path, file string) (*os.File, error) {
 		return nil, err
 	}
 
-	lines := json.NewEncoder(f)
-	if _, err := forEach(client.Stream(c.Context, running, publish.Read, publish.Source{Path: path}), func(line json.RawMessage) error { return lines.Encode(line) }); err != nil {
+	if source == "-" {
+		_, err = io.Copy(f, c.App.Reader)
+	} else {
+		lines := json.NewEncoder(f)
+		_, err = forEach(client.Stream(c.Context, running, publish.Read, publish.Source{Path: source}), func(line json.RawMessage) error { return lines.Encode(line) })
+	}
+	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
@@ -300,8 +314,12 @@ func reportImport(c *cli.Context, i pinset.Import, err error) error {
 	if err == nil {
 		err = show(c, i, func(c *cli.Context, i pinset.Import) {
 			printImported(c.App.Writer, i)
+			printMove(c, i.Move)
 			printUsualReplication(c, i)
 		})
+	}
+	if err == nil && i.Move != nil {
+		err = pinset.Wrap(pinset.KindConflict, i.Move.Check(), "nothing was changed")
 	}
 	if err != nil || i.Bad == 0 || c.Bool("partial") {
 		return err

@@ -103,11 +103,13 @@ func confirmTakeOver(c *cli.Context, plan takeOverReport) (bool, error) {
 // add sends pins to the peer, and counts the outcomes. It returns the pins that are taken over.
 func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.Request, pins []pinset.PinObject) (taken []pinset.PinObject, err error) {
 	done := 0
-	progress := io.Discard
-	if onTerminal(c.App.ErrWriter) && !c.Bool("json") {
-		progress = raw(c.App.ErrWriter)
+	step := "taking over"
+	if q.DryRun {
+		step = "checking"
 	}
-	defer fmt.Fprintf(progress, "\r%40s\r", "")
+	bar := newProgressBar(c, step, -1)
+	defer bar.Clear()
+	running.Notify = nil // the bar says that the peer is busy
 
 	for part := range slices.Chunk(pins, 50) { // the size of a request is limited
 		q.Pins = slices.Clone(part)
@@ -136,7 +138,7 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 			}
 
 			done++
-			fmt.Fprintf(progress, "\r%d of %d pins", done, len(pins))
+			bar.countItems(done, len(pins))
 		}
 	}
 	return taken, nil
@@ -179,15 +181,11 @@ func stoppedOldPeer(c *cli.Context) (peer.ID, error) {
 		return id, pinset.Wrap(pinset.KindInvalid, err, "--old-peer %s", text)
 	}
 
-	var identity struct{ ID peer.ID }
-	text, err := os.ReadFile(filepath.Join(dir, "identity.json"))
-	if err == nil {
-		err = json.Unmarshal(text, &identity)
-	}
+	id, err := takeover.PeerIn(dir)
 	if err != nil {
 		return "", pinset.Invalid("cannot read the ID of the old peer: %v", err).WithHint("name its directory with --old-dir DIR, or its ID with --old-peer ID")
 	}
-	return identity.ID, nil
+	return id, nil
 }
 
 func printTakeOver(c *cli.Context, r takeOverReport) {

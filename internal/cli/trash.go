@@ -184,7 +184,7 @@ func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
 	}
 
 	const warning = "items are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
-	if asker(c) == nil || c.Bool("yes") {
+	if asker(c) == nil && !readsArguments(c) || c.Bool("yes") {
 		fmt.Fprintln(c.App.ErrWriter, "warning:", warning)
 		return nil
 	}

@@ -39,6 +39,9 @@ type Config struct {
 	// Status asks the members which of them have a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
 
+	// OldPeer returns the ipfs-cluster peer that has used this peer's Kubo, or "". It may be nil.
+	OldPeer func(context.Context) peer.ID
+
 	// Settings is the node whose import settings apply; see ipfsclient.WithImportSettings. It may be nil.
 	Settings ipfsclient.Node
 }
@@ -77,6 +80,8 @@ func New(ms *members.Members, cfg Config) *Cluster {
 	}
 	c.abouts = wait.Requests[pinset.Peer]{Tasks: c.tasks, Wait: answerWait, Timeout: members.TaskTimeout}
 	ask.Handle(ms.Mux(), aboutRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (about, error) { return c.about(ctx), nil })
+	ask.Handle(ms.Mux(), oldPeerRequest, c.oldPeer)
+	ask.Handle(ms.Mux(), storedRequest, c.stored)
 	return c
 }
 

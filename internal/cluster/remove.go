@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -100,7 +101,9 @@ func (c *Cluster) UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) e
 	}
 
 	batch := uint64(len(pins))
+	progress.StepOfItems(ctx, "removing", len(pins))
 	for _, key := range pins {
+		progress.Item(ctx)
 		p, err := c.state.Pin(ctx, key.CID, key.Owner)
 		if pinset.KindOf(err) == pinset.KindNotFound {
 			continue
@@ -212,6 +215,7 @@ type removalGuard struct {
 	mu      sync.Mutex
 	began   time.Time // beginning of the current period
 	removed uint64    // number of pins removed in this period
+	most    uint64    // highest number of pins in this period
 }
 
 // allow counts the removal of one pin, or returns an error if more than the given
@@ -222,8 +226,12 @@ func (g *removalGuard) allow(now time.Time, pins, planned, percent uint64) error
 	if now.Sub(g.began) >= removalPeriod {
 		g.began = now
 		g.removed = 0
+		g.most = 0
 	}
-	before := pins + g.removed
+
+	// Removals that run at the same time are counted here before they are saved, so the sum can be too high.
+	g.most = max(g.most, pins)
+	before := min(pins+g.removed, g.most)
 	if total := g.removed + max(planned, 1); total > max(removalsAlways, before*percent/100) {
 		return pinset.Errorf(pinset.KindRefused, "%w: this would remove %d of %d items within %s, and the limit is %d %%",
 			pinset.ErrMassRemoval, total, before, pinset.FormatDuration(removalPeriod), percent)

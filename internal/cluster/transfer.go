@@ -138,6 +138,9 @@ const groupSize = maxOps
 
 // Import adds the listed pins, and skips invalid lines. It changes existing pins only if
 // o.Replace is set. After an error, some pins may have been imported.
+//
+// Pins from ipfs-cluster stay on the Kubos that have them, as far as a salt can do that. If only some old peers have
+// a member, Import stops before the first pin of another one. A dry run finds all of these; see pinset.Move.Check.
 func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine, error], o pinset.ImportOptions) (pinset.Import, error) {
 	if err := c.members.CheckWriter(); err != nil {
 		return pinset.Import{}, err
@@ -150,7 +153,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	var group []pinset.ImportLine
 	var records map[string][]byte
 	seen := map[string]bool{}
-	var usual usualReplication
+	var moved *move // nil until a line comes from ipfs-cluster
 	for l, err := range lines {
 		if err != nil {
 			return out, err
@@ -170,9 +173,20 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			continue
 		}
 
+		if l.Foreign && moved == nil {
+			if moved, err = c.newMove(ctx, o.OldPeers); err != nil {
+				return out, err
+			}
+		}
+		if l.Foreign {
+			if unknown := moved.read(l); len(unknown) > 0 && !o.DryRun {
+				return out, pinset.UnknownOldPeers(unknown)
+			}
+		}
+
 		key := l.Pin.Key()
 		if len(group) == groupSize || seen[key] { // importGroup needs different pins, so import the earlier line about this pin first
-			if err := c.importGroup(ctx, group, o, &out); err != nil {
+			if err := c.importGroup(ctx, group, o, moved, &out); err != nil {
 				return out, err
 			}
 			group = nil
@@ -181,20 +195,19 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 
 		seen[key] = true
 		group = append(group, l)
-		if l.Foreign {
-			usual.add(l.Pin.Replication)
+	}
+
+	if err := c.importGroup(ctx, group, o, moved, &out); err != nil {
+		return out, err
+	}
+	if moved != nil {
+		out.Move = moved.result(ctx)
+		if policy := c.Replication(); moved.usual.value.Or(policy) != policy {
+			out.UsualReplication = moved.usual.value.String()
+			out.PolicyReplication = policy.String()
 		}
 	}
-
-	if policy := c.Replication(); usual.value.Or(policy) != policy {
-		out.UsualReplication = usual.value.String()
-		out.PolicyReplication = policy.String()
-	}
-
-	err := c.importGroup(ctx, group, o, &out)
-	if err == nil {
-		err = importRecords(ctx, c.state, records, o, &out)
-	}
+	err := importRecords(ctx, c.state, records, o, &out)
 	return out, err
 }
 
@@ -248,7 +261,7 @@ func importRecords(ctx context.Context, state State, records map[string][]byte, 
 const recordsPerCommit = 32
 
 // importGroup imports several pins at once. No pin may occur twice.
-func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o pinset.ImportOptions, out *pinset.Import) error {
+func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o pinset.ImportOptions, moved *move, out *pinset.Import) error {
 	pins := make([]pinset.Pin, len(group))
 	for i, l := range group {
 		pins[i] = l.Pin
@@ -263,7 +276,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 
 	var had []cid.Cid // CIDs whose pins may not show that a member has had the data
 	_, err = c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (pinset.Op, error) {
-		op, err := c.importPin(group[i], existing, o, out)
+		op, err := c.importPin(group[i], existing, o, moved, out)
 		if o.DryRun {
 			op = pinset.Op{}
 		}
@@ -283,7 +296,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
-func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, out *pinset.Import) (op pinset.Op, err error) {
+func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, moved *move, out *pinset.Import) (op pinset.Op, err error) {
 	if l.Pin.IsDerived() { // its aliases or its parent make it again
 		return op, nil
 	}
@@ -308,11 +321,13 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 		p.Gateway = o.Gateway
 	}
 	if l.Foreign && !exists {
-		p.Salt = c.chooseSalt(p, pins)
 		p.Rescued = true
 	}
 
-	op, _, err = c.pinOp(p, pins)
+	op, checked, err := c.pinOp(p, pins)
+	if err == nil && l.Foreign && !exists { // afterwards, because pinOp chooses its own salt for a line without a time
+		op.Value, err = moved.place(l, checked, pins).Encode()
+	}
 	switch {
 	case pinset.KindOf(err) == pinset.KindInvalid:
 		out.AddBadLine(l.Line, l.Text, err)

@@ -163,7 +163,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
-		Status: d.status.Status, Settings: d.node.Node,
+		Status: d.status.Status, Settings: d.node.Node, OldPeer: takeover.Taker{OnKubo: d.onKubo}.OldPeer,
 	})
 	d.openSplitter(spool)
 	d.remnants = remnants.New(ms, remnants.Config{
@@ -373,7 +373,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		return err
 	}
 
-	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.LastKnown().Copies, Reader: d.fetcher.Reader})
+	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.LastKnown().Copies, Reader: d.fetcher.Reader, Work: &d.work})
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	below := link.NewWatch(d.links)

@@ -58,6 +58,16 @@ func Step(ctx context.Context, step string, totalFiles, totalBytes uint64) {
 	})
 }
 
+// StepOfItems is like Step, for a step that works on items.
+func StepOfItems(ctx context.Context, step string, total int) {
+	change(ctx, func(w *pinset.Work) {
+		*w = pinset.Work{Kind: w.Kind, Name: w.Name, Step: step, TotalItems: uint64(total)}
+	})
+}
+
+// Item counts an item.
+func Item(ctx context.Context) { change(ctx, func(w *pinset.Work) { w.Items++ }) }
+
 // File counts a file.
 func File(ctx context.Context) { change(ctx, func(w *pinset.Work) { w.Files++ }) }
 

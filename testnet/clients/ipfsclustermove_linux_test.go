@@ -51,11 +51,14 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	// The old peers keep running for a moment, to see that take-over refuses.
 	env := []string{
 		"PINFOLD_TRACKER_GRACE=2s",
-		"PINFOLD_TRACKER_KEEP=20s",          // so long, the members are new to each other
-		"IPFS_CLUSTER_PATH=" + m.old[1].Dir, // for the health check of the second member
+		"PINFOLD_TRACKER_KEEP=20s", // so long, the members are new to each other
+	}
+	var oldDirs [][]string
+	for _, old := range m.old {
+		oldDirs = append(oldDirs, []string{"IPFS_CLUSTER_PATH=" + old.Dir})
 	}
 
-	m.peers = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{m.kubos[0].API, m.kubos[1].API, m.kubos[2].API}, Env: env}).Peers
+	m.peers = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{m.kubos[0].API, m.kubos[1].API, m.kubos[2].API}, Env: env, PeerEnv: oldDirs}).Peers
 	m.checkRefusalWhileRunning()
 	for _, old := range m.old {
 		old.Stop(t)
@@ -66,14 +69,12 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	had, fetched := m.blocks(), m.blocksFetched()
 
 	m.fails(0, m.fromGuide("pinfold state import --dry-run cluster.json"), "sharded")
-	m.step(0, "pinfold state import --partial cluster.json")
+	m.contains(m.sh(0, m.fromGuide("pinfold state import --partial cluster.json")), "copies that move: 0")
 	m.sh(0, strings.Replace(m.fromGuide("pinfold pin add --name big CID"), "CID", m.cids["big"], 1))
 	m.checkOptions()
 	m.awaitCopies()
 	m.step(0, "pinfold status")
-	m.checkOnlyNewBlocksFetched(had, fetched)
 
-	had, fetched = m.blocks(), m.blocksFetched()
 	m.contains(m.sh(1, "pinfold health || true"), "take-over")
 	for i := range m.peers {
 		before := m.pins(i)
@@ -93,9 +94,10 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 	}
 
 	m.awaitOnlyAssignedCopies()
+	m.step(0, "pinfold verify")
 	for i, all := range m.blocksFetched() {
 		if more := all[len(fetched[i]):]; len(more) > 0 {
-			t.Errorf("Kubo %d has fetched blocks during the take-over: %v", i, more)
+			t.Errorf("Kubo %d has fetched blocks during the move: %v", i, more)
 		}
 	}
 
@@ -239,7 +241,7 @@ func (m *move) fillOldCluster() {
 		"expires": "replication-min=2&replication-max=2&expire-in=100h", "big": "replication-min=-1&replication-max=-1&shard=true&shard-size=400000",
 	}
 
-	for i := range 12 { // so many that some certainly get another holder
+	for i := range 12 { // so many that holders drawn by chance would differ
 		options[fmt.Sprint("single", i)] = "replication-min=1&replication-max=1"
 	}
 	for i, name := range slices.Sorted(maps.Keys(options)) {
@@ -398,29 +400,6 @@ func (m *move) awaitCopies() {
 				return err
 			})
 		}
-	}
-}
-
-// checkOnlyNewBlocksFetched checks that no Kubo has fetched a block that it had. The arguments are
-// earlier results of blocks and blocksFetched.
-func (m *move) checkOnlyNewBlocksFetched(had, fetchedBefore [][]string) {
-	blocks := m.blocks()
-	moved := 0
-	for i, all := range m.blocksFetched() {
-		fetched := all[len(fetchedBefore[i]):]
-		for _, k := range fetched {
-			if slices.Contains(had[i], k) {
-				m.Errorf("Kubo %d has fetched the block %s, which it had", i, k)
-			}
-		}
-
-		gained := slices.DeleteFunc(blocks[i], func(k string) bool { return slices.Contains(had[i], k) })
-		moved += len(gained)
-		m.Logf("Kubo %d had %d blocks, has gained %d, and has fetched %d", i, len(had[i]), len(gained), len(fetched))
-	}
-
-	if moved == 0 {
-		m.Error("no pin has a new holder, so the test shows too little")
 	}
 }
 

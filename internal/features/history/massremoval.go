@@ -173,9 +173,13 @@ func (m *massRemovals) counts(p takenPin, by peer.ID, now time.Time) bool {
 		return false
 	}
 
+	if now.Sub(p.Created).Abs() >= 24*time.Hour { // an import stores old pins today
+		return true
+	}
+
 	c, isKnown := m.recent[maphash.String(m.seed, p.Key())]
 	if !isKnown && !m.hasCleared { // the pin was stored before this peer started, so it has to speak for itself
-		return p.setBy != by || now.Sub(p.Created).Abs() >= 24*time.Hour
+		return p.setBy != by
 	}
 	return c.adder != maphash.String(m.seed, string(by)) || now.Sub(time.Unix(c.at, 0)) >= 24*time.Hour
 }

@@ -151,3 +151,19 @@ func TestOldPinsCannotBecomePinsOfToday(t *testing.T) {
 		}
 	}
 }
+
+func TestImportedPinsAreNotOfToday(t *testing.T) {
+	imported := pinset.LogEntry{Author: ann}
+	for n := range fewestRemoved {
+		imported.Added = append(imported.Added, crdtstatetest.Pin(n).Key())
+	}
+
+	for age, isWarned := range map[time.Duration]bool{time.Minute: false, 48 * time.Hour: true} {
+		f := newFamily(t, fewestRemoved)
+		f.noteAdded(imported, f.now)
+		f.remove(fewestRemoved, func(p *takenPin) { p.setBy, p.Created = ann, f.now.Add(-age) }, time.Minute)
+		if f.isWarned() != isWarned {
+			t.Errorf("pins that were created %s before their import: warned = %t, want %t", age, f.isWarned(), isWarned)
+		}
+	}
+}

@@ -12,6 +12,9 @@ import (
 // batchBytes limits the text in one request. JSON can make it six times as long.
 const batchBytes = 2 << 20
 
+// batchEntries is low enough that a request ends soon, so that the caller can show progress.
+const batchEntries = 1000
+
 // batch collects the entries for one request.
 type batch struct {
 	entries Entries
@@ -49,7 +52,7 @@ func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send
 		total.note(rec)
 		for _, e := range rec.Entries {
 			next.add(e)
-			if next.bytes < batchBytes {
+			if next.bytes < batchBytes && len(next.entries) < batchEntries {
 				continue
 			}
 			if err := flush(); err != nil {

@@ -28,6 +28,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -42,6 +43,7 @@ type Config struct {
 	FetchErrors func(ctx context.Context) map[cid.Cid]string
 	// Reader reads a DAG from the members and the IPFS node; see package fetch.
 	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
+	Work   *progress.Board
 }
 
 // Pins reads and changes pins; see package cluster.
@@ -313,6 +315,9 @@ func (ls *Service) Remove(ctx context.Context, q RemoveQuery) (RemovedList, erro
 	if err != nil {
 		return RemovedList{}, err
 	}
+
+	ctx, end := ls.cfg.Work.Begin(ctx, pinset.WorkRemove, q.Name)
+	defer end()
 
 	began := slices.MinFunc([]time.Time{ls.members.Now(), ls.members.CorrectedNow()}, time.Time.Compare)
 	err = ls.cfg.Pins.UnpinAll(ctx, pins, q.Force)

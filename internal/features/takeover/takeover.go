@@ -132,6 +132,26 @@ func HasOldPeer() bool {
 	return err == nil
 }
 
+// PeerIn returns the ID of the ipfs-cluster peer in a directory.
+func PeerIn(dir string) (peer.ID, error) {
+	text, err := os.ReadFile(filepath.Join(dir, "identity.json"))
+	if err != nil {
+		return "", err
+	}
+	var identity struct{ ID peer.ID } // the file also has the private key
+	err = json.Unmarshal(text, &identity)
+	return identity.ID, err
+}
+
+// OldPeer returns the ipfs-cluster peer in OldDir if this peer uses a Kubo, and otherwise "".
+func (t Taker) OldPeer(ctx context.Context) peer.ID {
+	id, err := PeerIn(OldDir())
+	if err != nil || !t.OnKubo(ctx) {
+		return ""
+	}
+	return id
+}
+
 // Health reminds the user of the pins of an ipfs-cluster on this computer.
 func (t Taker) Health() []health.Finding {
 	n := t.Tracker.UnnamedPins()

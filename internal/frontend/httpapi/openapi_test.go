@@ -159,6 +159,7 @@ var parameterDocs = map[string]string{
 	"POST /ipfs/gc local":              "boolean: no effect",
 	"POST /add local":                  "boolean: no effect",
 	"POST /state/import gateway":       "address of an HTTPS gateway that has the data of the pins",
+	"POST /state/import old-peers":     "pairs ID=MEMBER, separated by commas: a peer of ipfs-cluster, and the peer ID of the member that has its Kubo now, or none. If only some old peers have a member, the import stops at the first line with another one, so make a dry run first",
 	"POST /pins/recover local":         "boolean: list only the copies on this computer",
 	"POST /pins/{cid}/recover local":   "boolean: no effect",
 }

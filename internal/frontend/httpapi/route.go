@@ -64,7 +64,7 @@ func (s *Server) routes() []route {
 		{"POST", "/pins/{cid}/recover", pin, []string{"local"}, s.recover},
 		{"POST", "/pins/recover", pin, []string{"local"}, s.recoverAll},
 		{"GET", "/state/export", admin, nil, s.export},
-		{"POST", "/state/import", admin, []string{"dry-run", "replace", "gateway"}, s.importPins},
+		{"POST", "/state/import", admin, []string{"dry-run", "replace", "gateway", "old-peers"}, s.importPins},
 		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations},
 		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},

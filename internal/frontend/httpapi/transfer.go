@@ -7,6 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/pinset"
@@ -33,6 +36,11 @@ func (s *Server) export(c *call) error {
 
 func (s *Server) importPins(c *call) error {
 	o := pinset.ImportOptions{DryRun: c.params.flag("dry-run"), Replace: c.params.flag("replace"), Gateway: c.params.Get("gateway")}
+	var err error
+	if o.OldPeers, err = pinset.ParseOldPeers(strings.FieldsFunc(c.params.Get("old-peers"), func(r rune) bool { return r == ',' }), parseMember); err != nil {
+		return err
+	}
+
 	r := &importReader{in: bufio.NewScanner(c.upload())}
 	r.in.Buffer(nil, maxLine)
 	out, err := c.daemon.Import(c.ctx(), r.lines(), o)
@@ -49,6 +57,11 @@ func (s *Server) importPins(c *call) error {
 		out.At = r.export.At
 	}
 	return c.json(out, nil)
+}
+
+func parseMember(text string) (peer.ID, error) {
+	id, err := peer.Decode(text)
+	return id, pinset.Wrap(pinset.KindInvalid, err, "query parameter old-peers: member %q", text)
 }
 
 // maxLine is in bytes. An encoded pin has up to 16 KiB, and its JSON can be larger.
@@ -139,11 +152,11 @@ func (r *importReader) pin(text []byte) pinset.ImportLine {
 		return r.invalidLine(text, err)
 	}
 	if r.fromPinfold && !r.broken {
-		if err := r.digest.Add(p); err != nil {
+		if err := r.digest.Add(p.Pin); err != nil {
 			return r.invalidLine(text, err)
 		}
 	}
-	return pinset.ImportLine{Line: r.line, Text: p.CID.String(), Pin: p, Foreign: !r.fromPinfold}
+	return pinset.ImportLine{Line: r.line, Text: p.CID.String(), Pin: p.Pin, Foreign: !r.fromPinfold, OldHolders: p.Allocations}
 }
 
 func (r *importReader) head(text []byte) error {

@@ -77,6 +77,7 @@ type Aggregator struct {
 	snapshots atomic.Uint64             // number of snapshots so far
 	index     index
 	problems  *problems
+	pace      pace
 	held      atomic.Pointer[heldItems]
 }
 

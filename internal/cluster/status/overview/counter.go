@@ -230,6 +230,7 @@ func (ag *Aggregator) update(ctx context.Context, c *counter) error {
 	if now.Sub(ag.members.AwakeSince()) > judge.MaxLate { // before that, reports can be missing
 		c.waiting.save(ctx, ag.snapshot.Load().shortages.longest, now)
 	}
+	ag.pace.observe(now, ag.snapshot.Load().sum.queued)
 	c.wasAlone = isAlone
 	ag.changed.forget(batch)
 	ag.confirmed.Store(&now)

@@ -171,6 +171,9 @@ func (ag *Aggregator) OverviewOf(ctx context.Context, owner string) (Overview, e
 // finishOverview adds the proofs, the states of the problems, and the verdict.
 func (ag *Aggregator) finishOverview(t *tally, count countResult, findings []health.Finding) Overview {
 	t.finish()
+	if !t.isPartial {
+		t.Left = max(t.Left, ag.pace.left()) // each fetch knows only its own time
+	}
 	t.Volunteer = ag.isVolunteer()
 	t.Linked = ag.members.ShareLowerCluster()
 	t.New = len(ag.state.Authority().EverMembers()) == 1
@@ -237,9 +240,10 @@ func (ag *Aggregator) lastContact() (last time.Time) {
 // tally is an overview that is being computed.
 type tally struct {
 	Overview
-	self  peer.ID
-	worst worst
-	sizes sharedSizes // clones share it, so they may only count items
+	self   peer.ID
+	worst  worst
+	queued int         // number of missing copies that members fetch, or will
+	sizes  sharedSizes // clones share it, so they may only count items
 
 	isPartial bool // whether it has only the pins of one owner
 }
@@ -298,6 +302,7 @@ func (t *tally) addFetches(it Item) {
 			t.Missing += t.sizes.growth(sumKey{field: "Missing", member: m.Peer}, it.Pin.CID, it.toFetch(m))
 			isFetching = isFetching || m.Cause == judge.CauseFetching
 			t.Left = max(t.Left, m.Left)
+			t.queued++
 		}
 	}
 
