@@ -170,3 +170,29 @@ func TestSurplusCopyIsSafeButBusy(t *testing.T) {
 		check("after it has arrived", result{Safe: 1, Strict: 1})
 	})
 }
+
+// A stand-in has only the root block, for a direct pin that is removed while another owner's recursive pin stays.
+func TestTemporaryCopyProvesNoDepthAfterARemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.New(t, 3)
+		me, holder, standIn := r.Peers[0], r.Peers[1], r.Peers[2]
+		direct := pinOn(r, 1, holder.Index)
+		direct.Owner = "root only"
+		direct.Mode = pinset.Direct
+		me.MustPin(direct)
+		k := me.MustPin(pinOn(r, 1, holder.Index)).CID
+
+		me.Says()
+		holder.Says(k)
+		standIn.Holds()
+		standIn.Tracker.Holding.Temporary = []cid.Cid{k}
+		memberstest.Must(t, 0, standIn.Publish(t.Context()))
+
+		if _, _, err := me.Unpin(t.Context(), pinset.Removal{CID: k, Owner: direct.Owner}); err != nil {
+			t.Fatal(err)
+		}
+		if safe := memberstest.Value(me.Overview(t.Context())).Counts[pinset.StateSafe]; safe != 0 {
+			t.Errorf("%d items are safe, want none", safe)
+		}
+	})
+}
