@@ -278,7 +278,7 @@ func (f *finding) add(mode pinset.Mode) {
 
 func (q *question) read(ctx context.Context, r *reading) (f finding) {
 	isSurplus, isTemporary := r.Except.Has(q.hash, Surplus), r.Except.Has(q.hash, HeldTemporary)
-	var knewRecursive, knewDirect bool
+	knewRecursive := false
 	for i := range q.a.Pins {
 		p := &q.a.Pins[i]
 		if !q.knows(ctx, r, i) {
@@ -291,15 +291,14 @@ func (q *question) read(ctx context.Context, r *reading) (f finding) {
 		}
 
 		knewRecursive = knewRecursive || p.Mode == pinset.Recursive
-		knewDirect = knewDirect || p.Mode == pinset.Direct
 		q.addAssigned(ctx, r, i, p, &f)
 	}
 
-	// A surplus copy is as deep as the deepest pin that its member knew. A temporary one can be for any of them, also
-	// for a direct pin that has been removed since.
+	// A surplus copy is as deep as the deepest pin that its member knew. A temporary one that is not also listed
+	// as surplus can be for a direct pin, even for one that has been removed since.
 	switch {
 	case !isSurplus && !isTemporary, r.isReborn:
-	case knewRecursive && (isSurplus || !knewDirect && r.knowsAll && q.isUnchanged):
+	case knewRecursive && isSurplus:
 		f.add(pinset.Recursive)
 	default:
 		f.add(pinset.Direct)

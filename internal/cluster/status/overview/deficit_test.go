@@ -86,6 +86,7 @@ func TestTemporaryCopyOfChangedPinDoesNotCount(t *testing.T) {
 		t.Helper()
 		in.Holds()
 		in.Tracker.Holding.Temporary = []cid.Cid{pin.CID}
+		in.Tracker.Holding.Surplus = []cid.Cid{pin.CID} // the tracker lists a copy both ways if it is as deep as its pins
 		memberstest.Must(t, 0, in.Publish(t.Context()))
 	}
 
