@@ -132,8 +132,12 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	p := daemontest.NewOverTCP(t, 1, nil).Peers[0]
 	got := p.ImportState(t, raw, pinset.ImportOptions{})
 	want := pinset.Import{Lines: 6, Added: 4, Expired: 1, Dropped: 1, Bad: 1, Source: "ipfs-cluster"}
+	if got.Move == nil || got.Move.KeepsCopies() || got.Move.Moving != 4 {
+		t.Errorf("Move = %+v, want 4 new copies, because no member was an old peer", got.Move)
+	}
 	bad := got.BadLines
 	got.BadLines = nil
+	got.Move = nil
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("import (-want +got):\n%s", diff)
 	}
@@ -163,6 +167,7 @@ func TestImportFromIPFSCluster(t *testing.T) {
 	want = pinset.Import{Lines: 6, Same: 4, Expired: 1, Bad: 1, Source: "ipfs-cluster"}
 	got = p.ImportState(t, raw, pinset.ImportOptions{})
 	got.BadLines = nil
+	got.Move = nil
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("again (-want +got)\n%s", diff)
 	}
