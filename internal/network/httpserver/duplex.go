@@ -17,9 +17,9 @@ const drainTime = 200 * time.Millisecond // maximum time that Duplex.Close spend
 type Duplex struct {
 	http.ResponseWriter
 	rc       *http.ResponseController
-	body     io.Reader
-	complete atomic.Bool // whether Read has reached the end of the body
-	begun    atomic.Bool // whether WriteHeader was called
+	request  *http.Request // a handler that looks ahead replaces its Body
+	complete atomic.Bool   // whether Read has reached the end of the body
+	begun    atomic.Bool   // whether WriteHeader was called
 
 	mu     sync.Mutex // keeps Read from extending the deadline that Close has set
 	closed bool
@@ -27,7 +27,7 @@ type Duplex struct {
 
 // NewDuplex returns a Duplex that the handler uses instead of w and r.Body.
 func NewDuplex(w http.ResponseWriter, r *http.Request) *Duplex {
-	d := &Duplex{ResponseWriter: w, rc: http.NewResponseController(w), body: r.Body}
+	d := &Duplex{ResponseWriter: w, rc: http.NewResponseController(w), request: r}
 	if r.Body == nil || r.Body == http.NoBody {
 		d.complete.Store(true)
 		return d
@@ -55,7 +55,7 @@ func (d *Duplex) Read(p []byte) (int, error) {
 	_ = d.rc.SetReadDeadline(time.Now().Add(StallTime)) // if the connection is closed, the read fails too
 	d.mu.Unlock()
 
-	n, err := d.body.Read(p)
+	n, err := d.request.Body.Read(p)
 	if err == io.EOF {
 		_ = d.rc.SetReadDeadline(time.Time{})
 		d.complete.Store(true)
@@ -93,7 +93,7 @@ func (d *Duplex) drain() error {
 	if d.begun.Load() {
 		_ = d.rc.Flush() // some clients wait for the response before they send more
 	}
-	_, err := io.Copy(io.Discard, d.body)
+	_, err := io.Copy(io.Discard, d.request.Body)
 	return err
 }
 
