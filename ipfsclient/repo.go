@@ -35,7 +35,7 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 		return pinset.RepoStat{}, fmt.Errorf("get repository size: %w", err)
 	}
 
-	stat := pinset.RepoStat{Used: size.RepoSize, Max: size.StorageMax}
+	stat := pinset.RepoStat{Used: size.RepoSize, Max: size.StorageMax, DropsNames: c.ipfsCluster.Load()}
 	if stat.Max == math.MaxUint64 { // Kubo reports this value if there is no limit
 		stat.Max = 0
 	}

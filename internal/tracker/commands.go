@@ -97,7 +97,7 @@ func (t *Tracker) RequireFallback(ctx context.Context, c cid.Cid) error {
 // for all of it has been ordered. It reads only the ledger.
 func (t *Tracker) OwnersPin(ctx context.Context, c cid.Cid) (isCopy, hasFallback bool, err error) {
 	e, err := t.account.Get(ctx, pinset.V1(c))
-	isCopy = e.External > ledger.Nothing && e.State == pinset.StatusPinned && !t.node.IsCluster()
+	isCopy = e.External > ledger.Nothing && e.State == pinset.StatusPinned && t.node.TakesFallbacks()
 	return isCopy, e.Fallback > ledger.Nothing && e.Fallback >= e.Desired, err
 }
 

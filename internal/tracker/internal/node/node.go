@@ -78,6 +78,7 @@ type Node struct {
 	usable         chan struct{}
 	writable       chan struct{}
 	isCluster      atomic.Bool
+	dropsNames     atomic.Bool
 	outageIsStored atomic.Bool
 
 	mu       sync.Mutex
@@ -123,9 +124,14 @@ func (n *Node) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	stat, err := n.cfg.Client.RepoStat(ctx)
 	if err == nil {
 		n.isCluster.Store(stat.Cluster != "")
+		n.dropsNames.Store(stat.DropsNames)
 	}
 	return stat, err
 }
+
+// TakesFallbacks reports whether an owner's pin on the node can get a fallback. Another cluster shows no such
+// pins. Without names, pinfold's own pins look like them, and it could never remove a fallback again.
+func (n *Node) TakesFallbacks() bool { return !n.IsCluster() && !n.dropsNames.Load() }
 
 // IsCluster reports whether another cluster serves as the node, according to the last RepoStat.
 func (n *Node) IsCluster() bool { return n.isCluster.Load() }

@@ -26,7 +26,7 @@ import (
 // AddFallback pins a fallback if the node's owner has pinned a CID of the pinset.
 // See the tracker's method of this name.
 func (im *Importer) AddFallback(ctx context.Context, c cid.Cid) error {
-	if im.rc.node.IsCluster() {
+	if !im.rc.node.TakesFallbacks() {
 		return nil
 	}
 	if im.rc.node.IsOffline() {
