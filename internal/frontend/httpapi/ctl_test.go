@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // TestClusterCtl runs ipfs-cluster-ctl against the server, if the program is installed.
@@ -25,6 +26,7 @@ func TestClusterCtl(t *testing.T) {
 	host, port, _ := net.SplitHostPort(strings.TrimPrefix(s.tcp, "http://"))
 	id := testCID("x").String()
 	s.files["/ipfs/"+id+"/a"] = "data"
+	s.put(pinset.Pin{CID: testCID("x"), Name: "holiday"}, pinset.Pin{CID: testCID("y"), Name: "holiday"}) // the fake stores no request
 	file := filepath.Join(t.TempDir(), "hello.txt")
 	if err := os.WriteFile(file, []byte("hello"), 0o600); err != nil {
 		t.Fatal(err)
@@ -64,6 +66,13 @@ func TestClusterCtl(t *testing.T) {
 		{"peers rm " + testPeer("bob").String(), false, nil},
 		{"pin add --rmin 5 --rmax 3 --no-status " + id, true, []string{"replication"}},
 	} {
+		s.mu.Lock()
+		s.err = nil
+		if row.fail && strings.HasPrefix(row.args, "pin rm") {
+			s.err = pinset.NotFound("pin %s: not in the pinset", id)
+		}
+		s.mu.Unlock()
+
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		args := append([]string{"--host", "/ip4/" + host + "/tcp/" + port, "--basic-auth", "me:admin", "--force-http"}, strings.Fields(row.args)...)
 		out, err := exec.CommandContext(ctx, ctl, args...).CombinedOutput()
