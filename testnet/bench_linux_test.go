@@ -168,28 +168,34 @@ func forEachProgram(b *testing.B, name string, run func(*testing.B, *benchCluste
 	for _, exe := range programs() {
 		b.Run(name+"/"+filepath.Base(exe), func(b *testing.B) {
 			c := newBenchCluster(b, exe)
-			world := &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}
-			for peer := range benchPeers {
-				api := ipfsclienttest.KuboAPI(world.Node())
-				server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					if strings.HasSuffix(r.URL.Path, "/block/get") {
-						c.serveBlock(w, r)
-						return
-					}
-					api.ServeHTTP(w, r)
-					if strings.HasSuffix(r.URL.Path, "/pin/add") {
-						c.pinned[peer].Add(1)
-					}
-				}))
-
-				b.Cleanup(server.Close)
-				c.kubos = append(c.kubos, "/ip4/127.0.0.1/tcp/"+strings.TrimPrefix(server.URL, "http://127.0.0.1:"))
-			}
-
+			c.simulateKubos(b)
 			run(b, c)
 			b.ReportMetric(0, "ns/op") // hide ns/op, which includes the time to start the peers
 		})
 	}
+}
+
+// simulateKubos starts a simulated Kubo for each possible peer, and returns the nodes behind them.
+func (c *benchCluster) simulateKubos(b *testing.B) (nodes []*ipfsclienttest.Fake) {
+	world := &ipfsclienttest.World{Open: true, SimulatedDAG: ipfsclienttest.Everything}
+	for peer := range benchPeers {
+		nodes = append(nodes, world.Node())
+		api := ipfsclienttest.KuboAPI(nodes[peer])
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/block/get") {
+				c.serveBlock(w, r)
+				return
+			}
+			api.ServeHTTP(w, r)
+			if strings.HasSuffix(r.URL.Path, "/pin/add") {
+				c.pinned[peer].Add(1)
+			}
+		}))
+
+		b.Cleanup(server.Close)
+		c.kubos = append(c.kubos, "/ip4/127.0.0.1/tcp/"+strings.TrimPrefix(server.URL, "http://127.0.0.1:"))
+	}
+	return nodes
 }
 
 // serveBlock answers block/get. Peers read samples of their copies, and would take a disk that

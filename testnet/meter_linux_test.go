@@ -24,7 +24,7 @@ import (
 	"github.com/pinfold/pinfold/testnet"
 )
 
-// meter measures peers with embedded nodes from outside.
+// meter measures peers from outside. It counts opened blocks only on embedded nodes.
 type meter struct {
 	tb    testing.TB
 	peers []*testnet.Peer
@@ -208,7 +208,7 @@ func (c *openCounter) watch(root string) {
 		if err == nil && entry.IsDir() {
 			_, err = syscall.InotifyAddWatch(c.fd, path, syscall.IN_CLOSE_NOWRITE)
 		}
-		if errors.Is(err, fs.ErrNotExist) && path != root { // it was temporary
+		if errors.Is(err, fs.ErrNotExist) { // it was temporary, or the peer uses Kubo
 			return nil
 		}
 		return err

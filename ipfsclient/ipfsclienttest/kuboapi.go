@@ -59,6 +59,8 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var size pinset.Progress
 		err := k.node.Pin(r.Context(), at, pinset.PinOptions{Name: q.Get("name"), Progress: func(p pinset.Progress) { size = p }})
 		answer(map[string]any{"Progress": size.Blocks, "Bytes": size.Bytes, "Pins": []string{at.String()}}, err)
+	case "pin/rm":
+		answer(map[string][]string{"Pins": {at.String()}}, k.node.Unpin(r.Context(), at, pinset.Recursive))
 	case "block/put": // of a list of roots, which its CID contains
 		list, err := cid.V1Builder{Codec: cid.DagProtobuf, MhType: multihash.IDENTITY}.Sum(uploaded(r))
 		answer(map[string]string{"Key": list.String()}, err)

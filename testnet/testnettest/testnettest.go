@@ -67,7 +67,7 @@ func Start(t testing.TB, opts testnet.Options) *testnet.Network {
 	}
 
 	opts.Dir = dir
-	opts.Exe = Exe
+	opts.Exe = cmp.Or(opts.Exe, Exe)
 	opts.Give = cmp.Or(opts.Give, "10GB")
 	n, err := testnet.Start(t.Context(), opts)
 	if err != nil {
