@@ -2,14 +2,17 @@ package cli
 
 import (
 	"bufio"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -58,6 +61,42 @@ type task struct {
 	pace  pace
 	send  func() error // may print only at the pace inTurn
 	print func() error // prints the answer after send has succeeded
+
+	// watch, if it is set, shows what send waits for. The terminal has only one line for that, so it
+	// runs only for the first task that has no answer yet.
+	watch func() (stop func())
+}
+
+// await returns the result of send.
+func (t task) await(result <-chan error, bar *progressBar) error {
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(redrawTime):
+	}
+
+	if t.watch != nil {
+		bar.Clear()
+		stop := t.watch()
+		defer stop()
+	}
+	return <-result
+}
+
+// printFailure prints the error of one task among many.
+func (t task) printFailure(c *cli.Context, err error) {
+	text := pinset.Message(err)
+	if !strings.Contains(text, t.arg) {
+		text = oneLine(t.arg) + ": " + text
+	}
+	if !c.Bool("json") {
+		printProblem(c.App.ErrWriter, "error", text)
+		return
+	}
+
+	problem := api.NewProblem(err, 0)
+	problem.Message = text
+	_ = json.NewEncoder(c.App.ErrWriter).Encode(problem) // there is no other place to report a failure
 }
 
 // failedTask returns a task that only reports an error in its turn.
@@ -97,9 +136,14 @@ func runTasks(c *cli.Context, running *client.Client, step string, tasks []task)
 	for i, t := range tasks {
 		if t.pace == inTurn {
 			bar.Clear()
-			results[i] <- t.send()
+			go func() { results[i] <- t.send() }()
 		}
-		err := <-results[i]
+		err := t.await(results[i], bar)
+		if err != nil && c.Context.Err() != nil && len(tasks) > 1 {
+			bar.Clear()
+			printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%s got no answer. The change may have been made for some", count(len(tasks)-i, "item")))
+			return c.Context.Err()
+		}
 
 		bar.makeRoom()
 		if err == nil {
@@ -114,7 +158,7 @@ func runTasks(c *cli.Context, running *client.Client, step string, tasks []task)
 
 		if err != nil {
 			bar.Clear()
-			printProblem(c.App.ErrWriter, "error", fmt.Sprintf("%s: %v", oneLine(t.arg), err))
+			t.printFailure(c, err)
 		}
 		bar.countItems(i+1, len(tasks))
 	}

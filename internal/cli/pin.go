@@ -543,19 +543,27 @@ func isStillPinned(c *cli.Context, running *client.Client, p pinset.Pin) bool {
 	return slices.ContainsFunc(s.Pins, func(other pinset.Pin) bool { return other.Owner == p.Owner })
 }
 
-// pinWatched shows what happens while the API waits for copies. If a holder makes no copy now, it says
-// for whom the command waits.
-func pinWatched(c *cli.Context, running *client.Client, path string, options url.Values) (api.Pin, error) {
-	if id, err := cid.Decode(path); err == nil && !c.Bool("json") {
-		isMissed := func(h pinset.Holding) bool {
-			return h.Status != pinset.StatusPinned && h.Outlook() == pinset.CopyPostponed
-		}
-		stop := showCopies(c, running, id, func(s pinset.Summary) {
-			if slices.ContainsFunc(s.Holdings, isMissed) {
-				fmt.Fprintf(c.App.ErrWriter, "the pin is saved; waiting for %s\n", oneLine(awaited(s)))
-			}
-		})
-		defer stop()
+// watchPin shows what happens while the API waits for copies, until stop is called. If a holder makes no
+// copy now, it says for whom the command waits.
+func watchPin(c *cli.Context, running *client.Client, path string) (stop func()) {
+	id, err := cid.Decode(path)
+	if err != nil || c.Bool("json") {
+		return func() {}
 	}
+
+	isMissed := func(h pinset.Holding) bool {
+		return h.Status != pinset.StatusPinned && h.Outlook() == pinset.CopyPostponed
+	}
+	return showCopies(c, running, id, func(s pinset.Summary) {
+		if slices.ContainsFunc(s.Holdings, isMissed) {
+			fmt.Fprintf(c.App.ErrWriter, "the pin is saved; waiting for %s\n", oneLine(awaited(s)))
+		}
+	})
+}
+
+// pinWatched pins a path, and shows what the request waits for.
+func pinWatched(c *cli.Context, running *client.Client, path string, options url.Values) (api.Pin, error) {
+	stop := watchPin(c, running, path)
+	defer stop()
 	return running.PinWith(c.Context, path, options)
 }

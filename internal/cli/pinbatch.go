@@ -25,9 +25,8 @@ type pinBatch struct {
 	running *client.Client
 	options url.Values
 
-	isSingle bool            // whether there is one argument
-	named    map[string]bool // what the tasks so far pin
-	pinned   []string        // the addresses that were printed
+	named  map[string]bool // what the tasks so far pin
+	pinned []string        // the addresses that were printed
 }
 
 // pinRequest is one CID or path that an argument stands for.
@@ -44,7 +43,6 @@ func (b *pinBatch) pinAll() error {
 	if err != nil {
 		return err
 	}
-	b.isSingle = len(args) == 1
 	b.named = map[string]bool{}
 
 	// An argument is an address, or else the name of a pin, or else a CAR file.
@@ -155,9 +153,10 @@ func (b *pinBatch) task(r pinRequest) task {
 		p, err = b.send(r)
 		return err
 	}
+	t.watch = func() func() { return watchPin(b.c, b.running, r.path) }
 
 	switch {
-	case b.isSingle && !r.imported, b.named[r.path]:
+	case b.named[r.path]:
 		t.pace = inTurn
 	case strings.Contains(r.path, "/") || b.c.IsSet("wait"):
 		t.pace = slow
@@ -173,10 +172,6 @@ func (b *pinBatch) send(r pinRequest) (api.Pin, error) {
 	}
 	if r.otherBlocks > 0 {
 		options.Set("name", r.arg)
-	}
-
-	if b.isSingle && !r.imported { // the terminal has only one line for progress
-		return pinWatched(b.c, b.running, r.path, options)
 	}
 	return b.running.PinWith(b.c.Context, r.path, options)
 }

@@ -42,10 +42,15 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 	}
 
 	// The peer compares the total with its limit at the first removal. If that fails, nothing is removed.
-	if err := tasks[0].send(); err != nil && len(tasks) > 1 {
-		return pinset.Wrap(pinset.KindOf(err), err, "nothing was removed")
-	} else if err != nil {
+	switch err := tasks[0].send(); {
+	case err == nil:
+	case len(tasks) == 1 || c.Context.Err() != nil:
 		return err
+	case pinset.KindOf(err) == pinset.KindNotFound:
+		return pinset.NotFound("nothing was removed: %s", pinset.Message(err)).
+			WithHint("if an earlier command was interrupted, leave out what it has removed. To list what is left: %s", pinset.DoPinLs.With("-q"))
+	default:
+		return pinset.Wrap(pinset.KindOf(err), err, "nothing was removed")
 	}
 	tasks[0].send = func() error { return nil }
 	err = runTasks(c, running, "removing", tasks)

@@ -65,17 +65,22 @@ func (c *Cluster) newMove(ctx context.Context, given pinset.OldPeers) (*move, er
 			m.notef("%s has not said which old peer it was, because it is offline or must be updated.", c.members.NameOf(member.ID))
 		}
 	}
-	for _, member := range given {
-		delete(answers, member)
-	}
+	m.pair(answers, c.state.Authority().IsGuest, c.members.NameOf)
+	return m, nil
+}
 
+// pair adds the answers that can be believed to the pairs that the user has given.
+func (m *move) pair(answers map[peer.ID]string, isGuest func(peer.ID) bool, nameOf func(peer.ID) string) {
+	given := slices.Collect(maps.Values(m.pairs))
 	claims := map[peer.ID][]peer.ID{}
 	for _, member := range slices.Sorted(maps.Keys(answers)) {
 		old, err := peer.Decode(answers[member])
-		switch _, isGiven := given[old]; {
-		case err != nil, isGiven:
-		case c.state.Authority().IsGuest(member):
-			m.notef("%s says that it was %s. That is ignored, because it is a guest.", c.members.NameOf(member), old)
+		switch named, isGiven := m.pairs[old]; {
+		case err != nil, named == member:
+		case isGiven, slices.Contains(given, member):
+			m.notef("%s says that it was %s. That is ignored, because --old-peer says otherwise.", nameOf(member), old)
+		case isGuest(member):
+			m.notef("%s says that it was %s. That is ignored, because it is a guest.", nameOf(member), old)
 		default:
 			claims[old] = append(claims[old], member)
 		}
@@ -88,11 +93,10 @@ func (c *Cluster) newMove(ctx context.Context, given pinset.OldPeers) (*move, er
 		}
 		var names []string
 		for _, member := range claims[old] {
-			names = append(names, c.members.NameOf(member))
+			names = append(names, nameOf(member))
 		}
 		m.notef("%s each say that they were %s. That is ignored.", english.WordSeries(names, "and"), old)
 	}
-	return m, nil
 }
 
 func (m *move) notef(format string, args ...any) {
