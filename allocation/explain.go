@@ -18,6 +18,7 @@ const (
 )
 
 const (
+	whyRanked   = "chosen by rendezvous hashing, which every peer repeats; more capacity means a larger share"
 	whyCertain  = "preferred for items with these settings, because this member, its household or its region lends a large part of the space"
 	whyNotFirst = "only one member in this household or region gets a copy, and another one there comes first"
 )
@@ -43,9 +44,9 @@ func (v *View) Explain(it Item) []pinset.RankedMember {
 		case at < len(q.include):
 			add(i, Named, "the user chose this member for the item")
 		case at < placed.Required:
-			add(i, Required, p.why(i, at-len(q.include), "chosen at random; more capacity means a higher chance"))
+			add(i, Required, p.why(i, at-len(q.include), whyRanked))
 		case at < len(placed.Chosen()):
-			add(i, Extra, p.why(i, at-len(q.include), "chosen at random; more capacity means a higher chance"))
+			add(i, Extra, p.why(i, at-len(q.include), whyRanked))
 		default:
 			add(i, Spare, p.why(i, at-len(q.include), "gets a copy if a holder leaves"))
 		}

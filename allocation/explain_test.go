@@ -86,7 +86,7 @@ func TestExplainSaysWhy(t *testing.T) {
 	}
 
 	want := map[string]int{
-		"named: the user chose this member for the item": 1, "required: " + whyCertain: 1, "spare: " + whyNotFirst: 2, "extra: chosen at random; more capacity means a higher chance": 1,
+		"named: the user chose this member for the item": 1, "required: " + whyCertain: 1, "spare: " + whyNotFirst: 2, "extra: chosen by rendezvous hashing, which every peer repeats; more capacity means a larger share": 1,
 		"spare: gets a copy if a holder leaves": 2, "mirror: mirrors everything": 1, "none: draining": 1, "none: lending no space": 1,
 		"none: in the same household or region as a member that the user chose for the item": 1,
 		"none: lending less than 8 GiB, the minimum for an item of this size":                1,

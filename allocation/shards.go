@@ -157,7 +157,7 @@ func (v *View) explainShard(q *query, it *Item, rows []pinset.RankedMember) {
 	for at, i := range ranked {
 		switch rows[at].Site = Site(v.members[i].Domains); {
 		case at == 0:
-			rows[at].Rule = "chosen at random, so that the shards of a stripe are on different members and in different households"
+			rows[at].Rule = "chosen by rendezvous hashing, so that the shards of a stripe are on different members and in different households"
 		case at < free:
 			rows[at].Rule = "can rebuild the shard if its holder leaves"
 		default:

@@ -3,6 +3,7 @@ package api
 import (
 	"encoding"
 	"encoding/json"
+	"fmt"
 	"net/url"
 	"reflect"
 	"slices"
@@ -90,6 +91,37 @@ func ChangedOptions(old, p pinset.Pin) []string {
 		}
 	}
 	return changed
+}
+
+// OptionText returns an option that ChangedOptions has named, as people would type it. It is "" if it is not set.
+func OptionText(p pinset.Pin, name string) string {
+	if name == "replication" && !p.Replication.IsDefault() {
+		return p.Replication.String()
+	}
+	i := slices.IndexFunc(options, func(o option) bool { return strings.TrimSuffix(o.name, "-*") == name })
+	if i < 0 {
+		return ""
+	}
+
+	v := reflect.ValueOf(p).Field(options[i].index)
+	var words []string
+	switch {
+	case v.Kind() == reflect.Map:
+		for key, value := range v.Seq2() {
+			words = append(words, fmt.Sprint(key, "=", value))
+		}
+		slices.Sort(words)
+	case v.Kind() == reflect.Slice:
+		for _, value := range v.Seq2() {
+			words = append(words, fmt.Sprint(value))
+		}
+	case v.IsZero():
+	case v.Type() == reflect.TypeFor[time.Time]():
+		return v.Interface().(time.Time).Format(time.RFC3339)
+	default:
+		return fmt.Sprint(v)
+	}
+	return strings.Join(words, ",")
 }
 
 func setReplication(r *pinset.Replication, q url.Values) error {

@@ -178,6 +178,11 @@ type move struct {
 	best merge.KeyState
 }
 
+// isOtherItem reports whether a hidden pin belongs to another item than the pin that has won its key.
+func isOtherItem(hidden, winner pinset.Pin) bool {
+	return hidden.Item != 0 && hidden.Item != winner.ID()
+}
+
 // movesOf returns the moves for the displaced items of a key.
 func movesOf(e *epoch.Epoch, key string) ([]*move, error) {
 	state, err := merge.ReadKeyState(e.DB(), key)
@@ -208,7 +213,7 @@ func movesOf(e *epoch.Epoch, key string) ([]*move, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.Item == 0 || p.Item == winner.ID() {
+		if !isOtherItem(p, winner) {
 			continue
 		}
 

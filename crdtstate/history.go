@@ -331,7 +331,7 @@ func newConflict(e *epoch.Epoch, key string, c merge.KeyState) (pinset.Conflict,
 		return pinset.Conflict{}, err
 	}
 
-	out := pinset.Conflict{Key: key, Author: author, Seq: seq}
+	out := pinset.Conflict{Key: key, Author: author, Seq: seq, Value: c.Value}
 	for _, pos := range c.Live {
 		m, err := e.Reader().Meta(pos)
 		if err != nil {
@@ -341,9 +341,18 @@ func newConflict(e *epoch.Epoch, key string, c merge.KeyState) (pinset.Conflict,
 		if err != nil {
 			return out, err
 		}
-		if other != author && !slices.Contains(out.Others, other) {
-			out.Others = append(out.Others, other)
+		if other == author || slices.ContainsFunc(out.Others, func(r pinset.Rival) bool { return r.Author == other }) {
+			continue
 		}
+
+		value, err := valueIn(e.Reader(), pos, key)
+		if err != nil {
+			return out, err
+		}
+		winner, winnerErr := pinset.Check(key, c.Value)
+		loser, loserErr := pinset.Check(key, value)
+		moves := winnerErr == nil && loserErr == nil && canHideItem(key) && !m.Revoked && isOtherItem(loser, winner)
+		out.Others = append(out.Others, pinset.Rival{Author: other, Value: value, IsDisplaced: moves})
 	}
 	return out, nil
 }

@@ -41,7 +41,7 @@ func history(t *testing.T, s *crdtstate.State, names map[string]string, from pin
 			for _, r := range rivals {
 				line += fmt.Sprintf(" %s:%s by %s", what, names[r.Key], names[string(r.Author)])
 				for _, o := range r.Others {
-					line += " not " + names[string(o)]
+					line += " not " + names[string(o.Author)]
 				}
 			}
 		}

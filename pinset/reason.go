@@ -103,7 +103,7 @@ var reasons = [numReasons]reasonInfo{
 
 	ReasonAwaitsCopies: {name: "awaits_copies", member: "keeps a temporary copy, until enough others have confirmed theirs"},
 	ReasonNewMembers:   {name: "new_members", member: "keeps a temporary copy, because the word of guests and new members is not enough"},
-	ReasonGrace:        {name: "grace", member: "keeps a temporary copy, until the grace time is over"},
+	ReasonGrace:        {name: "grace", member: "keeps a temporary copy, although others have confirmed theirs, until the grace time is over"},
 	ReasonUndo:         {name: "undo", member: "keeps a temporary copy, as long as the last change can be undone"},
 
 	ReasonTooFewMembers: {name: "too_few_members", all: "the cluster has too few members",

@@ -105,7 +105,17 @@ type Conflict struct {
 	Key    string
 	Author peer.ID // author of the value that the key has now
 	Seq    uint64
-	Others []peer.ID // authors of the other values, which were discarded
+	Value  []byte  // the value that the key has now
+	Others []Rival // the values of the other authors
+}
+
+// Rival is a value that has lost a conflict.
+type Rival struct {
+	Author peer.ID
+	Value  []byte
+
+	// IsDisplaced is set if the value is another item, which moves to a key of its own. Otherwise it is discarded.
+	IsDisplaced bool
 }
 
 // PeerState is what package gossip knows about a member.

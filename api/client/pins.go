@@ -66,6 +66,20 @@ func (c *Client) QueryPins(ctx context.Context, filter url.Values, onCursor func
 	return eachLine(ctx, c, request{method: http.MethodGet, path: "/allocations", query: q, ended: cursorOf(onCursor)}, decodeJSON[pinset.Pin])
 }
 
+// Allocations is like QueryPins, but each pin comes with its measured size and the members that are assigned to it.
+func (c *Client) Allocations(ctx context.Context, filter url.Values, onCursor func(cursor string)) iter.Seq2[api.Pin, error] {
+	q := url.Values{"sizes": {"true"}}
+	maps.Copy(q, filter)
+	return eachLine(ctx, c, request{method: http.MethodGet, path: "/allocations", query: q, ended: cursorOf(onCursor)}, decodeJSON[api.Pin])
+}
+
+// Allocation returns one owner's pin as Allocations lists it.
+func (c *Client) Allocation(ctx context.Context, id cid.Cid, owner string) (api.Pin, error) {
+	q := url.Values{"sizes": {"true"}}
+	maps.Copy(q, ownerQuery(owner))
+	return get[api.Pin](ctx, c, "/allocations/"+id.String(), q)
+}
+
 func cursorOf(onCursor func(cursor string)) func(http.Header) {
 	return func(trailer http.Header) {
 		if at := trailer.Get(api.TrailerCursor); at != "" && onCursor != nil {

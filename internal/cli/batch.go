@@ -89,6 +89,11 @@ func (t task) printFailure(c *cli.Context, err error) {
 	if !strings.Contains(text, t.arg) {
 		text = oneLine(t.arg) + ": " + text
 	}
+	printPassingError(c, err, text)
+}
+
+// printPassingError prints an error after which the command goes on. text is its message.
+func printPassingError(c *cli.Context, err error, text string) {
 	if !c.Bool("json") {
 		printProblem(c.App.ErrWriter, "error", text)
 		return

@@ -2,11 +2,13 @@ package cli
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"iter"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,8 +29,9 @@ func pinListCommand() *cli.Command {
 		Name: "ls", Usage: "list the pinset", ArgsUsage: "[CID …]",
 		Description: "Lists the name, size and CID of all items, or of those that match the options.\n" +
 			"The line of an item that is not safe also has its state.\n" +
+			"--wide and --json also show the members that are assigned to hold each item.\n" +
 			"With --json or --quiet, the items come in the order of their CIDs, by default.\n\n" +
-			"If there are more items than --limit, the last line shows how to continue.\n\n" +
+			"If there are more items than --limit, standard error shows how to continue.\n\n" +
 			"Example: pinfold pin ls --name 'holiday*'",
 		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			allVersionsFlag("list older versions, too"),
@@ -63,7 +66,7 @@ func filterFlags() []cli.Flag {
 }
 
 func stateFilterFlag() cli.Flag {
-	return &cli.StringFlag{Name: "filter", Usage: "only items in one of these `STATES`, as in not-found,short-of-copies; or a value of --json, such as pin_error"}
+	return &cli.StringFlag{Name: "filter", Usage: "only items in one of these `STATES`, as in not-found,short-of-copies,one-copy; or a value of --json, such as pin_error"}
 }
 
 func pinFilter(c *cli.Context) (url.Values, error) {
@@ -90,7 +93,7 @@ func pinFilter(c *cli.Context) (url.Values, error) {
 }
 
 // pinList prints the pins that the flags select. add puts one of them into the table for people.
-func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.Pin) error) error {
+func pinList(c *cli.Context, running *client.Client, add func(*pinTable, api.Pin) error) error {
 	filter, err := pinFilter(c)
 	if err != nil {
 		return err
@@ -114,18 +117,23 @@ func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.
 	unsafe := unsafeItems{}
 	lacksStates := false
 	if !c.Bool("json") && !c.Bool("quiet") {
-		filter.Set("sizes", "true")
 		sortsHere = len(cids) == 0 && orderByName(filter)
 		lacksStates = unsafe.load(c.Context, running, cids) != nil
 	}
 
-	pins := running.QueryPins(c.Context, filter, func(cursor string) { rest = cursor })
+	needsHolders := c.Bool("json") || c.Bool("wide") && !c.Bool("quiet")
+	filter.Set("allocations", strconv.FormatBool(needsHolders))
+	filter.Set("sizes", strconv.FormatBool(needsHolders || !c.Bool("quiet")))
+	pins := running.Allocations(c.Context, filter, func(cursor string) { rest = cursor })
 	if len(cids) > 0 {
 		pins = pinsOf(c, running, cids)
 	}
 
-	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, wide: c.Bool("wide"), columns: terminalWidth(out), isInConflict: conflictMarks(c, running), unsafe: unsafe}
-	listed, err := forEach(pins, func(p pinset.Pin) (err error) {
+	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, columns: terminalWidth(out), isInConflict: conflictMarks(c, running), unsafe: unsafe}
+	if c.Bool("wide") {
+		table.wide = &wideColumns{names: namesOf(c, running)}
+	}
+	listed, err := forEach(pins, func(p api.Pin) (err error) {
 		switch {
 		case c.Bool("json"):
 			err = printJSON(c, p)
@@ -147,7 +155,7 @@ func pinList(c *cli.Context, running *client.Client, add func(*pinTable, pinset.
 		fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "there are no items; to add one: pinfold add FILE"))
 	case err != nil || rest == "":
 	case c.Bool("json"):
-		err = printJSON(c, map[string]string{"cursor": rest})
+		err = json.NewEncoder(c.App.ErrWriter).Encode(map[string]string{"cursor": rest})
 	default:
 		_, err = fmt.Fprintf(c.App.ErrWriter, "for more items, add --cursor %s\n", rest)
 	}
@@ -182,17 +190,15 @@ func shownAddress(p pinset.Pin) string {
 
 // pinsOf yields the pins of each CID: that of the owner in the option --owner, or those of
 // the default owner. It yields an error if this owner has not pinned the CID.
-func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[pinset.Pin, error] {
-	return func(yield func(pinset.Pin, error) bool) {
+func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[api.Pin, error] {
+	return func(yield func(api.Pin, error) bool) {
 		for _, id := range cids {
-			pins := itemsOf(c, running, id)
-			var err error
-			if len(pins) == 0 {
-				pins = make([]pinset.Pin, 1)
-				pins[0], _, err = running.PinOf(c.Context, id, c.String("owner"))
+			items := itemsOf(c, running, id)
+			if len(items) == 0 {
+				items = []pinset.Pin{{Owner: c.String("owner")}}
 			}
-			for _, p := range pins {
-				if !yield(p, err) {
+			for _, item := range items {
+				if !yield(running.Allocation(c.Context, id, item.Owner)) {
 					return
 				}
 			}
@@ -424,15 +430,10 @@ func removedText(versions []history.Removed, names func(peer.ID) string) string 
 
 // replicationText returns text such as "2..3" or "all".
 func replicationText(r pinset.Replication) string {
-	switch {
-	case r.IsDefault():
+	if r.IsDefault() {
 		return "default"
-	case r.Max == pinset.Everywhere:
-		return "all"
-	case r.Min == r.Max:
-		return fmt.Sprint(r.Max)
 	}
-	return fmt.Sprintf("%d..%d", r.Min, r.Max)
+	return r.String()
 }
 
 func owned(owner string) string {

@@ -48,7 +48,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 		return err
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		return pinset.NotFound("nothing was removed: %s", pinset.Message(err)).
-			WithHint("if an earlier command was interrupted, leave out what it has removed. To list what is left: %s", pinset.DoPinLs.With("-q"))
+			WithHint("if an earlier command was interrupted, leave out what it has removed. To list what is left: %s", pinset.DoPinLs)
 	default:
 		return pinset.Wrap(pinset.KindOf(err), err, "nothing was removed")
 	}

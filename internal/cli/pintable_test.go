@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -16,7 +17,7 @@ func TestLongNamesLeaveSpaceForTheCID(t *testing.T) {
 	onTerminal := pinTable{columns: width}
 	inPipe := pinTable{}
 	for _, name := range []string{"sample", "films/été 2024 in the mountains.tar"} {
-		pin := pinset.Pin{CID: longCID, Name: name, Size: 1500}
+		pin := api.Pin{Pin: pinset.Pin{CID: longCID, Name: name, Size: 1500}}
 		for line := range strings.Lines(onTerminal.format(pin)) {
 			if utf8.RuneCountInString(line) > width+1 {
 				t.Errorf("%d columns: %s", utf8.RuneCountInString(line), line)
@@ -30,7 +31,7 @@ func TestVeryLongListOfPinsDoesNotWaitForItsEnd(t *testing.T) {
 	var out, notes strings.Builder
 	table := pinTable{out: &out, notes: &notes, sorts: true, rows: make([]pinRow, maxSortedPins)}
 	for _, name := range []string{"second", "first"} {
-		if err := table.add(pinset.Pin{CID: longCID, Name: name}); err != nil {
+		if err := table.add(api.Pin{Pin: pinset.Pin{CID: longCID, Name: name}}); err != nil {
 			t.Fatal(err)
 		}
 		contains(t, "the list", out.String(), name)

@@ -156,6 +156,8 @@ func (s *screen) verdict() string {
 		lines = append(lines, "Next, invite a friend who keeps another copy: pinfold invite")
 	case len(slugs) > 0:
 		lines = append(lines, "To see which: "+pinset.DoStatus.With("--filter", strings.Join(slugs, ",")).String())
+	case o.OneCopy.Items > 0 && o.Items > 1 && !o.Volunteer && !o.Linked:
+		lines = append(lines, "To see which have one copy: "+overview.ShowOneCopy.String())
 	}
 	if o.Ending.Items > 0 {
 		lines = append(lines, o.Ending.Text(s.now)+". To see the dates: pinfold pin ls")

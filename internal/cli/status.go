@@ -38,6 +38,7 @@ func statusCommand() *cli.Command {
 			stateFilterFlag(),
 			&cli.BoolFlag{Name: "files", Usage: "list the files that are missing, or at risk in a split item"},
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network partition, and conflicts"},
+			&cli.BoolFlag{Name: "watch", Usage: "show it again whenever it changes, until Ctrl-C"},
 		},
 		Action: withPeer(func(c *cli.Context, running *client.Client) error {
 			switch {
@@ -45,23 +46,31 @@ func statusCommand() *cli.Command {
 				return pinset.Invalid("status: --merges does not work together with CIDs")
 			case c.Bool("files") && !c.Args().Present():
 				return pinset.Invalid("status: --files needs the name or the CID of an item").WithHint("pinfold status NAME --files")
-			case c.Bool("merges"):
-				return statusMerges(c, running)
-			case c.Args().Present():
-			case c.Bool("all"), c.Bool("local"), c.IsSet("filter"):
-				return statusAll(c, running)
-			default:
-				return printScreen(c, running)
+			case c.Bool("watch"):
+				return redraw(c, func() error { return printStatus(c, running) })
 			}
-
-			for _, arg := range c.Args().Slice() {
-				if err := statusOf(c, running, arg); err != nil {
-					return err
-				}
-			}
-			return nil
+			return printStatus(c, running)
 		}),
 	}
+}
+
+func printStatus(c *cli.Context, running *client.Client) error {
+	switch {
+	case c.Bool("merges"):
+		return statusMerges(c, running)
+	case c.Args().Present():
+	case c.Bool("all"), c.Bool("local"), c.IsSet("filter"):
+		return statusAll(c, running)
+	default:
+		return printScreen(c, running)
+	}
+
+	for _, arg := range c.Args().Slice() {
+		if err := statusOf(c, running, arg); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func statusOf(c *cli.Context, running *client.Client, arg string) error {
@@ -196,6 +205,9 @@ func statusMerges(c *cli.Context, running *client.Client) error {
 
 func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	needed := preview.Needed
+	if needed.Copies == 0 && preview.Refusal != "" {
+		return "the others have all data of this computer, but it cannot leave yet: " + preview.Refusal
+	}
 	if needed.Copies == 0 {
 		return "the others have all data of this computer, so you can leave now (pinfold leave)"
 	}
@@ -463,7 +475,10 @@ func printMerges(out io.Writer, merges []history.Merge, names func(peer.ID) stri
 			fmt.Fprintf(out, "  %s from %s: %s added or changed, %d removed\n", count(f.Deltas, "change"), names(f.Author), count(f.Pinned, "item"), f.Removed)
 		}
 		for _, conflict := range m.Contested {
-			fmt.Fprintf(out, "  conflict about %s%s\n    %s\n", conflict.CID, owned(conflict.Owner), wrap(resolution(conflict, names), 4))
+			fmt.Fprintf(out, "  %s%s\n    %s\n", cmp.Or(oneLine(conflict.Name), "unnamed"), owned(conflict.Owner), conflict.CID)
+			for _, line := range resolution(conflict, names) {
+				fmt.Fprintf(out, "    %s\n", wrap(oneLine(line), 6))
+			}
 		}
 		if m.More > 0 {
 			fmt.Fprintf(out, "  and %s\n", count(m.More, "more conflict"))
@@ -471,15 +486,34 @@ func printMerges(out io.Writer, merges []history.Merge, names func(peer.ID) stri
 	}
 }
 
-func resolution(t history.ContestedPin, names func(peer.ID) string) string {
-	others := make([]string, len(t.Others))
-	for i, id := range t.Others {
-		others[i] = names(id)
+// resolution says what became of the changes of a pin.
+func resolution(t history.ContestedPin, names func(peer.ID) string) (lines []string) {
+	var others []string
+	for _, id := range t.Others {
+		others = append(others, names(id))
 	}
-	losers := strings.Join(others, ", ")
 	winner := names(t.Winner)
 	if t.Kept {
-		return fmt.Sprintf("removed by %s while %s pinned it: it stays pinned", losers, winner)
+		return []string{fmt.Sprintf("removed by %s while %s pinned it: it stays pinned", someOf(others), winner)}
 	}
-	return fmt.Sprintf("changed by %s and %s at the same time: the change by %s won", winner, losers, winner)
+
+	lines = []string{fmt.Sprintf("changed by %s at the same time", someOf(append([]string{winner}, others...)))}
+	value := func(text string) string {
+		if text == "" {
+			return "the default"
+		}
+		return strconv.Quote(text)
+	}
+	for _, r := range t.Rivals {
+		switch {
+		case r.Stays:
+			lines = append(lines, fmt.Sprintf("both stay: %s has added the same data as another item, %q", names(r.By), cmp.Or(r.Name, "unnamed")))
+		case len(r.Options) == 0:
+			lines = append(lines, fmt.Sprintf("%s and %s chose the same options", winner, names(r.By)))
+		}
+		for _, o := range r.Options {
+			lines = append(lines, fmt.Sprintf("%s: %s from %s won, %s from %s lost", o.Name, value(o.Won), winner, value(o.Lost), names(r.By)))
+		}
+	}
+	return lines
 }

@@ -301,7 +301,7 @@ func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipf
 func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 	d := a.d
 	d.tracker.ConsentToLeave(byOwner)
-	if members := d.state.Authority().Members(); len(members) == 1 && members[0].Peer == d.key.ID() && !d.joining() && d.opts.Dir.Selector() != "" {
+	if d.leavingEndsCluster() {
 		return d.endCluster()
 	}
 	if !d.fetcher.MayAsk() {
@@ -316,10 +316,20 @@ func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 	return d.members.Leave(ctx)
 }
 
+// leavingEndsCluster reports whether this peer is the last member of one of several clusters of this computer.
+func (d *Daemon) leavingEndsCluster() bool {
+	members := d.state.Authority().Members()
+	isLast := len(members) == 1 && members[0].Peer == d.key.ID()
+	return isLast && !d.joining() && d.opts.Dir.Selector() != ""
+}
+
 func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	w, err := a.d.tracker.PreviewLeave(ctx)
 	if w.Needed.Copies > 0 {
 		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
+	}
+	if refusal := a.d.members.CheckLeave(); refusal != nil && !a.d.leavingEndsCluster() {
+		w.Refusal = pinset.Message(refusal) + "; " + pinset.TodoOf(refusal).Advice
 	}
 	return w, err
 }

@@ -31,7 +31,7 @@ var notRun = map[string]string{
 // guidesNotRun are the guides whose commands TestGuides does not type. Most need several
 // computers or a server.
 var guidesNotRun = []string{
-	"access-tokens", "audit-and-receipts", "backup", "configuration", "everything-else-is-gone",
+	"access-tokens", "audit-and-receipts", "backup", "cluster-of-servers", "configuration", "everything-else-is-gone",
 	"go-client", "ipfs-cluster-clients", "leave-or-replace", "link-clusters", "members-and-roles", "move-from-ipfs-cluster",
 	"plan-and-balance", "ports-and-routers", "public-mirror", "publish-the-state", "rescue-a-list", "reverse-proxy", "rules",
 	"servers-of-others", "upgrade", "volunteer",

@@ -163,7 +163,7 @@ func TestMergesAreRecorded(t *testing.T) {
 	w.log.Add(pinset.LogEntry{Author: ann, Set: []string{keyN(7)}}) // not concurrent, so not recorded
 	w.take()
 	w.apart(bob, true)
-	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Set: []string{keyN(1)}, Conflicts: []pinset.Conflict{{Key: keyN(1), Author: bob, Seq: 4, Others: []peer.ID{w.ID()}}}})
+	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Set: []string{keyN(1)}, Conflicts: []pinset.Conflict{{Key: keyN(1), Author: bob, Seq: 4, Others: []pinset.Rival{{Author: w.ID()}}}}})
 	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Set: []string{keyN(3), keyN(4)}}) // 3 was removed here meanwhile
 	w.take()
 	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Removed: removedKeys(2), Restored: []pinset.Conflict{{Key: keyN(2), Author: w.ID(), Seq: 1, Others: nil}}})
@@ -178,7 +178,7 @@ func TestMergesAreRecorded(t *testing.T) {
 	w.take()
 	at := time.Unix(1e9, 0).UTC()
 	want := []history.Merge{{Began: at, Ended: at, From: []history.MergeSource{{Author: bob, Deltas: 3, Pinned: 3, Removed: 1}}, Contested: []history.ContestedPin{
-		{CID: pinset.CIDText(memberstest.CID(1)), Winner: bob, Others: []peer.ID{w.ID()}},
+		{CID: pinset.CIDText(memberstest.CID(1)), Winner: bob, Others: []peer.ID{w.ID()}, Rivals: []history.Rival{{By: w.ID()}}},
 		{CID: pinset.CIDText(memberstest.CID(3)), Kept: true, Winner: bob, Others: []peer.ID{w.ID()}},
 		{CID: pinset.CIDText(memberstest.CID(2)), Kept: true, Winner: w.ID(), Others: []peer.ID{bob}},
 	}}}
@@ -264,7 +264,7 @@ func TestMergesAreBounded(t *testing.T) {
 
 	var rivals []pinset.Conflict
 	for i := range history.MaxContested + 7 {
-		rivals = append(rivals, pinset.Conflict{Key: keyN(i), Author: bob, Seq: 1, Others: []peer.ID{w.ID()}})
+		rivals = append(rivals, pinset.Conflict{Key: keyN(i), Author: bob, Seq: 1, Others: []pinset.Rival{{Author: w.ID()}}})
 	}
 
 	w.log.Add(pinset.LogEntry{Author: bob, Concurrent: true, Conflicts: rivals})

@@ -10,6 +10,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/storage/journal"
 	"github.com/pinfold/pinfold/internal/storage/stored"
 	"github.com/pinfold/pinfold/pinset"
@@ -128,11 +129,11 @@ func (m *mergeLog) add(e pinset.LogEntry, keptPins []ContestedPin, now time.Time
 	c.From[i].Pinned += uint64(len(e.Set))
 	c.From[i].Removed += uint64(len(e.Removed))
 	for _, r := range e.Conflicts {
-		addContestedPin(c, newContestedPin(r.Key, false, r.Author, r.Others))
+		addContestedPin(c, changedByMany(r))
 	}
 
 	for _, r := range e.Restored {
-		addContestedPin(c, newContestedPin(r.Key, true, r.Author, []peer.ID{e.Author}))
+		addContestedPin(c, keptPin(pinIn(r.Key, r.Value), r.Author, e.Author))
 	}
 	for _, k := range keptPins {
 		addContestedPin(c, k)
@@ -153,9 +154,15 @@ func (h *History) findRepinned(ctx context.Context, e pinset.LogEntry) ([]Contes
 		if err != nil {
 			return nil, err
 		}
-		if !follows {
-			out = append(out, newContestedPin(k, true, e.Author, []peer.ID{removed.by}))
+		if follows {
+			continue
 		}
+
+		p := pinIn(k, nil)
+		if current, err := h.state.Pin(ctx, p.CID, p.Owner); err == nil { // it can be gone again
+			p = current
+		}
+		out = append(out, keptPin(p, e.Author, removed.by))
 	}
 
 	if len(m.recentRemovals) > maxRecentRemovals {
@@ -214,9 +221,49 @@ func (h *History) Merges(context.Context) ([]Merge, error) {
 	return out, nil
 }
 
-func newContestedPin(key string, kept bool, winner peer.ID, others []peer.ID) ContestedPin {
-	id, owner, _ := pinset.ParseKey(key) // cannot fail, because keys in the log are valid
-	return ContestedPin{CID: pinset.CIDText(id), Owner: owner, Kept: kept, Winner: winner, Others: others}
+// pinIn returns the pin in a key and its value. If the value cannot be read, the pin has only its CID and owner.
+func pinIn(key string, value []byte) pinset.Pin {
+	p, err := pinset.Check(key, value)
+	if err != nil {
+		id, owner, _ := pinset.ParseKey(key) // cannot fail, because keys in the log are valid
+		return pinset.Pin{CID: id, Owner: owner}
+	}
+	return p
+}
+
+func newContestedPin(p pinset.Pin, winner peer.ID) ContestedPin {
+	c := ContestedPin{CID: p.CID.String(), Name: p.Title(), Owner: p.Owner, Winner: winner}
+	if p.IsAlias() { // its CID names no data
+		c.CID = p.Address
+	}
+	return c
+}
+
+// keptPin describes a pin that one member has changed while another one removed it.
+func keptPin(p pinset.Pin, winner, remover peer.ID) ContestedPin {
+	c := newContestedPin(p, winner)
+	c.Kept = true
+	c.Others = []peer.ID{remover}
+	return c
+}
+
+// changedByMany describes a pin that several members have changed at the same time.
+func changedByMany(conflict pinset.Conflict) ContestedPin {
+	won := pinIn(conflict.Key, conflict.Value)
+	c := newContestedPin(won, conflict.Author)
+	for _, other := range conflict.Others {
+		lost := pinIn(conflict.Key, other.Value)
+		rival := Rival{By: other.Author, Stays: other.IsDisplaced, Name: lost.Title()}
+		if !rival.Stays {
+			for _, name := range api.ChangedOptions(lost, won) {
+				rival.Options = append(rival.Options, OptionChoice{Name: name, Won: api.OptionText(won, name), Lost: api.OptionText(lost, name)})
+			}
+		}
+
+		c.Others = append(c.Others, other.Author)
+		c.Rivals = append(c.Rivals, rival)
+	}
+	return c
 }
 
 // addContestedPin adds a conflict to a merge, or replaces an earlier conflict about the

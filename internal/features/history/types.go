@@ -149,11 +149,31 @@ type MergeSource struct {
 
 // ContestedPin is a pin that several members changed concurrently.
 type ContestedPin struct {
-	CID    string    `json:"cid"`
+	CID    string    `json:"cid"` // as in the list of pins
+	Name   string    `json:"name,omitempty"`
 	Owner  string    `json:"owner,omitempty"`
 	Kept   bool      `json:"kept"`   // whether a member's removal of the pin had no effect, because another member changed the pin at the same time
 	Winner peer.ID   `json:"winner"` // author of the change that took effect
-	Others []peer.ID `json:"others"` // authors of the changes that had no effect
+	Others []peer.ID `json:"others"` // authors of the other changes
+
+	Rivals []Rival `json:"rivals,omitempty"` // what became of the other changes; missing with kept, and if an older version has seen the merge
+}
+
+// Rival is a change of a pin that another change has won against.
+type Rival struct {
+	By peer.ID `json:"by"`
+
+	// Stays is set if the member has added the same data as another item. Both items stay, and nothing is lost.
+	Stays   bool           `json:"stays,omitempty"`
+	Name    string         `json:"name,omitempty"`    // name of the pin as this member has written it
+	Options []OptionChoice `json:"options,omitempty"` // the options in which the changes differ; none if it stays
+}
+
+// OptionChoice is an option of a pin with two values. An option that is not set has the value "".
+type OptionChoice struct {
+	Name string `json:"name"`
+	Won  string `json:"won"`
+	Lost string `json:"lost"`
 }
 
 func (r *Removed) dataEnd() string {

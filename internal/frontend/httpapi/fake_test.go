@@ -310,6 +310,8 @@ func (f *fake) Samples(context.Context) ([]events.Sample, error) { return f.samp
 
 func (f *fake) Merges(context.Context) ([]history.Merge, error) { return f.merged, f.err }
 
+func (f *fake) MeasuredSize(context.Context, cid.Cid) (uint64, error) { return 0, nil }
+
 func (f *fake) PinOf(_ context.Context, c cid.Cid, owner string) (pinset.Pin, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

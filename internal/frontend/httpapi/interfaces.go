@@ -25,6 +25,8 @@ import (
 type Daemon interface {
 	// Pins
 	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
+	// MeasuredSize returns the size of a DAG in bytes that a member has published, or 0.
+	MeasuredSize(ctx context.Context, c cid.Cid) (uint64, error)
 	Pins(ctx context.Context) iter.Seq2[pinset.Pin, error]
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 	Export(ctx context.Context, begin func(e pinset.Export, signature []byte) error, pin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error)

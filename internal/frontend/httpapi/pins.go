@@ -256,9 +256,18 @@ func (c *call) pinLines(pins iter.Seq2[pinset.Pin, error], allocations bool) err
 func (s *Server) allocation(c *call) error {
 	id := c.cid()
 	owner := c.requestOwner()
+	withSize := c.params.flag("sizes")
 	p, err := c.daemon.PinOf(c.ctx(), id, owner)
 	if err != nil {
 		return err
+	}
+
+	if withSize {
+		size, err := c.daemon.MeasuredSize(c.ctx(), id)
+		if err != nil {
+			return err
+		}
+		p.Size = cmp.Or(size, p.Size)
 	}
 	return c.json(api.Pin{Pin: c.shown(p), Allocations: c.daemon.Allocate(p)}, nil)
 }

@@ -66,7 +66,7 @@ func (s *Server) routes() []route {
 		{"GET", "/state/export", admin, nil, s.export},
 		{"POST", "/state/import", admin, []string{"dry-run", "replace", "gateway", "old-peers"}, s.importPins},
 		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations},
-		{"GET", "/allocations/{cid}", read, []string{"owner"}, s.allocation},
+		{"GET", "/allocations/{cid}", read, []string{"owner", "sizes"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
 		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse"}, s.data},
 		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner"}, s.addToFolder},

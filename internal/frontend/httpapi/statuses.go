@@ -18,12 +18,14 @@ type filter struct {
 	any      bool // whether the filter has any condition; without conditions it selects all CIDs
 	statuses [pinset.StatusClusterError + 1]bool
 	short    bool
+	oneCopy  bool
 	states   []pinset.State
 	newest   pinset.Newest // without conditions, older versions are left out if they have enough copies
 }
 
 // filter reads a list of status names. It accepts the names of pinset.Status, the groups
-// "error" and "queued" of ipfs-cluster, "short" for CIDs with too few copies, and the names of pinset.State.
+// "error" and "queued" of ipfs-cluster, "short" for CIDs with too few copies, "one-copy" for those
+// that have one and need no more, and the names of pinset.State.
 func (c *call) filter(param string) (f filter) {
 	p := c.params
 	for _, name := range p.words(param) {
@@ -38,12 +40,14 @@ func (c *call) filter(param string) (f filter) {
 			match = []pinset.Status{pinset.StatusQueued, pinset.StatusUnpinQueued}
 		case "short":
 			f.short = true
+		case "one-copy", "one_copy":
+			f.oneCopy = true
 		case "sharded": // this status selects nothing, because pinfold has no sharded pins
 		default:
 			s, err := pinset.ParseStatus(name)
 			state, stateErr := pinset.ParseState(name)
 			if err != nil && stateErr != nil {
-				p.fail(pinset.Invalid("query parameter %s: %w, error, queued, short for CIDs with too few copies, or the state of an item, such as not-found; separate several values with commas", param, err))
+				p.fail(pinset.Invalid("query parameter %s: %w, error, queued, short for CIDs with too few copies, one-copy, or the state of an item, such as not-found; separate several values with commas", param, err))
 				return f
 			}
 			if err == nil {
@@ -67,6 +71,9 @@ func (f *filter) matches(s *pinset.Summary) bool {
 		return slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return !f.newest.Replaces(p) })
 	}
 	if !f.any || f.short && s.Short > 0 {
+		return true
+	}
+	if f.oneCopy && len(s.Pins) > 0 && s.Copies == 1 && s.Short == 0 {
 		return true
 	}
 	if len(s.Pins) > 0 && slices.Contains(f.states, s.State) {

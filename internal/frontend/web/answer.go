@@ -55,8 +55,29 @@ var (
 	addFiles      = action{"Add files", "/web/add"}
 )
 
-// answer explains the verdict in v.Overview. Whatever words it chooses, the colour is that of the verdict,
-// or grey if the title is about a muted problem.
+// toneOf returns the colour of the verdict. But green and blue are good news, so they never stand behind a title
+// about data that cannot be read, even if nobody has to act yet.
+func toneOf(o *overview.Overview) tone {
+	t := tones[o.Verdict]
+	switch {
+	case t != toneSafe && t != toneBusy:
+		return t
+	case isMuted(o):
+		return toneUnknown
+	case o.Lost() > 0:
+		return toneShort
+	case slices.Contains(o.About, pinset.StateNotFound), slices.Contains(o.About, pinset.StatePartlyFound):
+		return toneUnknown
+	}
+	return t
+}
+
+// isMuted reports whether the title is about a problem that the user has muted.
+func isMuted(o *overview.Overview) bool {
+	return o.Verdict == pinset.VerdictNoted && (o.IsAboutAlarm() || o.CutOff)
+}
+
+// answer explains the verdict in v.Overview. Whatever words it chooses, the colour is that of toneOf.
 func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 	o := &v.Overview
 	a := answerTo(o, v.Now, v.DiskIsFull())
@@ -83,9 +104,8 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 		a = onlyUnlisted
 	}
 
-	a.Tone = tones[o.Verdict]
-	if o.Verdict == pinset.VerdictNoted && (o.IsAboutAlarm() || o.CutOff) { // green would call them safe
-		a.Tone = toneUnknown
+	a.Tone = toneOf(o)
+	if isMuted(o) {
 		a.Text += " You have muted this problem."
 	}
 	return a, nil
@@ -144,7 +164,7 @@ func allRemoved(last *history.Removed) answer {
 
 // answerTo adds the page's explanation and buttons to the verdict.
 func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
-	a := answer{Tone: tones[o.Verdict], Title: o.Title}
+	a := answer{Tone: toneOf(o), Title: o.Title}
 	counted := 0
 	for _, state := range o.About {
 		counted += o.Counts[state]
@@ -264,7 +284,7 @@ func howBusy(o *overview.Overview, busy int) (text string) {
 func oneCopy(a answer, items int) answer {
 	a.Icon = "triangle-alert"
 	a.Short = "Only one copy"
-	a.Text = "Each depends on a single member. They are set to one copy. To keep more, open an item and choose “Change”."
+	a.Text = "Each depends on a single member. They are set to one copy. To keep more, open an item and choose “Change”. To list them, type: " + overview.ShowOneCopy.String()
 	a.Actions = []action{{"Show items", "/web/items"}}
 	if items == 1 {
 		a.Text = "It depends on a single member. It is set to one copy. To keep more, open it and choose “Change”."
@@ -321,7 +341,7 @@ func whyLost(o *overview.Overview, now time.Time) string {
 	for _, b := range o.Obstacles {
 		switch b.Cause {
 		case judge.CauseOffline:
-			return fmt.Sprintf("Only members that are offline have the data. %s is %s. Ask them to switch their computer on, or check the network.", b.Name, offline(b.MissingCopy, now))
+			return "Only members that are offline have the data. " + whoIsOffline(offlineHolders(o, b), now) + " Ask them to switch their computer on, or check the network."
 		case judge.CauseDiskAway:
 			return reasonAndCure(b.MissingCopy)
 		case judge.CauseNoProvider:
@@ -329,6 +349,19 @@ func whyLost(o *overview.Overview, now time.Time) string {
 		}
 	}
 	return "The members keep trying to find the data."
+}
+
+// offlineHolders returns the copies of the members that have data which is out of reach, or else that of first.
+func offlineHolders(o *overview.Overview, first overview.Obstacle) (copies []judge.MissingCopy) {
+	for _, b := range o.Obstacles {
+		if b.HasData {
+			copies = append(copies, b.MissingCopy)
+		}
+	}
+	if len(copies) == 0 {
+		return []judge.MissingCopy{first.MissingCopy}
+	}
+	return copies
 }
 
 // whatIsLeft says how bad it is that items lack copies.

@@ -113,3 +113,15 @@ func TestReasonCallsTheClusterAnArchive(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestDataThatCannotBeReadIsNeitherGreenNorBlue(t *testing.T) {
+	for _, verdict := range []pinset.Verdict{pinset.VerdictNoted, pinset.VerdictBusy} {
+		for _, state := range []pinset.State{pinset.StateNotFound, pinset.StatePartlyFound, pinset.StateNoCopyOnline, pinset.StateLost} {
+			o := concluded(overview.Overview{State: state})
+			o.Verdict = verdict
+			if got := toneOf(o); got == toneSafe || got == toneBusy {
+				t.Errorf("%q with the verdict %s has the colour of %s", o.Title, verdict, got)
+			}
+		}
+	}
+}

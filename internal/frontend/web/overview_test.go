@@ -154,3 +154,16 @@ func TestDiskOfAnotherMemberIsNoProblemOfThisComputer(t *testing.T) {
 	}
 	b.picture("overview-disk-away")
 }
+
+func TestLongVerdictLeavesRoomForTheNameAndTheFilters(t *testing.T) {
+	a := harbourStreet()
+	for i, state := range pinset.States() {
+		a.items[i%len(a.items)].State = state
+	}
+	b := open(t, a, "/web/items", size{1280, 800, false})
+	b.await(`Boolean(document.querySelector('.top .status span').textContent = '191 items have no copy online, and 12 items are lost, and something needs your attention')`)
+	b.picture("long-verdict")
+	for _, selector := range []string{".archive", ".filters", ".top .inner"} {
+		b.await("(e => e.scrollWidth <= e.clientWidth)(document.querySelector('" + selector + "'))")
+	}
+}

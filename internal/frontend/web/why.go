@@ -141,7 +141,7 @@ func whyCopiesLack(it *overview.Item, members []memberBar, now time.Time) *itemR
 		r.Text = "A member has had it, and nobody finds it now. If you have the files, add them again."
 		if it.State == pinset.StateNotFound {
 			r.Icon = "clock"
-			r.Class = "busy"
+			r.Class = "unknown"
 			r.Text = "Nobody who is online has it. Ask the person who shared it to switch on their computer, or check the network."
 			if isInList(&it.Pin) || it.Pin.IsAlias() {
 				r.Text = "The members keep searching."
@@ -168,9 +168,26 @@ func whyItemIsLost(it *overview.Item, m judge.MissingCopy, now time.Time) string
 	case m.Cause == judge.CauseDiskAway:
 		return "No copy can be read. " + m.Reason.Text(m.Name) + "."
 	case it.Split != nil:
-		return "Some of it is only on members that are offline. " + m.Name + " is " + offline(m, now) + "."
+		return "Some of it is only on members that are offline. " + whoIsOffline(it.Causes(), now)
 	}
-	return "Only members that are offline have it. " + m.Name + " is " + offline(m, now) + "."
+	return "Only members that are offline have it. " + whoIsOffline(it.Causes(), now)
+}
+
+// whoIsOffline returns a sentence that names the members of some copies. There must be at least one.
+func whoIsOffline(copies []judge.MissingCopy, now time.Time) string {
+	if len(copies) == 1 {
+		return isolate(copies[0].Name) + " is " + offline(copies[0], now) + "."
+	}
+
+	const most = 5
+	var names []string
+	for _, m := range copies {
+		names = append(names, isolate(m.Name))
+	}
+	if len(names) > most {
+		names = append(names[:most-1], count(len(copies)-most+1)+" others")
+	}
+	return english.WordSeries(names, "and") + " are offline."
 }
 
 func offline(m judge.MissingCopy, now time.Time) string {

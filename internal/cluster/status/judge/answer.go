@@ -140,6 +140,7 @@ type MissingCopy struct {
 	Left     time.Duration   `json:"left,omitempty"` // estimated time until the copy is complete in nanoseconds, 0 if not known
 
 	IsUncounted bool `json:"uncounted,omitempty"` // whether the member's copies no longer count, so that nobody expects this one
+	HasData     bool `json:"has_data,omitempty"`  // whether the member has the data or a part of it, and is only out of reach
 }
 
 // AwaitsTurn reports whether the member is not known to have tried this copy yet.
@@ -157,4 +158,17 @@ func (m MissingCopy) RefusesAnyway() bool {
 type TemporaryCopy struct {
 	Peer   peer.ID       `json:"peer"`
 	Reason pinset.Reason `json:"reason"`
+}
+
+// Causes returns those missing copies that explain the state. Nobody can make a copy of data that is out of reach,
+// so then only its holders matter, or else the first reason.
+func (a *Answer) Causes() []MissingCopy {
+	if a.State != pinset.StateNotFound && !a.State.IsOutOfReach() {
+		return a.Missing
+	}
+	holders := 0
+	for holders < len(a.Missing) && a.Missing[holders].HasData { // they come first
+		holders++
+	}
+	return a.Missing[:max(holders, 1)]
 }

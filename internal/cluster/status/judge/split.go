@@ -48,7 +48,7 @@ func ofParts(s pinset.Summary, size uint64, c Circumstances, fetches Fetches) An
 			it.Holders = append(it.Holders, m.Peer)
 		}
 		if lastSeen, isOffline := c.Offline[m.Peer]; isOffline && a.Complete && m.Held+m.Missing > 0 {
-			offline = append(offline, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: m.Peer, Name: m.Name, Since: lastSeen})
+			offline = append(offline, offlineHolder(m.Peer, m.Name, lastSeen))
 		}
 	}
 
@@ -56,7 +56,7 @@ func ofParts(s pinset.Summary, size uint64, c Circumstances, fetches Fetches) An
 	isReadable := isWholeOnline || a.Complete && a.Unreachable == 0
 	for _, id := range a.Whole {
 		if !isReadable && !slices.ContainsFunc(offline, func(m MissingCopy) bool { return m.Peer == id }) {
-			offline = append(offline, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: c.Name(id), Since: c.Offline[id]})
+			offline = append(offline, offlineHolder(id, c.Name(id), c.Offline[id]))
 		}
 	}
 

@@ -58,7 +58,7 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 
 		switch {
 		case isOffline && isPinned, slices.Contains(f.AbsentHolders, h.Peer):
-			unreachable = append(unreachable, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: h.Peer, Name: h.Name, Since: lastSeen})
+			unreachable = append(unreachable, offlineHolder(h.Peer, h.Name, lastSeen))
 		case isPinned:
 			online++
 		case h.Assigned || h.Status == pinset.StatusPinning:
@@ -75,7 +75,7 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 
 	for _, id := range f.AbsentHolders {
 		if !slices.ContainsFunc(s.Holdings, func(h pinset.Holding) bool { return h.Peer == id }) {
-			unreachable = append(unreachable, MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: c.Name(id), Since: c.Offline[id]})
+			unreachable = append(unreachable, offlineHolder(id, c.Name(id), c.Offline[id]))
 		}
 	}
 
@@ -126,6 +126,11 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 
 // wasNeverFound reports whether no member has ever had anything of a CID. Only such data waits for the network.
 func wasNeverFound(s pinset.Summary) bool { return s.Copies == 0 && !s.Had && s.Remnant == nil }
+
+// offlineHolder returns the copy of a member that has the data, and is offline.
+func offlineHolder(id peer.ID, name string, since time.Time) MissingCopy {
+	return MissingCopy{Cause: CauseOffline, Reason: pinset.ReasonOffline, Peer: id, Name: name, Since: since, HasData: true}
+}
 
 // offlineCopy returns the copy that an offline member lacks.
 func (c Circumstances) offlineCopy(id peer.ID, name string) MissingCopy {

@@ -325,13 +325,8 @@ func (t *tally) addObstacles(it Item) {
 		t.addNeeds(it)
 	}
 
-	missing := it.Missing
-	if it.State == pinset.StateNotFound || it.State.IsOutOfReach() { // no member can make a copy, and missing[0] contains the reason
-		missing = missing[:1]
-	}
-
 	var counted []pinset.Reason
-	for _, m := range missing {
+	for _, m := range it.Causes() {
 		switch m.Cause {
 		case judge.CauseFetching, judge.CauseUnconfirmed, judge.CauseQueued, judge.CauseUnfinished:
 			continue
@@ -360,6 +355,7 @@ func (t *tally) addObstacles(it Item) {
 			o.Retry = m.Retry
 		}
 
+		o.HasData = o.HasData || m.HasData
 		o.Items++
 		o.Bytes += t.sizes.growth(sumKey{field: "Obstacles", cause: m.Cause, reason: m.Reason, member: m.Peer}, it.Pin.CID, it.Size)
 		if isRow(it.Pin) {
@@ -367,7 +363,7 @@ func (t *tally) addObstacles(it Item) {
 		}
 		if !slices.Contains(counted, m.Reason) {
 			counted = append(counted, m.Reason)
-			t.Reasons[m.Reason] = t.Reasons[m.Reason].with(it)
+			t.Reasons[m.Reason] = t.Reasons[m.Reason].with(isRow(it.Pin))
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (s *shortages) add(it Item, e *entry) {
 		g = &shortage{states: map[pinset.State]Affected{}}
 		s.groups[key] = g
 	}
-	g.states[e.state] = g.states[e.state].with(it)
+	g.states[e.state] = g.states[e.state].with(isRow(it.Pin))
 	g.example.add(it.Pin.CID, e, since)
 	if g.example.cid == it.Pin.CID {
 		g.missing = missing

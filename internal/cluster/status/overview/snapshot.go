@@ -150,6 +150,9 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 		if e.hasMinimum {
 			kept[e.state] += e.items
 		}
+		if e.hasMinimum && e.worst.count.Copies == 1 {
+			s.sum.OneCopy = s.sum.OneCopy.with(e.isOnlyInLists())
+		}
 		if e.lacksCopy {
 			if keys := v.keys[k]; len(keys) == 1 && e.pins == 1 {
 				s.sum.sizes.items[k] = keys[0]

@@ -40,9 +40,9 @@ type Affected struct {
 	Rows  int `json:"rows,omitempty"` // as in Obstacle
 }
 
-func (a Affected) with(it Item) Affected {
+func (a Affected) with(isRow bool) Affected {
 	a.Items++
-	if isRow(it.Pin) {
+	if isRow {
 		a.Rows++
 	}
 	return a
@@ -93,6 +93,8 @@ type Overview struct {
 	Linked    bool `json:"linked,omitempty"`    // whether all data is stored in one lower cluster, which makes the copies
 	New       bool `json:"new,omitempty"`       // whether the cluster has never had a second member
 	Volunteer bool `json:"volunteer,omitempty"` // whether the items belong to another cluster, so that one copy is enough
+
+	OneCopy Affected `json:"one_copy,omitzero"` // CIDs that have one copy, and need no more; not counted for a single owner
 
 	FewestOnline  int  `json:"fewest_online"`   // like Fewest, but only on the members that are online
 	Coded         bool `json:"coded,omitempty"` // whether an item has an erasure code; for it, Fewest counts the whole copies that would survive the same losses

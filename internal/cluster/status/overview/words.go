@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -40,6 +41,9 @@ func show(states ...pinset.State) pinset.Action {
 	}
 	return pinset.DoStatus.With("--filter", strings.Join(slugs, ","))
 }
+
+// ShowOneCopy is the action that lists what Overview.OneCopy counts.
+var ShowOneCopy = pinset.DoStatus.With("--filter", "one-copy")
 
 func countItems(n int) string {
 	if n == 1 {
@@ -118,13 +122,26 @@ func (o *Overview) allSafe() string {
 	case o.Fewest == 1 && o.Items == 1:
 		return "Your item has only one copy"
 	case o.Fewest == 1:
-		return "Some items have only one copy"
+		return o.aboutOneCopy()
 	case o.Items == 1:
 		return "Your item is safe"
 	case o.Items == 2:
 		return "Both items are safe"
 	}
 	return "All " + Describe(pinset.StateSafe, o.Items)
+}
+
+// aboutOneCopy returns a title such as "1 of 12 items has only one copy".
+func (o *Overview) aboutOneCopy() string {
+	n := o.OneCopy.Items
+	subject := o.OneCopy.String()
+	switch {
+	case n == 0:
+		return "Some items have only one copy"
+	case o.OneCopy.Rows == 0 && n < o.Items: // older versions can make it more
+		subject = humanize.Comma(int64(n)) + " of " + countItems(o.Items)
+	}
+	return subject + " " + english.PluralWord(n, "has", "have") + " only one copy"
 }
 
 // counting returns a title that counts the items in some states, and those of the states that items

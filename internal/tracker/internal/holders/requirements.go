@@ -222,3 +222,12 @@ func CountSplit(view *allocation.View, pins []pinset.Pin) (n int) {
 	}
 	return n
 }
+
+// Cover reads from the reports whether the others have what is required before a copy that is not assigned may go.
+// lacksTrust is true if the copy has moved to guests or newcomers, who cannot cover it.
+func (h *Holders) Cover(ctx context.Context, w Assignment, required []Requirement) (isCovered, lacksTrust bool) {
+	if w.Handoff > ledger.Nothing { // a copy in place of others is never covered
+		return false, false
+	}
+	return h.IsCovered(ctx, required), slices.ContainsFunc(required, Requirement.LacksTrustedHolders)
+}

@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -210,7 +209,7 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion
 		if f.untrusted {
 			return held, stay{why: pinset.ReasonNewMembers}, deletion.Verdict{}
 		}
-		return held, stay{}, deletion.Verdict{}
+		return held, stay{why: pinset.ReasonAwaitsCopies}, deletion.Verdict{}
 	case f.pinCount > 0 && f.node.depth == ledger.Nothing && !damaged: // the node no longer has a copy, so there is nothing to keep
 		return f.assigned.Depth, stay{}, why
 	}
@@ -246,10 +245,17 @@ func judgeExcess(now time.Time, f *facts, unpinned deletion.Verdict) (stay, dele
 	excess := e.Retention.Excess(now, f.periods, f.holders)
 	excess.Confirmed = !f.unconfirmed
 	excess.Changed = excess.Changed && othersHoldIt
-	return stay{}, deletion.Decide(excess)
+	verdict := deletion.Decide(excess)
+	switch {
+	case verdict.Allowed():
+		return stay{}, verdict
+	case verdict.Wait > 0:
+		return stay{why: pinset.ReasonUndo}, verdict
+	}
+	return stay{why: pinset.ReasonAwaitsCopies}, verdict
 }
 
-// stay is a period for which a copy is kept. In the zero value, the copy waits for other members and not for a time.
+// stay says why a copy is kept, and until when. Without an end, the copy is checked again from time to time.
 type stay struct {
 	why pinset.Reason
 	end time.Time
@@ -264,7 +270,7 @@ func undoTime(now time.Time, wait time.Duration) stay {
 }
 
 func (st stay) keep(e ledger.Entry) action {
-	return action{verb: actKeep, entry: e, at: st.end, kept: cmp.Or(st.why, pinset.ReasonAwaitsCopies)}
+	return action{verb: actKeep, entry: e, at: st.end, kept: st.why}
 }
 
 func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deletion.Verdict) action {

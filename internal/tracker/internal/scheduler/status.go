@@ -59,7 +59,7 @@ func (s *Scheduler) Describe(ctx context.Context, k cid.Cid) (pinset.Local, bool
 	if err != nil || s.isHidden(k, e) {
 		return pinset.Local{}, false, err
 	}
-	return s.describe(k, e, worker), true, nil
+	return s.describe(ctx, k, e, worker), true, nil
 }
 
 // DescribeAll streams the status of all copies that this peer holds or should hold, sorted by key.
@@ -74,7 +74,7 @@ func (s *Scheduler) DescribeAll(ctx context.Context) iter.Seq2[pinset.Local, err
 				yield(pinset.Local{}, pinset.Wrap(pinset.KindUnavailable, err, "list the copies on this computer"))
 				return
 			}
-			if !s.isHidden(it.CID, it.Entry) && !yield(s.describe(it.CID, it.Entry, workers[it.CID]), nil) {
+			if !s.isHidden(it.CID, it.Entry) && !yield(s.describe(ctx, it.CID, it.Entry, workers[it.CID]), nil) {
 				return
 			}
 		}
@@ -95,7 +95,7 @@ func (s *Scheduler) isHidden(k cid.Cid, e ledger.Entry) bool {
 
 // describe returns the status of a CID. worker can be nil. Look it up before reading the entry. In the other
 // order, the worker can finish between the two reads, and a pinned CID would be shown as queued.
-func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Local {
+func (s *Scheduler) describe(ctx context.Context, k cid.Cid, e ledger.Entry, worker *Lease) pinset.Local {
 	l := pinset.Local{
 		CID: e.PinnedCID(k), Status: e.State, Since: time.UnixMilli(e.Since), Size: max(e.Size, e.Expected),
 		Mode: max(e.Desired, e.Held(), e.Handoff).Mode(), Attempts: int(e.Attempts), Reason: e.Reason, Error: e.Error,
@@ -137,7 +137,7 @@ func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Lo
 	switch l.Status {
 	case pinset.StatusPinned:
 		if l.Temporary {
-			l.Reason = cmp.Or(l.Reason, s.jobOf(k).Kept)
+			l.Reason = cmp.Or(l.Reason, s.whyKept(ctx, k, e))
 		}
 	case pinset.StatusQueued, pinset.StatusWaiting, pinset.StatusPinError, pinset.StatusRefused, pinset.StatusUnexpected:
 		now := s.conditions()
@@ -149,6 +149,35 @@ func (s *Scheduler) describe(k cid.Cid, e ledger.Entry, worker *Lease) pinset.Lo
 		}
 	}
 	return l
+}
+
+// whyKept says why a temporary copy is still there. The checks of such a copy become rare, so if the last
+// one has found too few other copies, the reports are read again.
+func (s *Scheduler) whyKept(ctx context.Context, k cid.Cid, e ledger.Entry) pinset.Reason {
+	last := s.jobOf(k).Kept
+	_, wasCovered := e.Retention.GraceEnd(0)
+	if wasCovered || last != pinset.ReasonAwaitsCopies && last != pinset.ReasonNewMembers {
+		return last
+	}
+
+	h := s.cfg.Holders
+	view := h.View()
+	pins, assigned, err := h.Read(ctx, view, k)
+	if err != nil {
+		return last
+	}
+	required, isPossible, err := h.Requirements(ctx, view, pins, assigned.Depth, e.Retention.FirstSeen())
+	if err != nil || !isPossible {
+		return last
+	}
+
+	switch isCovered, lacksTrust := h.Cover(ctx, assigned, required); {
+	case isCovered:
+		return pinset.ReasonGrace // it begins at the next check
+	case lacksTrust:
+		return pinset.ReasonNewMembers
+	}
+	return pinset.ReasonAwaitsCopies
 }
 
 // jobOf returns a copy of a CID's job, or the zero value.

@@ -1,0 +1,149 @@
+//go:build secondtier
+
+package peers_test
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// inScene runs a test in a cluster in which alice and bob have one item, and have seen each other's copy.
+func inScene(t *testing.T, test func(*reasonScene)) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		s := newReasonScene(t, reasonCase{})
+		time.Sleep(time.Minute)
+		test(s)
+	})
+}
+
+func TestListOfPinsShowsHoldersAndMeasuredSizes(t *testing.T) {
+	inScene(t, func(s *reasonScene) {
+		id := s.item.CID.String()
+		s.expect(s.alice, "NAME SIZE COPIES MODE HOLDERS STATE CID", "pin", "ls", "--wide")
+		for _, args := range [][]string{{"pin", "ls"}, {"pin", "ls", id}} {
+			s.expect(s.alice, "100 MB "+id, args...)
+			s.expect(s.alice, "100 MB 2 recursive p1,p2 "+id, append(args, "--wide")...)
+			s.expect(s.alice, s.bob.ID(s.t).String(), append(args, "--json")...)
+		}
+	})
+}
+
+func TestItemsWithOneCopyAreCountedAndListed(t *testing.T) {
+	inScene(t, func(s *reasonScene) {
+		s.run(s.alice, "pin", "add", "--name", "lonely", "--replication", "1", daemontest.SimulatedCID(9).String())
+		time.Sleep(time.Minute)
+
+		s.expect(s.alice, "1 of 2 items has only one copy.", "status")
+		s.expect(s.alice, "status --filter one-copy", "status")
+		if got := s.run(s.alice, "status", "--filter", "one-copy"); !strings.Contains(got, "lonely") || !strings.HasSuffix(got, "1 item") {
+			s.t.Errorf("the list is %q, want only the item with one copy", got)
+		}
+	})
+}
+
+func TestAllOfflineHoldersAreNamed(t *testing.T) {
+	inScene(t, func(s *reasonScene) {
+		third := s.Join(map[string]string{"give": "0"})
+		s.Join(map[string]string{"give": "0"}) // so that the third is not cut off
+		time.Sleep(time.Minute)
+		s.End(s.alice)
+		s.End(s.bob)
+		time.Sleep(3 * time.Minute)
+
+		s.expect(third, "1 item: each of p1 and p2 is offline", "status")
+	})
+}
+
+func TestDrainingStewardIsNotToldToLeave(t *testing.T) {
+	inScene(t, func(s *reasonScene) {
+		s.Join(nil)
+		s.run(s.alice, "drain")
+		time.Sleep(5 * time.Minute)
+
+		s.expect(s.alice, "cannot leave yet: p1 is the steward", "status")
+	})
+}
+
+// The checks of a temporary copy become rare while it waits, so the last one is no source for its reason.
+func TestTemporaryCopyKnowsThatTheOthersHaveConfirmed(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		s := newReasonScene(t, reasonCase{
+			before: func(s *reasonScene) {
+				s.run(s.Join(nil), "queue", "pause")
+				s.item.Include = []peer.ID{s.bob.ID(s.t)}
+			},
+			after: (*reasonScene).moveToThird,
+		})
+		time.Sleep(20 * time.Minute)
+		s.expect(s.alice, pinset.ReasonAwaitsCopies.Words(), "status", s.item.CID.String())
+
+		s.run(s.Peers[2], "queue", "resume")
+		time.Sleep(20 * time.Second)
+		s.expect(s.alice, pinset.ReasonGrace.Words(), "status", s.item.CID.String())
+	})
+}
+
+func TestMergesShowWhatWonAndWhatStays(t *testing.T) {
+	inScene(t, func(s *reasonScene) {
+		v0 := cid.NewCidV0(daemontest.Must(multihash.Sum([]byte("any"), multihash.SHA2_256, -1))).String()
+		s.run(s.alice, "pin", "add", "--name", "film", v0)
+		time.Sleep(time.Minute)
+
+		s.End(s.bob)
+		s.run(s.alice, "pin", "add", "--replication", "1", v0)
+		s.alice.AddNamed(s.t, "of alice", "the same data")
+		s.End(s.alice)
+		s.Run(s.bob)
+		time.Sleep(5 * time.Minute)
+		s.run(s.bob, "pin", "add", "--replication", "2", v0)
+		s.bob.AddNamed(s.t, "of bob", "the same data")
+		s.Run(s.alice)
+		time.Sleep(5 * time.Minute)
+
+		got := s.run(s.alice, "status", "--merges")
+		for _, want := range []string{"film " + v0, `"1" from p1`, `"2" from p2`, "both stay", "of alice", "of bob"} {
+			if !strings.Contains(got, want) {
+				s.t.Errorf("no %q in: %s", want, got)
+			}
+		}
+	})
+}
+
+func TestStatusIsRedrawnUntilItIsInterrupted(t *testing.T) {
+	inScene(t, func(s *reasonScene) {
+		ctx, interrupt := context.WithCancel(cli.WithClient(s.t.Context(), s.alice.Client))
+		var out strings.Builder
+		var watching sync.WaitGroup
+		watching.Go(func() {
+			streams := cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out}
+			if code := cli.Run(ctx, []string{"pinfold", "--api", "peer", "status", "--watch"}, streams); code != 0 {
+				s.t.Errorf("exit code = %d, want 0", code)
+			}
+		})
+
+		time.Sleep(time.Minute)
+		s.run(s.alice, "pin", "add", daemontest.SimulatedCID(9).String())
+		time.Sleep(time.Minute)
+		interrupt()
+		watching.Wait()
+
+		for _, want := range []string{"Your item is safe", "Both items are safe"} {
+			if n := strings.Count(out.String(), want); n == 0 || n > 3 {
+				s.t.Errorf("%q was shown %d times, want it only after a change:\n%s", want, n, out.String())
+			}
+		}
+	})
+}
