@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -31,6 +32,7 @@ import (
 
 var (
 	dayPins     = flag.Int("day.pins", 100_000, "number of pins in BenchmarkOperatorsDay")
+	dayTaken    = flag.Int("day.taken", 3000, "number of its pins that the members take over; all of them take hours")
 	batchPins   = flag.Int("batch.pins", 5000, "number of pins in each step of BenchmarkBatches")
 	rescueItems = flag.Int("rescue.items", 60_000, "number of addresses in BenchmarkRescue")
 )
@@ -55,7 +57,8 @@ func BenchmarkOperatorsDay(b *testing.B) {
 		}
 
 		// Each old peer has the ID of its Kubo.
-		export := writeExport(b, all, 2, func(i int) []peer.ID { return []peer.ID{holders(i)[0].ID(), holders(i)[1].ID()} })
+		oldHolders := func(i int) []peer.ID { return []peer.ID{holders(i)[0].ID(), holders(i)[1].ID()} }
+		export := writeExport(b, all, 2, oldHolders)
 		o := newOperator(b, testnet.Options{Peers: oldPeers, APIs: c.kubos})
 		o.step("`state import`", func() {
 			args := []string{"state", "import", export}
@@ -71,7 +74,9 @@ func BenchmarkOperatorsDay(b *testing.B) {
 			}
 		}
 
-		o.step("`state take-over` on all three", func() {
+		taken := all[:min(*dayTaken, len(all))]
+		export = writeExport(b, taken, 2, oldHolders)
+		o.step("`state take-over` of "+humanize.Comma(int64(len(taken)))+" of the pins", func() {
 			inParallel(b, oldPeers, oldPeers, func(i int) error {
 				return o.try(i, "state", "take-over", "--yes", "--old-peer", kubos[i].ID().String(), export)
 			})
