@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/crdtstate/internal/merge"
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -96,6 +97,7 @@ const (
 
 // runMoves moves the displaced items whose keys nobody writes.
 func (s *State) runMoves(ctx context.Context) {
+	note := logs.Retrying(s.log, "separate items that have the same data")
 	for {
 		select {
 		case <-ctx.Done():
@@ -112,9 +114,8 @@ func (s *State) runMoves(ctx context.Context) {
 
 		for more := true; more && ctx.Err() == nil; {
 			var err error
-			if more, err = s.moveSome(); err != nil {
-				s.log.Warn("cannot separate items that have the same data; will retry after the next change", "err", err)
-			}
+			more, err = s.moveSome()
+			note(ctx, err)
 		}
 	}
 }

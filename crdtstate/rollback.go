@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,6 +22,8 @@ import (
 // after its directory was restored from a backup, or after its store has lost deltas. At
 // its start, the peer detects both cases. It then signs nothing until it has received its
 // own earlier deltas from another member.
+
+const pausedMessage = "no changes are possible until this computer reaches another member"
 
 type rollback struct {
 	mu     sync.Mutex
@@ -65,7 +68,7 @@ func (s *State) checkRollback() (err error) {
 	s.rollback.since = time.Now()
 	s.rollback.mu.Unlock()
 	if reason != "" {
-		s.log.Log(context.Background(), level, "no changes are possible until this computer reaches another member", "reason", reason)
+		s.log.Log(context.Background(), level, pausedMessage, "reason", reason)
 		return nil
 	}
 	return s.allowSigning()
@@ -134,7 +137,11 @@ func (s *State) ResumeSigning(ctx context.Context, heads []cid.Cid) error {
 		return s.writeFailed(err)
 	}
 
-	s.log.Info("changes are possible again", "seq", s.epoch.Seq(s.self))
+	if s.cfg.PauseSigning { // that pause is normal, and had no warning
+		s.log.Info("changes are possible now")
+	} else {
+		s.log.Info("changes are possible again", logs.Ends(pausedMessage))
+	}
 	wait.Signal(s.queue.wake)
 	wait.Signal(s.compactor.wake)
 	wait.Signal(s.contested.wake)

@@ -281,7 +281,7 @@ func (n *Network) disconnectStrangers(now time.Time) {
 		}
 		isRelay := (relays[p] || n.isRelay(p)) && !n.deps.Authority().EverMember(p)
 		if n.gater.Status(p) == unknownPeer && !n.gater.HasLink(p) && !isRelay && now.Sub(c.Stat().Opened) > limit {
-			n.log.Info("disconnected a peer that is not a member", "peer", p)
+			n.log.Debug("disconnected a peer that is not a member", "peer", p)
 			_ = n.host.Network().ClosePeer(p)
 		}
 	}

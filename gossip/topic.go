@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -195,6 +196,8 @@ type publisher struct {
 	soon         bool                // true if an event requires a heartbeat before the regular one
 	stewards     identity.Succession // succession in the last heartbeat
 	hadReceivers bool                // whether any peer was subscribed to the topic when this peer sent its last message
+
+	retry logs.Retry // logs the results of send
 }
 
 func (p *publisher) heartbeatDue(now time.Time, s pinset.StateSummary, changeInterval time.Duration) bool {
@@ -318,9 +321,7 @@ func (n *Network) send(ctx context.Context, topic *pubsub.Topic, p *publisher, m
 	if err == nil {
 		err = topic.Publish(ctx, b, signed...)
 	}
-	if err != nil && ctx.Err() == nil {
-		n.log.Warn("cannot publish a message", "err", err)
-	}
+	p.retry.Note(ctx, n.log, "publish messages to the other members", err)
 }
 
 // onHeartbeat processes a heartbeat that another peer may have forwarded, and fetches

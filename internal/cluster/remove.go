@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -295,13 +296,13 @@ func (c *Cluster) Run(ctx context.Context) error {
 	var seen pinset.Vector  // known changes at the time of the last scan
 	var next time.Time      // time at which the next pin expires, according to the last scan
 	pause := expiryInterval // time to wait before the next scan; the first scan also waits, so that more urgent tasks run first
+	noteReplaced := logs.Retrying(c.log, "remove replaced pins")
+	noteExpired := logs.Retrying(c.log, "remove expired pins")
 	for {
 		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
-		if err := c.finishReplacements(ctx); err != nil && ctx.Err() == nil {
-			c.log.Warn("cannot remove replaced pins, will retry", "err", err)
-		}
+		noteReplaced(ctx, c.finishReplacements(ctx))
 
 		pause = expiryInterval
 		now := c.members.CorrectedNow()
@@ -326,10 +327,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 		if err == nil {
 			err = c.unpinExpired(ctx, expired)
 		}
+		noteExpired(ctx, err)
 		if err == nil {
 			seen, next = vector, soonest
-		} else if ctx.Err() == nil {
-			c.log.Warn("cannot remove expired pins, will retry", "err", err)
 		}
 	}
 }
@@ -378,7 +378,7 @@ func (c *Cluster) unpinExpired(ctx context.Context, expired []pinset.Pin) error 
 		if _, err := c.state.Commit(ctx, ops...); err != nil {
 			return fmt.Errorf("remove %d expired items: %w", len(ops), err)
 		}
-		c.log.Info("removed expired pins", "count", len(ops))
+		c.log.Debug("removed expired pins", "count", len(ops))
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 )
@@ -23,13 +24,13 @@ func (w kuboWatch) run(ctx context.Context) error {
 		return nil
 	}
 
-	return wait.Loop{}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+	loop := wait.Loop{Report: logs.Retrying(d.log, "choose how much disk space to lend")}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if w.hasMoved(ctx) && d.replacing.TryLock() {
 			d.log.Info("restarting, because Kubo listens at another address now")
 			d.stopWith(ErrRestart)
-		} else if err := w.chooseGive(ctx); err != nil && ctx.Err() == nil {
-			d.log.Warn("cannot choose how much disk space to lend, will retry", "err", err)
-			return kuboCheckInterval, nil
+		} else if err := w.chooseGive(ctx); err != nil {
+			return kuboCheckInterval, err
 		}
 		return kuboWatchInterval, nil
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,13 +57,10 @@ func (a *announcer) announceSoon(r pinRecord) {
 func (a *announcer) run(ctx context.Context) {
 	tick := time.NewTicker(publicCheckInterval)
 	defer tick.Stop()
+	note := logs.Retrying(a.node.cfg.Log, "announce pins in the public IPFS network")
 	for {
-		var err error
 		if a.node.cfg.Public() && len(a.node.swarm.dht.FilteredAddrs()) > 0 { // without a public address, nobody could use the announcements
-			err = a.announce(ctx)
-		}
-		if err != nil && ctx.Err() == nil {
-			a.node.cfg.Log.Warn("cannot announce pins in the public IPFS network", "err", err)
+			note(ctx, a.announce(ctx))
 		}
 		select {
 		case <-tick.C:

@@ -50,10 +50,15 @@ func (n *Node) collectAlways(ctx context.Context) {
 	c := collector{node: n, notBefore: time.Now().Add(collectDelay)}
 	for wait.Sleep(ctx, collectInterval) == nil {
 		if err := c.collectIfDue(ctx, time.Now()); err != nil && ctx.Err() == nil {
-			n.cfg.Log.Warn("cannot collect garbage, will retry", "err", err)
+			n.noteCollection(ctx, err)
 			c.notBefore = time.Now().Add(collectDelay)
 		}
 	}
+}
+
+// noteCollection logs the result of a garbage collection that nobody has asked for.
+func (n *Node) noteCollection(ctx context.Context, err error) {
+	n.collecting.Note(ctx, n.cfg.Log, "collect garbage", err)
 }
 
 // collectIfDue collects a day after an unpin. It also collects if room is lacking, because the caller
@@ -121,7 +126,8 @@ func (n *Node) collectOld(ctx context.Context, now time.Time) error {
 		return ctx.Err()
 	}
 	if failed == nil {
-		n.cfg.Log.Info("collected garbage", "blocks", count, "used", n.store.Taken(), "dur", time.Since(now))
+		n.noteCollection(ctx, nil)
+		n.cfg.Log.Debug("collected garbage", "blocks", count, "used", n.store.Taken(), "dur", time.Since(now))
 	}
 
 	isClean := failed == nil && !spared && n.blockage.Load() == nil

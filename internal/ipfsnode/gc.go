@@ -192,12 +192,12 @@ func (n *Node) makeSpace(ctx context.Context) {
 		return
 	}
 
-	for _, err := range n.GC(ctx) {
+	var err error
+	for _, err = range n.GC(ctx) {
 		if ctx.Err() != nil {
 			return // the garbage is still there, so the next call must try again
 		}
 		if err != nil {
-			n.cfg.Log.Error("cannot collect garbage", "err", err)
 			break
 		}
 		count++
@@ -205,7 +205,8 @@ func (n *Node) makeSpace(ctx context.Context) {
 
 	g.garbage = garbage
 	g.used = n.store.Taken()
-	n.cfg.Log.Info("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
+	n.noteCollection(ctx, err)
+	n.cfg.Log.Debug("collected garbage", "blocks", count, "used", g.used, "dur", time.Since(start))
 }
 
 // makeSpaceForBlock is called when a block does not fit. If garbage collection is not enough

@@ -27,6 +27,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
@@ -97,6 +98,8 @@ type Node struct {
 	autoGC  autoGC
 	garbage atomic.Uint64 // number of events that could have left garbage: removed pins, changes of the MFS, and failed adds and pins
 	mfsLock chan struct{} // held while the MFS is changed
+
+	collecting logs.Retry // logs the results of garbage collections
 }
 
 // New opens or creates a node, and starts to listen. The caller must also call Run.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -121,11 +122,11 @@ func (t *Tracker) watchOutages(ctx context.Context) error {
 	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
+
+	note := logs.Retrying(t.cfg.Log, "report whether the IPFS node works")
 	for wait.Sleep(ctx, probeInterval) == nil {
 		_ = t.node.StoreOutage(ctx) // the next round tries again
-		if err := t.scheduler.ReportOutage(ctx); err != nil && ctx.Err() == nil {
-			t.cfg.Log.Warn("cannot report that the IPFS node does not work, will retry", "err", err)
-		}
+		note(ctx, t.scheduler.ReportOutage(ctx))
 	}
 	return ctx.Err()
 }

@@ -19,8 +19,8 @@ type Loop struct {
 
 	Wake <-chan struct{} // ends the idle time, but not the pause; it can be nil
 
-	// Failed gets the error of a round, unless the context has ended. It can be nil.
-	Failed func(error)
+	// Report gets the result of each round, unless the context has ended. It can be nil.
+	Report func(context.Context, error)
 }
 
 // Run calls round until ctx ends, and returns the error of ctx. Each round returns for how long
@@ -36,8 +36,8 @@ func (l Loop) Run(ctx context.Context, round func(context.Context) (idle time.Du
 	for {
 		began := time.Now()
 		idle, err := round(ctx)
-		if err != nil && ctx.Err() == nil && l.Failed != nil {
-			l.Failed(err)
+		if ctx.Err() == nil && l.Report != nil {
+			l.Report(ctx, err)
 		}
 		l.sleep(ctx, max(l.Pause, l.PauseFactor*time.Since(began)), idle)
 		if ctx.Err() != nil {

@@ -31,7 +31,11 @@ func TestLoopPausesAndThenWaits(t *testing.T) {
 				wake := make(chan struct{}, 1)
 				failures := 0
 				c.loop.Wake = wake
-				c.loop.Failed = func(error) { failures++ }
+				c.loop.Report = func(_ context.Context, err error) {
+					if err != nil {
+						failures++
+					}
+				}
 				var got []time.Duration
 				began := time.Now()
 				err := c.loop.Run(ctx, func(context.Context) (time.Duration, error) {

@@ -49,8 +49,8 @@ type Config struct {
 
 	// Write stores derived pins. If it is nil, the loop commits them as they are.
 	Write func(ctx context.Context, pins []pinset.Pin) error
-	// Failed gets the error of a round. It can be nil.
-	Failed func(error)
+	// Report gets the result of each round, unless the context has ended. It can be nil.
+	Report func(context.Context, error)
 
 	Stagger     time.Duration // average time between the turns of two writers; it must be positive
 	Pause       time.Duration // shortest pause after a round
@@ -134,14 +134,15 @@ func (l *Loop) round(ctx context.Context) (again time.Duration, err error) {
 		err = l.Apply(ctx, parents)
 	}
 
+	if ctx.Err() == nil && l.cfg.Report != nil {
+		l.cfg.Report(ctx, err)
+	}
+
 	pause := l.cfg.Pause
 	switch {
 	case ctx.Err() != nil:
 		return 0, ctx.Err()
 	case err != nil:
-		if l.cfg.Failed != nil {
-			l.cfg.Failed(err)
-		}
 		l.Notify(pinset.Changes{Rescan: true})
 		pause = backoff
 	default:

@@ -213,7 +213,11 @@ const (
 // Run acts on the preapprovals of this peer, and closes the invites of those that no longer hold, until ctx ends.
 func (r *Replacer) Run(ctx context.Context) error {
 	ms := r.ms
-	loop := wait.Loop{Wake: ms.looked, Failed: func(err error) { ms.cfg.Log.Debug("cannot replace a member, will retry", "err", err) }}
+	loop := wait.Loop{Wake: ms.looked, Report: func(_ context.Context, err error) {
+		if err != nil {
+			ms.cfg.Log.Debug("cannot replace a member, will retry", "err", err)
+		}
+	}}
 	return loop.Run(ctx, func(ctx context.Context) (idle time.Duration, failed error) {
 		idle = wait.UntilWoken
 		if !ms.IsMember(ms.self) || ms.IsEvicted() || ms.state.SigningPaused() != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -55,6 +56,8 @@ type Record struct {
 
 	synced    context.Context // cancelled once this peer has the complete pinset
 	setSynced context.CancelFunc
+
+	comparing logs.Retry // logs the results of resumeSigning
 }
 
 // NewRecord returns a Record. It writes nothing yet.
@@ -157,7 +160,7 @@ func (rc *Record) Sync(ctx context.Context, peers []pinset.PeerState) error {
 		if err := rc.write(ctx, r); err != nil {
 			return err
 		}
-		rc.cfg.Log.Info("member record written", "seq", r.Seq)
+		rc.cfg.Log.Debug("member record written", "seq", r.Seq)
 	}
 	if founds { // before anybody can join
 		e := identity.LevelChange(identity.ConvergeLevel)
@@ -189,9 +192,7 @@ func (rc *Record) resumeSigning(ctx context.Context, peers []pinset.PeerState) {
 		if s.LastSeen.IsZero() || !rc.cfg.State.Authority().IsMember(s.ID) {
 			continue
 		}
-		if err := rc.cfg.State.ResumeSigning(ctx, s.Heads); err != nil {
-			rc.cfg.Log.Warn("cannot compare the state with another member", "peer", s.ID, "err", err)
-		}
+		rc.comparing.Note(ctx, rc.cfg.Log, "compare the state with another member", rc.cfg.State.ResumeSigning(ctx, s.Heads))
 	}
 }
 
@@ -202,11 +203,13 @@ type Feed interface {
 
 // Run calls Sync regularly, and when the members have changed, until ctx ends.
 func (rc *Record) Run(ctx context.Context, feed Feed, peers func() []pinset.PeerState) error {
+	note := logs.Retrying(rc.cfg.Log, "write the member record")
 	for {
+		err := rc.Sync(ctx, peers())
+		note(ctx, err)
+
 		every := recordEvery
-		if err := rc.Sync(ctx, peers()); err != nil && ctx.Err() == nil {
-			rc.cfg.Log.Warn("cannot write the member record, will try again", "err", err)
-		} else if rc.cfg.Peer.Joining() || rc.cfg.State.SigningPaused() != nil {
+		if err == nil && (rc.cfg.Peer.Joining() || rc.cfg.State.SigningPaused() != nil) {
 			every = joinEvery
 		}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,7 +20,8 @@ import (
 type Reports struct {
 	*copies.Store
 	*copies.Coverage
-	log *slog.Logger
+	log    *slog.Logger
+	saving logs.Retry
 }
 
 // OpenReports reads the status reports in a store.
@@ -30,7 +32,7 @@ func OpenReports(ctx context.Context, store ds.Datastore, key identity.Key, stat
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
-	return &Reports{s, copies.NewCoverage(state, s, membership.NewViews(key.ID(), state.Authority)), log}, nil
+	return &Reports{Store: s, Coverage: copies.NewCoverage(state, s, membership.NewViews(key.ID(), state.Authority)), log: log}, nil
 }
 
 // StatusReport returns the signed latest status report of a member or former member.
@@ -38,10 +40,14 @@ func (r *Reports) StatusReport(id peer.ID) []byte { return r.LatestRaw(id) }
 
 // Accept stores a status report from another peer, unless this peer has a newer one.
 func (r *Reports) Accept(ctx context.Context, raw []byte) (isNew bool, err error) {
+	const task = "save the status reports of other members"
 	isNew, err = r.Store.Accept(ctx, raw)
 	if errors.Is(err, copies.ErrNotSaved) { // only this peer's disk has failed, so do not reject the report
-		r.log.Warn(err.Error())
-		err = nil
+		r.saving.Note(ctx, r.log, task, err)
+		return isNew, nil
+	}
+	if isNew {
+		r.saving.Note(ctx, r.log, task, nil)
 	}
 	return isNew, err
 }

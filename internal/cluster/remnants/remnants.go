@@ -28,6 +28,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/derived"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/tracker"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -107,7 +108,7 @@ func New(ms *members.Members, cfg Config) *Controller {
 	ct.prepared, _ = lru.New[cid.Cid, offer](maxPrepared) // fails only if the size is not positive
 	ct.loop = derived.NewLoop(ms, ct, derived.Config{
 		State: cfg.State, Feed: cfg.Feed, Stagger: stagger, Pause: stagger, PauseFactor: 1,
-		Failed: func(err error) { ms.Log().Warn("cannot update the pins of incomplete data, will retry", "err", err) },
+		Report: logs.Retrying(ms.Log(), "update the pins of incomplete data"),
 	})
 
 	ask.Handle(ms.Mux(), offerRequest, ct.answerOffer)

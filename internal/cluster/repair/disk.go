@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/batch"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -99,10 +100,12 @@ func (n *Node) checkDisk(ctx context.Context) error {
 	if !changed {
 		return err
 	}
+
+	const warning = "the copies on this computer do not count until the disk of the IPFS node is back"
 	if err != nil {
-		n.cfg.Log.Error("the copies on this computer do not count until the disk of the IPFS node is back", "err", err)
+		n.cfg.Log.Error(warning, "err", err)
 	} else {
-		n.cfg.Log.Info("the disk of the IPFS node is back")
+		n.cfg.Log.Info("the disk of the IPFS node is back", logs.Ends(warning))
 	}
 
 	n.nextGeneration()

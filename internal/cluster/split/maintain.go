@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/parts"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,9 +22,7 @@ import (
 const maxJobs = 2 // maximum number of pins that this peer splits at the same time
 
 func (s *Splitter) keepMaintaining(ctx context.Context, jobs *errgroup.Group) error {
-	loop := wait.Loop{Pause: time.Second, PauseFactor: pauseFactor, Wake: s.wake, Failed: func(err error) {
-		s.members.Log().Warn("cannot check the parts of split pins, will retry", "err", err)
-	}}
+	loop := wait.Loop{Pause: time.Second, PauseFactor: pauseFactor, Wake: s.wake, Report: logs.Retrying(s.members.Log(), "check the parts of split pins")}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		waiting, err := s.maintain(ctx, jobs)
 		if waiting || err != nil {

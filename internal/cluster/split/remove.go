@@ -40,7 +40,7 @@ func (s *Splitter) Removed(ctx context.Context, parent pinset.Pin) {
 		return
 	}
 	if err := s.RemoveParts(ctx, parent); err != nil {
-		s.members.Log().Warn("cannot remove the parts of a pin, will retry", "cid", parent.CID, "err", err)
+		s.members.Log().Debug("cannot remove the parts of a pin, will retry", "cid", parent.CID, "err", err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -139,13 +140,17 @@ func (s *Splitter) noteResult(p pinset.Pin, err error) {
 	defer s.mu.Unlock()
 	f, known := s.failures[p.Key()]
 	delete(s.failures, p.Key())
+	const warning = "cannot keep a pin in parts, will retry"
 	if err == nil {
+		if known {
+			s.members.Log().Info("no longer fails to keep "+p.CID.String()+" in parts", logs.Ends(warning), "cid", p.CID)
+		}
 		return
 	}
 
-	s.members.Log().Warn("cannot keep a pin in parts, will retry", "cid", p.CID, "err", err)
 	now := time.Now()
 	if !known {
+		s.members.Log().Warn(warning, "cid", p.CID, "err", err)
 		f.since = now
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -50,23 +51,19 @@ const (
 
 // keepExceptions fetches and saves the sets that do not fit into status reports, until ctx ends.
 func (rp *Reporter) keepExceptions(ctx context.Context) {
-	defer rp.saveExceptions(context.WithoutCancel(ctx), true)
+	note := logs.Retrying(rp.log, "save which pins the members lack")
+	save := func(ctx context.Context, all bool) { note(ctx, rp.reports.SaveExceptions(ctx, all)) }
+	defer save(context.WithoutCancel(ctx), true)
 
 	backoff := wait.Backoff{First: firstSetRetry, Max: latestSetRetry}
 	_ = wait.Loop{Wake: rp.reports.NewlyIncomplete()}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
-		rp.saveExceptions(ctx, false)
+		save(ctx, false)
 		if rp.fetchAllExceptions(ctx) {
 			backoff.Reset()
 			return latestSetRetry, nil
 		}
 		return backoff.Next(), nil
 	})
-}
-
-func (rp *Reporter) saveExceptions(ctx context.Context, all bool) {
-	if err := rp.reports.SaveExceptions(ctx, all); err != nil && ctx.Err() == nil {
-		rp.log.Warn("cannot save which pins the members lack", "err", err)
-	}
 }
 
 // fetchAllExceptions reports whether it has got all sets that were missing.

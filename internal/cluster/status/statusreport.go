@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -28,9 +29,7 @@ func (rp *Reporter) Run(ctx context.Context) error {
 
 	// It takes long to make a status report if many pins are missing. Spend at most 5 % of
 	// the time on this.
-	loop := wait.Loop{Pause: statusReportInterval, PauseFactor: 20, Failed: func(err error) {
-		rp.log.Error("cannot report to the other members which items this computer holds, will retry", "err", err)
-	}}
+	loop := wait.Loop{Pause: statusReportInterval, PauseFactor: 20, Report: logs.Retrying(rp.log, "tell the other members which items this computer holds")}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		err := rp.Publish(ctx)
 		if ctx.Err() == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -18,9 +19,7 @@ const (
 )
 
 func (ev *Log) recordEvents(ctx context.Context) error {
-	loop := wait.Loop{Delay: eventInterval, Failed: func(err error) {
-		ev.log.Warn("cannot save events, will retry", "err", err)
-	}}
+	loop := wait.Loop{Delay: eventInterval, Report: logs.Retrying(ev.log, "save events")}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		err := ev.recorder.Flush(ctx, ev.members.Monotonic(), ev.members.LastNameOf, false)
 		err = errors.Join(err, ev.recorder.Update(ctx, ev.members.Monotonic(), ev.eventState(ctx)))

@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/storage/stored"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -110,6 +111,8 @@ type History struct {
 
 	reading  sync.Mutex // held while the log is read; guards the fields below
 	progress progress
+
+	recording logs.Retry // logs the results of recordHistory
 }
 
 type progress struct {
@@ -220,9 +223,7 @@ func (h *History) recordHistory(ctx context.Context) error {
 			err = errors.Join(h.removed.prune(ctx, now.Add(-h.retention())), h.pruneWeakened(ctx))
 			pruned = now
 		}
-		if err != nil && ctx.Err() == nil {
-			h.log.Error("cannot record removed pins, so they cannot be restored; will retry", "err", err)
-		}
+		h.recording.Note(ctx, h.log, "record removed pins for restoring", err)
 
 		saveIsDue = nil
 		if err == nil && h.mass.isUnsaved() {

@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -122,8 +123,8 @@ func (r *Registry) Stop(ctx context.Context) error {
 // Run ends the claims of silent volunteers, until ctx ends. It counts the hours in which they
 // could have checked in, so neither a wrong clock nor a time offline ends a claim.
 func (r *Registry) Run(ctx context.Context) error {
-	failed := func(err error) { r.cfg.Log.Warn("cannot end the claims of silent volunteers", "err", err) }
-	return wait.Loop{Delay: time.Hour, Failed: failed}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+	loop := wait.Loop{Delay: time.Hour, Report: logs.Retrying(r.cfg.Log, "end the claims of silent volunteers")}
+	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if !r.hasVolunteers() || !r.cfg.Host.CanBeVisited() {
 			return time.Hour, nil
 		}

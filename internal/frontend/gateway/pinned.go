@@ -13,9 +13,9 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
-	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -144,7 +144,7 @@ func (x *PinnedBlocks) pinsOf(ctx context.Context, c cid.Cid) []pinset.Pin {
 func (x *PinnedBlocks) Run(ctx context.Context, copies Copies) error {
 	copies.WatchCopies(x.copyChanged)
 
-	warn := rate.Sometimes{Interval: time.Hour}
+	note := logs.Retrying(x.cfg.Log, "list the blocks of all copies for strangers")
 	var retry time.Time // when to look at all copies again; zero unless an update has failed
 	_ = wait.Loop{Wake: x.wake}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if !x.cfg.Public(ctx) {
@@ -162,10 +162,11 @@ func (x *PinnedBlocks) Run(ctx context.Context, copies Copies) error {
 		}
 
 		began := time.Now()
-		if err := x.update(ctx, copies, changed); err != nil && ctx.Err() == nil && retry.IsZero() {
-			warn.Do(func() {
-				x.cfg.Log.Warn("cannot list the blocks of a copy, so strangers may not get them; will retry", "err", err)
-			})
+		err := x.update(ctx, copies, changed)
+		if retry.IsZero() { // until the retry, an update says nothing about the copy that has failed
+			note(ctx, err)
+		}
+		if err != nil && retry.IsZero() {
 			retry = time.Now().Add(max(indexRetry, 10*time.Since(began)))
 		}
 		return publicInterval, nil

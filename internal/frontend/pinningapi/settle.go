@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -40,13 +41,12 @@ const (
 // Run checks quotas and removes replaced requests, until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	backoff := wait.Backoff{First: minPause, Max: maxPause}
+	note := logs.Retrying(s.cfg.Log, "finish requests of the Pinning Service API")
 	for {
 		pause := backoff.Next()
 		began := time.Now()
 		waiting, err := s.settle(ctx)
-		if err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("cannot finish requests of the Pinning Service API, will retry", "err", err)
-		}
+		note(ctx, err)
 
 		limit := time.Duration(0)
 		if waiting || err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,7 +30,7 @@ const (
 // Run keeps the counts up to date while nobody asks for them, until ctx ends.
 func (ag *Aggregator) Run(ctx context.Context) error {
 	defer ag.tasks.Stop()
-	loop := wait.Loop{Failed: func(err error) { ag.log.Warn("cannot count the copies, will retry", "err", err) }}
+	loop := wait.Loop{Report: logs.Retrying(ag.log, "count the copies")}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
 		s, err := ag.await(ctx)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/wait"
 )
@@ -58,6 +59,7 @@ func (a *Account) ForgetUnpinned() {
 
 // RecordUploads gives the data of NoteUnpinned entries in the ledger, until ctx ends.
 func (a *Account) RecordUploads(ctx context.Context) error {
+	note := logs.Retrying(a.cfg.Log, "record how much disk space unpinned uploads use")
 	for {
 		select {
 		case <-a.uploaded:
@@ -68,8 +70,9 @@ func (a *Account) RecordUploads(ctx context.Context) error {
 		a.mu.Lock()
 		bytes := a.unpinned
 		a.mu.Unlock()
-		if err := a.recordUpload(ctx, bytes); err != nil {
-			a.cfg.Log.Warn("cannot record how much disk space unpinned uploads use, will retry after the next upload; your pins are not affected", "err", err)
+		err := a.recordUpload(ctx, bytes)
+		note(ctx, err)
+		if err != nil {
 			continue
 		}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -98,15 +99,25 @@ func (n *Node) Usable() <-chan struct{} { return n.usable }
 // Writable gets a signal when the node can write to its repository again.
 func (n *Node) Writable() <-chan struct{} { return n.writable }
 
+// The warnings that NoteOnline ends.
+const (
+	offlineMessage = "IPFS node is offline"
+	outageMessage  = "the copies on this computer do not count until the IPFS node works again"
+)
+
 // NoteOnline records that the node has answered a request.
 func (n *Node) NoteOnline() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.status.Offline.Present() {
-		n.cfg.Log.Info("IPFS node is back online")
+		n.cfg.Log.Info("IPFS node is back online", logs.Ends(offlineMessage))
 		wait.Signal(n.usable)
 		wait.Signal(n.cfg.Resync)
 	}
+	if n.status.Outage.Present() {
+		n.cfg.Log.Info("the copies on this computer count again", logs.Ends(outageMessage))
+	}
+
 	n.answered = time.Now()
 	n.status.Offline.Set(nil)
 	n.status.Outage.Set(nil)
@@ -129,7 +140,7 @@ func (n *Node) Failed(err error) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.status.Offline.Present() {
-		n.cfg.Log.Warn("IPFS node is offline", "err", err)
+		n.cfg.Log.Warn(offlineMessage, "err", err)
 		n.status.Offline.Since = cmp.Or(n.answered, time.Now()) // a node that hangs has failed long before the request times out
 	}
 	n.status.Offline.Err = err
@@ -164,7 +175,7 @@ func (n *Node) BeginOutage(since time.Time) bool {
 		return false
 	}
 
-	n.cfg.Log.Error("the copies on this computer do not count until the IPFS node works again", "err", offline.Err)
+	n.cfg.Log.Error(outageMessage, "err", offline.Err)
 	n.status.Outage = Problem{since, fmt.Errorf("the IPFS node does not work: %w", offline.Err)}
 	return true
 }

@@ -39,8 +39,10 @@ func (r *Reclaimer) CollectGarbage(ctx context.Context) error {
 	if jobs := r.scheduler.Stats(); jobs.Fetching > jobs.Searching || r.node.IdentityError() != nil {
 		return nil
 	}
-	if err := r.reconciler.KeepFetched(ctx); err != nil {
-		r.cfg.Log.Warn("cannot collect garbage, will retry", "err", err)
+
+	err := r.reconciler.KeepFetched(ctx)
+	r.collecting.Note(ctx, r.cfg.Log, "collect garbage", err)
+	if err != nil {
 		return ctx.Err()
 	}
 

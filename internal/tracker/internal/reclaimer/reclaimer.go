@@ -18,6 +18,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
@@ -72,6 +73,8 @@ type Reclaimer struct {
 	waits waits
 
 	tookRequired atomic.Bool // whether required copies have made room for the running uploads
+
+	collecting logs.Retry // logs the results of CollectGarbage
 }
 
 // New returns a Reclaimer.

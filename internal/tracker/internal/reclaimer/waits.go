@@ -65,7 +65,7 @@ func (r *Reclaimer) announceWait(ctx context.Context, timeout time.Duration) (en
 		w.Reason = fmt.Sprintf("the disk space lent to pinfold is used up; waiting at most %s for %s", pinset.FormatDuration(timeout), what)
 
 		r.waits.add(w)
-		r.cfg.Log.Info("an add waits for space", "reason", w.Reason)
+		r.cfg.Log.Debug("an add waits for space", "reason", w.Reason)
 		if tell := pinset.UploaderOf(ctx).Waits; tell != nil {
 			tell(w.Reason)
 		}

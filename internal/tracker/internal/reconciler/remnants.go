@@ -74,7 +74,7 @@ func (g *inspection) keepWhatExists(ctx context.Context) {
 	g.rc.account.Release(&g.lease.Space)
 	_, err := g.rc.makeRemnant(ctx, g.lease)
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound && ctx.Err() == nil {
-		g.rc.cfg.Log.Warn("cannot pin what exists of incomplete data, will retry", "cid", g.cid, "err", err)
+		g.rc.cfg.Log.Debug("cannot pin what exists of incomplete data, will retry", "cid", g.cid, "err", err)
 	}
 }
 

@@ -70,8 +70,10 @@ func (t *Trash) WatchDownloads(ctx context.Context) error {
 	if !t.holders.AwaitPinset(ctx) {
 		return ctx.Err()
 	}
-	loop := wait.Loop{Wake: t.rescanned, Failed: func(err error) {
-		t.cfg.Log.Debug("cannot look for pins that a snapshot lacks, will retry", "err", err)
+	loop := wait.Loop{Wake: t.rescanned, Report: func(_ context.Context, err error) {
+		if err != nil {
+			t.cfg.Log.Debug("cannot look for pins that a snapshot lacks, will retry", "err", err)
+		}
 	}}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if err := t.markVanished(ctx); err != nil {
