@@ -164,7 +164,9 @@ func (p *Peer) ProxyAddress(ctx context.Context) (string, error) {
 	err := p.await(ctx, func(context.Context) error {
 		log, err := os.ReadFile(filepath.Join(p.Dir, "log"))
 		for line := range bytes.Lines(log[min(len(log), int(p.logStart)):]) {
-			if json.Unmarshal(line, &info) == nil && info.Peer != "" {
+			var start daemon.StartInfo // other lines have some of its fields, too
+			if json.Unmarshal(line, &start) == nil && start.Peer != "" && start.Directory != "" {
+				info = start
 				return nil
 			}
 		}

@@ -36,6 +36,11 @@ func down(c *cli.Context) error {
 		return err
 	}
 
+	again := pinset.DoUp // also starts a service
+	if dir.IsInBackground() {
+		again = pinset.DoWeb
+	}
+
 	wasUp := anyPeer(dir) != nil
 	if s := findService(c.Context, dir); s != nil {
 		state := s.state(c.Context)
@@ -55,7 +60,7 @@ func down(c *cli.Context) error {
 	if err := stopProgram(c.Context, dir); err != nil {
 		return err
 	}
-	return printDone(c, "pinfold has stopped. To start it again: "+dir.Do(pinset.DoWeb).String())
+	return printDone(c, "pinfold has stopped. To start it again: "+dir.Do(again).String())
 }
 
 // stopProgram asks the program that runs in dir to stop, and waits until it has.
@@ -129,7 +134,7 @@ func startInBackground(c *cli.Context) error {
 // startProcess starts pinfold without a service, and returns once one of its peers answers.
 func startProcess(c *cli.Context, options daemon.Options) error {
 	dir := options.Dir
-	logged, _ := os.ReadFile(dir.Home().Log()) // there is no log before the first start
+	forgetStartError(dir)
 	ended := make(chan struct{})
 	if dir.IsUp() { // another command has just started it
 		close(ended)
@@ -148,15 +153,27 @@ func startProcess(c *cli.Context, options daemon.Options) error {
 	}
 
 	if anyPeer(dir) == nil {
-		return startError(dir, logged).WithHint("to see all its messages: %s", dir.Do(pinset.DoUp))
+		return startError(dir).WithHint("to see all its messages: %s", dir.Do(pinset.DoUp))
 	}
 	return nil
 }
 
-// startError quotes what pinfold has written to its log since that had the given content.
-func startError(dir datadir.Dir, logged []byte) *pinset.Error {
-	log, _ := os.ReadFile(dir.Home().Log())
-	return pinset.Errorf(pinset.KindUnavailable, "pinfold could not start\n%s", readableLog(strings.TrimPrefix(string(log), string(logged))))
+// saveStartError leaves the reason of a failure for the command that has started this process.
+func saveStartError(dir datadir.Dir, err error) {
+	text := pinset.Message(err)
+	if hint := pinset.HintOf(err); hint != "" {
+		text += "\nto do: " + hint
+	}
+	_ = os.WriteFile(dir.ServiceError(), []byte(text), 0o600) // without it, the command still says where to look
+}
+
+// forgetStartError keeps startError from giving the reason of an earlier failure.
+func forgetStartError(dir datadir.Dir) { _ = os.Remove(dir.ServiceError()) }
+
+// startError returns the reason that saveStartError has left.
+func startError(dir datadir.Dir) *pinset.Error {
+	reason, _ := os.ReadFile(dir.ServiceError()) // a process that was killed has left none
+	return pinset.Errorf(pinset.KindUnavailable, "%s", strings.TrimSpace("pinfold could not start\n"+string(reason)))
 }
 
 // spawn runs `pinfold service run` without a terminal, and closes ended when that process ends.

@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,7 +24,6 @@ func joinFromEnvironment(c *cli.Context, options daemon.Options) error {
 	if invite == "" {
 		return nil
 	}
-	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
 	return daemon.JoinOnce(c.Context, options, invite)
 }
 
@@ -33,22 +33,18 @@ func mustIdle(dir datadir.Dir) bool {
 	return config.HasOwnContainer() && len(dir.LocalClusters()) == 0 && slices.ContainsFunc(dir.PeerDirs(), datadir.Dir.HasLeft)
 }
 
-// upOrIdle is like up, but waits for another cluster while mustIdle reports true.
-func upOrIdle(c *cli.Context) error {
-	dir, err := givenDirectory(c)
-	if err != nil {
-		return err
-	}
-
+// upOrIdle is like upHere, but waits for another cluster while mustIdle reports true.
+func upOrIdle(c *cli.Context, dir datadir.Dir, log *programLog) error {
 	for {
-		err := up(c)
+		err := upHere(c, log)
 		if !mustIdle(dir) {
 			return err
 		}
 		if err != nil {
-			printProblem(c.App.ErrWriter, "warning", pinset.Message(err))
+			log.Warn(pinset.Message(err))
 		}
-		fmt.Fprintf(c.App.ErrWriter, "This computer has left its cluster, so you can remove the container.\nTo join a cluster, type in it: %s\n", dir.Do(pinset.DoJoin))
+		log.Info("this computer has left its cluster, so you can remove the container", logs.Event("waiting"),
+			"detail", "To join a cluster, type in it: "+dir.Do(pinset.DoJoin).String())
 
 		for mustIdle(dir) {
 			if wait.Sleep(c.Context, time.Second) != nil {

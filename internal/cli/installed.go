@@ -133,7 +133,7 @@ const launchTime = 3 * time.Second
 
 // startService starts the service unless it runs, and returns once one of its peers answers.
 func startService(ctx context.Context, s installedService, dir datadir.Dir) error {
-	logged, _ := os.ReadFile(dir.Home().Log()) // there is no log before the first start
+	forgetStartError(dir)
 	if s.state(ctx) != serviceActive {
 		if err := s.start(ctx); err != nil {
 			return err
@@ -146,7 +146,7 @@ func startService(ctx context.Context, s installedService, dir datadir.Dir) erro
 		return err
 	}
 	if !serviceAnswers(dir) {
-		return startError(dir, logged).WithHint("to see its state and its log: %s", dir.Do(pinset.DoService, "status"))
+		return startError(dir).WithHint("to see its state and its log: %s", dir.Do(pinset.DoService, "status"))
 	}
 	return nil
 }

@@ -101,7 +101,6 @@ func checkJoin(c *cli.Context, options daemon.Options) error {
 }
 
 func join(c *cli.Context, options daemon.Options, invite string) error {
-	options.Event = func(text string) { fmt.Fprintln(c.App.ErrWriter, text) }
 	options.KeepTrying = !c.Bool("no-wait")
 	joined, err := joinWithPeer(c, options, invite)
 	if err != nil {

@@ -1,19 +1,20 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log"
 	"log/slog"
 	"os"
-	"regexp"
-	"strconv"
+	"slices"
 	"strings"
-	"time"
 
 	logging "github.com/ipfs/go-log/v2"
 	"github.com/libp2p/go-libp2p/gologshim"
 	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/internal/logs"
 )
 
 // silenceLibraries turns off the three logs that libraries write to standard error. Those of IPFS
@@ -30,74 +31,87 @@ func silenceLibraries() {
 	gologshim.SetDefaultHandler(slog.DiscardHandler)
 }
 
-// logger returns the log of a command. It prints sentences, except with --verbose or --json.
+// logger returns the log of a command that runs no peer.
 func logger(c *cli.Context) *slog.Logger {
-	if c.Bool("verbose") || c.Bool("json") {
-		return rawLogger(c)
+	out := c.App.ErrWriter
+	switch {
+	case c.Bool("verbose"):
+		return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	case c.Bool("json"):
+		return slog.New(slog.NewJSONHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	}
-	return slog.New(slog.NewTextHandler(sentenceWriter{c.App.ErrWriter}, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return slog.New(sentenceHandler{out: out, level: slog.LevelInfo, wraps: onTerminal(out)})
 }
 
-// rawLogger returns a log whose lines consist of KEY=VALUE.
-func rawLogger(c *cli.Context) *slog.Logger {
-	level := slog.LevelWarn
-	if c.Bool("verbose") {
-		level = slog.LevelDebug
-	}
-	return slog.New(slog.NewTextHandler(c.App.ErrWriter, &slog.HandlerOptions{Level: level}))
+// sentenceHandler prints a log for people. Unless its level is debug, it prints only warnings, errors,
+// and the lines that package logs has marked.
+type sentenceHandler struct {
+	out       io.Writer // gets one write for each line, from any goroutine
+	level     slog.Leveler
+	wraps     bool
+	showsTime bool
+	attrs     []slog.Attr
 }
 
-// sentenceWriter prints each line of a slog.TextHandler as a sentence, after the time.
-type sentenceWriter struct{ out io.Writer }
-
-func (w sentenceWriter) Write(line []byte) (int, error) {
-	text := readableLog(string(line))
-	layout := time.DateTime
-	if onTerminal(w.out) {
-		layout = "15:04"
-		text = wrap(text, len(layout)+2)
-	}
-
-	_, err := fmt.Fprintf(w.out, "%s  %s\n", time.Now().Format(layout), text)
-	return len(line), err
+func (h sentenceHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= h.level.Level()
 }
 
-var (
-	logLine   = regexp.MustCompile(`(?m)^time=\S+ level=.*`)
-	logField  = regexp.MustCompile(`([^\s=]+)=("(?:\\.|[^"\\])*"|\S*)`)
-	logLevels = map[string]string{"WARN": "warning: ", "ERROR": "error: "}
-)
+func (h sentenceHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	h.attrs = slices.Concat(h.attrs, attrs)
+	return h
+}
 
-// readableLog turns the lines of a slog.TextHandler into sentences, and keeps all other lines. It
-// works on text, so that it can also show the log file of a service.
-func readableLog(text string) string {
-	return logLine.ReplaceAllStringFunc(strings.TrimSpace(text), func(line string) string {
-		var sentence, cause, advice string
-		var details []string
-		for _, field := range logField.FindAllStringSubmatch(line, -1) {
-			key, value := field[1], field[2]
-			if unquoted, err := strconv.Unquote(value); err == nil {
-				value = unquoted
-			}
+// WithGroup ignores the group, because a sentence has no place for it.
+func (h sentenceHandler) WithGroup(string) slog.Handler { return h }
 
-			switch {
-			case key == slog.TimeKey, key == "component", value == "": // these tell people nothing
-			case key == slog.LevelKey:
-				sentence = logLevels[value]
-			case key == slog.MessageKey:
-				sentence += value
-			case key == "err":
-				cause = ": " + value
-			case key == "do":
-				advice = "\nto do: " + value
-			default:
-				details = append(details, key+" "+value)
-			}
+func (h sentenceHandler) Handle(ctx context.Context, r slog.Record) error {
+	isNews := r.Level >= slog.LevelWarn || logs.IsMarked(r)
+	if !isNews && !h.Enabled(ctx, slog.LevelDebug) {
+		return nil
+	}
+
+	r = r.Clone()
+	r.AddAttrs(h.attrs...)
+	text := sentence(r)
+
+	clock := ""
+	if h.showsTime {
+		clock = r.Time.Format("15:04  ")
+	}
+	if h.wraps {
+		text = wrap(text, len(clock))
+	}
+	_, err := fmt.Fprintln(h.out, clock+text)
+	return err
+}
+
+var levelWords = map[slog.Level]string{slog.LevelWarn: "warning: ", slog.LevelError: "error: "}
+
+// sentence returns what has happened, and then a line each for the detail and for what to do.
+func sentence(r slog.Record) string {
+	var cluster, cause, detail, advice string
+	var others []string
+	r.Attrs(func(a slog.Attr) bool {
+		switch value := a.Value.Resolve().String(); {
+		case value == "", a.Key == "component": // these tell people nothing
+		case a.Key == "cluster_name":
+			cluster = value + ": "
+		case a.Key == "err":
+			cause = ": " + value
+		case a.Key == "detail":
+			detail = "\n" + value
+		case a.Key == "do":
+			advice = "\nto do: " + value
+		default:
+			others = append(others, a.Key+" "+value)
 		}
-
-		if len(details) > 0 {
-			sentence += " (" + strings.Join(details, ", ") + ")"
-		}
-		return sentence + cause + advice
+		return true
 	})
+
+	text := cluster + levelWords[r.Level] + r.Message
+	if len(others) > 0 && !logs.IsMarked(r) { // a marked message says it all
+		text += " (" + strings.Join(others, ", ") + ")"
+	}
+	return text + cause + detail + advice
 }

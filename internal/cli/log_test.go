@@ -10,22 +10,25 @@ import (
 
 	logging "github.com/ipfs/go-log/v2"
 	"github.com/libp2p/go-libp2p/gologshim"
+
+	"github.com/pinfold/pinfold/internal/logs"
 )
 
 func TestLogIsPrintedAsSentences(t *testing.T) {
 	var out strings.Builder
-	log := slog.New(slog.NewTextHandler(sentenceWriter{&out}, nil)).With("component", "gossip", "cluster", "my friends")
-	log.Warn("cannot save", "err", `open "a=b": denied`, "do", "free some space")
+	log := slog.New(sentenceHandler{out: &out, level: slog.LevelInfo}).With("component", "gossip")
+	log.Warn("cannot save", "file", "my notes", "err", `open "a=b": denied`, "do", "free some space")
+	log.Info("can save again", logs.Ends("cannot save"))
+	log.Info("compacted the history")
+	log.Info("bob is online", logs.Event("member-online"), "member", "bob", "cluster_name", "family")
 
-	want := "  warning: cannot save (cluster my friends): open \"a=b\": denied\nto do: free some space\n"
-	if !strings.HasSuffix(out.String(), want) {
-		t.Errorf("got %q, want the time and %q", &out, want)
-	}
-}
-
-func TestReadableLogKeepsOtherLines(t *testing.T) {
-	if got := readableLog("time=now level=ERROR msg=stopped do=\"\"\npanic: a=b\n"); got != "error: stopped\npanic: a=b" {
-		t.Errorf("log = %q, want the error shortened and the panic unchanged", got)
+	want := `warning: cannot save (file my notes): open "a=b": denied
+to do: free some space
+can save again
+family: bob is online
+`
+	if out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
 	}
 }
 

@@ -7,6 +7,7 @@
 // Commands print text for people, or JSON with --json. Errors go to standard error as
 // "pinfold: error: …", followed by "pinfold: hint: …" if the user can do something.
 // With --json, an error is one line of JSON there, as in the API.
+// A peer that runs without a terminal writes its error to its log instead.
 // The kind of the error determines the exit code (see pinset.Kind).
 package cli
 
@@ -93,9 +94,16 @@ func Run(ctx context.Context, args []string, s Streams) int {
 	if err == nil {
 		return 0
 	}
+
+	_, isLogged := errors.AsType[loggedError](err)
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
-		fmt.Fprintln(s.Err, "pinfold: interrupted")
+		if !isLogged {
+			fmt.Fprintln(s.Err, "pinfold: interrupted")
+		}
 		return 130
+	}
+	if isLogged {
+		return pinset.KindOf(err).Info().Exit
 	}
 
 	var library cli.ExitCoder // urfave/cli returns an error of this type if the user asks for the help of an unknown command

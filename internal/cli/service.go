@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/daemon/program"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -238,28 +236,20 @@ func runService(c *cli.Context) error {
 		return upAsService(c, installed, daemon.Options{Dir: dir})
 	}
 
-	file := &lumberjack.Logger{Filename: dir.Log(), MaxSize: 10, MaxBackups: 1} // MaxSize is in megabytes
-	defer file.Close()
-	c.App.ErrWriter = file
-	events := slog.New(slog.NewTextHandler(file, nil))
-	options := daemon.Options{Dir: dir, Version: Version, Log: rawLogger(c), Autostart: newAutostart(dir), Event: func(text string) { events.Info(text) }}
 	run := func(ctx context.Context) error {
-		if isService {
-			unlock, err := becomeService(ctx, dir)
-			if err != nil {
-				events.Error("the service cannot start", "err", err, "do", pinset.HintOf(err))
-				return err
-			}
-			defer unlock()
+		if !isService {
+			defer dir.LockBackground()()
 		}
 
-		err := program.Up(ctx, options, func(info daemon.StartInfo) {
-			events.Info("the peer is online", "name", info.Name, "cluster", info.ClusterName, "version", options.Version)
-		})
-		if err != nil {
-			events.Error("the peer has stopped", "err", err, "do", pinset.HintOf(err))
+		file := &lumberjack.Logger{Filename: dir.Log(), MaxSize: 10, MaxBackups: 1} // MaxSize is in megabytes
+		defer file.Close()
+		log := openServiceLog(c, dir, file)
+
+		err := runPeers(ctx, daemon.Options{Dir: dir, Version: Version, Log: log.Logger, Autostart: newAutostart(dir)}, log)
+		if err != nil && ctx.Err() == nil {
+			saveStartError(dir, err)
 		}
-		return err
+		return log.close(err)
 	}
 
 	s, err := service.New(&serviceRun{ctx: c.Context, run: run}, definition)

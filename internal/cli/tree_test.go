@@ -126,7 +126,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"testnet --peers 0", 2, []string{"0 members", "1 to 50"}},
 		{"testnet bogus", 2, []string{"testnet bogus"}},
 		{"up --set give", 2, []string{"KEY=VALUE"}},
-		{"--dir NONE up --set netwrok.mdns=false", 2, []string{`unknown key "netwrok.mdns"`, "did you mean network.mdns?"}},
+		{"--dir NONE up --set netwrok.mdns=false", 2, []string{`unknown key \"netwrok.mdns\"`, "did you mean network.mdns?"}},
 		{"--dir NONE up extra", 2, []string{"pinfold up extra", "takes no arguments"}},
 		{"--dir NONE invite bob", 2, []string{"takes no arguments"}},
 		{"status explain", 2, []string{"usage: pinfold status explain CID"}},

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +10,6 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -39,53 +39,61 @@ func upCommand() *cli.Command {
 			"so that IPFS tools can use the cluster as one node:\n" +
 			"  ipfs --api /ip4/127.0.0.1/tcp/9095 pin add CID\n\n" +
 			"If you have installed the service, this starts the service and returns.\n\n" +
-			"With --verbose, it also prints the addresses at which members reach it.\n\n" +
+			"With --verbose, it also prints the addresses at which members reach it.\n" +
+			"Without a terminal, it writes a log; see the settings log.level and log.format.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
 		Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
-		Action: upOrIdle,
+		Action: up,
 	}
 }
 
 func up(c *cli.Context) error {
+	dir, err := givenDirectory(c)
+	if err != nil {
+		return err
+	}
+
+	if s := findService(c.Context, dir); s != nil && !s.isThisProcess() {
+		options, err := foundingOptions(c)
+		if err != nil {
+			return err
+		}
+		if err := joinFromEnvironment(c, options); err != nil {
+			return err
+		}
+		return upAsService(c, s, options)
+	}
+
+	log := openUpLog(c, dir)
+	warnOfVariables(c, func(text string) { log.Warn(text) })
+	return log.close(upOrIdle(c, dir, log))
+}
+
+// upHere runs the peers in this process.
+func upHere(c *cli.Context, log *programLog) error {
 	options, err := foundingOptions(c)
 	if err != nil {
 		return err
 	}
 
-	greeted := false
+	options.Log = log.Logger
 	options.Autostart = newAutostart(options.Dir)
-	if !c.Bool("json") {
-		options.Event = func(text string) { fmt.Fprintf(c.App.Writer, "%s  %s\n", time.Now().Format("15:04"), wrap(text, 7)) }
-	}
 	if err := joinFromEnvironment(c, options); err != nil || mustIdle(options.Dir) {
 		return err
 	}
+	return runPeers(c.Context, options, log)
+}
 
-	if s := findService(c.Context, options.Dir); s != nil {
-		if !s.isThisProcess() {
-			return upAsService(c, s, options)
-		}
-
-		unlock, err := becomeService(c.Context, options.Dir) // an administrator has changed the service's command
+// runPeers is what `up` and `service run` have in common.
+func runPeers(ctx context.Context, options daemon.Options, log *programLog) error {
+	if s := findService(ctx, options.Dir); s != nil && s.isThisProcess() { // an administrator can make `up` the service's command
+		unlock, err := becomeService(ctx, options.Dir)
 		if err != nil {
 			return err
 		}
 		defer unlock()
 	}
-
-	return program.Up(c.Context, options, func(info daemon.StartInfo) {
-		if !onTerminal(c.App.Writer) { // others can read a log, and the link makes them admins
-			info.Web, _, _ = strings.Cut(info.Web, loginPath)
-		}
-		_ = show(c, info, func(c *cli.Context, info daemon.StartInfo) {
-			if dir := datadir.Dir(info.Directory); len(dir.Clusters()) > 1 {
-				printOnline(c.App.Writer, dir, info, !greeted, c.Bool("verbose"))
-			} else {
-				printGreeting(c.App.Writer, dir, info, c.Bool("verbose"))
-			}
-			greeted = true
-		})
-	})
+	return program.Up(ctx, options, log.started)
 }
 
 func initCommand() *cli.Command {
@@ -143,7 +151,7 @@ func foundingOptions(c *cli.Context) (daemon.Options, error) {
 // namingOptions is like daemonOptions, for commands that can make a cluster. If no cluster has
 // the name in --cluster, it selects the default one, and sets ClusterName.
 func namingOptions(c *cli.Context) (daemon.Options, error) {
-	warnOfVariables(c)
+	warnOfVariables(c, func(text string) { printProblem(c.App.ErrWriter, "warning", text) })
 
 	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), Ask: asker(c), AskText: textAsker(c)}
 	o.Agrees = func(question string) bool { return agrees(c, question) }
@@ -165,7 +173,7 @@ func namingOptions(c *cli.Context) (daemon.Options, error) {
 }
 
 // warnOfVariables names the variables that have no effect, once for each command.
-func warnOfVariables(c *cli.Context) {
+func warnOfVariables(c *cli.Context, warn func(text string)) {
 	const done = "warned of variables"
 	if c.App.Metadata[done] != nil {
 		return
@@ -173,16 +181,13 @@ func warnOfVariables(c *cli.Context) {
 
 	c.App.Metadata[done] = true
 	for _, warning := range config.IgnoredVariables(os.Environ()) {
-		printProblem(c.App.ErrWriter, "warning", warning)
+		warn(warning)
 	}
 }
 
-// loginPath follows the address of the web page in a login link.
-const loginPath = "/web/login"
-
 // webLine returns a login link, or the address of the page and how to log in there.
 func webLine(dir datadir.Dir, url string) string {
-	if strings.Contains(url, loginPath) {
+	if strings.Contains(url, daemon.LoginPath) {
 		return url
 	}
 	return fmt.Sprintf("%s (to log in: %s)", url, dir.Do(pinset.DoWeb))

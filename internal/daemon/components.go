@@ -330,7 +330,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	}
 
 	log, err := events.New(ctx, ms, events.Config{
-		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify, Print: d.opts.Event,
+		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify,
 		Problems: d.overview, Desktop: desktop.Session{}, Program: d.opts.Dir.Program,
 		Urgent: func() []health.Finding {
 			return slices.Concat(ms.RightsHealth(), replacer.Health(), d.history.LateHealth())

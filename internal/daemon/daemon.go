@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -61,7 +62,6 @@ type Options struct {
 	Log     *slog.Logger
 	Ask     func(question string) bool // asks the user a yes-or-no question; nil if the daemon cannot ask the user
 	Agrees  func(question string) bool // like Ask, but Enter means no; used only if Ask is set
-	Event   func(text string)          // called with messages for the user, for example when another member goes offline; may be nil
 
 	// AskText asks the user for a line of text, and returns the suggestion if they only press
 	// Enter. It is nil if the daemon cannot ask the user.
@@ -78,8 +78,9 @@ type Options struct {
 
 	Autostart Autostart // nil if the program cannot install a service for itself
 
-	savedKey     []byte // contents of the key file with which the peer joins; nil for its own key
-	takesOldName bool   // whether the peer joins as a new computer, so that it need not ask for a name
+	savedKey      []byte // contents of the key file with which the peer joins; nil for its own key
+	joinsBySecret bool   // whether the peer tries to join again and again, and logs why by itself
+	takesOldName  bool   // whether the peer joins as a new computer, so that it need not ask for a name
 
 	unsaved map[string]string // what this start has chosen, and saves once it has succeeded
 
@@ -326,6 +327,22 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	}
 	return g
 }
+
+// Attrs returns the fields for the log, under their names in JSON. It leaves out the login link, because
+// others can read a log, and the link makes them admins.
+func (g StartInfo) Attrs() (all []slog.Attr) {
+	g.Web, _, _ = strings.Cut(g.Web, LoginPath)
+	for field, value := range reflect.ValueOf(g).Fields() {
+		name, option, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if option != "omitempty" || value.Len() > 0 {
+			all = append(all, slog.Any(name, value.Interface()))
+		}
+	}
+	return all
+}
+
+// LoginPath follows the address of the web page in a login link.
+const LoginPath = "/web/login"
 
 // Run runs the peer until ctx ends or a component of the daemon fails. If it returns
 // ErrRestart, the caller must open a new Daemon.

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -180,8 +181,8 @@ func (o Options) awaitKubo(ctx context.Context, cfg config.Config) {
 		if _, err := ipfsclient.Detect(ctx, cfg.IPFS.Auth); !errors.Is(err, ipfsclient.ErrNotRunning) {
 			return
 		}
-		if pause == 0 && o.Event != nil {
-			o.Event("Kubo is installed; waiting a few seconds in case it is starting")
+		if pause == 0 {
+			o.Logger().Info("Kubo is installed; waiting a few seconds in case it is starting", logs.Event("waiting"))
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -134,10 +135,13 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if err != nil {
 		return joined, err
 	}
-	if o.Event != nil && o.KeepTrying {
-		o.Event(fmt.Sprintf("looking for a member of cluster %q", invite.Name))
-	} else if o.Event != nil {
-		o.Event(fmt.Sprintf("looking for a member of cluster %q; this takes up to %d seconds", invite.Name, int(joinTimeout.Seconds())))
+
+	looking := fmt.Sprintf("looking for a member of cluster %q", invite.Name)
+	if !o.KeepTrying {
+		looking += fmt.Sprintf("; this takes up to %d seconds", int(joinTimeout.Seconds()))
+	}
+	if !o.joinsBySecret {
+		o.Logger().Info(looking, logs.Event("waiting"))
 	}
 
 	var f *gossip.Welcome
@@ -194,8 +198,8 @@ func (o Options) RetryJoin(ctx context.Context, join func() error) error {
 		if !o.KeepTrying || !errors.Is(err, pinset.ErrJoinLater) {
 			return err
 		}
-		if isFirst && o.Event != nil {
-			o.Event(pinset.Message(err) + "\ntrying again until a member who can let you in is online, or you stop pinfold")
+		if isFirst {
+			o.Logger().Info(pinset.Message(err), logs.Event("waiting"), "detail", "trying again until a member who can let you in is online, or you stop pinfold")
 		}
 		if wait.Sleep(ctx, backoff.Next()) != nil {
 			return err

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -61,7 +62,7 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 
 	o.Ask = nil // the other hosts would wait for the answers
 	o.AskText = nil
-	o.Event = nil
+	o.joinsBySecret = true
 	err = o.joinOrFound(ctx, *cfg, waiting)
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", ErrStoppedWaiting, ctx.Err())
@@ -70,6 +71,7 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 		return err
 	}
 
+	waiting.logEnd()
 	*cfg, err = o.configure(ctx)
 	return err
 }
@@ -114,10 +116,11 @@ func (o Options) joinOrFound(ctx context.Context, cfg config.Config, waiting *wa
 // waitingPeer says why a peer has no cluster yet, in the log and at the socket of the API. A
 // container's health check must pass meanwhile, or the other hosts may never be started.
 type waitingPeer struct {
-	log     *slog.Logger
-	server  http.Server
-	serving sync.WaitGroup
-	finding atomic.Pointer[health.Finding]
+	log       *slog.Logger
+	server    http.Server
+	serving   sync.WaitGroup
+	finding   atomic.Pointer[health.Finding]
+	hasWarned atomic.Bool
 }
 
 func (o Options) beginWaiting() (*waitingPeer, error) {
@@ -181,7 +184,15 @@ func (w *waitingPeer) tell(title string, todo pinset.Todo) {
 	f.Title = title
 	f.Todo = todo
 	w.finding.Store(&f)
+	w.hasWarned.Store(true)
 	w.log.Warn(title, "do", todo.Advice)
+}
+
+// logEnd ends the last warning of tell, which has replaced the earlier ones.
+func (w *waitingPeer) logEnd() {
+	if w.hasWarned.Load() {
+		w.log.Info("this computer has a cluster now", logs.Ends(w.finding.Load().Title))
+	}
 }
 
 func (w *waitingPeer) end() {

@@ -182,7 +182,7 @@ func (c *computer) run(command string) string {
 	}
 	if upCommand.MatchString(command) {
 		c.stopPeer()
-		c.stopPeer = c.start(command, " is online")
+		c.stopPeer = c.start(command, "the peer is online")
 		return ""
 	}
 	if ready, ok := endless[command]; ok {

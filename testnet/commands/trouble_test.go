@@ -84,7 +84,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 	}
 }
 
-// greeted collects the output of `pinfold up`. It stops the command after the greeting.
+// greeted collects the output of `pinfold up`. It stops the command after the line of the start.
 type greeted struct {
 	strings.Builder
 	end func()
@@ -92,7 +92,7 @@ type greeted struct {
 
 func (g *greeted) Write(b []byte) (int, error) {
 	defer func() {
-		if strings.Contains(g.String(), "Ctrl-C stops") {
+		if strings.Contains(g.String(), "event=started") {
 			g.end()
 		}
 	}()

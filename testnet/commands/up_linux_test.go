@@ -41,13 +41,13 @@ func openTerminal(t *testing.T) (program, user *os.File) {
 }
 
 // answer waits until the program has asked a question on the terminal, and types the answer.
-// It then discards what the program prints.
-func answer(user *os.File, text string) {
+// It returns what the program prints afterwards.
+func answer(user *os.File, text string) io.Reader {
 	r := bufio.NewReader(user)
 	if _, err := r.ReadString(']'); err == nil {
 		fmt.Fprintln(user, text)
 	}
-	_, _ = io.Copy(io.Discard, r)
+	return r
 }
 
 // If Kubo is installed but not running, `pinfold up` asks whether to use it.
@@ -67,8 +67,6 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 	for _, tc := range []struct{ answer, node string }{{"y", "Kubo at"}, {"", "Kubo at"}, {"n", "embedded IPFS node"}} {
 		t.Run(fmt.Sprintf("answer %q", tc.answer), func(t *testing.T) {
 			program, user := openTerminal(t)
-			go answer(user, tc.answer)
-			out, printed := io.Pipe()
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 
@@ -79,14 +77,13 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 					"network.relay=false", "api.listen=", "gateway.listen=", "proxy.listen=", "ipfs.listen=/ip4/127.0.0.1/tcp/0"} {
 					args = append(args, "--set", set)
 				}
-				done <- cli.Run(ctx, args, cli.Streams{In: program, Out: printed, Err: program})
-				printed.Close()
+				done <- cli.Run(ctx, args, cli.Streams{In: program, Out: program, Err: program})
 				program.Close()
 			}()
 
 			node := ""
-			for lines := bufio.NewScanner(out); lines.Scan(); {
-				if text, ok := strings.CutPrefix(strings.TrimSpace(lines.Text()), "IPFS node"); ok {
+			for lines := bufio.NewScanner(answer(user, tc.answer)); lines.Scan(); {
+				if text, ok := strings.CutPrefix(lines.Text(), "  IPFS node "); ok {
 					node = strings.TrimSpace(text)
 					stop()
 				}

@@ -133,6 +133,11 @@ type Config struct {
 		Severity string `key:"notify.severity" options:"live" doc:"which events to send: 'error', 'warning' (also errors) or 'info' (all)"`
 	}
 
+	Log struct {
+		Level  string `key:"log.level" doc:"least level of the lines in the log: 'debug', 'info', 'warn' or 'error'"`
+		Format string `key:"log.format" doc:"format of the log: 'text' (KEY=VALUE, or sentences on a terminal) or 'json'"`
+	}
+
 	Tracker struct {
 		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many items to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
 		Reserve     uint64        `key:"tracker.reserve" doc:"disk space that pinfold always leaves free for other programs"`
@@ -191,6 +196,8 @@ func Defaults() Config {
 	c.State.Compact = true
 	c.Notify.Desktop = true
 	c.Notify.Severity = string(health.Warning)
+	c.Log.Level = "info"
+	c.Log.Format = "text"
 	c.Tracker.Reserve = 1 << 30
 	c.Tracker.Outage = 10 * time.Minute
 	c.Tracker.Keep = 7 * 24 * time.Hour
@@ -221,12 +228,18 @@ func (c Config) Validate() error {
 		{"ipfs.node", c.IPFS.Node, []string{"auto", "kubo", "embedded", "link"}},
 		{"state.store", c.State.Store, []string{"badger", "pebble"}},
 		{"notify.severity", c.Notify.Severity, []string{"info", "warning", "error"}},
+		{"log.level", c.Log.Level, []string{"debug", "info", "warn", "error"}},
+		{"log.format", c.Log.Format, []string{"text", "json"}},
 	} {
 		if err := oneOf(check.key, check.value, check.possible); err != nil {
 			return err
 		}
 	}
 
+	usesAPI := c.IPFS.Node == "auto" || c.IPFS.Node == "kubo"
+	if u, err := url.Parse(c.IPFS.API); usesAPI && err == nil && u.User != nil { // later errors would quote the password
+		return pinset.Invalid("ipfs.api: want a URL without a user and a password").WithHint("put them into ipfs.auth, as basic:USER:PASSWORD")
+	}
 	if c.IPFS.Path != "" && !filepath.IsAbs(c.IPFS.Path) {
 		return pinset.Invalid("ipfs.path %q: want a path that begins with /", c.IPFS.Path)
 	}

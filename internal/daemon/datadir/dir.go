@@ -29,6 +29,7 @@ import (
 //	api.sock          the Unix socket of the REST API
 //	lock              locked while a daemon runs
 //	service.log       the log of `pinfold service`
+//	service.error     why `pinfold service run` has failed last, for the command that has started it
 //	link              the invite for the cluster that this peer uses as its IPFS node, and the space there
 //	public-nodes      nodes of the public IPFS network that this peer remembers
 //	join-failed       exists if the last attempt to join a cluster has failed
@@ -41,6 +42,7 @@ import (
 //	default           the ID of the cluster that commands use without --cluster
 //	up.lock           locked while `pinfold up` runs the peers
 //	service.lock      locked while the system's service is the program that runs them
+//	background.lock   locked while the program that runs them was started in the background, without a service
 //	watcher.lock      on Windows, locked by the process that starts the service again after a failure
 type Dir string
 
@@ -60,6 +62,9 @@ func (d Dir) Socket() string { return d.Path("api.sock") }
 
 // Token returns the path of the file with the administrator's token.
 func (d Dir) Token() string { return d.Path("admin.token") }
+
+// ServiceError returns the path of the file in which `pinfold service run` leaves the reason of its failure.
+func (d Dir) ServiceError() string { return d.Home().Path("service.error") }
 
 // Log returns the path of the log file that `pinfold service` writes.
 func (d Dir) Log() string { return d.Path("service.log") }

@@ -269,6 +269,17 @@ func (d Dir) LockService() (unlock func(), err error) {
 	return func() { _ = l.Unlock() }, nil
 }
 
+// IsInBackground reports whether a process holds the lock of LockBackground.
+func (d Dir) IsInBackground() bool { return isLocked(d.Home().Path("background.lock")) }
+
+// LockBackground marks the program as one that runs in the background without a service, until unlock
+// is called or the process ends. Only advice depends on that, so it ignores errors.
+func (d Dir) LockBackground() (unlock func()) {
+	l := flock.New(d.Home().Path("background.lock"))
+	_, _ = l.TryLock()
+	return func() { _ = l.Unlock() }
+}
+
 // IsWatched reports whether a process holds the lock of LockWatcher.
 func (d Dir) IsWatched() bool { return isLocked(d.Home().Path("watcher.lock")) }
 

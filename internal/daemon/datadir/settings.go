@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -154,6 +155,10 @@ func (d Dir) CheckSetting(s config.Setting, next config.Config) error {
 		if isolated, _ := AnyIsolated(current); isolated {
 			return pinset.Errorf(pinset.KindConflict, "this cluster is isolated, so it can only use the embedded IPFS node")
 		}
+	}
+	if strings.HasPrefix(s.Key, "log.") && d != d.Home() {
+		return pinset.Errorf(pinset.KindConflict, "%s cannot be set for this cluster, because all clusters of a computer share one log", s.Key).
+			WithHint("set it in %s, or with the variable %s", d.Home().Config(), config.EnvName(s.Key))
 	}
 	return cmp.Or(d.checkAddresses(s, next), d.checkStore(s, next))
 }

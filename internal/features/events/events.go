@@ -31,8 +31,7 @@ type Config struct {
 	Totals   func() (pinset.Totals, bool) // returns false if the copies have not been counted yet
 	Space    func() (used, lent uint64)   // returns the disk space of all members in bytes
 	Notify   func() Notify                // returns the settings, which can change at any time
-	Print    func(text string)            // gets the alarms, and which members come and go; may be nil
-	Program  func() string                // returns how a command that Print gets must begin to reach this peer
+	Program  func() string                // returns how a command in the log must begin to reach this peer
 	Desktop  Desktop                      // may be nil
 }
 
@@ -94,8 +93,8 @@ func (ev *Log) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return ev.runNotifier(ctx, &ev.desktop.notifier) })
 	g.Go(func() error { return ev.watchDesktop(ctx) })
-	if ev.cfg.Print != nil {
-		g.Go(func() error { return ev.printAlarms(ctx) })
+	if ev.log.Enabled(ctx, slog.LevelError) { // otherwise there is no log
+		g.Go(func() error { return ev.logAlarms(ctx) })
 		g.Go(func() error { return ev.watchMembers(ctx) })
 	}
 	err := g.Wait()

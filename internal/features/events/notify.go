@@ -17,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -152,9 +153,14 @@ func eventEnv(e health.Event) (env []string) {
 	return env
 }
 
-// watchMembers reports when members join, leave, come online or go offline. Unlike the
+// watchMembers logs when members join, leave, come online or go offline. Unlike the
 // history of events, it also reports short absences.
 func (ev *Log) watchMembers(ctx context.Context) error {
+	tell := func(code health.EventCode, id peer.ID, what string) {
+		name := ev.members.NameOf(id)
+		ev.log.Info(name+" "+what, logs.Event(code), "member", name, "peer", id)
+	}
+
 	var before map[peer.ID]bool // whether each member was online; nil until this peer is a member
 	for wait.Sleep(ctx, 2*time.Second) == nil {
 		authority := ev.members.Authority()
@@ -172,17 +178,17 @@ func (ev *Log) watchMembers(ctx context.Context) error {
 			was, known := before[m.Peer]
 			switch {
 			case !known && before != nil:
-				ev.cfg.Print(ev.members.NameOf(m.Peer) + " has joined the cluster")
+				tell(health.EventJoined, m.Peer, "has joined the cluster")
 			case now[m.Peer] && !was:
-				ev.cfg.Print(m.Name + " is online")
+				tell(health.EventOnline, m.Peer, "is online")
 			case !now[m.Peer] && was:
-				ev.cfg.Print(m.Name + " is offline")
+				tell(health.EventOffline, m.Peer, "is offline")
 			}
 		}
 
 		for id := range before {
 			if _, ok := now[id]; !ok {
-				ev.cfg.Print(ev.members.NameOf(id) + " is no longer a member")
+				tell(health.EventLeft, id, "is no longer a member")
 			}
 		}
 		before = now

@@ -2,10 +2,13 @@ package events
 
 import (
 	"context"
+	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -61,7 +64,7 @@ func (ev *Log) tellsNobody() bool {
 // watchDesktop finds out whether there is a desktop, and says once if nobody will be told.
 func (ev *Log) watchDesktop(ctx context.Context) error {
 	d := ev.desktop
-	mustSay := ev.cfg.Print != nil
+	mustSay := ev.log.Enabled(ctx, slog.LevelInfo)
 	return wait.Loop{}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if d.desktop != nil && ev.cfg.Notify().needsDesktop() {
 			d.exists.Store(d.desktop.Check(ctx) == nil)
@@ -69,21 +72,34 @@ func (ev *Log) watchDesktop(ctx context.Context) error {
 		if mustSay && ev.tellsNobody() && wait.Sleep(ctx, time.Second) == nil { // after the greeting
 			mustSay = false
 			tip := ev.members.Present([]health.Finding{kindNoReceiver.Found(nil)})[0]
-			ev.cfg.Print("tip: " + tip.Title + "\n" + tip.At(ev.cfg.Program()).Advice)
+			ev.log.Info("tip: "+tip.Title, logs.Event("tip"), "do", tip.At(ev.cfg.Program()).Advice)
 		}
 		return desktopInterval, nil
 	})
 }
 
-// printAlarms shows each alarm and its end. Nobody may be looking, so that does not deliver it.
-func (ev *Log) printAlarms(ctx context.Context) error {
+// logAlarms logs each alarm and its end. Nobody may be looking, so that does not deliver it.
+func (ev *Log) logAlarms(ctx context.Context) error {
+	endings := []health.EventCode{health.EventSolved, health.EventMuted, health.EventUnmuted, health.EventRepaired}
 	return ev.eachNewEvent(ctx, func(e health.Event) {
-		if e.Severity.AtLeast(health.Warning) {
-			e.Todo = e.At(ev.cfg.Program())
-			ev.cfg.Print(string(e.Severity) + ": " + message(e))
-		} else if e.Code == health.EventSolved {
-			ev.cfg.Print(e.Text)
+		var level slog.Level
+		switch {
+		case e.Severity.AtLeast(health.Error):
+			level = slog.LevelError
+		case e.Severity.AtLeast(health.Warning):
+			level = slog.LevelWarn
+		case slices.Contains(endings, e.Code):
+			level = slog.LevelInfo
+		default: // watchMembers is quicker with the members, and pins get no lines
+			return
 		}
+
+		attrs := []slog.Attr{
+			logs.Event(e.Code), slog.String("problem", e.Problem), slog.String("subject", e.Subject),
+			slog.String("detail", e.Detail), slog.String("do", e.At(ev.cfg.Program()).Advice),
+		}
+		isEmpty := func(a slog.Attr) bool { return a.Value.String() == "" }
+		ev.log.LogAttrs(ctx, level, e.Text, slices.DeleteFunc(attrs, isEmpty)...)
 	})
 }
 

@@ -3,6 +3,7 @@ package events
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -71,7 +72,7 @@ func TestAlarmIsDeliveredOrThereIsATip(t *testing.T) {
 		"a command comes first": {Notify{Desktop: true, Command: "true"}, fakeDesktop{}, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ev := &Log{cfg: Config{Notify: func() Notify { return tc.settings }}, desktop: newDesktopNotifier(tc.desktop)}
+			ev := &Log{log: slog.New(slog.DiscardHandler), cfg: Config{Notify: func() Notify { return tc.settings }}, desktop: newDesktopNotifier(tc.desktop)}
 			go ev.watchDesktop(t.Context())
 			synctest.Wait()
 
