@@ -31,7 +31,17 @@ type Metrics struct {
 	commits  prometheus.Histogram
 	requests *prometheus.CounterVec
 	proxy    *prometheus.CounterVec
+
+	requestTimes *prometheus.HistogramVec
+	proxyTimes   *prometheus.HistogramVec
+	fetchTimes   *prometheus.HistogramVec
 }
+
+// The buckets are in seconds. They reach far, because a request can upload a file, and a fetch can take hours.
+var (
+	requestBuckets = []float64{.001, .005, .025, .1, .25, 1, 2.5, 10, 60, 600}
+	fetchBuckets   = []float64{.025, .1, .25, 1, 2.5, 10, 30, 120, 600, 3600, 6 * 3600}
+)
 
 // New returns the given metrics together with those of this package, the Go runtime and
 // the process.
@@ -45,7 +55,19 @@ func New(list []Metric) *Metrics {
 			Help: "Requests to the REST API."}, []string{"method", "route", "code"}),
 		proxy: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pinfold_proxy_requests_total",
 			Help: "Requests of Kubo clients to the IPFS proxy."}, []string{"command", "code"}),
+
+		requestTimes: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "pinfold_api_request_duration_seconds",
+			Help: "Duration of requests to the REST API, including uploads, streams and waiting for copies.", Buckets: requestBuckets}, []string{"method", "route"}),
+		proxyTimes: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "pinfold_proxy_request_duration_seconds",
+			Help: "Duration of requests to the IPFS proxy, including uploads, streams and waiting for copies.", Buckets: requestBuckets}, []string{"command"}),
+		fetchTimes: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "pinfold_fetch_duration_seconds",
+			Help: "Duration of the attempts in pinfold_fetches_total, without the time in the queue.", Buckets: fetchBuckets}, []string{"result"}),
 	}
+
+	// Prometheus sees the first fetch as an increase only if the series has existed before.
+	m.fetchTimes.WithLabelValues(FetchPinned)
+	m.fetchTimes.WithLabelValues(FetchFailed)
+	m.registry.MustRegister(m.requestTimes, m.proxyTimes, m.fetchTimes)
 
 	liveHeap := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)} // unlike the usual figures, it excludes garbage
 	m.registry.MustRegister(m.commits, m.requests, m.proxy, collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(liveHeap)),
@@ -64,19 +86,36 @@ func (m *Metrics) Handler() http.Handler {
 // Committed records how long it took until a change of the pinset was on disk.
 func (m *Metrics) Committed(took time.Duration) { m.commits.Observe(took.Seconds()) }
 
-// Request counts a request to the REST API. route is a pattern such as "/pins/{cid}".
-func (m *Metrics) Request(method, route string, code int, _ time.Duration) {
+// The values of the label "result" of fetches.
+const (
+	FetchPinned = "pinned"
+	FetchFailed = "failed"
+)
+
+// FetchEnded records how long a fetch took until it succeeded or failed.
+func (m *Metrics) FetchEnded(isPinned bool, took time.Duration) {
+	result := FetchFailed
+	if isPinned {
+		result = FetchPinned
+	}
+	m.fetchTimes.WithLabelValues(result).Observe(took.Seconds())
+}
+
+// Request records a request to the REST API. route is a pattern such as "/pins/{cid}".
+func (m *Metrics) Request(method, route string, code int, took time.Duration) {
 	switch method {
 	case http.MethodGet, http.MethodPost, http.MethodDelete, http.MethodOptions, http.MethodHead:
 	default:
 		method = "other" // clients can send any text as the method; without this limit, each text would create a new time series
 	}
 	m.requests.WithLabelValues(method, route, strconv.Itoa(code)).Inc()
+	m.requestTimes.WithLabelValues(method, route).Observe(took.Seconds())
 }
 
-// ProxyRequest counts a request to the IPFS proxy. command is "" if it is unknown.
-func (m *Metrics) ProxyRequest(command string, code int) {
+// ProxyRequest records a request to the IPFS proxy. command is "" if it is unknown.
+func (m *Metrics) ProxyRequest(command string, code int, took time.Duration) {
 	m.proxy.WithLabelValues(command, strconv.Itoa(code)).Inc()
+	m.proxyTimes.WithLabelValues(command).Observe(took.Seconds())
 }
 
 type collector struct {

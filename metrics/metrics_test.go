@@ -18,6 +18,8 @@ func TestPage(t *testing.T) {
 	m.Request("POST", "/pins/{cid}", 200, time.Millisecond)
 	m.Request("BREW", "", 405, time.Millisecond)
 	m.Request("POUR", "", 405, time.Millisecond)
+	m.ProxyRequest("pin/add", 200, 2*time.Second)
+	m.FetchEnded(true, time.Minute)
 	w := httptest.NewRecorder()
 	m.Handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	page := w.Body.String()
@@ -27,6 +29,10 @@ func TestPage(t *testing.T) {
 		"pinfold_commit_seconds_count 1\n",
 		`pinfold_api_requests_total{code="200",method="POST",route="/pins/{cid}"} 1`,
 		`pinfold_api_requests_total{code="405",method="other",route=""} 2`, // made-up methods share one series
+		`pinfold_api_request_duration_seconds_count{method="other",route=""} 2`,
+		`pinfold_proxy_request_duration_seconds_sum{command="pin/add"} 2`,
+		`pinfold_fetch_duration_seconds_sum{result="pinned"} 60`,
+		`pinfold_fetch_duration_seconds_count{result="failed"} 0`,
 		"go_goroutines ", "process_resident_memory_bytes ",
 	} {
 		if !strings.Contains(page, want) {

@@ -29,5 +29,15 @@ func (c *Cluster) Metrics() []metrics.Metric {
 			Read: perMember(func(m pinset.Peer) uint64 { return m.Lent })},
 		{Name: "member_used_bytes", Help: "Disk space that a member uses for items of the cluster, according to its latest status report.", Labels: []string{"peer", "name"},
 			Read: perMember(func(m pinset.Peer) uint64 { return m.Used })},
+		{Name: "member_report_age_seconds", Labels: []string{"peer", "name"},
+			Help: "Age of a member's latest status report, whose time comes from that member's clock. Members report only changes, so it also grows in an idle cluster. Missing before the first report.",
+			Read: func(add metrics.Add) {
+				for _, m := range c.state.Authority().Members() {
+					if r := c.reports.Latest(m.Peer); r != nil {
+						age := max(0, c.members.Now().Sub(r.At))
+						add(uint64(age.Seconds()), m.Peer.String(), m.Name)
+					}
+				}
+			}},
 	}
 }

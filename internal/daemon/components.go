@@ -276,6 +276,7 @@ func (d *Daemon) openTracker(ctx context.Context, later *laterParts, spool *spli
 		Keep:           d.keep(),
 		Stale:          stale,
 		LacksNetwork:   d.networkCheck(),
+		FetchEnded:     func(isPinned bool, took time.Duration) { d.metrics.FetchEnded(isPinned, took) }, // d.metrics exists before the tracker runs
 		ResyncInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
 		KeepCopies: d.fetcher.KeepCopies, IsSpooled: spool.HasOwnPart,
 		KeepsUnpinned: d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(), ExplainShortage: d.members.ExplainShortage,

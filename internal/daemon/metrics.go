@@ -15,6 +15,14 @@ func (d *Daemon) metricList() []metrics.Metric {
 	return []metrics.Metric{
 		{Name: "build_info", Help: "Constant 1, labeled with the version of pinfold.", Labels: []string{"version"},
 			Read: func(add metrics.Add) { add(1, d.opts.Version) }},
+		{Name: "ipfs_up", Help: "Whether this computer's IPFS node works (1), or fails or does not answer within a second (0). Each scrape asks it.",
+			Read: func(add metrics.Add) {
+				if d.isNodeUp() {
+					add(1)
+				} else {
+					add(0)
+				}
+			}},
 		{Name: "pins", Help: "Items in the cluster, of all owners.",
 			Read: func(add metrics.Add) { add(d.state.Summary().Count) }},
 		{Name: "items", Help: "CIDs on this computer by status.", Labels: []string{"status"},
@@ -34,8 +42,8 @@ func (d *Daemon) metricList() []metrics.Metric {
 		{Name: "fetches_total", Help: "Attempts of this computer to fetch a CID, by result.", Counter: true, Labels: []string{"result"},
 			Read: func(add metrics.Add) {
 				s := d.tracker.Stats()
-				add(s.Fetched, "pinned")
-				add(s.Failed, "failed")
+				add(s.Fetched, metrics.FetchPinned)
+				add(s.Failed, metrics.FetchFailed)
 			}},
 		{Name: "lent_bytes", Help: "Disk space that this computer lends.",
 			Read: func(add metrics.Add) { add(d.tracker.Stats().Lent) }},
@@ -59,6 +67,12 @@ func (d *Daemon) metricList() []metrics.Metric {
 				}
 			}},
 	}
+}
+
+// isNodeUp asks the IPFS node, because the tracker notices an outage only after some seconds. The tracker
+// in turn knows of a node that tells its ID, but fails the requests about pins.
+func (d *Daemon) isNodeUp() bool {
+	return len(d.fetcher.CheckNode(context.Background())) == 0 && !d.tracker.NodeIsOffline()
 }
 
 func (d *Daemon) openMetrics(context.Context) error {

@@ -57,6 +57,8 @@ type Config struct {
 	// LacksNetwork reports whether the node is set to use the public IPFS network, and reaches none of
 	// it. It can be nil.
 	LacksNetwork func(context.Context) bool
+	// FetchEnded gets the duration of each fetch that Stats counts. It can be nil.
+	FetchEnded func(isPinned bool, took time.Duration)
 
 	Fetches         int           // maximum number of concurrent downloads
 	ResyncInterval  time.Duration // time between two comparisons of the ledger with the node's pins; after a slow comparison, the next one comes later

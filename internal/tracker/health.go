@@ -139,3 +139,6 @@ func (t *Tracker) quotaExceeded(s Stats) health.Finding {
 	}
 	return f
 }
+
+// NodeIsOffline reports whether the tracker's requests to the IPFS node fail.
+func (t *Tracker) NodeIsOffline() bool { return t.node.IsOffline() }

@@ -15,11 +15,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -60,15 +64,18 @@ func TestMonitoringPage(t *testing.T) {
 	defer api.CloseIdleConnections()
 
 	var metrics string
-	kubotest.Eventually(t, daemontest.Timeout, "the IPFS node has counted its blocks", func() error {
+	kubotest.Eventually(t, daemontest.Timeout, "the metrics that begin late are there", func() error {
 		resp, err := api.Get("http://pinfold/metrics")
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
 		raw, err := io.ReadAll(resp.Body)
-		if metrics = string(raw); err == nil && !strings.Contains(metrics, "pinfold_blocks_bytes_total{") {
-			err = errors.New("not yet")
+		metrics = string(raw)
+		for _, name := range []string{"blocks_bytes_total", "member_report_age_seconds", "problems", "api_request_duration_seconds", "proxy_request_duration_seconds"} {
+			if !strings.Contains(metrics, "# TYPE pinfold_"+name+" ") {
+				err = errors.Join(err, fmt.Errorf("%s is missing", name))
+			}
 		}
 		return err
 	})
@@ -107,6 +114,43 @@ func TestMonitoringPage(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestMetricsShowADeadNodeAtOnce(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		p, other := r.Peers[0], r.Peers[1]
+		want := func(when string, patterns ...string) {
+			t.Helper()
+			resp := daemontest.Must(p.HTTP().Get("http://pinfold/metrics"))
+			defer resp.Body.Close()
+			page := daemontest.Must(io.ReadAll(resp.Body))
+			for _, pattern := range patterns {
+				if !regexp.MustCompile(`(?m)^pinfold_` + pattern + `$`).Match(page) {
+					t.Fatalf("%s, no metric matches %s:\n%s", when, pattern, page)
+				}
+			}
+		}
+
+		r.PinAt(other, 1, p.ID(t))
+		time.Sleep(150 * time.Second)
+		want("after a fetch", `ipfs_up 1`, `fetch_duration_seconds_count{result="pinned"} 1`, `member_report_age_seconds{name="p2",.*} 1\d\d`)
+
+		p.Node.(*ipfsclienttest.Fake).Stop()
+		want("at once", `ipfs_up 0`)
+		time.Sleep(10 * time.Second)
+		want("after ten seconds", `ipfs_up 0`, `problems{code="ipfs-offline",state="pending"} 1`)
+		time.Sleep(12 * time.Minute)
+		want("after the delay", `problems{code="ipfs-offline",state="firing"} 1`)
+
+		daemontest.Must(client.Call(t.Context(), p, overview.Mute, overview.MuteRequest{Code: "ipfs-offline"}))
+		want("after a mute", `ipfs_up 0`, `problems{code="ipfs-offline",state="muted"} 1`)
+
+		p.Node.(*ipfsclienttest.Fake).Start()
+		time.Sleep(10 * time.Second)
+		want("when the node is back", `ipfs_up 1`)
+	})
 }
 
 // TestAlertRules checks with Prometheus' own program that each alert fires when it should.

@@ -104,7 +104,7 @@ func (ag *Aggregator) Metrics() []metrics.Metric {
 	}
 
 	return []metrics.Metric{
-		{Name: "verdict", Help: "1 for the current verdict, and 0 for the others. Nobody has to act if it is ok, noted or busy.", Labels: []string{"verdict"},
+		{Name: "verdict", Help: "1 for the current verdict, and 0 for the others. It is no alarm if it is ok, noted or busy. It can be busy for as long as a problem is pending.", Labels: []string{"verdict"},
 			Read: func(add metrics.Add) {
 				counts := map[pinset.Verdict]uint64{current().Verdict: 1}
 				for _, v := range pinset.Verdicts() {
@@ -119,6 +119,13 @@ func (ag *Aggregator) Metrics() []metrics.Metric {
 				}
 				for _, s := range health.Severities() {
 					add(counts[s], string(s))
+				}
+			}},
+		{Name: "problems", Labels: []string{"code", "state"},
+			Help: "Present problems, from their first moment. The state is pending, firing or muted, or note for what cannot become an alarm on this computer. A hidden alarm is firing. Missing for a problem that is not present.",
+			Read: func(add metrics.Add) {
+				for labels, n := range countProblems(current().Findings) {
+					add(n, labels.code, labels.state)
 				}
 			}},
 		{Name: "cluster_items", Help: "Items in the cluster, by state. A list of addresses is one item. An older version counts only while it lacks copies. " +
@@ -142,6 +149,24 @@ func (ag *Aggregator) Metrics() []metrics.Metric {
 		{Name: "cluster_bytes", Help: "Total size of the items in the cluster, each with its newest version. Equal data counts once, and items of unknown size do not count.",
 			Read: func(add metrics.Add) { add(ag.last().bytes) }},
 	}
+}
+
+// problemLabels leaves out the subject of a problem, because there is no limit to their number.
+type problemLabels struct{ code, state string }
+
+func countProblems(findings []health.Finding) map[problemLabels]uint64 {
+	counts := map[problemLabels]uint64{}
+	for _, f := range findings {
+		state := string(f.State)
+		switch f.State {
+		case health.Hidden: // it only spares a person a second message
+			state = string(health.Firing)
+		case "":
+			state = string(health.Note)
+		}
+		counts[problemLabels{f.Code, state}]++
+	}
+	return counts
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
