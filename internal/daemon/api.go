@@ -61,9 +61,10 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	d.web = d.newWeb(local)
+	d.certificate = d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
 	cfg.WebHosts = d.cfg.Proxy.Hosts
 	if d.cfg.Web.Listen != "" {
-		if cfg.WebTLS, _, err = d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts); err != nil {
+		if cfg.WebTLS, _, err = d.certificate.Open(); err != nil {
 			return err
 		}
 	}
@@ -88,6 +89,14 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	d.closers = append(d.closers, d.api.Close)
 	d.components = append(d.components, component{name: "clients of ipfs-cluster", health: d.api.Health})
 	d.components = append(d.components, component{name: "wrong passwords", health: d.guesses.check})
+	d.components = append(d.components, component{name: "certificate", health: d.checkCertificate})
+	return nil
+}
+
+func (d *Daemon) checkCertificate() []health.Finding {
+	if err := d.certificate.Check(); err != nil {
+		return []health.Finding{kindBrokenCertificate.Found(nil).Because(err.Error())}
+	}
 	return nil
 }
 

@@ -47,7 +47,7 @@ func (a apiDaemon) PhoneAccess(context.Context) (out api.PhoneAccess, err error)
 	for _, addr := range d.webAddrs() {
 		if strings.HasPrefix(addr, "https://") && addr != d.cfg.PublicURL().String() {
 			out.Address = addr
-			_, out.Fingerprint, err = d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
+			_, out.Fingerprint, err = d.certificate.Open()
 		}
 	}
 	return out, err
@@ -96,7 +96,7 @@ func (d *Daemon) setPhoneAccess(ctx context.Context, on bool) error {
 		return err
 	}
 
-	config, _, err := d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
+	config, _, err := d.certificate.Open()
 	if err != nil {
 		return err
 	}

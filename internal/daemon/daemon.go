@@ -186,6 +186,8 @@ type Daemon struct {
 	proxy    *httpproxy.Server // nil if the IPFS proxy is off
 	stop     context.CancelCauseFunc
 
+	certificate *datadir.Certificate // of all listeners with TLS
+
 	phone     sync.Mutex // held while web.listen changes
 	replacing sync.Mutex // held while another cluster replaces this one, and for good once it has, or once a restart is due
 

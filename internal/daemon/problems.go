@@ -78,6 +78,12 @@ var (
 		Cure:  pinset.Advise("check the settings in that file. Then run this, and restart pinfold: %s", pinset.DoOtherProgram.With("chmod", "go-w", "{file}")),
 	})
 
+	kindBrokenCertificate = health.Declare(health.Kind{
+		Code: "certificate-broken", Severity: health.Warning,
+		Title: "the files of the TLS certificate are broken, so pinfold keeps using the last good one",
+		Cure:  pinset.Advise("restore or renew both files; pinfold then uses them by itself. Do that before you restart pinfold, which cannot start with them"),
+	})
+
 	kindPaused = health.Declare(health.Kind{
 		Code: "paused", Severity: health.Info,
 		Title:   "fetching is paused{until}",

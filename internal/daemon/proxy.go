@@ -49,7 +49,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	var secure *tls.Config
 	if at.TLS {
 		fingerprint := ""
-		if secure, fingerprint, err = d.opts.Dir.Certificate(at.Certificate, at.Key, at.Hosts); err != nil {
+		if secure, fingerprint, err = d.certificate.Open(); err != nil {
 			return err
 		}
 		d.node.notes = append(d.node.notes, "the IPFS proxy uses TLS. SHA-256 fingerprint of its certificate: "+fingerprint)

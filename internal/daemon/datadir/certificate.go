@@ -15,6 +15,8 @@ import (
 	"math/big"
 	"net"
 	"os"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/config"
@@ -22,28 +24,97 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Certificate loads a TLS certificate and its key from two files, and also returns the
-// certificate's SHA-256 fingerprint. If both paths are empty, it uses files in the data
-// directory, and creates them at the first start.
-func (d Dir) Certificate(cert, key string, hosts []string) (cfg *tls.Config, fingerprint string, err error) {
+// Certificate is the TLS certificate of a peer's listeners. It reads its files for each handshake, as etcd
+// does, so that a renewal needs no restart. While they are broken, it keeps the last good pair. It is safe
+// for concurrent use.
+type Certificate struct {
+	certFile, keyFile string
+	isOwn             bool // whether pinfold makes the files
+	hosts             []string
+
+	mu     sync.Mutex
+	good   *tls.Certificate  // nil until Open has succeeded
+	source [sha256.Size]byte // hash of the files from which good was parsed
+}
+
+// Certificate returns the certificate in two PEM files, and does not read them yet. If both paths are
+// empty, it uses files in the data directory, which Open creates for these hosts.
+func (d Dir) Certificate(cert, key string, hosts []string) *Certificate {
 	if cert == "" && key == "" {
-		cert, key = d.Path("proxy.crt"), d.Path("proxy.key")
-		if _, err := os.Stat(cert); errors.Is(err, fs.ErrNotExist) {
-			if err := makeCertificate(cert, key, hosts); err != nil {
-				return nil, "", pinset.Wrap(pinset.KindUnavailable, err, "create a certificate")
-			}
+		return &Certificate{certFile: d.Path("proxy.crt"), keyFile: d.Path("proxy.key"), isOwn: true, hosts: hosts}
+	}
+	return &Certificate{certFile: cert, keyFile: key}
+}
+
+// Open returns the configuration for a listener, and the SHA-256 fingerprint of the certificate that it
+// serves now. The error has KindInvalid if the files have never been good.
+func (c *Certificate) Open() (cfg *tls.Config, fingerprint string, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, err := os.Stat(c.certFile); c.isOwn && errors.Is(err, fs.ErrNotExist) {
+		if err := makeCertificate(c.certFile, c.keyFile, c.hosts); err != nil {
+			return nil, "", pinset.Wrap(pinset.KindUnavailable, err, "create a certificate")
 		}
 	}
 
-	pair, err := tls.LoadX509KeyPair(cert, key)
-	if err != nil {
-		return nil, "", pinset.Invalid("proxy.certificate %q and proxy.certificate_key %q: %w", cert, key, err).
+	err = c.reload()
+	if c.good == nil {
+		return nil, "", pinset.Invalid("%w", err).
 			WithHint("restore both files. If pinfold has made them, you can also remove both, and it makes new ones")
 	}
 
 	// Do not offer HTTP/2, where parallel requests of a Kubo client would block each other.
-	cfg = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
-	return cfg, fmt.Sprintf("%x", sha256.Sum256(pair.Certificate[0])), nil
+	cfg = &tls.Config{GetCertificate: c.forHandshake, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
+	return cfg, fmt.Sprintf("%x", sha256.Sum256(c.good.Certificate[0])), nil
+}
+
+// Check returns why the listeners cannot use the files as they are now. It returns nil until Open has succeeded.
+func (c *Certificate) Check() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.good == nil {
+		return nil
+	}
+	return c.reload()
+}
+
+func (c *Certificate) forHandshake(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_ = c.reload() // Check reports the error
+	return c.good, nil
+}
+
+// reload replaces c.good if the files have changed, and are a pair. c.mu must be held.
+func (c *Certificate) reload() (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("proxy.certificate %q and proxy.certificate_key %q: %w", c.certFile, c.keyFile, err)
+		}
+	}()
+
+	certPEM, err := os.ReadFile(c.certFile)
+	if err != nil {
+		return err
+	}
+	keyPEM, err := os.ReadFile(c.keyFile)
+	if err != nil {
+		return err
+	}
+
+	// Parsing a key costs as much as a handshake, and the times of files can miss a change.
+	source := sha256.Sum256(slices.Concat(certPEM, keyPEM))
+	if source == c.source {
+		return nil
+	}
+
+	pair, err := tls.X509KeyPair(certPEM, keyPEM)
+	if err != nil {
+		return err
+	}
+	c.good = &pair
+	c.source = source
+	return nil
 }
 
 // makeCertificate creates a self-signed TLS certificate. It writes the key first, so that
