@@ -3,13 +3,17 @@
 package peers
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 )
@@ -50,4 +54,117 @@ func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
 			t.Errorf("the question before --since is %q, want the old computer's ID in it", got.NewComputer)
 		}
 	})
+}
+
+// replaceAndDie replaces the second of three members, which has a role, while it runs. Its new computer dies
+// right after the yes. The old one can finish its drain, because the steward takes its item.
+func replaceAndDie(t *testing.T, role string) (r *daemontest.Rig, oldID, nextID peer.ID) {
+	r = daemontest.New(t, 3, nil)
+	steward, old := r.Peers[0], r.Peers[1]
+	oldID = old.ID(t)
+	giveRole := members.Change{Action: members.GiveRole, Member: oldID, Role: role}
+	daemontest.Must(client.Call(t.Context(), steward, members.ChangeRights, api.BodyOf(giveRole)))
+	r.PinAt(old, 1, oldID)
+	time.Sleep(time.Minute)
+
+	next := r.Join(map[string]string{"name": "p2"})
+	nextID = next.ID(t)
+	daemontest.Must(client.Call(t.Context(), steward, members.Replace, members.Replacement{ID: oldID, By: nextID, Step: members.StepDrain}))
+	r.End(next)
+	r.PinAt(steward, 1, steward.ID(t)) // the item would otherwise wait for the new computer
+	time.Sleep(10 * time.Minute)
+
+	wantEvicted(t, steward)
+	if needed := daemontest.Must(old.PreviewLeave(t.Context())).Needed; needed.Copies > 0 {
+		t.Fatalf("the old computer has not drained: %+v", needed)
+	}
+	f := daemontest.Finding(t, steward, "old-computer")
+	if f == nil || !strings.Contains(f.Title, "its key still works") {
+		t.Fatalf("the problem is %+v, want one that says that the old key still works", f)
+	}
+	if !strings.Contains(f.Advice, "peers evict "+nextID.String()) || !strings.Contains(f.Advice, "drain --stop") {
+		t.Errorf("the advice is %q, want the two commands that call the replacement off", f.Advice)
+	}
+	return r, oldID, nextID
+}
+
+func wantEvicted(t *testing.T, at *daemontest.Peer, want ...peer.ID) {
+	t.Helper()
+	var got []peer.ID
+	for _, m := range daemontest.Must(client.Get(t.Context(), at, members.ListInvites)).Excluded {
+		got = append(got, m.ID)
+	}
+
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Fatalf("the evicted members are %v, want %v", got, want)
+	}
+}
+
+func TestEvictionWaitsForTheNewComputer(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r, oldID, _ := replaceAndDie(t, "writer")
+
+		r.Run(r.Peers[3])
+		time.Sleep(10 * time.Minute)
+		wantEvicted(t, r.Peers[0], oldID)
+	})
+}
+
+func TestEvictionWaitsForTheComputerThatReplacesTheNewOne(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r, oldID, nextID := replaceAndDie(t, "writer")
+
+		third := r.Prepare(map[string]string{"name": "p2"})
+		daemontest.Must(daemon.Join(t.Context(), third.Options(), r.Invite()))
+		r.Start(third)
+		daemontest.AwaitMembers(t, r.Peers[0], 5)
+		daemontest.Must(client.Call(t.Context(), r.Peers[0], members.Replace, members.Replacement{ID: nextID, By: third.ID(t), Step: members.StepEvict}))
+		time.Sleep(10 * time.Minute)
+		wantEvicted(t, r.Peers[0], oldID, nextID)
+	})
+}
+
+func TestReplacementCanBeCalledOff(t *testing.T) {
+	t.Parallel()
+	for _, role := range []string{"writer", "admin"} {
+		t.Run(role, func(t *testing.T) {
+			daemontest.Simulated(t, func(t *testing.T) {
+				r, oldID, nextID := replaceAndDie(t, role)
+				steward, old := r.Peers[0], r.Peers[1]
+				wantOld := func(state string) {
+					t.Helper()
+					if m := daemontest.Must(old.Self(t.Context())); m.State != state || m.Role != role {
+						t.Fatalf("the old computer is %s and %s, want %s and %s", m.Role, m.State, role, state)
+					}
+				}
+
+				// Whoever has the old computer now cannot call it off alone.
+				daemontest.NoError(t, client.Do(t.Context(), old, members.Undrain, members.ByID{ID: oldID}))
+				time.Sleep(10 * time.Minute)
+				wantOld("draining")
+				wantEvicted(t, steward)
+
+				evict := members.Change{Action: members.Evict, Member: nextID}
+				daemontest.Must(client.Call(t.Context(), steward, members.ChangeRights, api.BodyOf(evict)))
+				daemontest.NoError(t, client.Do(t.Context(), old, members.Undrain, members.ByID{ID: oldID}))
+				time.Sleep(15 * time.Minute)
+				wantOld("active")
+				wantEvicted(t, steward, nextID)
+
+				r.PinAt(old, 2, oldID)
+				r.Holders(2, oldID)
+				for _, p := range r.Peers[:3] {
+					for _, f := range p.Warnings(t) {
+						if f.Code != "mass-removal" { // replaceAndDie has moved the only item
+							t.Errorf("%s warns: %+v", p.ID(t), f)
+						}
+					}
+				}
+			})
+		})
+	}
 }

@@ -148,13 +148,21 @@ var (
 	kindOldComputerDrains = health.Declare(health.Kind{
 		Code: "old-computer", Severity: health.Note,
 		Title: "the old computer of {member} hands over its copies",
-		Cure:  pinset.Advise("keep it running, and do not give it away yet. It is evicted when the others have them"),
+		Cure:  pinset.Advise("keep it running, and do not give it away yet. It is evicted when the others have them, and the new computer is online"),
 	})
 
 	kindOldComputerStays = health.Declare(health.Kind{
 		Code: "old-computer", Severity: health.Warning, For: health.TenMinutes,
 		Title: "the old computer of {member} was replaced, but its key still works",
 		Cure:  pinset.Advise("if it is off, start it, so that it hands over its copies. Or lock it out now: %s", pinset.DoPeersEvict.With("{id}")),
+	})
+
+	kindOldComputerWaits = health.Declare(health.Kind{
+		Code: "old-computer", Severity: health.Warning, For: health.Day,
+		Title:  "the old computer of {member} was replaced, but its key still works while the new one is offline",
+		Detail: "it is evicted once it has handed over its copies and the new computer is online",
+		Cure: pinset.Advise("start the new computer. To call the replacement off, evict the new one: %s\nThen run this on the old one: %s",
+			pinset.DoPeersEvict.With("{new}"), pinset.DoDrainStop.Elsewhere()),
 	})
 
 	kindNewSteward = health.Declare(health.Kind{

@@ -361,6 +361,15 @@ func (r *Replacer) carryOut(ctx context.Context, p ReplacementPlan, by peer.ID) 
 		}
 	}
 
+	// If the new computer of an earlier replacement is replaced in turn, that replacement is not called off.
+	var retiring []peer.ID
+	if p.Step != StepMove {
+		retiring = slices.DeleteFunc(r.retirements.waitingFor(p.Old), func(old peer.ID) bool { return old == by })
+	}
+	if p.Step == StepDrain {
+		retiring = append(retiring, p.Old)
+	}
+
 	// The links end with the old key, so they come first, unless only its claim lets this peer write.
 	steps := []func() error{
 		func() error { return r.signLinks(ctx, p) },
@@ -375,8 +384,8 @@ func (r *Replacer) carryOut(ctx context.Context, p ReplacementPlan, by peer.ID) 
 		}
 	}
 
-	if p.Step == StepDrain {
-		if err := r.retirements.add(ctx, retirement{Old: p.Old, New: by}); err != nil {
+	for _, old := range retiring {
+		if err := r.retirements.add(ctx, retirement{Old: old, New: by}); err != nil {
 			return pinset.Wrap(pinset.KindUnavailable, err, "store your yes")
 		}
 	}

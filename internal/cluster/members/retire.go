@@ -3,6 +3,7 @@ package members
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -21,10 +22,13 @@ import (
 
 // A replaced computer that still runs first drains. The peer that has said yes then evicts it, because
 // old computers are given away with their keys. A steward cannot evict itself, so it asks its new computer.
+// The eviction waits while the new computer is offline, so that its owner always has one computer.
 const (
 	drainedRequest ask.Kind[ask.None, bool]     = "drained" // asks whether a member could leave without a loss
 	retireRequest  ask.Kind[ask.None, ask.None] = "retire"  // asks the sender's new computer to evict it after its drain
 )
+
+var errNewIsOffline = errors.New("the new computer is offline")
 
 // retirement is a replacement that still lacks its eviction.
 type retirement struct {
@@ -64,6 +68,16 @@ func (rs *retirements) add(ctx context.Context, t retirement) error {
 	return rs.stored.SaveAndSync(ctx, slices.Collect(maps.Keys(rs.open)))
 }
 
+// waitingFor returns the old computers whose new one is id.
+func (rs *retirements) waitingFor(id peer.ID) (old []peer.ID) {
+	for t := range rs.all() {
+		if t.New == id {
+			old = append(old, t.Old)
+		}
+	}
+	return old
+}
+
 // note records the result of Replacer.retire.
 func (rs *retirements) note(ctx context.Context, t retirement, isOver bool, obstacle error) {
 	rs.mu.Lock()
@@ -94,7 +108,7 @@ func (r *Replacer) Retire(ctx context.Context) error {
 	})
 }
 
-// retire evicts an old computer if that loses nothing. The error says why a person may have to do it.
+// retire evicts an old computer if that loses nothing, and the new one is online. The error says why a person may have to do it.
 func (r *Replacer) retire(ctx context.Context, t retirement) (isOver bool, err error) {
 	ms := r.ms
 	a := ms.state.Authority()
@@ -106,12 +120,19 @@ func (r *Replacer) retire(ctx context.Context, t retirement) (isOver bool, err e
 		return false, nil
 	case a.IsEvicted(t.Old), !a.IsEntitled(t.New), a.HasOpenSecret(): // an eviction would close the secret
 		return true, nil
+	case t.Old == ms.self && !ms.isRunning(t.New):
+		return false, errNewIsOffline
 	case t.Old == ms.self:
 		_, err := Ask(ctx, ms, t.New, retireRequest, ask.None{})
 		return err == nil, err
 	}
 
-	if isDrained, err := r.isDrained(ctx, a, t.Old); !isDrained {
+	// The drain goes on without the new computer. Checking it can take long, so look for that computer afterwards.
+	isDrained, err := r.isDrained(ctx, a, t.Old)
+	if !ms.isRunning(t.New) {
+		return false, errNewIsOffline
+	}
+	if !isDrained {
 		return false, err
 	}
 
@@ -174,11 +195,13 @@ func (r *Replacer) answerRetire(ctx context.Context, from peer.ID, _ ask.None) (
 // checkRetirements reports the replaced computers whose keys still work.
 func (r *Replacer) checkRetirements(a *identity.Authority) (out []health.Finding) {
 	for t, obstacle := range r.retirements.all() {
-		args := health.Args{"member": lastName(a, t.Old), "id": t.Old.String()}
+		args := health.Args{"member": lastName(a, t.Old), "id": t.Old.String(), "new": t.New.String()}
 		switch {
-		case a.IsEvicted(t.Old):
+		case a.IsEvicted(t.Old), a.IsEvicted(t.New):
 		case obstacle == nil:
 			out = append(out, kindOldComputerDrains.Found(args).About(t.Old.String()))
+		case errors.Is(obstacle, errNewIsOffline):
+			out = append(out, kindOldComputerWaits.Found(args).About(t.Old.String()))
 		default:
 			out = append(out, kindOldComputerStays.Found(args).About(t.Old.String()).Because(pinset.Message(obstacle)))
 		}
