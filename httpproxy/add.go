@@ -38,7 +38,7 @@ func (c *call) add() error {
 			return pinset.Forbidden("add --nocopy needs scope %s, because Kubo could read any file on its computer", pinset.ScopeAdmin)
 		}
 		if !pins {
-			return c.forward()
+			return c.forwardUnpinned()
 		}
 
 		// pinfold's importer outlasts Kubo's garbage collections; see ipfsclient.WithImportSettings.
@@ -53,6 +53,21 @@ func (c *call) add() error {
 		return err
 	}
 	return c.addFiles(opts)
+}
+
+// forwardUnpinned forwards an add that pins nothing. Kubo announces its root only if the client asks for
+// that. By default, Kubo 0.40 would even announce the CID of a file that it has only hashed.
+func (c *call) forwardUnpinned() error {
+	q := c.query()
+	if !q.Has("fast-provide-root") {
+		q.Set("fast-provide-root", "false")
+	}
+
+	r, err := c.send(q, false)
+	if err != nil {
+		return err
+	}
+	return c.relay(r)
 }
 
 // importerKnows has the options of add that pinfold treats as Kubo does, and those that only the client reads.

@@ -56,6 +56,19 @@ func TestAddProtectsAndPinsBeforeItReturnsRoots(t *testing.T) {
 	}
 }
 
+func TestOnlyPinnedRootsAreAnnounced(t *testing.T) {
+	for _, opts := range []pinset.AddOptions{{}, {NoPin: true}, {OnlyHash: true}} {
+		p := clustertest.New(t, 1).Peers[0]
+		added := memberstest.Value(clustertest.AddFiles(t, p, clustertest.Nested(), opts, pinset.Pin{}))
+		for _, e := range added {
+			_, notPinned := p.PinOf(t.Context(), e.CID, "")
+			if _, got := p.Announced.Load(e.CID); got != (notPinned == nil) {
+				t.Errorf("with %+v, %s is announced: %t, but its pin is: %v", opts, e.Path, got, notPinned)
+			}
+		}
+	}
+}
+
 func TestAddPinsTheRootsOnly(t *testing.T) {
 	for _, tc := range []struct {
 		name string

@@ -42,6 +42,10 @@ type Config struct {
 	// OldPeer returns the ipfs-cluster peer that has used this peer's Kubo, or "". It may be nil.
 	OldPeer func(context.Context) peer.ID
 
+	// Announce tells strangers that the IPFS node has a root that was just added and pinned. It must not
+	// block, and may be nil.
+	Announce func(root cid.Cid)
+
 	// Settings is the node whose import settings apply; see ipfsclient.WithImportSettings. It may be nil.
 	Settings ipfsclient.Node
 }

@@ -495,7 +495,7 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 	if err != nil {
 		return "", err
 	}
-	return p.Owner, f.cluster.tracker.RequireFallback(ctx, p.CID)
+	return p.Owner, f.cluster.finishAdd(ctx, p.CID)
 }
 
 func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

@@ -42,6 +42,20 @@ func (d *Daemon) servesStrangers(ctx context.Context) bool {
 	return !isKubo || d.cfg.Node.PrivateKubo || d.node.exposure.isPublic(ctx, kubo)
 }
 
+// openAnnouncer returns cluster.Config.Announce, and the component that does its work. The embedded node
+// announces its pins by itself.
+func (d *Daemon) openAnnouncer() (func(cid.Cid), component) {
+	c := component{name: "announcements"}
+	kubo, isKubo := d.node.kubo()
+	if !isKubo {
+		return nil, c
+	}
+
+	announcer := ipfsclient.NewAnnouncer(kubo, d.log)
+	c.run = announcer.Run
+	return announcer.Announce, c
+}
+
 // checkAnnouncements warns if strangers cannot find the files of a public cluster on this peer's Kubo.
 func (d *Daemon) checkAnnouncements() []health.Finding {
 	kubo, isKubo := d.node.kubo()

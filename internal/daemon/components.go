@@ -151,7 +151,8 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	if err := d.openRepair(ctx, later); err != nil {
 		return err
 	}
-	if err := d.openTracker(ctx, later, spool); err != nil {
+	lost := newLostBatches(d.opts.Dir, d.key.ID(), d.store)
+	if err := d.openTracker(ctx, later, spool, lost); err != nil {
 		return err
 	}
 	later.Tracker = d.tracker
@@ -161,9 +162,10 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	d.fetcher.SetSplitPins(d.status)
 	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Store: d.store, Public: d.servesStrangers, Log: d.log})
 
+	announce, announcer := d.openAnnouncer()
 	d.cluster = cluster.New(ms, cluster.Config{
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
-		Status: d.status.Status, Settings: d.node.Node, OldPeer: takeover.Taker{OnKubo: d.onKubo}.OldPeer,
+		Status: d.status.Status, Settings: d.node.Node, Announce: announce, OldPeer: takeover.Taker{OnKubo: d.onKubo}.OldPeer,
 	})
 	d.openSplitter(spool)
 	d.remnants = remnants.New(ms, remnants.Config{
@@ -188,6 +190,8 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "tracker", run: d.tracker.Run, health: d.tracker.Health, isVital: true},
 		{name: "IPFS node", run: d.node.run, health: d.node.health},
 		{name: "blocks for strangers", run: func(ctx context.Context) error { return d.pinned.Run(ctx, d.tracker) }, health: d.checkAnnouncements},
+		announcer,
+		{name: "lost batches", health: lost.health},
 		{name: "settings", health: d.settings.Health},
 		{name: "key", health: d.checkSteward},
 		{name: "key seed", health: d.checkKeySeed},
@@ -246,7 +250,7 @@ func (d *Daemon) openRepair(ctx context.Context, later *laterParts) (err error) 
 	return err
 }
 
-func (d *Daemon) openTracker(ctx context.Context, later *laterParts, spool *split.Spool) error {
+func (d *Daemon) openTracker(ctx context.Context, later *laterParts, spool *split.Spool, lost *lostBatches) error {
 	ledger, err := d.openStore(d.opts.Dir.Path("ledger"),
 		"The pins on your IPFS node are not lost. If the cluster no longer needs some of them, unpin them yourself")
 	if err != nil {
@@ -264,6 +268,11 @@ func (d *Daemon) openTracker(ctx context.Context, later *laterParts, spool *spli
 		_ = embedded.CheckPins(ctx) // the folder may lack blocks; after an error, the running node checks again
 	}
 
+	var sawBatches func(context.Context, []pinset.NodePin) error
+	if _, isKubo := d.node.kubo(); isKubo { // other nodes lose their pins together with a directory, or show none of others
+		sawBatches = lost.update
+	}
+
 	reports := d.members.Reports()
 	d.tracker, err = tracker.New(ctx, tracker.Config{
 		Self: d.key.ID(), Cluster: string(d.founding.ID()), PinPrefix: pinPrefix(d.key.ID()), Lent: d.settings.lent,
@@ -278,7 +287,7 @@ func (d *Daemon) openTracker(ctx context.Context, later *laterParts, spool *spli
 		LacksNetwork:   d.networkCheck(),
 		FetchEnded:     func(isPinned bool, took time.Duration) { d.metrics.FetchEnded(isPinned, took) }, // d.metrics exists before the tracker runs
 		ResyncInterval: time.Minute, RecheckInterval: min(cmp.Or(d.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: d.cfg.IPFS.ID,
-		KeepCopies: d.fetcher.KeepCopies, IsSpooled: spool.HasOwnPart,
+		KeepCopies: d.fetcher.KeepCopies, IsSpooled: spool.HasOwnPart, SawBatches: sawBatches,
 		KeepsUnpinned: d.node.KeepsUnpinned, CollectGarbage: d.collectGarbage(), ExplainShortage: d.members.ExplainShortage,
 	}, tracker.Deps{
 		State: d.state, Feed: d.state.Subscribe(), Views: reports, Node: d.repair, Coverage: reports, Holders: d.fetcher, Absence: d.members, Connector: d.fetcher, Sizes: d.fetcher,

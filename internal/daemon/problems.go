@@ -97,6 +97,14 @@ var (
 		Cure:  pinset.Advise("to let the members see and copy your pins: %s", pinset.DoFollowAdd.With("node")),
 	})
 
+	kindLostBatches = health.Declare(health.Kind{
+		Code: "lost-batches", Severity: health.Note,
+		Title: "Kubo still pins {batches} ({size}) of unfinished imports, probably from a pinfold directory that was lost",
+		Detail: "another pinfold may share this Kubo, so pinfold does not remove them. " +
+			"This leaves out the batches of this computer's peers, and those first seen less than a week ago",
+		Cure: removeBatches("ipfs", "pin", "rm", "CID…"),
+	})
+
 	kindRestartNeeded = health.Declare(health.Kind{
 		Code: "restart-needed", Severity: health.Note,
 		Title:  "the running pinfold is older than the installed program",

@@ -1,8 +1,7 @@
 package tracker
 
 import (
-	"context"
-	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -90,33 +89,48 @@ func TestAdoptLeavesAloneWhatItCannotKeep(t *testing.T) {
 
 				settle(time.Minute)
 				r.wantPinned(c, "recursive mine")
+				r.wantPinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID, "")
 			})
 		})
 	}
 }
 
-// If Adopt fails at any point, the node still has either the owner's pin or pinfold's.
-func TestAdoptThatFailsHalfway(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		r := newRig(t).start()
-		defer r.stop()
-		c := testCID(1)
-		r.ownerPins(c, pinset.Recursive, "mine")
-		r.sets.pin(pinAt(c, "x"))
-		settle(time.Minute)
-		r.node.Break(ipfsclienttest.Faults{After: ipfsclienttest.On(ipfsclienttest.Fail(errors.New("lost answer")), ipfsclienttest.OpPin)})
-		if err := r.Adopt(context.Background(), c); err == nil {
-			t.Error("no error")
-		}
+// If Adopt fails at any point, the data ends up with either the owner's pin or pinfold's.
+func TestAdoptSurvivesACrashAtEachStep(t *testing.T) {
+	const ownersPinGoes = 6 // the guard takes four steps
 
-		r.node.Break(ipfsclienttest.Faults{})
-		settle(2 * time.Hour)
-		r.wantPinned(c, "recursive "+r.PinName("x"))
-		r.wantStatus(c, pinset.StatusPinned)
-		r.sets.unpin(c, "")
-		settle(time.Hour)
-		r.wantPinned(c, "")
-	})
+	for step := 1; step <= 10; step++ {
+		t.Run(fmt.Sprint("step ", step), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newRig(t)
+				c := testCID(1)
+				r.crashAt(step, c)
+				r.start()
+				r.ownerPins(c, pinset.Recursive, "mine")
+				r.sets.pin(pinAt(c, "x"))
+				settle(time.Minute)
+				if err := r.Adopt(t.Context(), c); err == nil {
+					t.Error("no crash")
+				}
+
+				r.kill()
+				r.deps = nil
+				defer r.start().stop()
+				settle(time.Minute)
+				r.wantStatus(c, pinset.StatusPinned)
+				r.wantPinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID, "")
+
+				now, afterRemoval := "recursive "+r.PinName("x"), ""
+				if step < ownersPinGoes {
+					now, afterRemoval = "recursive mine", "recursive mine"
+				}
+				r.wantPinned(c, now)
+				r.sets.unpin(c, "")
+				settle(5 * time.Minute)
+				r.wantPinned(c, afterRemoval)
+			})
+		})
+	}
 }
 
 func TestQueueListsRunningAndWaitingJobs(t *testing.T) {

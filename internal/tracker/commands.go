@@ -3,6 +3,7 @@ package tracker
 import (
 	"context"
 	"io"
+	"iter"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -64,7 +65,7 @@ func (t *Tracker) Protect(ctx context.Context, dag pinset.ImportedDAG) (settled 
 }
 
 // Adopt turns a pin that the node's owner made into a pin by pinfold. Call Adopt only at
-// the owner's request.
+// the owner's request. The data is pinned at all times, also after an error or a crash.
 //
 // The error is KindRefused if the DAG exceeds the disk quota, and KindConflict if blocks
 // are missing.
@@ -105,10 +106,19 @@ func (t *Tracker) OwnersPin(ctx context.Context, c cid.Cid) (isCopy, hasFallback
 // only at the request of the node's owner, for a CID that ipfs-cluster has allocated to this node.
 // It leaves the pin alone unless the pin has no name, has the given mode, and is in the pinset.
 //
+// With o.LostName, it instead takes only a pin that LostNames lists, also if the pinset no longer has it.
+// Its data then goes into the trash.
+//
 // The data is pinned at all times, also after an error or a crash, and the call can be repeated.
 // The result's CID and Name are not set.
 func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
 	return t.importer.TakeOver(ctx, c, o)
+}
+
+// LostNames yields the pins that pinfold has made, and that have lost their names in a move to another
+// repository. Each has the name that it had in the cluster. They count as the owner's until TakeOver.
+func (t *Tracker) LostNames(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
+	return t.lostNames.All(ctx)
 }
 
 // UnlistedPins returns the CIDs that have an unlisted pin. It reads all pins of the node.

@@ -44,6 +44,8 @@ type Config struct {
 	CollectGarbage func(context.Context) error
 	// IsSpooled reports whether this peer itself is handing over a part, so that the node need not search. It can be nil.
 	IsSpooled func(cid.Cid) bool
+	// SawBatches gets the batches of all peers after each resync has listed the node's pins. It can be nil.
+	SawBatches func(context.Context, []pinset.NodePin) error
 	// ExplainShortage adds the members that are missing to the advice for a refused upload. It can be nil.
 	ExplainShortage func(pinset.Todo) pinset.Todo
 	// These parts can be nil.

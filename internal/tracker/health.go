@@ -94,6 +94,8 @@ func (t *Tracker) Health() (out []health.Finding) {
 	lost := s.Items[pinset.StatusUnexpected]
 	refused := s.Items[pinset.StatusRefused]
 	add(lost > 0, kindUnexpectedlyUnpinned.Found(health.Args{"number": lost}))
+	unnamed := t.lostNames.Count()
+	add(unnamed > 0, kindLostNames.Found(health.Args{"pins": english.Plural(unnamed, "pin", "")}))
 	unmirrored := t.scheduler.RefusedAsMirror()
 	add(unmirrored > 0, kindMirrorFull.Found(health.Args{"items": english.Plural(unmirrored, "item", "")}).Counting(unmirrored))
 	if refused > 0 && t.scheduler.RefusesOnlyExcess() {

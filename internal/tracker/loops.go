@@ -65,6 +65,16 @@ func (t *Tracker) resync(ctx context.Context) error {
 		t.cfg.Log.Debug("cannot clean up after an interrupted import, will retry", "err", err)
 	}
 
+	if t.node.IdentityError() == nil { // otherwise the list says nothing about the right node
+		err := t.lostNames.Prune(ctx, listing)
+		if t.cfg.SawBatches != nil {
+			err = errors.Join(err, t.cfg.SawBatches(ctx, listing.Batches))
+		}
+		if err != nil {
+			t.cfg.Log.Debug("cannot update the list of pins that pinfold may not remove, will retry", "err", err)
+		}
+	}
+
 	garbage, err := t.reconciler.Resync(ctx, listing)
 	if err != nil {
 		return err

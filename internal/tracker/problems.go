@@ -85,6 +85,14 @@ var (
 		Cure:  pinset.Advise("list them: %s", pinset.DoStatus.With("--filter", "unexpectedly_unpinned")),
 	})
 
+	kindLostNames = health.Declare(health.Kind{
+		Code: "lost-names", Severity: health.Warning,
+		HiddenBy: []string{"ipfs-offline", "disk-away", "wrong-ipfs-node"},
+		Title:    "Kubo has lost the names of {pins} that pinfold made, as after a move to a new repository",
+		Detail:   "pinfold treats such pins as yours: it never removes them, and they do not count towards the space that you lend",
+		Cure:     pinset.Advise("to see them, and give them back to pinfold: %s", pinset.DoStateTakeOver.With("--lost-names")),
+	})
+
 	kindExtraRefused = health.Declare(health.Kind{
 		Code: "extra-refused", Severity: health.Info,
 		Title: "this computer has no space for {number} extra copies; other members make the minimum",

@@ -122,6 +122,23 @@ func (n renamingNode) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) er
 	return n.do(func() error { return n.Node.Unpin(ctx, c, mode) })
 }
 
+// crashAt makes the next tracker's node fail from the given step on. Until then, c must have a pin or a guard.
+func (r *rig) crashAt(step int, c cid.Cid) {
+	steps := 0
+	r.deps = func(d *Deps) {
+		d.Node = renamingNode{d.Node, func() error {
+			if r.pinned(c) == "" && r.pinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID) == "" {
+				r.t.Error("the data has no pin")
+			}
+			steps++
+			if steps >= step {
+				return errKilled
+			}
+			return nil
+		}}
+	}
+}
+
 func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 	for _, holder := range []peer.ID{self, other} {
 		for crashAt := 1; crashAt <= 10; crashAt++ {
@@ -129,20 +146,7 @@ func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
 				bubble(t, func(t *testing.T) {
 					r := newRig(t, self, other)
 					c := testCID(1)
-					steps := 0
-					r.deps = func(d *Deps) {
-						d.Node = renamingNode{d.Node, func() error {
-							if r.pinned(c) == "" && r.pinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID) == "" {
-								t.Error("the data has no pin")
-							}
-							steps++
-							if steps >= crashAt {
-								return errKilled
-							}
-							return nil
-						}}
-					}
-
+					r.crashAt(crashAt, c)
 					r.start()
 					r.ownerPins(c, pinset.Recursive, "")
 					r.sets.pin(pinAt(c, "x", holder))

@@ -52,8 +52,9 @@ type Peer struct {
 	*events.Log
 	*history.History
 
-	Tracker  *Tracker
-	Findings []health.Finding // problems of other components, which Health includes
+	Tracker   *Tracker
+	Findings  []health.Finding // problems of other components, which Health includes
+	Announced sync.Map         // has a key for each CID that cluster.Config.Announce has got
 
 	rig       *Rig
 	manifests sync.Map // their blocks by CID; see NewVersion
@@ -164,6 +165,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	p.Reporter = status.New(p.Members, status.Config{State: state, Feed: subscribe(), Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.block})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Status: p.Reporter.Status,
+		Announce: func(root cid.Cid) { p.Announced.Store(root, true) },
 		Exchange: func() *pinset.Exchange { return nil },
 	})
 	p.Aggregator = overview.New(p.Members, overview.Config{

@@ -17,6 +17,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // magic begins the data field of a root, and is that of a list.
@@ -65,6 +66,21 @@ func parseRoot(k cid.Cid) (r root, ok bool) {
 func IsRoot(k cid.Cid) bool {
 	_, ok := parseRoot(k)
 	return ok
+}
+
+// OfOthers reports whether a pin is a batch of none of the named peers. size is the space in bytes that
+// the batch has added to the node.
+func OfOthers(pin pinset.NodePin, peers []string) (size uint64, ok bool) {
+	content, ok := parsePin(pin)
+	return content.bytes, ok && !slices.ContainsFunc(peers, func(name string) bool { return tagOf(name) == content.peer })
+}
+
+// parsePin accepts only the pin that an import makes. One with a name belongs to the node's owner.
+func parsePin(pin pinset.NodePin) (root, bool) {
+	if pin.Name != "" || pin.Mode != pinset.Recursive {
+		return root{}, false
+	}
+	return parseRoot(pin.CID)
 }
 
 // IsList reports whether a block is the list of a batch. Its links say nothing about files.

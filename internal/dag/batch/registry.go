@@ -70,10 +70,7 @@ func (r *Registry) Abandon() {
 
 // Owns reports whether a pin of the node is a batch of this peer.
 func (r *Registry) Owns(pin pinset.NodePin) bool {
-	if pin.Name != "" || pin.Mode != pinset.Recursive {
-		return false
-	}
-	content, ok := parseRoot(pin.CID)
+	content, ok := parsePin(pin)
 	return ok && content.peer == r.peer
 }
 

@@ -3,6 +3,8 @@
 //
 // The package decides from ipfs-cluster's list of pins whether the old peer was meant to hold a
 // CID. The tracker checks the pin on the node, and renames it.
+//
+// It does the same for pinfold's own pins, if they have lost their names in a move to a new repository.
 package takeover
 
 import (
@@ -24,21 +26,34 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Run is the endpoint of this package.
-var Run = api.Stream[Request, pinset.TakeOver]{Method: "POST", Path: "/state/take-over", Scope: pinset.ScopeAdmin,
-	Doc: "Take over the pins that a stopped ipfs-cluster peer has made on this computer's Kubo, and return one line for each pin."}
+// The endpoints of this package.
+var (
+	Run = api.Stream[Request, pinset.TakeOver]{Method: "POST", Path: "/state/take-over", Scope: pinset.ScopeAdmin,
+		Doc: "Take over the pins that a stopped ipfs-cluster peer has made on this computer's Kubo, or those that have lost pinfold's names there. Return one line for each pin."}
+	ListLostNames = api.Stream[api.None, LostName]{Method: "GET", Path: "/state/lost-names", Scope: pinset.ScopeAdmin,
+		Doc: "List the pins that pinfold has made on this computer's Kubo, and that have lost their names in a move to a new repository."}
+)
+
+// LostName is a pin that has lost pinfold's name on Kubo.
+type LostName struct {
+	CID  string      `json:"cid"`
+	Name string      `json:"name"` // name of its item at that time
+	Mode pinset.Mode `json:"mode"`
+}
 
 // Request contains the parameters of Run.
 type Request struct {
-	Peer   peer.ID            `query:"peer" required:"true"`             // ID of the ipfs-cluster peer that has used this Kubo
-	OldAPI string             `query:"old-api" default:"127.0.0.1:9094"` // host and port of its REST API; the request is refused if the peer answers there
-	DryRun bool               `query:"dry-run"`                          // change nothing, and do not check whether the data is complete and fits
-	Pins   []pinset.PinObject `body:"json"`
+	Peer      peer.ID            `query:"peer"`                             // ID of the ipfs-cluster peer that has used this Kubo; required without lost-names
+	LostNames bool               `query:"lost-names"`                       // the pins are those of GET /state/lost-names, and not those of ipfs-cluster
+	OldAPI    string             `query:"old-api" default:"127.0.0.1:9094"` // host and port of its REST API; the request is refused if the peer answers there
+	DryRun    bool               `query:"dry-run"`                          // change nothing, and do not check whether the data is complete and fits
+	Pins      []pinset.PinObject `body:"json"`
 }
 
 // Tracker changes the pins on the IPFS node. See tracker.Tracker.
 type Tracker interface {
 	TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error)
+	LostNames(ctx context.Context) iter.Seq2[pinset.NodePin, error]
 	UnnamedPins() uint64
 }
 
@@ -48,8 +63,20 @@ type Taker struct {
 	OnKubo  func(context.Context) bool // reports whether this peer's IPFS node is a Kubo
 }
 
-// Routes returns the endpoint of this package with its handler.
-func (t Taker) Routes() []api.Route { return []api.Route{api.HandleStream(Run, t.run)} }
+// Routes returns the endpoints of this package with their handlers.
+func (t Taker) Routes() []api.Route {
+	return []api.Route{api.HandleStream(Run, t.run), api.HandleStream(ListLostNames, t.lostNames)}
+}
+
+func (t Taker) lostNames(ctx context.Context, _ api.None) iter.Seq2[LostName, error] {
+	return func(yield func(LostName, error) bool) {
+		for pin, err := range t.Tracker.LostNames(ctx) {
+			if !yield(LostName{CID: pin.CID.String(), Name: pin.Name, Mode: pin.Mode}, err) {
+				return
+			}
+		}
+	}
+}
 
 func (t Taker) run(ctx context.Context, q Request) iter.Seq2[pinset.TakeOver, error] {
 	if err := t.check(ctx, q); err != nil {
@@ -58,7 +85,12 @@ func (t Taker) run(ctx context.Context, q Request) iter.Seq2[pinset.TakeOver, er
 	return func(yield func(pinset.TakeOver, error) bool) {
 		for _, p := range q.Pins {
 			c, _ := cid.Decode(p.CID) // check has decoded it
-			out, err := t.Tracker.TakeOver(ctx, c, pinset.TakeOverOptions{Mode: p.Mode, Objection: objection(p, q.Peer), DryRun: q.DryRun})
+			o := pinset.TakeOverOptions{LostName: q.LostNames, Mode: p.Mode, DryRun: q.DryRun}
+			if !q.LostNames {
+				o.Objection = objection(p, q.Peer)
+			}
+
+			out, err := t.Tracker.TakeOver(ctx, c, o)
 			out.CID, out.Name = p.CID, p.Name
 			if !yield(out, err) || err != nil {
 				return
@@ -74,6 +106,12 @@ func (t Taker) check(ctx context.Context, q Request) error {
 		}
 	}
 
+	if q.LostNames {
+		return nil // the tracker knows which pins these are
+	}
+	if q.Peer == "" {
+		return pinset.Invalid("the parameter peer is required")
+	}
 	if !t.OnKubo(ctx) {
 		return pinset.Errorf(pinset.KindConflict, "this computer does not use a Kubo, so it has no pins of ipfs-cluster").
 			WithHint("run this command on a member that uses the Kubo of an old peer")

@@ -78,18 +78,21 @@ type Node struct {
 	usable         chan struct{}
 	writable       chan struct{}
 	isCluster      atomic.Bool
+	isNew          atomic.Bool
 	dropsNames     atomic.Bool
 	outageIsStored atomic.Bool
 
 	mu       sync.Mutex
 	status   Status
 	answered time.Time // when the node last answered, or when Start was called
+
+	onlineSince time.Time
 }
 
 // Open returns a Node, and sends no request yet. An outage from before the start goes on, so that a
 // restart of this peer does not give the node another restartTime.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
-	n := &Node{Reader: cfg.Client, cfg: cfg, usable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
+	n := &Node{Reader: cfg.Client, cfg: cfg, usable: make(chan struct{}, 1), writable: make(chan struct{}, 1), onlineSince: time.Now()}
 	found, err := cfg.Store.Has(ctx, outageKey)
 	if err != nil {
 		return nil, err

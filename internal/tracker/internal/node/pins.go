@@ -61,6 +61,9 @@ func (n *Node) FindPin(ctx context.Context, k cid.Cid, e ledger.Entry) (p pinset
 		if p, err = n.PinOf(ctx, wrapper); err == nil || pinset.KindOf(err) != pinset.KindNotFound {
 			p.CID = e.PinnedCID(k)
 			p.Mode = mode
+			if err == nil && p.Name == "" { // a move to another repository loses the name, but the CID shows whose wrapper it is
+				p.Name = e.Name
+			}
 			break
 		}
 	}

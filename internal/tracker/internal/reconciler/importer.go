@@ -102,7 +102,7 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 // Adopt turns a pin that the node's owner made into a pin by pinfold.
 // See the tracker's method of this name.
 func (im *Importer) Adopt(ctx context.Context, c cid.Cid) error {
-	err := im.rc.pinLocalData(ctx, c, func(g *inspection) error { return im.adopt(ctx, g) })
+	err := im.rename(ctx, c, func(g *inspection) error { return im.adopt(ctx, g) })
 	return pinset.Wrap(pinset.KindOf(err), err, "adopt %s", c)
 }
 
@@ -116,12 +116,25 @@ func (im *Importer) adopt(ctx context.Context, g *inspection) error {
 
 	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	size, err := im.rc.node.DAGSize(call, g.entry.PinnedCID(g.cid), g.node.depth.Mode())
+	c := g.entry.PinnedCID(g.cid)
+	mode := g.node.depth.Mode()
+	size, err := im.rc.node.DAGSize(call, c, mode)
 	switch {
 	case pinset.KindOf(err) == pinset.KindNotFound && err != nil: // to rename a pin, Kubo pins the DAG again, which needs all blocks
 		return pinset.Errorf(pinset.KindConflict, "the IPFS node does not have all blocks of the data").WithHint("list the missing blocks: ipfs pin verify")
 	case err != nil:
 		return err
+	}
+
+	// A refusal must leave no guard, which would keep the data after the owner has unpinned it.
+	if err := im.reserve(ctx, g, g.node.depth, size.Bytes); err != nil {
+		return err
+	}
+	isGuarded := im.rc.node.TakesFallbacks() // another cluster would make an item of a guard
+	if isGuarded {
+		if err := im.rc.node.AddGuard(call, c, mode); err != nil {
+			return err
+		}
 	}
 
 	e := &g.entry
@@ -130,7 +143,19 @@ func (im *Importer) adopt(ctx context.Context, g *inspection) error {
 	e.ExternalName = ""
 	e.Apply(retention.Protected{}) // the data is older than its pin
 	g.assigned.Record(e, len(g.pins))
-	return im.pinAs(ctx, g, g.node.depth, size.Bytes, true)
+	if err := im.pinAs(ctx, g, g.node.depth, size.Bytes, true); err != nil || !isGuarded {
+		return err
+	}
+	return im.rc.node.RemoveGuard(ctx, c, mode)
+}
+
+// reserve reserves the lent space that a new pin of size bytes needs, until the lease ends.
+func (im *Importer) reserve(ctx context.Context, g *inspection, x ledger.Depth, size uint64) error {
+	if g.lease.Entry().Actual >= x || im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
+		return nil
+	}
+	return pinset.NoSpace("the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
+		WithHint("%s", im.room.RefusedAddHint())
 }
 
 // pinAs records in the ledger that the node holds a CID. If pin is true, it pins the
@@ -142,9 +167,8 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, si
 	}
 	if e.External == ledger.Nothing {
 		defer im.rc.account.Release(&g.lease.Space)
-		if g.lease.Entry().Actual < x && !im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
-			return pinset.NoSpace("the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
-				WithHint("%s", im.room.RefusedAddHint())
+		if err := im.reserve(ctx, g, x, size); err != nil {
+			return err
 		}
 		if pin {
 			// Write the pin's name to the ledger first. After a crash, the tracker then knows that
