@@ -174,6 +174,30 @@ func TestPinsThatTheOwnerMakesAgainAreNoMove(t *testing.T) {
 	}
 }
 
+func TestOwnerWhoPinsEverythingAgainHasNotMoved(t *testing.T) {
+	for name, restarts := range map[string]bool{"new pins": false, "pins from before the start": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newMovingRig(t).start()
+				defer func() { r.stop() }()
+				ours := r.pinOurs(3)
+				if restarts {
+					r.stop()
+					settle(time.Minute)
+					r.start()
+					settle(2 * time.Minute)
+				}
+
+				for _, c := range ours {
+					r.ownerRepins(c, "")
+				}
+				settle(2 * time.Minute)
+				r.wantLostNames()
+			})
+		})
+	}
+}
+
 func TestMoveOfASinglePinCountsOnceTheNewNodeIsConfirmed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newMovingRig(t).start()

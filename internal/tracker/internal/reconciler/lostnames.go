@@ -21,7 +21,7 @@ import (
 // A record here changes nothing on the node until the owner asks for a take-over.
 //
 // A pin also loses its name when the owner pins the same CID. That pin really is the owner's, and gets no
-// record. The difference is that a move takes all names at once. LostNames is safe for concurrent use.
+// record. The difference is that a move takes all names at once, while the node or pinfold is off. LostNames is safe for concurrent use.
 type LostNames struct {
 	node    *node.Node
 	account *account.Account
@@ -30,6 +30,7 @@ type LostNames struct {
 
 	mu          sync.Mutex // held while the records change, and while Notice compares
 	noMoveUntil time.Time  // until then, Notice relies on its last comparison
+	intactRun   time.Time  // the node's OnlineSince when it last had our names, so no move came before that start
 }
 
 // OpenLostNames returns the LostNames whose records are in the ledger former.
@@ -128,9 +129,12 @@ func (l *LostNames) Notice(ctx context.Context, k cid.Cid) error {
 // hasMoved reports whether all of pinfold's pins have lost their names at once.
 func (l *LostNames) hasMoved(ctx context.Context, listing Listing) (bool, error) {
 	// The node stops for a move. Pins that pinfold has made since it is back have names even then.
-	back := l.node.OnlineSince().UnixMilli()
+	back := l.node.OnlineSince()
+	if back.Equal(l.intactRun) {
+		return false, nil
+	}
+
 	var lost int
-	var lostSince, namedSince bool
 	for it, err := range l.account.All(ctx) {
 		if err != nil {
 			return false, err
@@ -139,20 +143,15 @@ func (l *LostNames) hasMoved(ctx context.Context, listing Listing) (bool, error)
 			continue
 		}
 
-		isRecent := it.Entry.Since >= back
+		isRecent := it.Entry.Since >= back.UnixMilli()
 		switch pin := plainPin(it); {
 		case listing.has(pin) && !isRecent:
 			return false, nil
-		case listing.has(pin):
-			namedSince = true
+		case listing.has(withoutName(pin)) && isRecent: // it has lost its name while the node ran
+			return false, nil
 		case listing.has(withoutName(pin)):
 			lost++
-			lostSince = lostSince || isRecent
 		}
-	}
-
-	if lostSince && namedSince {
-		return false, nil
 	}
 	return lost > 1 || lost == 1 && l.node.IsNew(), nil // for a single pin, "all" says nothing
 }
@@ -186,6 +185,10 @@ func (l *LostNames) record(ctx context.Context, listing Listing) error {
 // Prune forgets the pins that are gone, or have a name again. A later pin without a name is the owner's.
 // The listing must be of the right node.
 func (l *LostNames) Prune(ctx context.Context, listing Listing) error {
+	if err := l.noteIntactNames(ctx, listing); err != nil {
+		return err
+	}
+
 	for it, err := range l.former.All(ctx) {
 		if err != nil {
 			return err
@@ -203,6 +206,28 @@ func (l *LostNames) Prune(ctx context.Context, listing Listing) error {
 		}
 		if err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// noteIntactNames remembers if a pin from before the node's last start still has its name. Whatever loses its
+// name from then on is the owner's doing, even if that is every pin.
+func (l *LostNames) noteIntactNames(ctx context.Context, listing Listing) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	back := l.node.OnlineSince()
+	if back.Equal(l.intactRun) {
+		return nil
+	}
+
+	for it, err := range l.account.All(ctx) {
+		if err != nil {
+			return err
+		}
+		if hasPlainPin(it.Entry) && it.Entry.Since < back.UnixMilli() && listing.has(plainPin(it)) {
+			l.intactRun = back
+			break
 		}
 	}
 	return nil
