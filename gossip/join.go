@@ -99,7 +99,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 		}
 
 		n.gater.joining.Store(p, true)
-		n.log.Info("a peer is joining", "peer", p, "name", rec.Name)
+		n.log.Debug("a peer is joining", "peer", p, "name", rec.Name)
 	}
 
 	resp.Founding = n.cfg.Founding.Marshal()

@@ -111,6 +111,9 @@ func parseMultiaddr(api string) (endpoint, error) {
 }
 
 func invalidAPI(api string) error {
+	if at := strings.LastIndexByte(api, '@'); at >= 0 { // what comes before can be a password
+		api = "…" + api[at:]
+	}
 	return pinset.Invalid("ipfs api %q: want a multiaddress like %s or /unix/run/ipfs.sock, or a URL like http://127.0.0.1:5001",
 		api, DefaultAPI)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
@@ -54,6 +55,7 @@ type kuboExposure struct {
 		Provide   struct {
 			Enabled  *bool
 			Strategy string
+			DHT      struct{ Interval string }
 		}
 		Bitswap struct{ ServerEnabled, Libp2pEnabled *bool }
 	}
@@ -82,11 +84,14 @@ func isPublicBootstrap(entry string) bool {
 }
 
 func (k kuboExposure) silencedBy() string {
+	interval, err := time.ParseDuration(k.config.Provide.DHT.Interval)
 	switch {
 	case isOff(k.config.Provide.Enabled):
 		return "Provide.Enabled"
 	case k.config.Provide.Strategy == "mfs":
 		return "Provide.Strategy"
+	case err == nil && interval == 0:
+		return "Provide.DHT.Interval"
 	case k.config.Routing.Type == "none":
 		return "Routing.Type"
 	}

@@ -363,6 +363,9 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 	if w.NodeError != "" && w.Unpinned.Copies > 0 {
 		fmt.Fprintf(out, "- %s\n", wrap("The IPFS node is not available, so nothing is removed yet. The next `pinfold up` does it, if you run it within a day. ("+w.NodeError+")", 2))
 	}
+	if w.ClosesSecret {
+		fmt.Fprintf(out, "- %s\n", wrap("The shared secret closes, because this computer has opened it. New hosts need a new one.", 2))
+	}
 	if !w.Ended {
 		fmt.Fprintln(out, "- pinfold is still checking its items and will stop after that.")
 	}

@@ -220,6 +220,7 @@ func TestQueueCountsSearchesSeparately(t *testing.T) {
 
 func TestDraining(t *testing.T) {
 	contains(t, "done", draining(pinset.LeaveResult{}, nil), "you can leave now (pinfold leave)")
+	contains(t, "with the secret", draining(pinset.LeaveResult{ClosesSecret: true}, nil), "would close the shared secret")
 	contains(t, "refused", draining(pinset.LeaveResult{Refusal: "ann is the steward"}, nil), "cannot leave yet: ann is the steward")
 	preview := pinset.LeaveResult{Needed: pinset.Amount{Copies: 2, Bytes: 3e9}, WaitsFor: []peer.ID{"a"}}
 	contains(t, "not yet", draining(preview, func(peer.ID) string { return "bob" }), "others still need 2 copies (3 GB) from it; it waits for bob")

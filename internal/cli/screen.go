@@ -172,7 +172,7 @@ func (s *screen) titleHasCounts() bool {
 	case len(o.Counts) != 1, o.Verdict == pinset.VerdictUnknown, o.IsAboutSource():
 		return false
 	case o.State == pinset.StateSafe:
-		return o.Linked || !o.Volunteer && o.Fewest != 1
+		return o.Linked || !o.Volunteer && (o.Fewest != 1 || o.OneCopy.Items > 0 && o.OneCopy.Rows == 0 && o.Items > 1)
 	}
 	return len(o.About) > 0 || o.Verdict == pinset.VerdictAlone
 }

@@ -208,6 +208,10 @@ func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	if needed.Copies == 0 && preview.Refusal != "" {
 		return "the others have all data of this computer, but it cannot leave yet: " + preview.Refusal
 	}
+	if needed.Copies == 0 && preview.ClosesSecret {
+		return "the others have all data of this computer, but leaving now would close the shared secret. To keep it open, let the steward first run: " +
+			pinset.DoPeersRole.With("NAME", "writer").String()
+	}
 	if needed.Copies == 0 {
 		return "the others have all data of this computer, so you can leave now (pinfold leave)"
 	}

@@ -332,6 +332,7 @@ func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 	if w.Needed.Copies > 0 {
 		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
 	}
+	w.ClosesSecret = a.d.state.Authority().ClosesSecretByLeaving(a.d.key.ID())
 	if refusal := a.d.members.CheckLeave(); refusal != nil && !a.d.leavingEndsCluster() {
 		w.Refusal = pinset.Message(refusal) + "; " + pinset.TodoOf(refusal).Advice
 	}

@@ -101,7 +101,7 @@ var (
 		Code: "lost-batches", Severity: health.Note,
 		Title: "Kubo still pins {batches} ({size}) of unfinished imports, probably from a pinfold directory that was lost",
 		Detail: "another pinfold may share this Kubo, so pinfold does not remove them. " +
-			"This leaves out the batches of this computer's peers, and those first seen less than a week ago",
+			"This leaves out the batches of the peers in this pinfold's directory, and those first seen less than a week ago",
 		Cure: removeBatches("ipfs", "pin", "rm", "CID…"),
 	})
 

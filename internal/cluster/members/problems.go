@@ -245,7 +245,7 @@ var (
 	kindSecretClosed = health.Declare(health.Kind{
 		Code: "secret-not-open", Severity: health.Info,
 		Title:  "the shared secret is closed, so nobody can join with it",
-		Detail: "each eviction closes it for good; the members stay",
+		Detail: "each eviction closes it for good, and so does the admin who has opened it by leaving; the members stay",
 		Cure:   pinset.Advise("to let further computers in, set a new secret, restart pinfold, and run this as an admin: %s", pinset.DoSecretRotate),
 	})
 

@@ -41,6 +41,8 @@ type retirements struct {
 	stored stored.Value[[]retirement]
 	added  chan struct{}
 
+	passedOn retirement // this peer's own, once its new computer knows of it; only Replacer.Retire uses this field
+
 	mu   sync.Mutex
 	open map[retirement]error // with what keeps each one from ending by itself, or nil
 }
@@ -118,13 +120,14 @@ func (r *Replacer) retire(ctx context.Context, t retirement) (isOver bool, err e
 	switch {
 	case !a.EverMember(t.Old) || !a.EverMember(t.New): // the state is still on its way
 		return false, nil
-	case a.IsEvicted(t.Old), !a.IsEntitled(t.New), a.HasOpenSecret(): // an eviction would close the secret
+	case a.IsEvicted(t.Old), t.Old == ms.self && ms.IsEvicted():
+		return true, nil
+	case !a.IsEntitled(t.New), a.HasOpenSecret(): // an eviction would close the secret
 		return true, nil
 	case t.Old == ms.self && !ms.isRunning(t.New):
 		return false, errNewIsOffline
 	case t.Old == ms.self:
-		_, err := Ask(ctx, ms, t.New, retireRequest, ask.None{})
-		return err == nil, err
+		return false, r.passOn(ctx, t)
 	}
 
 	// The drain goes on without the new computer. Checking it can take long, so look for that computer afterwards.
@@ -142,6 +145,19 @@ func (r *Replacer) retire(ctx context.Context, t retirement) (isOver bool, err e
 		ms.cfg.Log.Info("evicted a replaced computer, which has handed over its copies", "peer", t.Old)
 	}
 	return err == nil, err
+}
+
+// passOn asks this peer's new computer to evict it. The retirement stays open here, too, because otherwise
+// nobody would know of it if the new computer died.
+func (r *Replacer) passOn(ctx context.Context, t retirement) error {
+	if r.retirements.passedOn == t {
+		return nil
+	}
+	if _, err := Ask(ctx, r.ms, t.New, retireRequest, ask.None{}); err != nil {
+		return err
+	}
+	r.retirements.passedOn = t
+	return nil
 }
 
 // isDrained reports whether the cluster has all data and all changes of an old computer. Both that
@@ -198,6 +214,7 @@ func (r *Replacer) checkRetirements(a *identity.Authority) (out []health.Finding
 		args := health.Args{"member": lastName(a, t.Old), "id": t.Old.String(), "new": t.New.String()}
 		switch {
 		case a.IsEvicted(t.Old), a.IsEvicted(t.New):
+		case obstacle == nil && t.Old == r.ms.self: // the new computer says that
 		case obstacle == nil:
 			out = append(out, kindOldComputerDrains.Found(args).About(t.Old.String()))
 		case errors.Is(obstacle, errNewIsOffline):
