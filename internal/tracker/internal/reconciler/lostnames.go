@@ -30,7 +30,8 @@ type LostNames struct {
 
 	mu          sync.Mutex // held while the records change, and while Notice compares
 	noMoveUntil time.Time  // until then, Notice relies on its last comparison
-	intactRun   time.Time  // the node's OnlineSince when it last had our names, so no move came before that start
+	checkedRun  time.Time  // the node's OnlineSince at the last check of noteIntactNames
+	intactRun   time.Time  // the same, if the node had our names then, so that no move came before that start
 }
 
 // OpenLostNames returns the LostNames whose records are in the ledger former.
@@ -217,7 +218,7 @@ func (l *LostNames) noteIntactNames(ctx context.Context, listing Listing) error 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	back := l.node.OnlineSince()
-	if back.Equal(l.intactRun) {
+	if back.Equal(l.checkedRun) { // later lists have no further pins from before the start
 		return nil
 	}
 
@@ -230,6 +231,7 @@ func (l *LostNames) noteIntactNames(ctx context.Context, listing Listing) error 
 			break
 		}
 	}
+	l.checkedRun = back
 	return nil
 }
 
