@@ -84,7 +84,7 @@ func isPublicBootstrap(entry string) bool {
 }
 
 func (k kuboExposure) silencedBy() string {
-	interval, err := time.ParseDuration(k.config.Provide.DHT.Interval)
+	interval, err := time.ParseDuration(k.config.Provide.DHT.Interval) // in Go's format
 	switch {
 	case isOff(k.config.Provide.Enabled):
 		return "Provide.Enabled"
