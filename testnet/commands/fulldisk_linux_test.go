@@ -152,7 +152,7 @@ func TestStartWithoutAWritableDisk(t *testing.T) {
 			t.Run("before", func(t *testing.T) { testnettest.StartPeerIn(t, dir, "", map[string]string{"give": "100MB"}) })
 			up := func(code int, text, hint string) {
 				t.Helper()
-				testnettest.PeerIn(t, dir).Expect(testnettest.Command{Args: "up --set network.listen=/ip4/127.0.0.1/tcp/0 --set ipfs.listen=/ip4/127.0.0.1/tcp/0 --set api.listen= --set proxy.listen=", Code: code, Text: []string{text, "hint: " + hint}})
+				testnettest.PeerIn(t, dir).Expect(testnettest.Command{Args: "up --set network.listen=/ip4/127.0.0.1/tcp/0 --set ipfs.listen=/ip4/127.0.0.1/tcp/0 --set api.listen= --set proxy.listen=", Code: code, Text: []string{text, `do="` + hint}})
 			}
 			free := fill(t, disk)
 			up(5, "the disk is full", "free some disk space")
