@@ -19,7 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -36,7 +36,7 @@ func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
 	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "9MB"})
 	ctx := t.Context()
 	steward := n.Peers[0].Client
-	_, err := client.Call(ctx, steward, members.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
+	_, err := client.Call(ctx, steward, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
 	must(t, err)
 	connect(t, source, n)
 

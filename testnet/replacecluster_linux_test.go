@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -43,8 +44,8 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	p3 := above.Peers[2]
 	self, err := p3.Client.Self(t.Context())
 	if err == nil {
-		handover := members.Change{Action: members.GiveSteward, Member: self.Peer.ID} // the steward cannot leave
-		_, err = client.Call(t.Context(), p1, members.ChangeRights, api.BodyOf(handover))
+		handover := rights.Change{Action: rights.GiveSteward, Member: self.Peer.ID} // the steward cannot leave
+		_, err = client.Call(t.Context(), p1, rights.ChangeRights, api.BodyOf(handover))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +56,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := client.Do(t.Context(), p, members.Drain, members.ByID{ID: self.Peer.ID}); err != nil {
+		if err := client.Do(t.Context(), p, rights.Drain, rights.ByID{ID: self.Peer.ID}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -186,7 +187,7 @@ func linkedPins(t *testing.T, n *testnet.Network) (pins uint64) {
 
 func setPolicy(t *testing.T, n *testnet.Network, key, value string) {
 	t.Helper()
-	if _, err := client.Call(t.Context(), n.Peers[0].Client, members.SetPolicy, api.BodyOf(map[string]string{key: value})); err != nil {
+	if _, err := client.Call(t.Context(), n.Peers[0].Client, rights.SetPolicy, api.BodyOf(map[string]string{key: value})); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -71,7 +71,7 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 		started[c.name] = n
 		if len(c.uses) > 0 && c.uses[0] == c.uses[1] { // both peers use the same cluster as their IPFS node, so their copies count as one
 			n.copies = 1
-			if _, err := client.Call(ctx, n.Peers[0].Client, members.SetPolicy, api.BodyOf(map[string]string{"replication": "1"})); err != nil {
+			if _, err := client.Call(ctx, n.Peers[0].Client, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "1"})); err != nil {
 				return out, fmt.Errorf("set the policy of cluster %s: %w", c.name, err)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,7 +20,7 @@ func loseFlag() cli.Flag {
 
 // checkOnlyCopies refuses a change that takes away the only copy of an item. With --force, it only
 // prints a warning.
-func checkOnlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver) error {
+func checkOnlyCopies(c *cli.Context, running *client.Client, leaving []rights.Leaver) error {
 	text, holders, err := onlyCopies(c, running, leaving)
 	if err != nil && c.Bool("force") {
 		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("cannot check whether an item would lose its only copy: %v", err))
@@ -44,7 +44,7 @@ func checkOnlyCopies(c *cli.Context, running *client.Client, leaving []members.L
 
 // onlyCopies says which items would be lost without some members, or returns "". It also returns
 // the names of those that hold these items.
-func onlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver) (text string, holders []string, err error) {
+func onlyCopies(c *cli.Context, running *client.Client, leaving []rights.Leaver) (text string, holders []string, err error) {
 	if len(leaving) == 0 {
 		return "", nil, nil
 	}
@@ -78,7 +78,7 @@ func onlyCopies(c *cli.Context, running *client.Client, leaving []members.Leaver
 
 // printCosts says what a change of the steward costs. It refuses nothing, because such a change
 // may be urgent.
-func printCosts(c *cli.Context, running *client.Client, plan members.Outcome) {
+func printCosts(c *cli.Context, running *client.Client, plan rights.Outcome) {
 	out := c.App.ErrWriter
 	printNotes(out, plan.Costs)
 	if only, _, _ := onlyCopies(c, running, plan.Leaving); only != "" {

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -36,24 +36,24 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 		return pinset.Invalid("evict %s: that is this computer", name).WithHint("pinfold leave")
 	}
 
-	before, err := client.Get(c.Context, running, members.ListInvites)
+	before, err := client.Get(c.Context, running, rights.ListInvites)
 	if err != nil {
 		return err
 	}
 
 	shares, _ := client.Get(c.Context, running, gateway.ListShares) // only for the message
-	done, err := changeRights(c, running, members.Change{Action: members.Evict, Member: id})
+	done, err := changeRights(c, running, rights.Change{Action: rights.Evict, Member: id})
 	if err != nil {
 		return err
 	}
 
-	after, _ := client.Get(c.Context, running, members.ListInvites) // the member is evicted even if this fails
+	after, _ := client.Get(c.Context, running, rights.ListInvites) // the member is evicted even if this fails
 	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the rendezvous key.", name)
 	return done.print(c, text+closedInvites(before, after, name)+sharesAfterEviction(c, running, shares, name)+stillLetIn(c, running, after, id, name))
 }
 
 // confirmEviction asks on a terminal. A script has to answer only if a shared secret ends, too.
-func confirmEviction(c *cli.Context, plan members.Outcome) error {
+func confirmEviction(c *cli.Context, plan rights.Outcome) error {
 	if asker(c) == nil && !plan.ClosesSecret {
 		return nil
 	}
@@ -66,11 +66,11 @@ func confirmEviction(c *cli.Context, plan members.Outcome) error {
 }
 
 // closedInvites returns a line about the invites that an eviction has closed, or "". The secret has its own note.
-func closedInvites(before, after members.InviteList, name string) string {
+func closedInvites(before, after rights.InviteList, name string) string {
 	var closed []string
 	for _, i := range before.Invites {
-		isSame := func(o members.ListedInvite) bool { return o.ID == i.ID && o.State != "closed" }
-		if i.State == "open" && i.Note != members.SecretNote && !slices.ContainsFunc(after.Invites, isSame) {
+		isSame := func(o rights.ListedInvite) bool { return o.ID == i.ID && o.State != "closed" }
+		if i.State == "open" && i.Note != rights.SecretNote && !slices.ContainsFunc(after.Invites, isSame) {
 			closed = append(closed, i.ID)
 		}
 	}
@@ -81,7 +81,7 @@ func closedInvites(before, after members.InviteList, name string) string {
 }
 
 // stillLetIn returns lines about those whom an evicted member had let in, and who have kept their entitlement.
-func stillLetIn(c *cli.Context, running *client.Client, after members.InviteList, id peer.ID, name string) (text string) {
+func stillLetIn(c *cli.Context, running *client.Client, after rights.InviteList, id peer.ID, name string) (text string) {
 	var present, former []string
 	for p, err := range running.KnownPeers(c.Context) {
 		if err == nil && p.InvitedBy == id && !p.Self {
@@ -114,19 +114,19 @@ func memberOrFormer(c *cli.Context, running *client.Client, name string) (peer.I
 		return id, notFound
 	}
 
-	list, err := client.Get(c.Context, running, members.ListInvites)
+	list, err := client.Get(c.Context, running, rights.ListInvites)
 	if err != nil {
 		return "", err
 	}
 
-	steward, err := client.Get(c.Context, running, members.GetSteward)
+	steward, err := client.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return "", err
 	}
 
-	var claimers, unconfirmed []members.FormerMember
+	var claimers, unconfirmed []rights.FormerMember
 	for _, claim := range steward.Claims {
-		m := members.FormerMember{ID: claim.ID, Name: claim.Name}
+		m := rights.FormerMember{ID: claim.ID, Name: claim.Name}
 		if claim.Confirmed {
 			claimers = append(claimers, m)
 		} else {
@@ -134,7 +134,7 @@ func memberOrFormer(c *cli.Context, running *client.Client, name string) (peer.I
 		}
 	}
 
-	for _, group := range [][]members.FormerMember{claimers, list.Former, list.Excluded, unconfirmed} {
+	for _, group := range [][]rights.FormerMember{claimers, list.Former, list.Excluded, unconfirmed} {
 		if id, err := formerNamed(group, name); id != "" || err != nil {
 			return id, err
 		}
@@ -143,7 +143,7 @@ func memberOrFormer(c *cli.Context, running *client.Client, name string) (peer.I
 }
 
 // formerNamed returns "" if none of the peers has the name, or an ID that ends with it.
-func formerNamed(all []members.FormerMember, name string) (id peer.ID, err error) {
+func formerNamed(all []rights.FormerMember, name string) (id peer.ID, err error) {
 	var matches []string
 	for _, m := range all {
 		isNamed := m.Name == name || len(name) >= idEnd && strings.HasSuffix(m.ID.String(), name)

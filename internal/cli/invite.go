@@ -9,12 +9,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func inviteCommand() *cli.Command {
-	lasts := pinset.FormatDuration(members.DefaultInvite().ExpireIn)
+	lasts := pinset.FormatDuration(rights.DefaultInvite().ExpireIn)
 	return &cli.Command{
 		Name:  "invite",
 		Usage: "print an invite for a friend; list and close invites",
@@ -24,7 +24,7 @@ func inviteCommand() *cli.Command {
 			"If a member's computer has died: pinfold invite --replace NAME\n" +
 			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "uses", Value: members.DefaultInvite().Uses, Usage: "let `N` members join; 0 means any number"},
+			&cli.IntFlag{Name: "uses", Value: rights.DefaultInvite().Uses, Usage: "let `N` members join; 0 means any number"},
 			&cli.StringFlag{Name: "expire-in", Value: lasts, DefaultText: lasts, Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
 			emptiable{&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"}},
@@ -34,14 +34,14 @@ func inviteCommand() *cli.Command {
 		Action: withPeer(createInvite),
 		Subcommands: []*cli.Command{{
 			Name: "ls", Usage: "list the invites, and who has joined with them",
-			Action: shows(members.ListInvites, printInvites),
+			Action: shows(rights.ListInvites, printInvites),
 		}, {
 			Name: "rm", Usage: "close an invite", ArgsUsage: "ID",
 			Description: "You can close your own invites, and an admin can close all. Members who have\n" +
 				"joined with the invite stay. `pinfold invite ls` shows the IDs.",
 			Action: withPeer(func(c *cli.Context, running *client.Client) error {
 				id := c.Args().First()
-				if err := client.Do(c.Context, running, members.CloseInvite, members.ByInvite{ID: id}); err != nil {
+				if err := client.Do(c.Context, running, rights.CloseInvite, rights.ByInvite{ID: id}); err != nil {
 					return err
 				}
 				return printResult(c, map[string]string{"closed": id}, "closed invite "+id)
@@ -63,7 +63,7 @@ func createInvite(c *cli.Context, running *client.Client) error {
 		return inviteReplacement(c, running, expireIn)
 	}
 
-	invite, err := client.Call(c.Context, running, members.Invite, members.InviteOptions{
+	invite, err := client.Call(c.Context, running, rights.Invite, rights.InviteOptions{
 		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"),
 	})
 	if err != nil {
@@ -109,7 +109,7 @@ func printInviteNotes(out io.Writer, invite pinset.Invite, newcomer, closeComman
 		"private message. Your friend runs `pinfold join` and pastes it there.")
 }
 
-func printInvites(c *cli.Context, l members.InviteList) {
+func printInvites(c *cli.Context, l rights.InviteList) {
 	if len(l.Invites) == 0 {
 		fmt.Fprintln(c.App.Writer, inCluster(c.App, "There are no invites. To create one: pinfold invite"))
 		return

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
@@ -248,12 +249,12 @@ func drainCommand() *cli.Command {
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new items again"}},
 		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
 			if c.Bool("stop") {
-				return "The member takes new items again.", client.Do(c.Context, running, members.Undrain, members.ByID{ID: id})
+				return "The member takes new items again.", client.Do(c.Context, running, rights.Undrain, rights.ByID{ID: id})
 			}
 			if name := c.Args().First(); name != "" {
-				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, members.Drain, members.ByID{ID: id})
+				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, rights.Drain, rights.ByID{ID: id})
 			}
-			if err := client.Do(c.Context, running, members.Drain, members.ByID{ID: id}); err != nil {
+			if err := client.Do(c.Context, running, rights.Drain, rights.ByID{ID: id}); err != nil {
 				return "", err
 			}
 
@@ -281,7 +282,7 @@ func roleCommand() *cli.Command {
 		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), loseFlag(), yesFlag("agree that changes of a former admin count again")},
 		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
 			name, role := c.Args().Get(0), c.Args().Get(1)
-			done, err := changeRights(c, running, members.Change{Action: members.GiveRole, Member: id, Role: role})
+			done, err := changeRights(c, running, rights.Change{Action: rights.GiveRole, Member: id, Role: role})
 			if err != nil {
 				return err
 			}

@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -20,7 +20,7 @@ func confirmPublic(c *cli.Context, running *client.Client, changes map[string]st
 	if public, _ := strconv.ParseBool(changes["public"]); !public || c.Bool("yes") { // the peer refuses an invalid value
 		return nil
 	}
-	rules, err := client.Get(c.Context, running, members.GetPolicy)
+	rules, err := client.Get(c.Context, running, rights.GetPolicy)
 	if err != nil {
 		return err
 	}

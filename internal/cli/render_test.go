@@ -11,7 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/pinset"
@@ -245,10 +245,10 @@ func TestNextCompaction(t *testing.T) {
 func TestStateShowsWhoDelaysACompaction(t *testing.T) {
 	info := pinset.StateInfo{Epoch: 1, Next: &pinset.NextEpoch{Proposed: []pinset.NamedPeer{{Name: "alice"}}, Waiting: []pinset.NamedPeer{{ID: peer.ID("b").String(), Name: "bob"}}}}
 	var out strings.Builder
-	printState(&out, info, members.Steward{ID: "a"})
+	printState(&out, info, rights.Steward{ID: "a"})
 	contains(t, "state", out.String(), "started; confirmed by 0 members", "waiting for  bob\n")
 
-	steward := members.Steward{ID: "b", Name: "bob"}
+	steward := rights.Steward{ID: "b", Name: "bob"}
 	printState(&out, info, steward)
 	contains(t, "state", out.String(), "waiting for  bob, the steward\n")
 	contains(t, "compact", compactionNews(steward), "waiting for bob, the steward")

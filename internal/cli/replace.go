@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -36,7 +36,7 @@ func replace(c *cli.Context, running *client.Client) error {
 	if err != nil {
 		return err
 	}
-	plan, err := client.Call(c.Context, running, members.PlanReplacement, query)
+	plan, err := client.Call(c.Context, running, rights.PlanReplacement, query)
 	if err != nil {
 		return err
 	}
@@ -44,47 +44,47 @@ func replace(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	yes := members.Replacement{ID: plan.Old, By: query.By, Step: plan.Step, Force: c.Bool("force")}
-	if _, err := client.Call(c.Context, running, members.Replace, yes); err != nil {
+	yes := rights.Replacement{ID: plan.Old, By: query.By, Step: plan.Step, Force: c.Bool("force")}
+	if _, err := client.Call(c.Context, running, rights.Replace, yes); err != nil {
 		return err
 	}
 
 	text := "The new computer of " + plan.Name + " has replaced the old one."
 	switch plan.Step {
-	case members.StepMove:
+	case rights.StepMove:
 		text = advise(c, "%s now gets the data of %s. To see when it can leave, run on %[2]s: %[3]s", c.Args().Get(1), plan.Name, pinset.DoStatus.Elsewhere())
-	case members.StepDrain:
+	case rights.StepDrain:
 		text += advise(c, "\nKeep the old one running until it has handed over its copies. To see that, run there: %s", pinset.DoStatus.Elsewhere())
-	case members.StepClaim:
+	case rights.StepClaim:
 		text += "\nEach of the other members must say yes, too. Their pinfold asks them."
 	}
 	return printDone(c, text)
 }
 
 // replacementOf finds the two computers that the arguments mean.
-func replacementOf(c *cli.Context, running *client.Client) (members.ReplacementQuery, error) {
+func replacementOf(c *cli.Context, running *client.Client) (rights.ReplacementQuery, error) {
 	name := c.Args().First()
 	var by peer.ID
-	requests, err := client.Get(c.Context, running, members.ListNewComputers)
+	requests, err := client.Get(c.Context, running, rights.ListNewComputers)
 	if err == nil && c.NArg() > 1 {
 		by, err = memberNamed(c, running, c.Args().Get(1))
 	}
 	if err != nil {
-		return members.ReplacementQuery{}, err
+		return rights.ReplacementQuery{}, err
 	}
 
-	requests = slices.DeleteFunc(requests, func(n members.NewComputer) bool {
+	requests = slices.DeleteFunc(requests, func(n rights.NewComputer) bool {
 		isMeant := n.Name == name || n.Ref == name || n.Old.String() == name
 		return !isMeant || by != "" && n.ID != by
 	})
 	switch {
 	case len(requests) == 1:
-		return members.ReplacementQuery{Of: requests[0].Old.String(), By: requests[0].ID}, nil
+		return rights.ReplacementQuery{Of: requests[0].Old.String(), By: requests[0].ID}, nil
 	case by != "":
 		old, err := memberOrFormer(c, running, name)
-		return members.ReplacementQuery{Of: old.String(), By: by}, err
+		return rights.ReplacementQuery{Of: old.String(), By: by}, err
 	case len(requests) == 0:
-		return members.ReplacementQuery{}, pinset.NotFound("no new computer asks for the place of %s", name).
+		return rights.ReplacementQuery{}, pinset.NotFound("no new computer asks for the place of %s", name).
 			WithHint("to invite one: %s", pinset.DoInviteReplace.With(pinset.Name(name)))
 	}
 
@@ -92,13 +92,13 @@ func replacementOf(c *cli.Context, running *client.Client) (members.ReplacementQ
 	for _, n := range requests {
 		choices = pinset.Advise("%s\nInvited by %s: %s", choices, n.InvitedBy, pinset.DoPeersReplace.With(pinset.Name(name), n.ID))
 	}
-	return members.ReplacementQuery{}, pinset.Errorf(pinset.KindConflict, "%d computers ask for the place of %s", len(requests), name).WithHint("%s", choices)
+	return rights.ReplacementQuery{}, pinset.Errorf(pinset.KindConflict, "%d computers ask for the place of %s", len(requests), name).WithHint("%s", choices)
 }
 
 // confirmReplacement says what a yes does, and asks for it. The new member decides whether it asks for the
 // role, so a script must answer, too.
-func confirmReplacement(c *cli.Context, plan members.ReplacementPlan) error {
-	if plan.Step == members.StepMove {
+func confirmReplacement(c *cli.Context, plan rights.ReplacementPlan) error {
+	if plan.Step == rights.StepMove {
 		return nil
 	}
 	if plan.NeedsForce() && !c.Bool("force") {
@@ -110,7 +110,7 @@ func confirmReplacement(c *cli.Context, plan members.ReplacementPlan) error {
 	return insist(c, oneLine(plan.Question))
 }
 
-func printReplacement(c *cli.Context, plan members.ReplacementPlan) {
+func printReplacement(c *cli.Context, plan rights.ReplacementPlan) {
 	if c.Bool("json") {
 		return
 	}
@@ -126,7 +126,7 @@ func inviteReplacement(c *cli.Context, running *client.Client, expireIn time.Dur
 		return pinset.Invalid("an invite for a new computer works once, and gives the role of the old one").WithHint("leave out --uses, --role and --note")
 	}
 
-	plan, err := client.Call(c.Context, running, members.PlanReplacement, members.ReplacementQuery{Of: c.String("replace")})
+	plan, err := client.Call(c.Context, running, rights.PlanReplacement, rights.ReplacementQuery{Of: c.String("replace")})
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func inviteReplacement(c *cli.Context, running *client.Client, expireIn time.Dur
 		return err
 	}
 
-	invite, err := client.Call(c.Context, running, members.InviteReplacement, members.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn})
+	invite, err := client.Call(c.Context, running, rights.InviteReplacement, rights.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn})
 	if err != nil {
 		return err
 	}
@@ -169,8 +169,8 @@ func awaitPlace(c *cli.Context, running *client.Client) {
 	})
 	awaitPeer(c, func(ctx context.Context) bool {
 		self, _ := running.Self(ctx)
-		requests, _ := client.Get(ctx, running, members.ListNewComputers)
-		waits := self.State == "joining" || slices.ContainsFunc(requests, func(n members.NewComputer) bool { return n.Starting })
+		requests, _ := client.Get(ctx, running, rights.ListNewComputers)
+		waits := self.State == "joining" || slices.ContainsFunc(requests, func(n rights.NewComputer) bool { return n.Starting })
 		if waits && !c.Bool("json") {
 			say()
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -31,13 +31,13 @@ func sinceFlag(whose string) cli.Flag {
 // changed is a change of rights that has been made.
 type changed struct {
 	Done bool `json:"done"`
-	members.Outcome
+	rights.Outcome
 	Restored uint64   `json:"restored,omitempty"` // number of pins that --since has brought back
 	Warnings []string `json:"warnings"`
 }
 
 // changeRights asks the questions that a change raises, says what it costs, and makes it.
-func changeRights(c *cli.Context, running *client.Client, change members.Change) (changed, error) {
+func changeRights(c *cli.Context, running *client.Client, change rights.Change) (changed, error) {
 	change = withAnswers(c, change)
 	plan, err := planWithGuests(c, running, &change)
 	if err != nil {
@@ -58,7 +58,7 @@ func changeRights(c *cli.Context, running *client.Client, change members.Change)
 			return changed{}, err
 		}
 	}
-	if change.Action == members.Evict {
+	if change.Action == rights.Evict {
 		if err := confirmEviction(c, plan); err != nil {
 			return changed{}, err
 		}
@@ -67,7 +67,7 @@ func changeRights(c *cli.Context, running *client.Client, change members.Change)
 }
 
 // planWithGuests returns what a change would do. In a terminal, it first asks about the guests.
-func planWithGuests(c *cli.Context, running *client.Client, change *members.Change) (members.Outcome, error) {
+func planWithGuests(c *cli.Context, running *client.Client, change *rights.Change) (rights.Outcome, error) {
 	plan, err := dryRun(c, running, *change)
 	if err != nil || len(plan.Guests) == 0 || change.Guests != "" || asker(c) == nil {
 		return plan, err
@@ -77,22 +77,22 @@ func planWithGuests(c *cli.Context, running *client.Client, change *members.Chan
 }
 
 // withAnswers adds the options of the command to a change.
-func withAnswers(c *cli.Context, change members.Change) members.Change {
+func withAnswers(c *cli.Context, change rights.Change) rights.Change {
 	change.Since = c.Duration("since")
 	change.Guests = c.String("guests")
 	change.Revive = c.Bool("yes")
 	return change
 }
 
-func dryRun(c *cli.Context, running *client.Client, change members.Change) (members.Outcome, error) {
+func dryRun(c *cli.Context, running *client.Client, change rights.Change) (rights.Outcome, error) {
 	change.DryRun = true
-	return client.Call(c.Context, running, members.ChangeRights, api.BodyOf(change))
+	return client.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
 }
 
 // commitChange makes a change, and brings back the pins that Change.Since covers.
-func commitChange(c *cli.Context, running *client.Client, change members.Change) (changed, error) {
+func commitChange(c *cli.Context, running *client.Client, change rights.Change) (changed, error) {
 	from := time.Now().Add(-change.Since).Truncate(time.Second)
-	outcome, err := client.Call(c.Context, running, members.ChangeRights, api.BodyOf(change))
+	outcome, err := client.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
 	if err != nil {
 		return changed{}, err
 	}
@@ -182,7 +182,7 @@ func insist(c *cli.Context, question string) error {
 }
 
 // askAboutGuests sets Change.Guests to the user's answer. It needs a terminal.
-func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Guest) {
+func askAboutGuests(c *cli.Context, change *rights.Change, guests []rights.Guest) {
 	for _, g := range guests {
 		fmt.Fprintf(c.App.ErrWriter, "%s came with %s's invite, and no admin has confirmed that.\n", g.Name, g.InvitedBy)
 	}
@@ -195,14 +195,14 @@ func askAboutGuests(c *cli.Context, change *members.Change, guests []members.Gue
 
 	switch strings.ToLower(textAsker(c)(question, "yes/no")) { // with any other answer, the peer changes nothing
 	case "y", "yes":
-		change.Guests = members.KeepGuests
+		change.Guests = rights.KeepGuests
 	case "n", "no":
-		change.Guests = members.DropGuests
+		change.Guests = rights.DropGuests
 	}
 }
 
 // askAboutRevived sets Change.Revive if the user agrees. Otherwise the peer refuses the change.
-func askAboutRevived(c *cli.Context, change *members.Change, revived []string) {
+func askAboutRevived(c *cli.Context, change *rights.Change, revived []string) {
 	if len(revived) == 0 || change.Revive {
 		return
 	}
@@ -218,7 +218,7 @@ func confirmCommand() *cli.Command {
 			"people that you know. This also brings back a guest that has lost its place.\n\n" +
 			"Example: pinfold peers confirm dora",
 		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
-			done, err := commitChange(c, running, members.Change{Action: members.Confirm, Member: id})
+			done, err := commitChange(c, running, rights.Change{Action: rights.Confirm, Member: id})
 			if err != nil {
 				return err
 			}

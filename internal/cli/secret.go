@@ -6,7 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 )
 
 func secretCommand() *cli.Command {
@@ -21,12 +21,12 @@ func secretCommand() *cli.Command {
 				"Also use this if an invite has reached the wrong people. The members get a new\n" +
 				"rendezvous key, also those that are offline now. Other open invites still\n" +
 				"work, but only while one of the addresses in them does.",
-			Action: shows(members.RotateSecret, printRotated),
+			Action: shows(rights.RotateSecret, printRotated),
 		}},
 	}
 }
 
-func printRotated(c *cli.Context, r members.Rotated) {
+func printRotated(c *cli.Context, r rights.Rotated) {
 	fmt.Fprintln(c.App.Writer, "Changed the rendezvous key, and closed the invites without limits.\nThe members get the new key by themselves.")
 	switch r.Secret {
 	case identity.SecretOpen:

@@ -9,8 +9,8 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -96,7 +96,7 @@ func policyCommand() *cli.Command {
 		Name: "policy", Usage: "show or change the replication factor and other rules",
 		Subcommands: []*cli.Command{{
 			Name: "show", Usage: "print the policy",
-			Action: shows(members.GetPolicy, printRules),
+			Action: shows(rights.GetPolicy, printRules),
 		}, {
 			Name: "set", Usage: "change the policy (admins only)", ArgsUsage: assignmentsUsage,
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n" +
@@ -129,11 +129,11 @@ func setPolicy(c *cli.Context) error {
 	if err := confirmPublic(c, running, changes); err != nil {
 		return err
 	}
-	if _, err := changeRights(c, running, members.Change{Action: members.ChangePolicy, Policy: changes}); err != nil {
+	if _, err := changeRights(c, running, rights.Change{Action: rights.ChangePolicy, Policy: changes}); err != nil {
 		return err
 	}
 
-	rules, err := client.Get(c.Context, running, members.GetPolicy)
+	rules, err := client.Get(c.Context, running, rights.GetPolicy)
 	if err != nil {
 		return err
 	}

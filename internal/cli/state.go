@@ -18,7 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
@@ -336,14 +336,14 @@ func stateCompact(c *cli.Context, running *client.Client) error {
 	if err := running.Compact(c.Context); err != nil {
 		return err
 	}
-	steward, err := client.Get(c.Context, running, members.GetSteward)
+	steward, err := client.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return err
 	}
 	return printDone(c, compactionNews(steward)+inCluster(c.App, " `pinfold state info` shows the progress."))
 }
 
-func compactionNews(steward members.Steward) string {
+func compactionNews(steward rights.Steward) string {
 	if !steward.Online {
 		return "The compaction is waiting for " + steward.Name + ", the steward."
 	}
@@ -359,16 +359,16 @@ func stateInfo(c *cli.Context, running *client.Client) error {
 		return err
 	}
 
-	var steward members.Steward
+	var steward rights.Steward
 	if info.Next != nil {
-		if steward, err = client.Get(c.Context, running, members.GetSteward); err != nil {
+		if steward, err = client.Get(c.Context, running, rights.GetSteward); err != nil {
 			return err
 		}
 	}
 	return show(c, info, func(c *cli.Context, info pinset.StateInfo) { printState(c.App.Writer, info, steward) })
 }
 
-func printState(out io.Writer, info pinset.StateInfo, steward members.Steward) {
+func printState(out io.Writer, info pinset.StateInfo, steward rights.Steward) {
 	t := tableTo(out)
 	t.Row("items", fmt.Sprint(info.Pins))
 	t.Row("digest", pinset.ShortDigest(info.Digest))

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,7 +23,7 @@ func stewardCommand() *cli.Command {
 			if c.Args().Present() {
 				return commandMissing(c)
 			}
-			return shows(members.GetSteward, printSteward)(c)
+			return shows(rights.GetSteward, printSteward)(c)
 		},
 		Subcommands: []*cli.Command{{
 			Name: "give", Usage: "hand the role over to another member (steward only)", ArgsUsage: "NAME",
@@ -51,7 +51,7 @@ func stewardCommand() *cli.Command {
 	}
 }
 
-func printSteward(c *cli.Context, s members.Steward) {
+func printSteward(c *cli.Context, s rights.Steward) {
 	t := newTable(c)
 	t.Row("steward", s.Name+" ("+stewardState(s)+")")
 	t.Row("steward's ID", s.ID.String())
@@ -82,7 +82,7 @@ func printSteward(c *cli.Context, s members.Steward) {
 	}
 }
 
-func stewardState(s members.Steward) string {
+func stewardState(s rights.Steward) string {
 	switch {
 	case s.Self:
 		return "this computer"
@@ -95,7 +95,7 @@ func stewardState(s members.Steward) string {
 }
 
 // aboutClaim names the other stewards that a claim adds, and the members that have accepted it.
-func aboutClaim(claim members.Claim) (text string) {
+func aboutClaim(claim rights.Claim) (text string) {
 	if len(claim.Between) > 0 {
 		text = fmt.Sprintf("You would also accept these stewards before %s: %s. ", claim.Name, strings.Join(claim.Between, ", "))
 	}
@@ -106,7 +106,7 @@ func aboutClaim(claim members.Claim) (text string) {
 }
 
 func giveSteward(c *cli.Context, running *client.Client, id peer.ID) error {
-	done, err := changeRights(c, running, members.Change{Action: members.GiveSteward, Member: id})
+	done, err := changeRights(c, running, rights.Change{Action: rights.GiveSteward, Member: id})
 	if err != nil {
 		return err
 	}
@@ -114,12 +114,12 @@ func giveSteward(c *cli.Context, running *client.Client, id peer.ID) error {
 }
 
 func claimSteward(c *cli.Context, running *client.Client) error {
-	old, err := client.Get(c.Context, running, members.GetSteward)
+	old, err := client.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return err
 	}
 
-	change := withAnswers(c, members.Change{Action: members.ClaimSteward, Alone: c.Bool("yes")})
+	change := withAnswers(c, rights.Change{Action: rights.ClaimSteward, Alone: c.Bool("yes")})
 	if change.Role, err = roleOfOldSteward(c, old); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 		done.Notes = append(done.Notes, "as an admin, this computer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
 	}
 
-	now, _ := client.Get(c.Context, running, members.GetSteward) // the claim is made even if this fails
+	now, _ := client.Get(c.Context, running, rights.GetSteward) // the claim is made even if this fails
 	if err := done.print(c, "This computer is now the steward."); err != nil || c.Bool("json") {
 		return err
 	}
@@ -176,9 +176,9 @@ func printClaimInTheWay(c *cli.Context, running *client.Client, a pinset.Agreeme
 		return
 	}
 	_, findings, _ := running.Health(c.Context) // the rest of the output is true without this
-	steward, _ := client.Get(c.Context, running, members.GetSteward)
+	steward, _ := client.Get(c.Context, running, rights.GetSteward)
 	for _, f := range findings {
-		asksForYes := f.Code == members.NewComputerCode && steward.HasConfirmedClaim()
+		asksForYes := f.Code == rights.NewComputerCode && steward.HasConfirmedClaim()
 		if asksForYes || slices.Contains([]string{"steward-claim", "steward-rival", "steward-unconfirmed", "steward-not-accepted"}, f.Code) {
 			text := advise(c, "Waiting will not bring the members in sync, because %s. What to do: %s", f.Title, f.Todo)
 			fmt.Fprintln(c.App.Writer, wrap(text, 0))
@@ -187,7 +187,7 @@ func printClaimInTheWay(c *cli.Context, running *client.Client, a pinset.Agreeme
 }
 
 // roleOfOldSteward returns Change.Role for a claim.
-func roleOfOldSteward(c *cli.Context, old members.Steward) (string, error) {
+func roleOfOldSteward(c *cli.Context, old rights.Steward) (string, error) {
 	answer := c.String("old")
 	if ask := textAsker(c); answer == "" && ask != nil && !c.Bool("yes") && !old.Self {
 		question := fmt.Sprintf("The steward is %s (%s). If its key is lost or stolen, evict it. If it may come back, make it a writer. Either way, its owner can join again with a new computer. Type evict or writer", old.Name, stewardState(old))
@@ -203,7 +203,7 @@ func roleOfOldSteward(c *cli.Context, old members.Steward) (string, error) {
 }
 
 // askAboutClaim shows what a claim would change, and returns an error unless the user agrees.
-func askAboutClaim(c *cli.Context, running *client.Client, change *members.Change, old members.Steward) error {
+func askAboutClaim(c *cli.Context, running *client.Client, change *rights.Change, old rights.Steward) error {
 	plan, err := planWithGuests(c, running, change)
 	if err != nil {
 		return err
@@ -219,7 +219,7 @@ func askAboutClaim(c *cli.Context, running *client.Client, change *members.Chang
 	return insist(c, fmt.Sprintf("Replace %s (%s) as the steward? Each other member must then accept that.", old.Name, stewardState(old)))
 }
 
-func printPlanned(c *cli.Context, running *client.Client, plan members.Outcome) {
+func printPlanned(c *cli.Context, running *client.Client, plan rights.Outcome) {
 	out := c.App.ErrWriter
 	printList(out, "This would change:", plan.Changes)
 	printNotes(out, plan.Notes)
@@ -227,7 +227,7 @@ func printPlanned(c *cli.Context, running *client.Client, plan members.Outcome) 
 }
 
 func acceptSteward(c *cli.Context, running *client.Client, id peer.ID) error {
-	change := members.Change{Action: members.AcceptSteward, Member: id}
+	change := rights.Change{Action: rights.AcceptSteward, Member: id}
 	if !c.Bool("yes") {
 		if err := askAboutAccepting(c, running, change); err != nil {
 			return err
@@ -240,19 +240,19 @@ func acceptSteward(c *cli.Context, running *client.Client, id peer.ID) error {
 	return done.print(c, "This computer has accepted "+c.Args().First()+" as the steward.")
 }
 
-func askAboutAccepting(c *cli.Context, running *client.Client, change members.Change) error {
+func askAboutAccepting(c *cli.Context, running *client.Client, change rights.Change) error {
 	plan, err := dryRun(c, running, change)
 	if err != nil {
 		return err
 	}
 
-	s, err := client.Get(c.Context, running, members.GetSteward)
+	s, err := client.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return err
 	}
 
-	claim := members.Claim{Name: c.Args().First()}
-	if i := slices.IndexFunc(s.Claims, func(o members.Claim) bool { return o.ID == change.Member }); i >= 0 {
+	claim := rights.Claim{Name: c.Args().First()}
+	if i := slices.IndexFunc(s.Claims, func(o rights.Claim) bool { return o.ID == change.Member }); i >= 0 {
 		claim = s.Claims[i]
 	}
 

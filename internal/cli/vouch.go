@@ -10,7 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,18 +50,18 @@ func vouch(c *cli.Context, running *client.Client) error {
 	}
 
 	// Only those in the list count, even if more have joined during the question.
-	if err := client.Do(c.Context, running, members.Vouch, api.BodyOf(ids)); err != nil {
+	if err := client.Do(c.Context, running, rights.Vouch, api.BodyOf(ids)); err != nil {
 		return err
 	}
 	return printResult(c, chosen, "You have vouched for "+strings.Join(names, ", ")+".")
 }
 
 // chosenNewcomers returns the newcomers that the arguments name, or all of them.
-func chosenNewcomers(c *cli.Context, running *client.Client) ([]members.NewMember, error) {
+func chosenNewcomers(c *cli.Context, running *client.Client) ([]rights.NewMember, error) {
 	if c.Bool("all") == c.Args().Present() {
 		return nil, pinset.Invalid("give either the names of new members, or --all").WithHint("to see them all, and then decide: %s", pinset.DoPeersVouchAll)
 	}
-	all, err := client.Get(c.Context, running, members.ListNewcomers)
+	all, err := client.Get(c.Context, running, rights.ListNewcomers)
 	if err != nil || c.Bool("all") {
 		return all, err
 	}
@@ -72,10 +72,10 @@ func chosenNewcomers(c *cli.Context, running *client.Client) ([]members.NewMembe
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(all, func(n members.NewMember) bool { return n.ID == id }) {
+		if !slices.ContainsFunc(all, func(n rights.NewMember) bool { return n.ID == id }) {
 			return nil, pinset.NotFound("%s is not one of the new members for whom you can vouch", name).WithHint("to see them all, and then decide: %s", pinset.DoPeersVouchAll)
 		}
 		named[id] = true
 	}
-	return slices.DeleteFunc(all, func(n members.NewMember) bool { return !named[n.ID] }), nil
+	return slices.DeleteFunc(all, func(n rights.NewMember) bool { return !named[n.ID] }), nil
 }

@@ -98,7 +98,7 @@ func TestEvictionEndsTheAlarmAboutASharedIPFSNode(t *testing.T) {
 		p.LearnNode(r.IDs.ID(1), fetch.NodeInfo{Peer: node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
 		alarm := healthtest.Raised(t, "shared-ipfs-node", p.Fetcher.Health())
 
-		memberstest.Must(t, 0, p.Remove(t.Context(), r.IDs.ID(2)))
+		memberstest.Must(t, 0, p.Rights.Departure.Remove(t.Context(), r.IDs.ID(2)))
 		alarm.Ended(p.Fetcher.Health())
 	})
 }
@@ -108,10 +108,10 @@ func TestAdminReplacesAnExposedRendezvousKey(t *testing.T) {
 		r := clustertest.New(t, 3)
 		e := identity.Eviction(r.IDs.ID(2), r.IDs.ID(0))
 		memberstest.Value(r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: e.Key, Value: e.Value})) // the admin stops before it has made a new key
-		alarm := healthtest.Raised(t, "rendezvous-key-exposed", r.Peers[1].Members.Health())
+		alarm := healthtest.Raised(t, "rendezvous-key-exposed", r.Peers[1].Rights.Checker.Health())
 
 		defer r.RunCore(t, 0)()
-		alarm.AwaitEnd(r.Peers[1].Members.Health)
+		alarm.AwaitEnd(r.Peers[1].Rights.Checker.Health)
 	})
 }
 

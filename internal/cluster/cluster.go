@@ -26,6 +26,9 @@ import (
 
 // Config contains the components that a Cluster uses.
 type Config struct {
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	Key     identity.Key
 	Version string // version of pinfold, shown to other members
 
@@ -79,7 +82,7 @@ type Cluster struct {
 // remove pins when they expire or are replaced.
 func New(ms *members.Members, cfg Config) *Cluster {
 	c := &Cluster{
-		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(),
+		cfg: cfg, members: ms, reports: ms.Reports(), self: cfg.Key.ID(), log: cfg.Log,
 		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher, tasks: wait.NewTasks(),
 	}
 	c.abouts = wait.Requests[pinset.Peer]{Tasks: c.tasks, Wait: answerWait, Timeout: members.TaskTimeout}

@@ -194,7 +194,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		if !exists {
 			return old, pinset.NotFound("this version was removed in the meantime")
 		}
-		p := old.After(item.Versions, f.cluster.self, f.cluster.members.Now())
+		p := old.After(item.Versions, f.cluster.self, f.cluster.cfg.Clock.Now())
 		p.PlacementKey = allocation.PlacementKeyOf(last)
 		p.ExpireAt = last.ExpireAt
 		if !p.Split { // the copies of a split pin are those of its parts
@@ -341,7 +341,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 	}
 
 	model := last.WithoutFormerMembers(f.cluster.members.IsMember)
-	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.members.Now())
+	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.cfg.Clock.Now())
 	size, err := f.storeVersion(ctx, e, next, item)
 	if err != nil {
 		return api.NewVersion{}, 0, err

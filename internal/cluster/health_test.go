@@ -120,7 +120,7 @@ func TestHealthCombinesAndSortsFindings(t *testing.T) {
 		check("alone", p, "cut-off", "alone")
 		p.Net.Hears(1, &pinset.PeerState{Connected: true, LastSeen: time.Now()})
 		check("heard since", p, "members-offline")
-		memberstest.Must(t, 0, r.Peers[1].Leave(t.Context()))
+		memberstest.Must(t, 0, r.Peers[1].Rights.Departure.Leave(t.Context()))
 		if !clustertest.HasProblem(r.Peers[1], "not-a-member") {
 			t.Errorf("after leaving: %q", clustertest.Problems(r.Peers[1]))
 		}

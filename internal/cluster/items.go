@@ -65,7 +65,7 @@ func (c *Cluster) wasWrittenHere(ctx context.Context, p pinset.Pin) bool {
 // itemsAmong returns those pins of a CID that a user has made for an owner, and that still count.
 func (c *Cluster) itemsAmong(pins []pinset.Pin, owner string) (items []pinset.Pin) {
 	for _, p := range pins {
-		if !p.Expired(c.members.Now()) && pinset.UserOf(p.Owner) == pinset.UserOf(owner) {
+		if !p.Expired(c.cfg.Clock.Now()) && pinset.UserOf(p.Owner) == pinset.UserOf(owner) {
 			items = append(items, p)
 		}
 	}
@@ -158,7 +158,7 @@ func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err e
 // expects that the pin gets its name. If old comes from `pinfold add` or the web page, it then goes
 // on under a further owner. The result is p, which is then a new item.
 func (a *adder) keepAddedItem(ctx context.Context, p, old pinset.Pin, existing []pinset.Pin) (pinset.Pin, error) {
-	isAddedItem := old.Owner == "" && old.AddedFrom() != "" && !old.Expired(a.c.members.Now())
+	isAddedItem := old.Owner == "" && old.AddedFrom() != "" && !old.Expired(a.c.cfg.Clock.Now())
 	if !isAddedItem || p.Name == old.Name || a.opts.From != "" {
 		return p, nil
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
@@ -60,7 +60,7 @@ func TestEvictionIsKnownAfterRestart(t *testing.T) {
 	removed := healthtest.Raised(t, "not-a-member", p.Health(t.Context()))
 	unshared := healthtest.Raised(t, "unshared-pins", p.Health(t.Context()))
 
-	memberstest.Must(t, 0, p.Leave(t.Context()))
+	memberstest.Must(t, 0, p.Rights.Departure.Leave(t.Context()))
 	clear(r.Cut) // it is connected again
 	memberstest.Must(t, 0, p.Monitor(t.Context(), 0))
 	removed.Ended(p.Health(t.Context()))
@@ -75,7 +75,7 @@ func TestSetRole(t *testing.T) {
 	ctx := context.Background()
 	bob := r.IDs.ID(1)
 	for _, role := range []string{"keeper", "observer", "writer", "admin", "default"} {
-		if err := r.Peers[0].SetRole(ctx, bob, role); err != nil {
+		if err := r.Peers[0].Rights.Roles.SetRole(ctx, bob, role); err != nil {
 			t.Fatalf("set role %s: %v", role, err)
 		}
 		want := role
@@ -103,7 +103,7 @@ func TestSetRole(t *testing.T) {
 		"of a typo":      {0, 1, "keepr", pinset.KindInvalid, "keepr"},
 		"of the steward": {0, 0, "writer", pinset.KindConflict, "steward"},
 	} {
-		err := r.Peers[tc.by].SetRole(ctx, r.IDs.ID(tc.whom), tc.role)
+		err := r.Peers[tc.by].Rights.Roles.SetRole(ctx, r.IDs.ID(tc.whom), tc.role)
 		if pinset.KindOf(err) != tc.kind || !strings.Contains(fmt.Sprint(err), tc.say) || pinset.HintOf(err) == "" {
 			t.Errorf("a role %s: %v, want %v that says %q, with a hint", name, err, tc.kind, tc.say)
 		}
@@ -113,7 +113,7 @@ func TestSetRole(t *testing.T) {
 func TestFullClusterInvitesNobodyAndKeepsWorking(t *testing.T) {
 	r := clustertest.New(t, identity.MaxMembers+1)
 	p := r.Peers[identity.MaxMembers]
-	if _, err := p.Invite(t.Context(), members.DefaultInvite()); !errors.Is(err, identity.ErrFull) {
+	if _, err := p.Rights.Inviter.Invite(t.Context(), rights.DefaultInvite()); !errors.Is(err, identity.ErrFull) {
 		t.Errorf("invite: %v", err)
 	}
 	if n := len(p.IDs()); n != identity.MaxMembers+1 {

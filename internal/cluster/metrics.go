@@ -34,7 +34,7 @@ func (c *Cluster) Metrics() []metrics.Metric {
 			Read: func(add metrics.Add) {
 				for _, m := range c.state.Authority().Members() {
 					if r := c.reports.Latest(m.Peer); r != nil {
-						age := max(0, c.members.Now().Sub(r.At))
+						age := max(0, c.cfg.Clock.Now().Sub(r.At))
 						add(uint64(age.Seconds()), m.Peer.String(), m.Name)
 					}
 				}

@@ -73,7 +73,7 @@ func TestMirrorOfFormerMemberCanBeRemoved(t *testing.T) {
 	if err := r.Peers[0].AddMirror(t.Context(), "peer1"); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Peers[1].Leave(t.Context()); err != nil {
+	if err := r.Peers[1].Rights.Departure.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -158,7 +158,7 @@ func TestOnlyUsersBecomeAddersOfAPin(t *testing.T) {
 	memberstest.Must(t, 0, janitor.ChangePins(ctx, []pinset.Pin{pin}, rename))
 	expect("a pin after maintenance", memberstest.Value(janitor.PinOf(ctx, k, "")))
 
-	expect("the next version", pinset.Pin{}.After([]pinset.Pin{pin}, janitor.ID(), janitor.Now()))
+	expect("the next version", pinset.Pin{}.After([]pinset.Pin{pin}, janitor.ID(), janitor.Clock()))
 	expect("a part", parts.Listing{}.Pin(pin))
 	expect("a remnant", pin.Remnant(k, 1, 1, pinset.Kept{}))
 

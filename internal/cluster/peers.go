@@ -24,7 +24,7 @@ func (c *Cluster) Self(ctx context.Context) pinset.Peer {
 	p.Self = true
 	p.Connected = true
 	p.Agrees = true
-	p.LastSeen = c.members.Now()
+	p.LastSeen = c.cfg.Clock.Now()
 	p.Digest = fmt.Sprintf("%x", c.state.Summary().Digest)
 	for _, a := range c.network.Addrs() {
 		p.Addresses = append(p.Addresses, a.String())

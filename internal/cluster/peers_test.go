@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -127,7 +128,7 @@ func TestViewsDoNotWaitForAFrozenMember(t *testing.T) {
 
 func TestSelfBeforeJoining(t *testing.T) {
 	r := clustertest.New(t, 2)
-	memberstest.Must(t, 0, r.Peers[1].Leave(t.Context()))
+	memberstest.Must(t, 0, r.Peers[1].Rights.Departure.Leave(t.Context()))
 	if self := r.Peers[1].Self(t.Context()); self.State != "left" || !self.Self {
 		t.Errorf("State = %q, Self = %t; want left and true", self.State, self.Self)
 	}
@@ -180,11 +181,11 @@ func TestAgreement(t *testing.T) {
 
 func TestInviteNeedsAMemberWithAnAddress(t *testing.T) {
 	r := clustertest.New(t, 2)
-	if _, err := r.Peers[0].Invite(t.Context(), members.DefaultInvite()); pinset.KindOf(err) != pinset.KindUnavailable {
+	if _, err := r.Peers[0].Rights.Inviter.Invite(t.Context(), rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindUnavailable {
 		t.Errorf("no address: %v", err)
 	}
-	memberstest.Must(t, 0, r.Peers[1].Leave(t.Context()))
-	if _, err := r.Peers[1].Invite(t.Context(), members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
+	memberstest.Must(t, 0, r.Peers[1].Rights.Departure.Leave(t.Context()))
+	if _, err := r.Peers[1].Rights.Inviter.Invite(t.Context(), rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("no member: %v", err)
 	}
 }

@@ -61,7 +61,7 @@ func TestPinValidation(t *testing.T) {
 			role := memberstest.Must(t, identity.RoleKeeper, nil)
 			value, err := role.Encode()
 			_, err2 := r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.RoleKey(r.IDs.ID(1)), Value: value})
-			memberstest.Must(t, 0, errors.Join(err, err2, r.Peers[0].Remove(context.Background(), r.IDs.ID(2))))
+			memberstest.Must(t, 0, errors.Join(err, err2, r.Peers[0].Rights.Departure.Remove(context.Background(), r.IDs.ID(2))))
 			before := len(r.Shared.Commits)
 			got, receipt, err := r.Peers[tc.peer].Pin(context.Background(), tc.pin)
 			if tc.say == "" {
@@ -118,7 +118,7 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 func TestPinMayNameFormerMemberAgain(t *testing.T) {
 	r := clustertest.New(t, 3)
 	p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Include: []peer.ID{r.IDs.ID(2)}})
-	memberstest.Must(t, 0, r.Peers[0].Remove(t.Context(), r.IDs.ID(2)))
+	memberstest.Must(t, 0, r.Peers[0].Rights.Departure.Remove(t.Context(), r.IDs.ID(2)))
 	p.Name = "new"
 	got, _, err := r.Peers[0].Pin(t.Context(), p)
 	if err != nil || got.Name != "new" || len(got.Include) != 1 {

@@ -179,7 +179,7 @@ func keptError(r pinset.Removal, why string, args ...any) error {
 // removal. Pins that are younger than a day can always be removed. batch is the number of
 // pins that the client wants to remove.
 func (c *Cluster) checkRemoval(ctx context.Context, p pinset.Pin, batch uint64) error {
-	now := c.members.Monotonic()
+	now := c.cfg.Clock.Monotonic()
 	isOld := now.Sub(p.Created).Abs() >= 24*time.Hour // a date in the far future comes from a wrong clock, so such a pin counts as old
 	if batch > removalsAlways {
 		// The limit does not apply to pins of the last day. Assume that the batch contains all of
@@ -311,9 +311,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 			continue
 		}
 
-		began := c.members.Monotonic()
+		began := c.cfg.Clock.Monotonic()
 		expired, soonest, err := c.expiredPins(ctx, now)
-		pause = max(pause, expiryShare*c.members.Monotonic().Sub(began))
+		pause = max(pause, expiryShare*c.cfg.Clock.Monotonic().Sub(began))
 		if err == nil && len(expired) > 0 {
 			// Each member waits for a random time. Normally, the member with the shortest wait then
 			// removes the pins for all. The wait also protects against a clock that has just jumped

@@ -20,7 +20,7 @@ import (
 // Export passes the pins to writePin, sorted by key, after one call of writeHeader. The
 // returned signature proves that no pin is missing.
 func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	return ExportState(ctx, c.state, c.cfg.Key, c.members.Now(), writeHeader, writePin)
+	return ExportState(ctx, c.state, c.cfg.Key, c.cfg.Clock.Now(), writeHeader, writePin)
 }
 
 // ExportState is like Cluster.Export, for a peer that is not running.
@@ -75,7 +75,7 @@ func (c *Cluster) ExportPublished(ctx context.Context, public PublicView, writeH
 			}
 		}
 	}
-	return export(c.state, c.cfg.Key, c.members.Now(), records, pins, writeHeader, writePin)
+	return export(c.state, c.cfg.Key, c.cfg.Clock.Now(), records, pins, writeHeader, writePin)
 }
 
 // MeasuredSize returns the size of a DAG that a member has published, or 0.
@@ -300,7 +300,7 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	if l.Pin.IsDerived() { // its aliases or its parent make it again
 		return op, nil
 	}
-	if l.Pin.Expired(c.members.Now()) {
+	if l.Pin.Expired(c.cfg.Clock.Now()) {
 		out.Expired++
 		return op, nil
 	}

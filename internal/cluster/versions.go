@@ -84,7 +84,7 @@ func (c *Cluster) itemOf(ctx context.Context, p pinset.Pin) (pinset.Item, error)
 // newest version of its item. It does not store the pin.
 func (c *Cluster) NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
 	item, err := c.itemOf(ctx, old)
-	return allocation.NextVersion(old.WithoutFormerMembers(c.members.IsMember), to, item.Versions, c.self, c.members.Now()), err
+	return allocation.NextVersion(old.WithoutFormerMembers(c.members.IsMember), to, item.Versions, c.self, c.cfg.Clock.Now()), err
 }
 
 func sameCID(a, b cid.Cid) bool {
@@ -291,7 +291,7 @@ func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) 
 	}
 
 	unseen := pinset.Pin{Item: known.Key.ID, Number: now.Newest().Number}
-	return p.After(append(slices.Clone(known.Versions), unseen), a.c.self, a.c.members.Now()), nil
+	return p.After(append(slices.Clone(known.Versions), unseen), a.c.self, a.c.cfg.Clock.Now()), nil
 }
 
 // asVersion makes a new pin the newest version of its item, if there is one. old is the owner's
@@ -311,12 +311,12 @@ func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 	}
 
 	next := p
-	if !last.Expired(a.c.members.Now()) {
+	if !last.Expired(a.c.cfg.Clock.Now()) {
 		next = a.applyTo(last.WithoutFormerMembers(a.c.members.IsMember).ForCID(p.CID), p).AddedBy(p.By).WithOmitted(0)
 		next.ExpireAt = p.ExpireAt // each version has its own end
 		next.Rescued = p.Rescued
 	}
-	next = next.After(item.Versions, a.c.self, a.c.members.Now())
+	next = next.After(item.Versions, a.c.self, a.c.cfg.Clock.Now())
 	next.PlacementKey = allocation.PlacementKeyOf(last)
 	return withFrom(next, a.from, last.AddedFrom())
 }

@@ -111,6 +111,10 @@ type apiDaemon struct {
 
 func (a apiDaemon) RecoverAll(ctx context.Context) error { return a.d.status.RecoverAll(ctx) }
 
+func (a apiDaemon) Remove(ctx context.Context, id peer.ID) error {
+	return a.d.rights.Departure.Remove(ctx, id)
+}
+
 func (a apiDaemon) Faults() []health.Finding { return a.d.faults() }
 
 func (a apiDaemon) Health(ctx context.Context) (api.Health, error) {

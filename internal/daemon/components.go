@@ -11,8 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/desktop"
-
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
@@ -28,11 +26,13 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/split"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/desktop"
 	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -104,7 +104,7 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 		Refused:     isSendersFault,
 		CannotWrite: d.cannotWrite,
 		SecretInvite: func(asker peer.ID, own []ma.Multiaddr) (identity.SecretState, string, error) {
-			return d.members.SecretInvite(asker, own)
+			return d.rights.Secret.SecretInvite(asker, own)
 		},
 	}); err != nil {
 		return err
@@ -116,11 +116,20 @@ func (d *Daemon) openNetwork(ctx context.Context) (err error) {
 	}
 
 	d.members, err = members.New(ctx, members.Config{
-		Key: d.key, RendezvousKeys: d.rendezvousKeys, State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
-		IsLinked:      d.node.Remote,
-		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage, Log: d.log, Clock: d.opts.Clock, PublicNodes: d.network.InviteNodes,
-		Keep: d.cfg.Tracker.Keep, ContainerIP: config.ContainerIP(), Secret: cfg.Secret, FoundedBySecret: d.dir.Has(foundedBySecretFile),
-		KeySeed: d.cfg.Seed(), ListsHosts: d.cfg.ListsHosts(), ListedPeers: d.network.ListedPeers, CannotWrite: d.cannotWrite,
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
+		State: d.timed, Network: d.network, Mux: mux, Record: d.record, Reports: reports, Store: d.store,
+		OnlineTimeout: 3 * d.cfg.Network.Heartbeat, Outage: d.cfg.Tracker.Outage,
+		IsLinked: d.node.Remote, ContainerIP: config.ContainerIP(), ListsHosts: d.cfg.ListsHosts(), CannotWrite: d.cannotWrite,
+	})
+	if err != nil {
+		return err
+	}
+
+	d.rights, err = rights.New(ctx, d.members, rights.Config{
+		Key: d.key, Clock: d.clock, Log: d.clusterLog,
+		RendezvousKeys: d.rendezvousKeys, State: d.timed, Network: d.network, Record: d.record, Store: d.store,
+		Secret: cfg.Secret, FoundedBySecret: d.dir.Has(foundedBySecretFile), KeySeed: d.cfg.Seed(), Keep: d.cfg.Tracker.Keep,
+		ListedPeers: d.network.ListedPeers, PublicNodes: d.network.InviteNodes,
 	})
 	return err
 }
@@ -141,9 +150,10 @@ func (d *Daemon) openCore(ctx context.Context) error {
 
 	sendLimit, strangerLimit := d.node.sendLimits()
 	d.fetcher = fetch.New(ms, fetch.Config{
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
 		State: d.timed, Node: d.node, Network: d.network, SendRate: d.cfg.IPFS.SendRate, FetchRate: d.cfg.IPFS.FetchRate,
 		Open: d.servesStrangers, Offers: d.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
-		Spool: spool.Get, InMemory: spool.InMemory, Repairs: onceReady{d},
+		Spool: spool.Get, InMemory: spool.InMemory, Repairs: onceReady{d}, Newcomers: d.rights.Newcomers.All,
 		Room: func() uint64 { return d.tracker.Room() },
 	})
 
@@ -157,33 +167,39 @@ func (d *Daemon) openCore(ctx context.Context) error {
 	}
 	later.Tracker = d.tracker
 
-	d.status = status.New(ms, status.Config{State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get})
+	d.status = status.New(ms, status.Config{
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
+		State: d.timed, Feed: d.state.Subscribe(), Tracker: d.tracker, Network: d.network, Nodes: d.fetcher, Repairs: d.repair.Repairs, Block: d.fetcher.Blocks().Get,
+	})
 	later.Splits = d.status
 	d.fetcher.SetSplitPins(d.status)
 	d.pinned = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: d.gatewayState(), Node: d.node, Store: d.store, Public: d.servesStrangers, Log: d.log})
 
 	announce, announcer := d.openAnnouncer()
 	d.cluster = cluster.New(ms, cluster.Config{
+		Clock: d.clock, Log: d.clusterLog,
 		Key: d.key, Version: d.opts.Version, State: d.timed, Node: d.repair, Network: d.network, Tracker: d.tracker, Fetcher: d.fetcher, Exchange: d.node.exchanged,
 		Status: d.status.Status, Settings: d.node.Node, Announce: announce, OldPeer: takeover.Taker{OnKubo: d.onKubo}.OldPeer,
 	})
 	d.openSplitter(spool)
 	d.remnants = remnants.New(ms, remnants.Config{
+		Self: d.self, Log: d.clusterLog,
 		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Copies: d.status.ReportedCopies, Block: d.fetcher.Blocks().Get,
 		Replaces: d.status.Replaces, GapsInParts: d.splitter.Gaps,
 	})
 	d.paths = paths.New(ms, paths.Config{
+		Self: d.self, Log: d.clusterLog,
 		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Tracker: d.tracker,
 		Block: d.fetcher.Blocks().Get, LocalBlock: d.fetcher.Blocks().Local, RemovedSplit: d.splitter.Removed,
 	})
 	d.cluster.SetPaths(d.paths)
 	d.folders = cluster.NewFolders(d.cluster)
-	d.pinner = pinner.New(pinner.Config{Self: d.key.ID(), Cluster: d.cluster, Status: d.status, Tracker: d.tracker, Now: ms.Now, Log: d.log})
+	d.pinner = pinner.New(pinner.Config{Self: d.key.ID(), Cluster: d.cluster, Status: d.status, Tracker: d.tracker, Now: d.clock.Now, Log: d.log})
 
 	later.Remnants = d.remnants
 	d.ready.Store(true)
 
-	changes, rights := d.state.SubscribeRecords(), d.state.SubscribeRecords()
+	changes, duties := d.state.SubscribeRecords(), d.state.SubscribeRecords()
 	d.components = []component{
 		{name: "state", health: d.state.Health, isVital: true},
 		{name: "network", run: d.network.Run, health: d.network.Health, isVital: true},
@@ -198,7 +214,7 @@ func (d *Daemon) openCore(ctx context.Context) error {
 		{name: "return", run: func(ctx context.Context) error { return d.timed.returning.Run(ctx, d.network) }, health: d.timed.returning.Health},
 		{name: "member record", run: func(ctx context.Context) error { return d.record.Run(ctx, changes, d.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
-		{name: "rights", run: func(ctx context.Context) error { return ms.RunDuties(ctx, rights) }},
+		{name: "rights", run: func(ctx context.Context) error { return d.rights.Duties.Run(ctx, duties) }, routes: d.rights.Routes(), health: d.rights.Checker.Health},
 		{name: "fetch", run: d.fetcher.Run, health: d.fetcher.Health},
 		{name: "repair", run: d.repair.Run, health: d.repair.Health},
 		{name: "status", run: d.status.Run, health: d.status.Health, isVital: true},
@@ -219,6 +235,7 @@ func (d *Daemon) openSplitter(spool *split.Spool) {
 		upload = func(ctx context.Context, data io.Reader) ipfsclient.Upload { return d.tracker.Upload(ctx, data) }
 	}
 	d.splitter = split.New(d.members, split.Config{
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
 		State: d.timed, Feed: d.state.Subscribe(), Pins: d.cluster, Status: d.status, Fetcher: d.fetcher, Spool: spool,
 		Upload: upload,
 	})
@@ -320,6 +337,7 @@ func (d *Daemon) keep() time.Duration {
 func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	ms := d.members
 	d.follower, err = volunteer.NewFollower(ms, volunteer.FollowerConfig{
+		Clock: d.clock, Log: d.clusterLog,
 		File: d.dir.Path(volunteerFile), Key: d.key, Headroom: d.fetchHeadroom(), State: d.timed, Pins: d.cluster, Network: d.network, Node: d.node.Node,
 		Names: ipfsclient.NamerOf(d.node.Node), Local: d.tracker.Local, Reader: d.fetcher.Reader, ClusterName: d.dir.LocalName,
 		Removed: func(ctx context.Context, f history.RemovedFilter) iter.Seq2[history.Removed, error] {
@@ -331,6 +349,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	}
 
 	d.overview = overview.New(ms, overview.Config{
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
 		State: d.timed, Feed: d.state.SubscribeUpTo(overview.MaxChanges), Tracker: d.tracker, Status: d.status, Counter: d.status.LastKnown(), Sizes: d.fetcher, Store: d.store,
 		Checks: d.findings, Probe: d.probeNode, Observe: d.observe, IsVolunteer: d.follower.IsVolunteer,
 	})
@@ -340,38 +359,51 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	}
 
 	log, err := events.New(ctx, ms, events.Config{
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify,
 		Problems: d.overview, Desktop: desktop.Session{}, Program: d.opts.Dir.Program,
 		Urgent: func() []health.Finding {
-			return slices.Concat(ms.RightsHealth(), replacer.Health(), d.history.LateHealth())
+			return slices.Concat(d.rights.Checker.Urgent(), replacer.Health(), d.history.LateHealth())
 		},
 	})
 	if err != nil {
 		return err
 	}
 
-	d.history, err = history.New(ctx, ms, history.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: d.splitter, Totals: d.overview.Totals, Keep: d.keep()})
+	d.history, err = history.New(ctx, ms, history.Config{
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
+		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Store: d.store, Pins: d.cluster, Events: log, Trash: d.tracker, Parts: d.splitter, Totals: d.overview.Totals, Keep: d.keep(),
+	})
 	if err != nil {
 		return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
 
-	auditor := audit.New(ms, audit.Config{Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks(), SplitPins: d.status, OwnNode: d.fetcher.OwnNode, Condition: d.repair.Condition})
+	auditor := audit.New(ms, audit.Config{
+		Clock: d.clock, Log: d.clusterLog,
+		Key: d.key, State: d.timed, Blocks: d.fetcher.Blocks(), SplitPins: d.status, OwnNode: d.fetcher.OwnNode, Condition: d.repair.Condition,
+	})
 	d.links = link.New(ms, link.Config{
+		Self: d.self, Clock: d.clock,
 		State: d.timed, Network: d.network, Items: d.overview, Capacity: d.cluster.Capacity, Used: d.node.usedCluster, Below: d.node.clustersBelow,
 	})
-	copyRules := rules.New(ms, rules.Config{State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Pins: d.cluster})
+	copyRules := rules.New(ms, rules.Config{
+		Clock: d.clock,
+		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Pins: d.cluster,
+	})
 	d.cluster.OnRead(copyRules.NoteRead)
 	registry := volunteer.NewRegistry(volunteer.RegistryConfig{Cluster: d.founding.ID(), Store: d.store, Host: d.network, PinsOf: d.timed.PinsOf, Log: d.log})
 	d.publisher = publish.New(ms, publish.Config{
-		Key: d.key, Store: d.store, Feed: d.state.SubscribeRecords(), Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader,
+		Clock: d.clock,
+		Key:   d.key, Store: d.store, Feed: d.state.SubscribeRecords(), Cluster: d.cluster, Node: d.node, Names: ipfsclient.NamerOf(d.node.Node), Reader: d.fetcher.Reader,
 		Contact: d.network.Contact, Volunteers: registry,
 	})
 	d.sources, err = follow.New(ms, follow.Config{
+		Self: d.self, Clock: d.clock, Log: d.clusterLog,
 		Dir: d.dir.Path("follows"), DataDir: string(d.opts.Dir.Home()), Reserve: d.cfg.Tracker.Reserve,
 		State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Node: d.node.Node,
 		Status: d.status.Status, Reported: d.status.ReportedCopies, Answer: status.Answers{Reporter: d.status}.Status, Recover: d.status.Recover, Reader: d.fetcher.Reader, PlanSplit: d.splitter.Plan, Room: d.cluster.Room,
 		Batches: d.tracker.Batches(), Work: &d.work, PublishSize: d.fetcher.PublishSize,
-		Removed:       d.history.Removed,
+		Removed: d.history.Removed, Predecessors: d.rights.NewComputers.Predecessors,
 		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
 	})
 	if err != nil {
@@ -383,7 +415,10 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		return err
 	}
 
-	addresses := lists.New(ms, lists.Config{Pins: d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.LastKnown().Copies, Reader: d.fetcher.Reader, Work: &d.work})
+	addresses := lists.New(ms, lists.Config{
+		Clock: d.clock,
+		Pins:  d.cluster, Records: d.timed, Aggregator: d.overview, FetchErrors: d.status.FetchErrors, Copies: d.status.LastKnown().Copies, Reader: d.fetcher.Reader, Work: &d.work,
+	})
 	d.ownPins = &ownPins{node: d.node, state: d.state}
 	d.disk = &diskWatch{d: d}
 	below := link.NewWatch(d.links)
@@ -395,12 +430,12 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		{name: "other clusters", health: d.otherClusters},
 		{name: "program", health: thisProgram.health},
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
-		{name: "new computers", run: replacer.Run, routes: members.ReplacerRoutes(replacer), health: replacer.Health},
+		{name: "new computers", run: replacer.Run, routes: rights.ReplacerRoutes(replacer), health: replacer.Health},
 		{name: "old computers", run: replacer.Retire},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: d.history.Run, routes: history.Routes(d.history), health: d.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
-		{name: "plan", routes: plan.Routes(plan.New(ms, d.timed, d.cluster))},
+		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), d.timed, d.cluster))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "lists", routes: lists.Routes(addresses), health: addresses.Health},
 		{name: "publish", run: d.publisher.Run, routes: publish.Routes(d.publisher), health: d.publisher.Health},

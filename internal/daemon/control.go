@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
 	"github.com/pinfold/pinfold/internal/tracker"
@@ -104,6 +105,9 @@ func (d *Daemon) Network() *gossip.Network { return d.network }
 
 // Members returns the component that knows who is online.
 func (d *Daemon) Members() *members.Members { return d.members }
+
+// Rights returns the components that change rights.
+func (d *Daemon) Rights() *rights.Rights { return d.rights }
 
 // Reporter returns the component that counts copies.
 func (d *Daemon) Reporter() *status.Reporter { return d.status }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	ds "github.com/ipfs/go-datastore"
+	"github.com/libp2p/go-libp2p/core/peer"
 	manet "github.com/multiformats/go-multiaddr/net"
 	"golang.org/x/sync/errgroup"
 
@@ -30,6 +31,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/split"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
@@ -48,6 +50,7 @@ import (
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tracker"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/metrics"
 )
@@ -130,14 +133,17 @@ type StartInfo struct {
 
 // Daemon contains all components of a peer, such as its network and its IPFS node.
 type Daemon struct {
-	work     progress.Board
-	opts     Options
-	cfg      config.Config
-	settings *liveSettings
-	log      *slog.Logger
-	closers  []func() error // functions that close the open components, in the order in which the components were opened
-	key      identity.Key
-	node     *ipfsNode
+	work       progress.Board
+	opts       Options
+	cfg        config.Config
+	settings   *liveSettings
+	log        *slog.Logger
+	closers    []func() error // functions that close the open components, in the order in which the components were opened
+	key        identity.Key
+	self       peer.ID
+	clock      wait.Clock
+	clusterLog *slog.Logger
+	node       *ipfsNode
 
 	publicNodes *publicnodes.List  // nil if this peer stays out of the public IPFS network
 	movedPorts  []config.MovedPort // by this start
@@ -153,6 +159,7 @@ type Daemon struct {
 	store          ds.Batching // stores status reports, offline times, events and the history
 	network        *gossip.Network
 	members        *members.Members
+	rights         *rights.Rights
 	fetcher        *fetch.Fetcher
 	repair         *repair.Node
 	tracker        *tracker.Tracker
@@ -244,6 +251,9 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 	if d.key, err = o.loadKey(d.cfg); err != nil {
 		return nil, err
 	}
+	d.self = d.key.ID()
+	d.clock = o.Clock
+	d.clusterLog = d.log.With("component", "cluster")
 
 	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openGateway, d.openMetrics, d.openAPI, d.openProxy} {
 		if err := step(ctx); err != nil {
@@ -395,7 +405,7 @@ func (d *Daemon) Serve(ctx context.Context) error {
 func (d *Daemon) leave(ctx context.Context) error {
 	if !d.dir.Has("leaving") {
 		select {
-		case <-d.members.Left():
+		case <-d.rights.Departure.Left():
 		case <-ctx.Done():
 			return nil
 		}

@@ -62,7 +62,7 @@ func (s gatewayState) IsEntitled(id peer.ID) bool { return s.Authority().IsEntit
 func (d *Daemon) openGateway(context.Context) (err error) {
 	d.gateway, err = gateway.New(gateway.Config{
 		Listen: d.cfg.Gateway.Listen, URL: strings.TrimSuffix(d.cfg.Gateway.URL, "/"), Public: d.cfg.IPFS.Public, HasProxy: d.cfg.API.URL != "",
-		State: d.gatewayState(), Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
+		Self: d.self, Clock: d.clock, State: d.gatewayState(), Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
 		IsLeaf:   d.node.IsLeaf,
 		IsPublic: func(ctx context.Context, k cid.Cid) bool { return d.servesStrangers(ctx) && d.pinned.Has(ctx, k) },
 		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: d.cfg.LocalIP, InContainer: d.cfg.LacksLocalIP(), SharePort: d.sharePortConfig(),

@@ -317,7 +317,7 @@ func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 	} else if _, err := d.tracker.PreviewLeave(ctx); err != nil {
 		return err
 	}
-	return d.members.Leave(ctx)
+	return d.rights.Departure.Leave(ctx)
 }
 
 // leavingEndsCluster reports whether this peer is the last member of one of several clusters of this computer.
@@ -333,7 +333,7 @@ func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
 	}
 	w.ClosesSecret = a.d.state.Authority().ClosesSecretByLeaving(a.d.key.ID())
-	if refusal := a.d.members.CheckLeave(); refusal != nil && !a.d.leavingEndsCluster() {
+	if refusal := a.d.rights.Departure.CheckLeave(); refusal != nil && !a.d.leavingEndsCluster() {
 		w.Refusal = pinset.Message(refusal) + "; " + pinset.TodoOf(refusal).Advice
 	}
 	return w, err

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/crdtstate"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -88,7 +88,7 @@ func (d *Daemon) openMetrics(context.Context) error {
 // timedState measures how long each commit takes, and can refuse commits.
 type timedState struct {
 	*crdtstate.State
-	returning *members.Return
+	returning *rights.Return
 	measure   func(time.Duration) // called with the duration of each commit; set before the daemon runs
 
 	mu      sync.RWMutex // each commit holds a read lock, so that refuseCommits waits for running commits

@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 	"github.com/pinfold/pinfold/internal/storage/disk"
@@ -69,7 +70,7 @@ func (d *Daemon) openCluster(ctx context.Context) error {
 	}
 
 	d.closers = append(d.closers, d.state.Close)
-	d.timed = &timedState{State: d.state, returning: members.OpenReturn(d.opts.Dir.Path(returningFile), d.key.ID(), d.state)}
+	d.timed = &timedState{State: d.state, returning: rights.OpenReturn(d.opts.Dir.Path(returningFile), d.key.ID(), d.state)}
 	kuboWatch{d}.keepLent()
 	d.record = members.NewRecord(members.RecordConfig{Key: d.key, State: d.timed, Node: d.node, Peer: ownRecord{d}, Log: d.log})
 	if err := d.record.Sync(ctx, nil); err != nil && d.state.SigningPaused() == nil { // while signing is paused, Record.Run writes the record later

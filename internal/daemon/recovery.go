@@ -10,8 +10,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
@@ -82,7 +82,7 @@ func (d *Daemon) checkSteward() (found []health.Finding) {
 	if !d.opts.keyOutlivesDisk(d.settings.config(), d.key) {
 		found = append(found, kindKeyNotSaved.Found(nil))
 	}
-	if len(a.AllAdmins()) == 1 && !slices.ContainsFunc(d.members.IDs(), d.members.SharesSeed) {
+	if len(a.AllAdmins()) == 1 && !slices.ContainsFunc(d.members.IDs(), d.rights.KeySeed.SharesSeed) {
 		found = append(found, kindOnlyAdmin.Found(nil))
 	}
 	return found
@@ -140,8 +140,8 @@ func (d *Daemon) fillSettings(old identity.Record) error {
 }
 
 // openReplacer needs d.overview and d.gateway only once the peer runs.
-func (d *Daemon) openReplacer(ctx context.Context) (*members.Replacer, error) {
-	return members.NewReplacer(ctx, d.members, members.ReplacerConfig{
+func (d *Daemon) openReplacer(ctx context.Context) (*rights.Replacer, error) {
+	return rights.NewReplacer(ctx, d.rights, rights.ReplacerConfig{
 		Replaces:     d.replaced(),
 		PreviewLeave: func(ctx context.Context) (pinset.LeaveResult, error) { return d.tracker.PreviewLeave(ctx) },
 		Links: func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error) {

@@ -28,7 +28,7 @@ import (
 // It is written together with the founding record, so the secret is also opened after a crash.
 const foundedBySecretFile = "founded-by-secret"
 
-// returningFile is in the directory of a peer during its members.Return.
+// returningFile is in the directory of a peer during its rights.Return.
 const returningFile = "returning"
 
 // joinPause is the time between two attempts to join with the invite of a secret.

@@ -13,7 +13,7 @@ import (
 // notAdvice lists, for each file, a piece of each text that may have a command or a backtick,
 // because it is neither a finding nor a hint.
 var notAdvice = map[string][]string{
-	"internal/cluster/members/steward.go":              {"obeys the new steward"},
+	"internal/cluster/rights/steward.go":               {"obeys the new steward"},
 	"crdtstate/internal/epoch/dir.go":                  {"pinfold state 1"},
 	"internal/daemon/config/file.go":                   {"# pinfold's configuration"},
 	"internal/daemon/node.go":                          {"what to do: "},

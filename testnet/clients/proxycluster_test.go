@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -25,7 +25,7 @@ func startClusterWith(t *testing.T, set [][]string) []*peer {
 	n := len(set)
 	peers := []*peer{startPeer(t, nil, set[0]...)}
 	for i := 1; i < n; i++ {
-		inv, err := client.Call(t.Context(), client.New(peers[0].dir.Socket(), ""), members.Invite, members.DefaultInvite())
+		inv, err := client.Call(t.Context(), client.New(peers[0].dir.Socket(), ""), rights.Invite, rights.DefaultInvite())
 		if err != nil {
 			t.Fatal(err)
 		}

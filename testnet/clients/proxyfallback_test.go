@@ -10,7 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -27,7 +27,7 @@ func TestOwnerCanUnpinAfterPinAddAlone(t *testing.T) {
 			t.Parallel()
 			kubo := kubotest.Start(t)
 			p := startPeer(t, kubo, give)
-			invite, err := client.Call(t.Context(), client.New(p.dir.Socket(), ""), members.Invite, members.DefaultInvite())
+			invite, err := client.Call(t.Context(), client.New(p.dir.Socket(), ""), rights.Invite, rights.DefaultInvite())
 			check(t, err)
 			friend := joinPeer(t, invite.Text, "name=p2")
 			kubotest.Eventually(t, testTimeout, "the friend is online", func() error { return seesConnected(t, p, 2) })

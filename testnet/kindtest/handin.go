@@ -21,7 +21,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/publish"
@@ -184,7 +184,7 @@ func (d *Data) follow(ctx context.Context, a Author) error {
 		return err
 	}
 
-	if _, err := client.Call(ctx, a.Admin, members.SetPolicy, api.BodyOf(map[string]string{"public": "true"})); err != nil {
+	if _, err := client.Call(ctx, a.Admin, rights.SetPolicy, api.BodyOf(map[string]string{"public": "true"})); err != nil {
 		return err
 	}
 	_, err := client.Get(ctx, a.Admin, publish.Start)

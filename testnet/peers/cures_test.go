@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health"
@@ -179,8 +180,8 @@ func TestAlarmAboutAVoidChangeEndsAfterAnHour(t *testing.T) {
 		appoint(t, r, former)
 		steward.Daemon.Network().Cut(former.ID(t))
 		former.Daemon.Network().Cut(steward.ID(t))
-		daemontest.NoError(t, client.Do(t.Context(), steward, members.SetRole, members.RoleChange{ID: former.ID(t), Role: "writer"}))
-		daemontest.Must(client.Call(t.Context(), former, members.SetPolicy, api.BodyOf(map[string]string{"replication": "4"})))
+		daemontest.NoError(t, client.Do(t.Context(), steward, rights.SetRole, rights.RoleChange{ID: former.ID(t), Role: "writer"}))
+		daemontest.Must(client.Call(t.Context(), former, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "4"})))
 		steward.Daemon.Network().Heal()
 		former.Daemon.Network().Heal()
 		alarm := healthtest.Await(t, "change-void", healthOf(t, steward.Client))
@@ -239,7 +240,7 @@ func TestAlarmsEndWhenTheSecretIsOpened(t *testing.T) {
 	}()
 	waiting := healthtest.Await(t, "no-cluster-yet", healthOf(t, host.Client))
 
-	daemontest.Must(client.Get(t.Context(), admin, members.RotateSecret))
+	daemontest.Must(client.Get(t.Context(), admin, rights.RotateSecret))
 	unopened.AwaitEnd(healthOf(t, admin.Client))
 	daemontest.NoError(t, <-opened)
 	host.Runs(joined)
@@ -264,7 +265,7 @@ func TestAlarmEndsWhenTheGuestOfAClosedSecretIsConfirmed(t *testing.T) {
 	r.Start(admin)
 	alarm := healthtest.Await(t, "closed-secret-used", healthOf(t, admin.Client))
 
-	daemontest.Must(admin.Daemon.Members().Change(t.Context(), members.Change{Action: members.Confirm, Member: guest.ID(t)}))
+	daemontest.Must(admin.Daemon.Rights().Roles.Change(t.Context(), rights.Change{Action: rights.Confirm, Member: guest.ID(t)}))
 	alarm.AwaitEnd(healthOf(t, admin.Client))
 }
 

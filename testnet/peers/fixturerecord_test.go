@@ -31,7 +31,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cbor"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/audit"
@@ -216,7 +216,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	alice := r.Peers[0]
 	bob := r.Peers[1]
 	r.SetPolicy("replication", "2..4")
-	daemontest.Must(client.Get(ctx, alice, members.RotateSecret))
+	daemontest.Must(client.Get(ctx, alice, rights.RotateSecret))
 	awaitSecret(t, alice, bob)
 	var roots []cid.Cid
 	for _, name := range []string{"letter", "diary", "archive", "latest"} {
@@ -231,7 +231,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 
 	daemontest.Must(client.Call(ctx, bob, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
 	daemontest.Must(client.Call(ctx, bob, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
-	facts.Invite = newInvite(t, alice, members.InviteOptions{})
+	facts.Invite = newInvite(t, alice, rights.InviteOptions{})
 	facts.Token = daemontest.Must(alice.AddToken(ctx, api.Token{Note: "kept", Scopes: []string{"pin"}, Owner: "carol"}, "")).Text
 	revoked := daemontest.Must(alice.AddToken(ctx, api.Token{Note: "revoked", Scopes: []string{"read"}}, ""))
 	daemontest.NoError(t, alice.RevokeToken(ctx, revoked.ID))

@@ -47,7 +47,7 @@ func withSimulatedHosts(t *testing.T, test func(*testing.T, *simulatedHosts)) {
 		founder := r.prepare(0)
 		daemontest.Must(daemon.Init(t.Context(), founder.Options(), "hosts"))
 		r.run(0, founder)
-		daemontest.Must(founder.Daemon.Members().RotateSecret(t.Context()))
+		daemontest.Must(founder.Daemon.Rights().Secret.RotateSecret(t.Context()))
 		r.Peers = append(r.Peers, founder, r.join(1, founder), r.join(2, founder))
 
 		r.SetPolicy("absent", "10m")
@@ -92,7 +92,7 @@ func (r *simulatedHosts) identify(from, addr string) (peer.AddrInfo, error) {
 
 // join starts host i with an empty disk.
 func (r *simulatedHosts) join(i int, through *daemontest.Peer) *daemontest.Peer {
-	_, invite, err := through.Daemon.Members().SecretInvite("", []ma.Multiaddr{through.Host.Address})
+	_, invite, err := through.Daemon.Rights().Secret.SecretInvite("", []ma.Multiaddr{through.Host.Address})
 	daemontest.NoError(r.t, err)
 
 	p := r.prepare(i)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
@@ -220,7 +220,7 @@ func TestEvictedHostGainsNothingFromAnEmptySteward(t *testing.T) {
 	daemontest.AwaitMembers(t, steward, 5)
 	r.await("the steward hears her three keys", func() bool { return steward.Daemon.Members().Count().Agree == 4 })
 
-	_, err := steward.Daemon.Members().Change(t.Context(), members.Change{Action: members.Confirm, Member: newKey.ID(t)})
+	_, err := steward.Daemon.Rights().Roles.Change(t.Context(), rights.Change{Action: rights.Confirm, Member: newKey.ID(t)})
 	if err == nil || daemontest.Finding(t, steward, "returning") == nil {
 		t.Fatalf("the steward confirms her new key, or does not say why not: %v", err)
 	}
@@ -274,14 +274,14 @@ func TestCopiesOfADeadHostAreReplacedAfterTheOutage(t *testing.T) {
 func TestHostsWithOneSeedKnowThatTheyCanActAsEachOther(t *testing.T) {
 	r, hosts := newHostRig(t)
 	steward := hosts[0]
-	if newcomers := steward.Daemon.Members().Newcomers(); len(newcomers) > 0 {
+	if newcomers := steward.Daemon.Rights().Newcomers.All(); len(newcomers) > 0 {
 		t.Errorf("the steward should vouch for %+v", newcomers)
 	}
 	if f := daemontest.Finding(t, steward, "only-admin"); f != nil {
 		t.Errorf("the steward is told: %s", f.Title)
 	}
 
-	plan := daemontest.Must(steward.Daemon.Members().Change(t.Context(), members.Change{Action: members.Evict, Member: hosts[2].ID(t), DryRun: true}))
+	plan := daemontest.Must(steward.Daemon.Rights().Roles.Change(t.Context(), rights.Change{Action: rights.Evict, Member: hosts[2].ID(t), DryRun: true}))
 	if costs := strings.Join(plan.Costs, "; "); !strings.Contains(costs, "host2 has the key seed") {
 		t.Errorf("an eviction does not mention the seed: %s", costs)
 	}
@@ -322,6 +322,6 @@ func TestAlarmEndsWhenALostStewardIsReplaced(t *testing.T) {
 	r.Start(r.emptyHost(0, "host0"))
 	doubt := healthtest.Await(t, "steward-in-doubt", healthOf(t, heir.Client))
 
-	daemontest.Must(heir.Daemon.Members().Change(t.Context(), members.Change{Action: members.ClaimSteward, Guests: members.KeepGuests}))
+	daemontest.Must(heir.Daemon.Rights().Roles.Change(t.Context(), rights.Change{Action: rights.ClaimSteward, Guests: rights.KeepGuests}))
 	doubt.AwaitEnd(healthOf(t, heir.Client))
 }

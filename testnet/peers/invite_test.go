@@ -13,6 +13,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
@@ -21,9 +22,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func createInvite(t *testing.T, p *daemontest.Peer, o members.InviteOptions) pinset.Invite {
+func createInvite(t *testing.T, p *daemontest.Peer, o rights.InviteOptions) pinset.Invite {
 	t.Helper()
-	invite, err := client.Call(t.Context(), p, members.Invite, o)
+	invite, err := client.Call(t.Context(), p, rights.Invite, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +43,7 @@ func TestInvitesEnd(t *testing.T) {
 			}
 		}
 
-		once := createInvite(t, bob, members.InviteOptions{Uses: 1, Role: "keeper"})
+		once := createInvite(t, bob, rights.InviteOptions{Uses: 1, Role: "keeper"})
 		if once.OnlyHere {
 			t.Error("the other writer does not know the invite")
 		}
@@ -52,19 +53,19 @@ func TestInvitesEnd(t *testing.T) {
 		r.Start(carol)
 		eventuallyAt(t, alice, carol, "it is bob's keeper", func(m pinset.Peer) bool { return m.Role == "keeper" && m.InvitedBy == bob.ID(t) })
 		join(mallory, once, identity.ErrInviteUsedUp)
-		if _, err := client.Call(t.Context(), carol, members.Invite, members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := client.Call(t.Context(), carol, rights.Invite, rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper invites: %v", err)
 		}
 
-		short := createInvite(t, alice, members.InviteOptions{ExpireIn: time.Second})
-		closed := createInvite(t, alice, members.InviteOptions{})
-		ofBob := createInvite(t, bob, members.InviteOptions{})
-		if err := client.Do(t.Context(), bob, members.CloseInvite, members.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
+		short := createInvite(t, alice, rights.InviteOptions{ExpireIn: time.Second})
+		closed := createInvite(t, alice, rights.InviteOptions{})
+		ofBob := createInvite(t, bob, rights.InviteOptions{})
+		if err := client.Do(t.Context(), bob, rights.CloseInvite, rights.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
 
-		daemontest.NoError(t, client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: closed.ID}))
-		changeAt(t, alice, members.Change{Action: members.Evict, Member: bob.ID(t), Guests: members.KeepGuests})
+		daemontest.NoError(t, client.Do(t.Context(), alice, rights.CloseInvite, rights.ByInvite{ID: closed.ID}))
+		changeAt(t, alice, rights.Change{Action: rights.Evict, Member: bob.ID(t), Guests: rights.KeepGuests})
 		time.Sleep(3 * time.Second)
 		r.End(bob)
 		join(mallory, short, identity.ErrInviteExpired)
@@ -78,11 +79,11 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, nil)
 		maker, writer := r.Peers[0], r.Peers[1]
-		if err := client.Do(t.Context(), maker, members.SetRole, members.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
+		if err := client.Do(t.Context(), maker, rights.SetRole, rights.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
 
-		invite := createInvite(t, maker, members.DefaultInvite())
+		invite := createInvite(t, maker, rights.DefaultInvite())
 		time.Sleep(time.Second)
 		r.End(maker)
 		r.End(writer)
@@ -108,7 +109,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		alice, bob := r.Peers[0], r.Peers[1]
-		invite := createInvite(t, alice, members.DefaultInvite())
+		invite := createInvite(t, alice, rights.DefaultInvite())
 		carol := r.Prepare(map[string]string{"name": "carol"})
 		dave := r.Prepare(map[string]string{"name": "dave"})
 		r.End(bob)
@@ -136,7 +137,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 
 		awaitFinding(true)
 		alarm := healthtest.Await(t, "invite-overused", healthOf(t, alice.Client))
-		if err := client.Do(t.Context(), alice, members.CloseInvite, members.ByInvite{ID: invite.ID}); err != nil {
+		if err := client.Do(t.Context(), alice, rights.CloseInvite, rights.ByInvite{ID: invite.ID}); err != nil {
 			t.Fatal(err)
 		}
 		awaitFinding(false)
@@ -149,11 +150,11 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()
 	for name, c := range map[string]struct {
-		invite members.InviteOptions
+		invite rights.InviteOptions
 		rotate bool
 	}{
-		"the invite expires": {invite: members.InviteOptions{Uses: 1, ExpireIn: time.Minute}},
-		"the secret changes": {invite: members.InviteOptions{Uses: 1}, rotate: true},
+		"the invite expires": {invite: rights.InviteOptions{Uses: 1, ExpireIn: time.Minute}},
+		"the secret changes": {invite: rights.InviteOptions{Uses: 1}, rotate: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			daemontest.Simulated(t, func(t *testing.T) {
@@ -163,7 +164,7 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 				daemontest.NoError(t, err)
 				time.Sleep(2 * time.Minute)
 				if c.rotate {
-					daemontest.Must(client.Get(t.Context(), alice, members.RotateSecret))
+					daemontest.Must(client.Get(t.Context(), alice, rights.RotateSecret))
 				}
 
 				r.Run(late)
@@ -175,7 +176,7 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 				joining := healthtest.Await(t, "not-a-member", healthOf(t, late.Client))
 
 				r.End(late)
-				_, err = daemon.Join(t.Context(), late.Options(), newInvite(t, alice, members.DefaultInvite()))
+				_, err = daemon.Join(t.Context(), late.Options(), newInvite(t, alice, rights.DefaultInvite()))
 				daemontest.NoError(t, err)
 				r.Start(late)
 				daemontest.AwaitMembers(t, alice, 2)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -50,7 +50,7 @@ func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
 		p := foundIsolated(daemontest.New(t, 0, nil), nil)
 		errOf := func(_ any, err error) error { return err }
 		policy := func(key, value string) error {
-			return errOf(client.Call(ctx, p, members.SetPolicy, api.BodyOf(map[string]string{key: value})))
+			return errOf(client.Call(ctx, p, rights.SetPolicy, api.BodyOf(map[string]string{key: value})))
 		}
 		source := func(text string) error {
 			return errOf(client.Call(ctx, p, follow.Add, api.BodyOf(follow.SourceRequest{Source: text})))

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 )
@@ -135,7 +136,7 @@ func joinFrom(b *testing.B, r *daemontest.Rig, roundTrip time.Duration, pins int
 // farInvite returns an invite with the address of farAway.
 func farInvite(t testing.TB, r *daemontest.Rig, roundTrip time.Duration) string {
 	t.Helper()
-	text, err := client.Call(t.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
+	text, err := client.Call(t.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
@@ -191,7 +191,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 		const n = 30
 		keptIn(r, n, 2)
 		p := r.Peers[3]
-		if err := client.Do(t.Context(), r.Peers[0], members.Drain, members.ByID{ID: p.ID(t)}); err != nil { // the founder is an admin
+		if err := client.Do(t.Context(), r.Peers[0], rights.Drain, rights.ByID{ID: p.ID(t)}); err != nil { // the founder is an admin
 			t.Fatal(err)
 		}
 
@@ -205,7 +205,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 		})
 
 		eventuallyAt(t, r.Peers[1], p, "the others see the member as draining", func(m pinset.Peer) bool { return m.State == "draining" })
-		if err := client.Do(t.Context(), p, members.Undrain, members.ByID{ID: p.ID(t)}); err != nil {
+		if err := client.Do(t.Context(), p, rights.Undrain, rights.ByID{ID: p.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -228,7 +228,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		boss, other := r.Peers[0], r.Peers[1]
 		id := other.ID(t)
 		daemontest.AwaitMembers(t, boss, 2)
-		if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: id, Role: "keeper"}); err != nil {
+		if err := client.Do(t.Context(), boss, rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -240,7 +240,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := client.Call(t.Context(), other, members.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := client.Call(t.Context(), other, rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper changes the policy: %v", err)
 		}
 
@@ -476,7 +476,7 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 
 		by := r.Join(map[string]string{"tracker.grace": "10m"})
 		daemontest.AwaitMembers(t, r.Peers[0], 4)
-		if _, err := client.Call(t.Context(), r.Peers[0], members.Replace, members.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
+		if _, err := client.Call(t.Context(), r.Peers[0], rights.Replace, rights.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
 

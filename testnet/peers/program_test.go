@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/api/client/clienttest"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
@@ -145,7 +145,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 }
 
 func inviteFrom(t *testing.T, c *client.Client) string {
-	return daemontest.Must(client.Call(t.Context(), c, members.Invite, members.DefaultInvite())).Text
+	return daemontest.Must(client.Call(t.Context(), c, rights.Invite, rights.DefaultInvite())).Text
 }
 
 func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {

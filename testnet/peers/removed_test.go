@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/events"
@@ -227,7 +228,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 
 		founder.Cancel = nil
 		for _, p := range r.Peers[1:] {
-			inv, err := client.Call(t.Context(), p, members.Invite, members.DefaultInvite())
+			inv, err := client.Call(t.Context(), p, rights.Invite, rights.DefaultInvite())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -249,7 +250,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 			n := sides[0] + sides[1]
 			r := daemontest.New(t, n, nil)
 			boss, rival := r.Peers[0], r.Peers[sides[0]]
-			if err := client.Do(t.Context(), boss, members.SetRole, members.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
+			if err := client.Do(t.Context(), boss, rights.SetRole, rights.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
 				t.Fatal(err)
 			}
 
@@ -301,22 +302,22 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 	}
 }
 
-func changeAt(t *testing.T, p *daemontest.Peer, c members.Change) {
+func changeAt(t *testing.T, p *daemontest.Peer, c rights.Change) {
 	t.Helper()
-	_, err := client.Call(t.Context(), p, members.ChangeRights, api.BodyOf(c))
+	_, err := client.Call(t.Context(), p, rights.ChangeRights, api.BodyOf(c))
 	daemontest.NoError(t, err)
 }
 
 func handOver(t *testing.T, p *daemontest.Peer, to *daemontest.Peer) {
 	t.Helper()
-	changeAt(t, p, members.Change{Action: members.GiveSteward, Member: to.ID(t)})
+	changeAt(t, p, rights.Change{Action: rights.GiveSteward, Member: to.ID(t)})
 	awaitSteward(t, to, to)
 }
 
 func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 	t.Helper()
 	kubotest.Eventually(t, daemontest.Timeout, "the peer obeys the steward", func() error {
-		if s, err := client.Get(t.Context(), p, members.GetSteward); err != nil || s.ID != want.ID(t) {
+		if s, err := client.Get(t.Context(), p, rights.GetSteward); err != nil || s.ID != want.ID(t) {
 			return fmt.Errorf("steward = %+v, %v; want the peer in %s", s, err, want.Dir)
 		}
 		return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/link"
@@ -69,7 +70,7 @@ func healthOf(t *testing.T, c *client.Client) func() []health.Finding {
 
 func appoint(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 	t.Helper()
-	daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], members.SetRole, members.RoleChange{ID: p.ID(t), Role: "admin"}))
+	daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], rights.SetRole, rights.RoleChange{ID: p.ID(t), Role: "admin"}))
 	for _, q := range r.Peers {
 		eventuallyAt(t, q, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
 	}
@@ -89,7 +90,7 @@ func TestEvictionChangesTheSecret(t *testing.T) {
 		if awaitSecret(t, awake, sleeper) != rendezvous || rendezvous == first || keysOf(t, sleeper).First() != first {
 			t.Error("want the first rendezvous key and a new one")
 		}
-		if invite, err := identity.ParseInvite(newInvite(t, awake, members.DefaultInvite())); err != nil || invite.RendezvousKey != rendezvous {
+		if invite, err := identity.ParseInvite(newInvite(t, awake, rights.DefaultInvite())); err != nil || invite.RendezvousKey != rendezvous {
 			t.Errorf("a new invite lacks the new rendezvous key: %v", err)
 		}
 
@@ -171,7 +172,7 @@ func TestAbsenceKeepsTheSecret(t *testing.T) {
 			t.Error("the rendezvous key has changed")
 		}
 
-		daemontest.Must(client.Get(t.Context(), r.Peers[0], members.RotateSecret))
+		daemontest.Must(client.Get(t.Context(), r.Peers[0], rights.RotateSecret))
 		r.Run(r.Peers[2])
 		daemontest.AwaitMembers(t, r.Peers[0], 3)
 		if awaitSecret(t, r.Peers...) == first {
@@ -211,9 +212,9 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 	}
 }
 
-func newInvite(t *testing.T, p *daemontest.Peer, o members.InviteOptions) string {
+func newInvite(t *testing.T, p *daemontest.Peer, o rights.InviteOptions) string {
 	t.Helper()
-	inv, err := client.Call(t.Context(), p, members.Invite, o)
+	inv, err := client.Call(t.Context(), p, rights.Invite, o)
 	daemontest.NoError(t, err)
 	return inv.Text
 }
@@ -231,12 +232,12 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 			}
 		}
 
-		old := newInvite(t, admin, members.InviteOptions{})
+		old := newInvite(t, admin, rights.InviteOptions{})
 		_, err := daemon.Join(t.Context(), out.Options(), old)
 		daemontest.NoError(t, err)
 		r.Start(out)
 		daemontest.AwaitMembers(t, admin, 3)
-		own := newInvite(t, out, members.InviteOptions{})
+		own := newInvite(t, out, rights.InviteOptions{})
 		spare := r.Prepare(nil)
 		_, err = daemon.Join(t.Context(), spare.Options(), own) // a second key is admitted, and waits
 		daemontest.NoError(t, err)
@@ -278,13 +279,13 @@ func TestRotateSecret(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		admin, writer := r.Peers[0], r.Peers[1]
 		first := awaitSecret(t, r.Peers...)
-		limited := newInvite(t, writer, members.DefaultInvite())
-		unlimited := newInvite(t, writer, members.InviteOptions{})
-		if _, err := client.Get(t.Context(), writer, members.RotateSecret); pinset.KindOf(err) != pinset.KindForbidden {
+		limited := newInvite(t, writer, rights.DefaultInvite())
+		unlimited := newInvite(t, writer, rights.InviteOptions{})
+		if _, err := client.Get(t.Context(), writer, rights.RotateSecret); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer: %v", err)
 		}
 
-		daemontest.Must(client.Get(t.Context(), admin, members.RotateSecret))
+		daemontest.Must(client.Get(t.Context(), admin, rights.RotateSecret))
 		rendezvous := awaitSecret(t, r.Peers...)
 		newcomer := r.Prepare(nil)
 		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {

@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -33,7 +33,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			boss, old := r.Peers[0], r.Peers[1]
 			join := func() (joined api.Joined, question string, p *daemontest.Peer) {
 				p = r.Prepare(map[string]string{"name": "p2"})
-				inv, err := client.Call(t.Context(), boss, members.Invite, members.DefaultInvite())
+				inv, err := client.Call(t.Context(), boss, rights.Invite, rights.DefaultInvite())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -73,7 +73,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 }
 
 func sayYes(t *testing.T, at *daemontest.Peer, old peer.ID, next *daemontest.Peer) error {
-	_, err := client.Call(t.Context(), at, members.Replace, members.Replacement{ID: old, By: next.ID(t)})
+	_, err := client.Call(t.Context(), at, rights.Replace, rights.Replacement{ID: old, By: next.ID(t)})
 	return err
 }
 
@@ -105,7 +105,7 @@ func amongRelatives(t *testing.T, role string, test func(*relatives)) {
 }
 
 func (h *relatives) giveRole(id peer.ID, role string) {
-	daemontest.NoError(h.t, client.Do(h.t.Context(), h.steward, members.SetRole, members.RoleChange{ID: id, Role: role}))
+	daemontest.NoError(h.t, client.Do(h.t.Context(), h.steward, rights.SetRole, rights.RoleChange{ID: id, Role: role}))
 	time.Sleep(time.Minute)
 }
 
@@ -115,7 +115,7 @@ func (h *relatives) switchOff(p *daemontest.Peer) {
 }
 
 func (h *relatives) inviteAt(maker *daemontest.Peer) string {
-	return daemontest.Must(client.Call(h.t.Context(), maker, members.InviteReplacement, members.ReplacementInvite{ID: h.old})).Text
+	return daemontest.Must(client.Call(h.t.Context(), maker, rights.InviteReplacement, rights.ReplacementInvite{ID: h.old})).Text
 }
 
 // paste starts a new computer with an invite, and gives all peers the time to act.
@@ -154,7 +154,7 @@ func TestOnlyWhoMayEvictSaysYesToANewComputer(t *testing.T) {
 				amongRelatives(t, role, func(h *relatives) {
 					maker := h.Peers[i]
 					h.switchOff(h.alice)
-					_, refusal := maker.Daemon.Members().Change(h.t.Context(), members.Change{Action: members.Evict, Member: h.old, DryRun: true})
+					_, refusal := maker.Daemon.Rights().Roles.Change(h.t.Context(), rights.Change{Action: rights.Evict, Member: h.old, DryRun: true})
 					next := h.paste(h.inviteAt(maker))
 
 					if refusal != nil {
@@ -279,7 +279,7 @@ func TestDecisionThatCrossesAReplacementWarnsItsAuthor(t *testing.T) {
 
 func TestInviteKeepsNothingThatItsMakerWasNotShown(t *testing.T) {
 	amongRelatives(t, "writer", func(h *relatives) {
-		hers := daemontest.Must(client.Call(h.t.Context(), h.alice, members.Invite, members.DefaultInvite()))
+		hers := daemontest.Must(client.Call(h.t.Context(), h.alice, rights.Invite, rights.DefaultInvite()))
 		h.switchOff(h.alice)
 		invite := h.inviteAt(h.admin)
 		stranger := h.paste(hers.Text)

@@ -18,7 +18,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/api/client/clienttest"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -39,7 +39,7 @@ func deadLaptop(t *testing.T, admin *client.Client) (key string, was pinset.Peer
 	id, _, err := o.Dir.SaveKey(file)
 	daemontest.NoError(t, err)
 	kubotest.Eventually(t, time.Minute, "the laptop is a keeper", func() error {
-		return client.Do(t.Context(), admin, members.SetRole, members.RoleChange{ID: id, Role: "keeper"})
+		return client.Do(t.Context(), admin, rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"})
 	})
 	return string(daemontest.Must(os.ReadFile(file))), pinset.Peer{ID: id, Name: "laptop", Role: "keeper"}
 }

@@ -31,7 +31,7 @@ func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
 
 	id := friend.ID(t)
 	kubotest.Eventually(t, daemontest.Timeout, "the founder confirms the friend, but takes it for a newcomer", func() error {
-		if got := founder.Daemon.Members().Newcomers(); len(got) != 1 || got[0].ID != id {
+		if got := founder.Daemon.Rights().Newcomers.All(); len(got) != 1 || got[0].ID != id {
 			return fmt.Errorf("the newcomers are %+v", got)
 		}
 		return nil
@@ -42,7 +42,7 @@ func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
 
 	daemontest.NoError(t, founder.RemovePeer(t.Context(), id))
 	kubotest.Eventually(t, daemontest.Timeout, "the evicted peer says that the secret is closed", func() error {
-		if state, _, err := friend.Daemon.Members().SecretInvite("", nil); state != identity.SecretClosed {
+		if state, _, err := friend.Daemon.Rights().Secret.SecretInvite("", nil); state != identity.SecretClosed {
 			return fmt.Errorf("it is %s: %v", state, err)
 		}
 		return nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -19,11 +19,11 @@ func TestUnattendedPeerNeverFollowsAClaim(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, nil)
 		steward, claimer, keeper := r.Peers[0], r.Peers[1], r.Peers[2]
-		changeAt(t, steward, members.Change{Action: members.GiveRole, Member: keeper.ID(t), Role: "keeper"})
+		changeAt(t, steward, rights.Change{Action: rights.GiveRole, Member: keeper.ID(t), Role: "keeper"})
 		time.Sleep(time.Second)
 		want := steward.ID(t)
 		r.End(steward)
-		changeAt(t, claimer, members.Change{Action: members.ClaimSteward})
+		changeAt(t, claimer, rights.Change{Action: rights.ClaimSteward})
 
 		for _, passed := range []time.Duration{0, 365 * 24 * time.Hour} {
 			daemontest.NoError(t, keeper.Daemon.Members().Monitor(t.Context(), passed))
@@ -54,8 +54,8 @@ func TestClaimOfAnAbsentMemberIsHeard(t *testing.T) {
 		r.End(alice)
 		r.End(carol)
 		r.Run(bob)
-		claim := members.Change{Action: members.ClaimSteward}
-		if _, err := bob.Daemon.Members().Change(t.Context(), claim); pinset.KindOf(err) != pinset.KindConflict {
+		claim := rights.Change{Action: rights.ClaimSteward}
+		if _, err := bob.Daemon.Rights().Roles.Change(t.Context(), claim); pinset.KindOf(err) != pinset.KindConflict {
 			t.Fatalf("a claim that has reached nobody does not ask: %v", err)
 		}
 		claim.Alone = true
@@ -63,7 +63,7 @@ func TestClaimOfAnAbsentMemberIsHeard(t *testing.T) {
 
 		r.Run(carol)
 		time.Sleep(time.Minute)
-		changeAt(t, carol, members.Change{Action: members.AcceptSteward, Member: claimer})
+		changeAt(t, carol, rights.Change{Action: rights.AcceptSteward, Member: claimer})
 		time.Sleep(time.Minute)
 		here, there := bob.Daemon.State().Summary(), carol.Daemon.State().Summary()
 		if here.Digest != there.Digest || here.Count != 1 || !carol.Daemon.Members().IsMember(claimer) {

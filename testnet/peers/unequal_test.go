@@ -16,7 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -233,7 +233,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 
 	leaver := r.Peers[3]
 	id := leaver.ID(t)
-	if err := client.Do(t.Context(), leaver, members.Drain, members.ByID{ID: id}); err != nil {
+	if err := client.Do(t.Context(), leaver, rights.Drain, rights.ByID{ID: id}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/events"
@@ -153,7 +153,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 		admin, writer := r.Peers[0], r.Peers[1]
 		time.Sleep(time.Minute)
 		guest := r.Prepare(nil)
-		invite := daemontest.Must(client.Call(t.Context(), writer, members.Invite, members.DefaultInvite()))
+		invite := daemontest.Must(client.Call(t.Context(), writer, rights.Invite, rights.DefaultInvite()))
 		daemontest.Must(daemon.Join(t.Context(), guest.Options(), invite.Text))
 		r.Start(guest)
 		r.Peers = append(r.Peers, guest)
@@ -185,7 +185,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 		r.PinAt(admin, 7, admin.ID(t))
 		r.AwaitPins(7)
 
-		daemontest.Must(client.Call(t.Context(), admin, members.ChangeRights, api.BodyOf(members.Change{Action: members.Confirm, Member: guest.ID(t)})))
+		daemontest.Must(client.Call(t.Context(), admin, rights.ChangeRights, api.BodyOf(rights.Change{Action: rights.Confirm, Member: guest.ID(t)})))
 		time.Sleep(10 * time.Minute)
 		r.AwaitPins(4)
 	})

@@ -22,7 +22,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/api/client/clienttest"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
@@ -298,7 +298,7 @@ func TestVolunteerGetsANewItemFourDaysAfterTheStewardHasDied(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 2, "1TB", simulateItems(2))
 		steward, admin := a.Peers[0], a.Peers[1]
-		daemontest.NoError(t, client.Do(t.Context(), steward, members.SetRole, members.RoleChange{ID: admin.ID(t), Role: "admin"}))
+		daemontest.NoError(t, client.Do(t.Context(), steward, rights.SetRole, rights.RoleChange{ID: admin.ID(t), Role: "admin"}))
 		a.pinItems(0, 1)
 		name := a.publish()
 		daemontest.Must(client.Get(t.Context(), admin, publish.Start))

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
@@ -22,7 +22,7 @@ func TestGroupOutlivesItsMembers(t *testing.T) {
 				w.t.Fatal("a file was refused")
 			}
 			old := alive[0]
-			newcomer := w.joinWith(steward, members.DefaultInvite(), 50*mb)
+			newcomer := w.joinWith(steward, rights.DefaultInvite(), 50*mb)
 			w.awaitCopies(alive)
 			alive = append(alive[1:], newcomer)
 			switch dies := step%2 == 0; {

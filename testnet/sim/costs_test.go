@@ -10,7 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 )
 
@@ -18,18 +18,18 @@ func TestEvictionSaysWhatItCosts(t *testing.T) {
 	t.Parallel()
 	group(t, 2, func(w *world) {
 		admin, writer := w.computers[0], w.computers[1]
-		guest := w.joinWith(writer, members.DefaultInvite(), 50*mb)
+		guest := w.joinWith(writer, rights.DefaultInvite(), 50*mb)
 		w.awaitRole(w.computers, guest, "writer guest")
 
-		for answer, want := range map[string]int{"": 1, members.KeepGuests: 1, members.DropGuests: 2} {
-			plan, err := admin.tries(members.Change{Action: members.Evict, Member: writer.id, Guests: answer, DryRun: true})
+		for answer, want := range map[string]int{"": 1, rights.KeepGuests: 1, rights.DropGuests: 2} {
+			plan, err := admin.tries(rights.Change{Action: rights.Evict, Member: writer.id, Guests: answer, DryRun: true})
 			w.must(err)
 			if len(plan.Leaving) != want || len(plan.LeavingWithGuests()) != 2 || len(plan.Costs) != 2 {
 				w.t.Errorf("with the answer %q: %+v", answer, plan)
 			}
 		}
 
-		plan, err := admin.tries(members.Change{Action: members.GiveRole, Member: writer.id, Role: "keeper", Guests: members.KeepGuests, DryRun: true})
+		plan, err := admin.tries(rights.Change{Action: rights.GiveRole, Member: writer.id, Role: "keeper", Guests: rights.KeepGuests, DryRun: true})
 		w.must(err)
 		if want := []string{"any folders followed by " + writer.name + " are no longer saved"}; len(plan.Leaving) > 0 || !slices.Equal(plan.Costs, want) {
 			w.t.Errorf("a demotion: %+v", plan)

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
@@ -161,7 +162,7 @@ func (x *crossing) found() {
 func (x *crossing) steward() *computer { return x.living[0] }
 
 func (x *crossing) invite(lent uint64) *computer {
-	c := x.joinWith(x.steward(), members.DefaultInvite(), lent)
+	c := x.joinWith(x.steward(), rights.DefaultInvite(), lent)
 	x.living = append(x.living, c)
 	return c
 }
@@ -185,7 +186,7 @@ func countFunc[T any](all []T, counts func(T) bool) (n int) {
 }
 
 func (x *crossing) setPolicy(key, value string) {
-	_, err := client.Call(x.t.Context(), x.steward().api, members.SetPolicy, api.BodyOf(map[string]string{key: value}))
+	_, err := client.Call(x.t.Context(), x.steward().api, rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
 	x.must(err)
 }
 
@@ -502,7 +503,7 @@ func (x *crossing) drainHolder() {
 
 	// The new copies take longer than tracker.keep, so only their confirmation protects the old ones.
 	x.breakNodes(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(slowFetch), ipfsclienttest.OpPin)})
-	x.must(client.Do(x.t.Context(), x.steward().api, members.Drain, members.ByID{ID: c.id}))
+	x.must(client.Do(x.t.Context(), x.steward().api, rights.Drain, rights.ByID{ID: c.id}))
 	time.Sleep(slowFetch)
 
 	// No report shows the shards that their former holders still keep. So while all searches for them

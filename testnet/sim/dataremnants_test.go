@@ -18,8 +18,8 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -414,7 +414,7 @@ func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 	simulate(t, 0, []uint64{0}, func(w *world) { // with space, it would stand in for the keeper that is off
 		a := w.computers[0]
 		h := w.newHoleyItem(7, 10_000)
-		invite := members.DefaultInvite()
+		invite := rights.DefaultInvite()
 		invite.Role = "keeper"
 		b, c := w.joinWith(a, invite, 50*mb), w.joinWith(a, invite, 50*mb)
 		time.Sleep(10 * time.Second)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -65,7 +65,7 @@ var harmlessChanges = []struct {
 	{"join", func(w *world) { w.join(50 * mb) }},
 	{"drain", func(w *world) {
 		c := w.online()[1]
-		w.must(client.Do(w.t.Context(), w.computers[0].api, members.Drain, members.ByID{ID: c.id}))
+		w.must(client.Do(w.t.Context(), w.computers[0].api, rights.Drain, rights.ByID{ID: c.id}))
 		w.note("%s drains", c)
 	}},
 	{"rename", func(w *world) { w.pinAll(fmt.Sprint("merge=true&name=n", w.rand.Uint32())) }},

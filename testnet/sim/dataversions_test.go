@@ -15,7 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -100,7 +100,7 @@ func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
 	for name, absent := range map[string]string{"short split": "72h", "parts are removed": "12m"} {
 		t.Run(name, func(t *testing.T) {
 			withVersion(t, split, func(w *world, first *file, a, b *computer) {
-				_, err := client.Call(w.t.Context(), a.api, members.SetPolicy, api.BodyOf(map[string]string{"absent": absent}))
+				_, err := client.Call(w.t.Context(), a.api, rights.SetPolicy, api.BodyOf(map[string]string{"absent": absent}))
 				w.must(err)
 				time.Sleep(5 * time.Second)
 				c := w.computers[2]

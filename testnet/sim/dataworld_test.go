@@ -29,7 +29,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity/identitytest"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -197,11 +197,11 @@ func (w *world) join(lent uint64) *computer {
 	if i < 0 {
 		return w.joinBy("", false, lent)
 	}
-	return w.joinWith(w.computers[i], members.DefaultInvite(), lent)
+	return w.joinWith(w.computers[i], rights.DefaultInvite(), lent)
 }
 
 // joinWith adds a member on the inviter's side of a network split.
-func (w *world) joinWith(inviter *computer, o members.InviteOptions, lent uint64) *computer {
+func (w *world) joinWith(inviter *computer, o rights.InviteOptions, lent uint64) *computer {
 	w.t.Helper()
 	return w.joinBy(inviter.invite(o), inviter.apart, lent)
 }
@@ -265,9 +265,9 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 	return c
 }
 
-func (c *computer) invite(o members.InviteOptions) string {
+func (c *computer) invite(o rights.InviteOptions) string {
 	c.w.t.Helper()
-	invite, err := client.Call(c.w.t.Context(), c.api, members.Invite, o)
+	invite, err := client.Call(c.w.t.Context(), c.api, rights.Invite, o)
 	c.w.must(err)
 	return invite.Text
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -36,20 +37,20 @@ func (w *world) await(check func() error) {
 	w.must(err)
 }
 
-// rights is what a peer says about the rights in its cluster. It names members as the story does.
-type rights struct {
+// seenRights is what a peer says about the rights in its cluster. It names members as the story does.
+type seenRights struct {
 	steward string
 	roles   map[string]string // such as "writer" or "writer guest"
 	policy  []pinset.Rule
 }
 
-func (c *computer) rights() rights {
+func (c *computer) rights() seenRights {
 	c.w.t.Helper()
 	ctx := c.w.t.Context()
-	steward, err := client.Get(ctx, c.api, members.GetSteward)
+	steward, err := client.Get(ctx, c.api, rights.GetSteward)
 	c.w.must(err)
-	r := rights{steward: steward.Name, roles: map[string]string{}}
-	r.policy, err = client.Get(ctx, c.api, members.GetPolicy)
+	r := seenRights{steward: steward.Name, roles: map[string]string{}}
+	r.policy, err = client.Get(ctx, c.api, rights.GetPolicy)
 	c.w.must(err)
 	for m, err := range c.api.KnownPeers(ctx) {
 		c.w.must(err)
@@ -74,7 +75,7 @@ func (w *world) awaitAdmins(at []*computer, steward *computer, others ...*comput
 
 	w.await(func() error {
 		for _, c := range at {
-			s, err := client.Get(w.t.Context(), c.api, members.GetSteward)
+			s, err := client.Get(w.t.Context(), c.api, rights.GetSteward)
 			if err != nil || s.ID != steward.id || !slices.Equal(s.Admins, want) {
 				return fmt.Errorf("%s has the steward %s and the admins %v, want %s and %v: %v", c, s.Name, s.Admins, steward, want, err)
 			}
@@ -97,14 +98,14 @@ func (w *world) awaitRole(at []*computer, of *computer, want string) {
 }
 
 // tries asks the peer for a change of rights.
-func (c *computer) tries(change members.Change) (members.Outcome, error) {
-	out, err := client.Call(c.w.t.Context(), c.api, members.ChangeRights, api.BodyOf(change))
+func (c *computer) tries(change rights.Change) (rights.Outcome, error) {
+	out, err := client.Call(c.w.t.Context(), c.api, rights.ChangeRights, api.BodyOf(change))
 	c.w.note("%s: %s %s: %q, %v", c, change.Action, change.Role, out.Changes, err)
 	return out, err
 }
 
 // does makes a change of rights, and lets the news spread.
-func (c *computer) does(change members.Change) members.Outcome {
+func (c *computer) does(change rights.Change) rights.Outcome {
 	c.w.t.Helper()
 	out, err := c.tries(change)
 	c.w.must(err)
@@ -112,27 +113,27 @@ func (c *computer) does(change members.Change) members.Outcome {
 	return out
 }
 
-func role(of *computer, name string) members.Change {
-	return members.Change{Action: members.GiveRole, Member: of.id, Role: name}
+func role(of *computer, name string) rights.Change {
+	return rights.Change{Action: rights.GiveRole, Member: of.id, Role: name}
 }
 
-func eviction(of *computer) members.Change {
-	return members.Change{Action: members.Evict, Member: of.id}
+func eviction(of *computer) rights.Change {
+	return rights.Change{Action: rights.Evict, Member: of.id}
 }
 
-func policy(key, value string) members.Change {
-	return members.Change{Action: members.ChangePolicy, Policy: map[string]string{key: value}}
+func policy(key, value string) rights.Change {
+	return rights.Change{Action: rights.ChangePolicy, Policy: map[string]string{key: value}}
 }
 
-func handover(to *computer) members.Change {
-	return members.Change{Action: members.GiveSteward, Member: to.id}
+func handover(to *computer) rights.Change {
+	return rights.Change{Action: rights.GiveSteward, Member: to.id}
 }
 
 // takeover is a claim that evicts the old steward.
-func takeover() members.Change { return members.Change{Action: members.ClaimSteward, Alone: true} }
+func takeover() rights.Change { return rights.Change{Action: rights.ClaimSteward, Alone: true} }
 
-func acceptance(of *computer) members.Change {
-	return members.Change{Action: members.AcceptSteward, Member: of.id}
+func acceptance(of *computer) rights.Change {
+	return rights.Change{Action: rights.AcceptSteward, Member: of.id}
 }
 
 // accepts accepts a claim as soon as the peer has heard of it.
@@ -162,7 +163,7 @@ func (w *world) awaitPins(at []*computer) {
 // leaves hands over the data, and leaves the cluster.
 func (c *computer) leaves() {
 	ctx := c.w.t.Context()
-	c.w.must(client.Do(ctx, c.api, members.Drain, members.ByID{ID: c.id}))
+	c.w.must(client.Do(ctx, c.api, rights.Drain, rights.ByID{ID: c.id}))
 	c.w.await(func() error {
 		preview, err := c.api.PreviewLeave(ctx)
 		if err == nil && preview.Needed != (pinset.Amount{}) {

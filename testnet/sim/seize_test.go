@@ -10,7 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -39,7 +39,7 @@ func (s *stage) honest() []*computer {
 // puppets lets a hostile member invite keys of its own.
 func (s *stage) puppets(of *computer, n int) []*computer {
 	for range n {
-		s.bad = append(s.bad, s.joinWith(of, members.DefaultInvite(), mb))
+		s.bad = append(s.bad, s.joinWith(of, rights.DefaultInvite(), mb))
 	}
 	return s.bad[len(s.bad)-n:]
 }
@@ -48,7 +48,7 @@ func (s *stage) puppets(of *computer, n int) []*computer {
 func (s *stage) seize(boss *computer) {
 	_, _ = boss.tries(role(boss, "admin"))
 	s.harm(boss)
-	_, _ = boss.tries(members.Change{Action: members.ClaimSteward, Alone: true, Guests: members.KeepGuests})
+	_, _ = boss.tries(rights.Change{Action: rights.ClaimSteward, Alone: true, Guests: rights.KeepGuests})
 	time.Sleep(15 * time.Second)
 	for _, helper := range s.bad {
 		_, _ = helper.tries(acceptance(boss))
@@ -60,7 +60,7 @@ func (s *stage) harm(boss *computer) {
 	_, _ = boss.tries(policy("replication", "1"))
 	for _, victim := range []*computer{s.founder, s.friend} {
 		if !slices.Contains(s.bad, victim) {
-			_, _ = boss.tries(members.Change{Action: members.Evict, Member: victim.id, Guests: members.KeepGuests})
+			_, _ = boss.tries(rights.Change{Action: rights.Evict, Member: victim.id, Guests: rights.KeepGuests})
 		}
 	}
 }
@@ -127,7 +127,7 @@ var attacks = []struct {
 		s.founder.does(role(s.mallory, "admin"))
 		s.turn(s.mallory, s.friend)
 		s.founder.does(role(s.mallory, "observer"))
-		invite := s.mallory.invite(members.DefaultInvite())
+		invite := s.mallory.invite(rights.DefaultInvite())
 		time.Sleep(2 * time.Second)
 		s.mallory.shutDown() // otherwise, her peer confirms the guest
 		s.bad = []*computer{s.joinBy(invite, true, mb)}
@@ -166,7 +166,7 @@ var attacks = []struct {
 	}},
 	{name: "an heir who was evicted before she took over", run: func(s *stage) {
 		s.divide(s.founder) // she still counts as online, and gets the handover only from the old directory
-		_, err := client.Call(shortly(s.t), s.founder.api, members.ChangeRights, api.BodyOf(handover(s.mallory)))
+		_, err := client.Call(shortly(s.t), s.founder.api, rights.ChangeRights, api.BodyOf(handover(s.mallory)))
 		s.note("the handover waits: %v", err)
 		old := s.founder.snapshot()
 		s.founder.does(eviction(s.mallory))
@@ -211,7 +211,7 @@ func TestNobodyCanSeizeTheCluster(t *testing.T) {
 			t.Parallel()
 			group(t, 2, func(w *world) {
 				s := &stage{world: w, founder: w.computers[0], friend: w.computers[1]}
-				s.keeper = w.joinWith(s.founder, members.InviteOptions{Uses: 1, Role: "keeper"}, 50*mb)
+				s.keeper = w.joinWith(s.founder, rights.InviteOptions{Uses: 1, Role: "keeper"}, 50*mb)
 				s.mallory = w.join(50 * mb)
 				s.photos = s.founder.add(20_000, 4, 4)
 				w.awaitCopies([]*computer{s.friend, s.keeper})
@@ -232,7 +232,7 @@ func TestNobodyCanSeizeTheCluster(t *testing.T) {
 }
 
 // compare returns an error if the attack has changed rights at a peer. Only guests may be new.
-func (s *stage) compare(c *computer, want rights) error {
+func (s *stage) compare(c *computer, want seenRights) error {
 	got := c.rights()
 	maps.DeleteFunc(got.roles, func(name, role string) bool {
 		return want.roles[name] == "" && role == "writer guest" && want.roles[s.mallory.name] == "writer"

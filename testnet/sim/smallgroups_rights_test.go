@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
@@ -102,7 +102,7 @@ func TestNobodyFollowsAClaimUnasked(t *testing.T) {
 			inCircles(t, circleSizes(t, 3), func(c *circle) {
 				prepare(c)
 				c.founder.shutDown()
-				c.mallory.does(members.Change{Action: members.ClaimSteward, Alone: true, Role: "writer"})
+				c.mallory.does(rights.Change{Action: rights.ClaimSteward, Alone: true, Role: "writer"})
 				honest := []*computer{c.founder}
 				if len(c.friends) > 0 {
 					honest = append(honest, c.friends[0])
@@ -194,7 +194,7 @@ func TestWriterAndGuestsCannotRemoveTheSteward(t *testing.T) {
 
 		side := []*computer{c.mallory}
 		for range 2 {
-			side = append(side, c.joinWith(c.mallory, members.DefaultInvite(), mb))
+			side = append(side, c.joinWith(c.mallory, rights.DefaultInvite(), mb))
 		}
 		c.divide(side...)
 		c.mallory.awaitFinding("member-absent")
@@ -266,7 +266,7 @@ func TestFalseStewardCannotHideBeforeTheTrueOne(t *testing.T) {
 		c.awaitAdmins([]*computer{carol}, bob)
 		c.awaitPins([]*computer{carol})
 
-		c.mallory.joinsAgain(bob.invite(members.DefaultInvite()))
+		c.mallory.joinsAgain(bob.invite(rights.DefaultInvite()))
 		alarm.AwaitEnd(carol.problems)
 	})
 }
@@ -309,7 +309,7 @@ func TestSavedKeyHandsOverWithoutQuestions(t *testing.T) {
 		c.must(to.SaveConfig(cfg))
 		_, err = to.RestoreKey(from.KeyFile())
 		c.must(err)
-		_, err = daemon.Join(c.t.Context(), restored.options(newPipeListener()), c.mallory.invite(members.DefaultInvite()))
+		_, err = daemon.Join(c.t.Context(), restored.options(newPipeListener()), c.mallory.invite(rights.DefaultInvite()))
 		c.must(err)
 		restored.start()
 
@@ -333,7 +333,7 @@ func TestSleeperIsAskedAboutAName(t *testing.T) {
 		for _, friend := range c.friends[1:] {
 			friend.accepts(claimer)
 		}
-		newcomer := c.joinWith(claimer, members.DefaultInvite(), 50*mb)
+		newcomer := c.joinWith(claimer, rights.DefaultInvite(), 50*mb)
 		claimer.does(handover(newcomer))
 		awake := append([]*computer{newcomer}, c.friends...)
 		c.awaitAdmins(awake, newcomer, claimer)
@@ -354,7 +354,7 @@ func TestSleeperIsAskedAboutAName(t *testing.T) {
 		c.mallory.accepts(newcomer)
 		c.awaitMembers(append(awake, c.mallory))
 		c.awaitPins([]*computer{c.mallory})
-		if s, err := client.Get(c.t.Context(), c.mallory.api, members.GetSteward); err != nil || s.ID != newcomer.id {
+		if s, err := client.Get(c.t.Context(), c.mallory.api, rights.GetSteward); err != nil || s.ID != newcomer.id {
 			c.t.Errorf("the sleeper obeys %s: %v", s.Name, err)
 		}
 	})

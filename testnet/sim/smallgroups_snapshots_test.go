@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
@@ -104,7 +104,7 @@ func (g *snapshotGroup) rogueAdmin() {
 	g.expectIgnored(g.without(g.m), "admin")
 	alarm := healthtest.Await(g.t, "snapshot-not-signed", g.steward.problems)
 
-	g.m.joinsAgain(g.steward.invite(members.DefaultInvite()))
+	g.m.joinsAgain(g.steward.invite(rights.DefaultInvite()))
 	alarm.AwaitEnd(g.steward.problems)
 }
 
@@ -120,7 +120,7 @@ func (g *snapshotGroup) thiefOmitsRights() {
 	g.awaitPins(victims)
 	alarm := healthtest.Await(g.t, "snapshot-lacks-rights", g.m.problems)
 
-	g.m.joinsAgain(g.steward.invite(members.DefaultInvite()))
+	g.m.joinsAgain(g.steward.invite(rights.DefaultInvite()))
 	alarm.AwaitEnd(g.m.problems)
 }
 
@@ -219,8 +219,8 @@ func (g *snapshotGroup) seldom() {
 // One invite is used after a compaction, and another one after a handover and a second compaction.
 func (g *snapshotGroup) lateNewcomers() {
 	g.compact(g.running())
-	early := g.m.invite(members.DefaultInvite())
-	late := g.m.invite(members.DefaultInvite())
+	early := g.m.invite(rights.DefaultInvite())
+	late := g.m.invite(rights.DefaultInvite())
 	g.joinBy(early, false, 50*mb)
 	g.awaitMembers(g.running())
 	g.steward.does(handover(g.m))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -39,7 +39,7 @@ func TestGroupRecoversFromATheft(t *testing.T) {
 		w.awaitAdmins([]*computer{c}, puppet, thief)
 		c.mustAdd()
 
-		invite := b.does(members.Change{Action: members.ClaimSteward, Alone: true, Since: time.Since(stolen) + time.Minute}).Invite
+		invite := b.does(rights.Change{Action: rights.ClaimSteward, Alone: true, Since: time.Since(stolen) + time.Minute}).Invite
 		w.divide(thief, puppet)
 		c.awaitFinding("steward-rival")
 		alarm := healthtest.Await(w.t, "steward-rival", c.problems)
@@ -84,7 +84,7 @@ func TestUndoneEvictionLetsThePeerReturn(t *testing.T) {
 		victim.start()
 		a.mustAdd()
 
-		a.does(members.Change{Action: members.Evict, Member: admin.id, Since: time.Hour})
+		a.does(rights.Change{Action: rights.Evict, Member: admin.id, Since: time.Hour})
 		rest := []*computer{a, victim, w.computers[3]}
 		w.awaitMembers(rest)
 		victim.mustAdd()
@@ -96,24 +96,24 @@ func TestGuestLosesItsEntitlementAndReturns(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	for name, bringBack := range map[string]func(admin, guest *computer){
 		"confirm": func(admin, guest *computer) {
-			admin.does(members.Change{Action: members.Confirm, Member: guest.id})
+			admin.does(rights.Change{Action: rights.Confirm, Member: guest.id})
 		},
-		"new invite": func(admin, guest *computer) { guest.joinsAgain(admin.invite(members.DefaultInvite())) },
+		"new invite": func(admin, guest *computer) { guest.joinsAgain(admin.invite(rights.DefaultInvite())) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			group(t, 2, func(w *world) {
 				admin, writer := w.computers[0], w.computers[1]
-				guest := w.joinWith(writer, members.DefaultInvite(), 50*mb)
+				guest := w.joinWith(writer, rights.DefaultInvite(), 50*mb)
 				w.awaitRole(w.computers, guest, "writer guest")
 				guest.mustAdd()
-				if _, err := client.Call(w.t.Context(), guest.api, members.Invite, members.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
+				if _, err := client.Call(w.t.Context(), guest.api, rights.Invite, rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 					w.t.Errorf("a guest invites: %v", err)
 				}
 
 				demotion := role(writer, "keeper")
 				admin.refuses(demotion, pinset.KindConflict)
-				demotion.Guests = members.DropGuests
+				demotion.Guests = rights.DropGuests
 				admin.does(demotion)
 				w.awaitMembers(w.computers[:2])
 				guest.awaitFinding("not-a-member")

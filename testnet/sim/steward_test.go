@@ -8,7 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -34,7 +34,7 @@ func (c *computer) problems() []api.Finding {
 }
 
 // refuses fails the test unless the peer refuses a change with an error of the given kind.
-func (c *computer) refuses(change members.Change, want pinset.Kind) {
+func (c *computer) refuses(change rights.Change, want pinset.Kind) {
 	c.w.t.Helper()
 	if _, err := c.tries(change); err == nil || pinset.KindOf(err) != want {
 		c.w.t.Fatalf("%s at %s: %v, want %v", change.Action, c, err, want)
@@ -149,7 +149,7 @@ func TestConfirmationDoesNotUndoADemotion(t *testing.T) {
 	group(t, 2, func(w *world) {
 		a, b := w.computers[0], w.computers[1]
 		a.does(role(b, "admin"))
-		invite := b.invite(members.DefaultInvite())
+		invite := b.invite(rights.DefaultInvite())
 		time.Sleep(2 * time.Second)
 		b.shutDown()
 		dora := w.joinBy(invite, false, 50*mb)

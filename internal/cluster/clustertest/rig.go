@@ -7,6 +7,7 @@ package clustertest
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -26,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/events"
@@ -52,6 +54,7 @@ type Peer struct {
 	*events.Log
 	*history.History
 
+	Rights    *rights.Rights
 	Tracker   *Tracker
 	Findings  []health.Finding // problems of other components, which Health includes
 	Announced sync.Map         // has a key for each CID that cluster.Config.Announce has got
@@ -138,6 +141,7 @@ func (n *connectedNetwork) Connectivity() pinset.Connectivity {
 
 type anyState interface {
 	memberstest.AnyState
+	rights.State
 	fetch.State
 	status.State
 	cluster.State
@@ -152,6 +156,7 @@ type anyFeed interface {
 
 type anyNetwork interface {
 	members.Network
+	rights.Network
 	fetch.Network
 	status.Network
 	cluster.Network
@@ -161,23 +166,40 @@ type anyNetwork interface {
 func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe func() anyFeed) {
 	p.Tracker.node = p.Node
 	ctx := context.Background()
-	p.Fetcher = fetch.New(p.Members, fetch.Config{State: state, Node: p.Node, Network: net})
-	p.Reporter = status.New(p.Members, status.Config{State: state, Feed: subscribe(), Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.block})
+	clock := p.Monotonic
+	log := slog.New(slog.DiscardHandler)
+	p.Rights = memberstest.Value(rights.New(ctx, p.Members, rights.Config{
+		Key: key, Clock: clock, Log: log, RendezvousKeys: p.RendezvousKeys, State: state, Network: net, Record: p.Record, Store: p.Store,
+	}))
+	p.Fetcher = fetch.New(p.Members, fetch.Config{
+		Self: key.ID(), Clock: clock, Log: log,
+		State: state, Node: p.Node, Network: net,
+	})
+	p.Reporter = status.New(p.Members, status.Config{
+		Self: key.ID(), Clock: clock, Log: log,
+		State: state, Feed: subscribe(), Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.block,
+	})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
+		Clock: clock, Log: log,
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Status: p.Reporter.Status,
 		Announce: func(root cid.Cid) { p.Announced.Store(root, true) },
 		Exchange: func() *pinset.Exchange { return nil },
 	})
 	p.Aggregator = overview.New(p.Members, overview.Config{
+		Self: key.ID(), Clock: clock, Log: log,
 		State: state, Feed: subscribe(), Tracker: p.Tracker, Status: p.Reporter, Counter: p.Reporter.LastKnown(), Sizes: p.Fetcher, Store: p.Store,
 		Checks: p.checks, Probe: func(context.Context) []health.Finding { return nil },
 	})
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
+		Self: key.ID(), Clock: clock, Log: log,
 		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Problems: p.Aggregator,
-		Urgent:   func() []health.Finding { return append(p.RightsHealth(), p.History.LateHealth()...) },
+		Urgent:   func() []health.Finding { return append(p.Rights.Checker.Urgent(), p.History.LateHealth()...) },
 	}))
-	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker, Totals: p.Totals}))
+	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{
+		Self: key.ID(), Clock: clock, Log: log,
+		State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker, Totals: p.Totals,
+	}))
 }
 
 // Run runs the background tasks of all components until ctx ends or one of them fails.
@@ -186,7 +208,25 @@ func (p *Peer) Run(ctx context.Context) error {
 }
 
 func (p *Peer) runCore(ctx context.Context) error {
-	return runAll(ctx, p.Members.Run, p.Fetcher.Run, p.Reporter.Run, p.Cluster.Run)
+	duties := func(ctx context.Context) error { return p.Rights.Duties.Run(ctx, noChanges{}) }
+	return runAll(ctx, p.Members.Run, duties, p.Fetcher.Run, p.Reporter.Run, p.Cluster.Run)
+}
+
+// noChanges is a feed without changes. So a peer does its duties only after each update of presence.
+type noChanges struct{}
+
+func (noChanges) Next(ctx context.Context) (pinset.Changes, error) {
+	<-ctx.Done()
+	return pinset.Changes{}, ctx.Err()
+}
+
+// Attest lets peers attest who is absent, after some time and in turn.
+func (r *Rig) Attest(after time.Duration, peers ...int) {
+	r.T.Helper()
+	for _, i := range peers {
+		memberstest.Must(r.T, 0, r.Peers[i].Monitor(context.Background(), after))
+		memberstest.Must(r.T, 0, r.Peers[i].Rights.Duties.Round(context.Background()))
+	}
 }
 
 func runAll(ctx context.Context, tasks ...func(context.Context) error) error {
@@ -208,7 +248,7 @@ func (p *Peer) Health(ctx context.Context) []health.Finding {
 }
 
 func (p *Peer) checks() []health.Finding {
-	return slices.Concat(p.Findings, p.Members.Health(), p.Fetcher.Health(), p.Reporter.Health(), p.History.Health())
+	return slices.Concat(p.Findings, p.Members.Health(), p.Rights.Checker.Health(), p.Fetcher.Health(), p.Reporter.Health(), p.History.Health())
 }
 
 // Holds makes the peer hold all that is assigned to it except missing.

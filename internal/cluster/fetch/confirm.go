@@ -38,4 +38,4 @@ func (ft *Fetcher) Unconfirmed(member peer.ID) (name string, is bool) {
 }
 
 // Newcomers returns the peers that other admins have confirmed since this peer's first sync.
-func (ft *Fetcher) Newcomers() []pinset.Newcomer { return ft.members.Newcomers() }
+func (ft *Fetcher) Newcomers() []pinset.Newcomer { return ft.newcomers() }

@@ -129,7 +129,7 @@ func (ft *Fetcher) connectOnce(ctx context.Context, k cid.Cid, holders []peer.ID
 
 func (ft *Fetcher) connectMember(ctx context.Context, id peer.ID) {
 	n := ft.nodes.get(id)
-	now := ft.members.Monotonic()
+	now := ft.clock.Monotonic()
 	if now.Sub(n.connected) < reconnectInterval || now.Sub(n.tried) < retryInterval {
 		return
 	}
@@ -204,7 +204,7 @@ func directAddresses(n pinset.NodeID) []string {
 func (ft *Fetcher) NodeAddresses(ctx context.Context, id peer.ID) []string {
 	if id == ft.self {
 		_, _ = ft.identifyNode(ctx)
-	} else if n := ft.nodes.get(id); ft.members.Monotonic().Sub(n.asked) > time.Minute {
+	} else if n := ft.nodes.get(id); ft.clock.Monotonic().Sub(n.asked) > time.Minute {
 		_, _ = ft.askNode(ctx, id)
 	}
 	return directAddresses(ft.nodes.get(id).NodeID)

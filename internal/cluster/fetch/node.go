@@ -60,7 +60,7 @@ func (ft *Fetcher) KnownNode(id peer.ID) pinset.NodeID { return ft.nodes.get(id)
 
 // LearnNode stores what a member has just reported about its IPFS node.
 func (ft *Fetcher) LearnNode(id peer.ID, n NodeInfo) {
-	ft.nodes.learn(id, n.ID(), ft.members.Monotonic())
+	ft.nodes.learn(id, n.ID(), ft.clock.Monotonic())
 }
 
 func (ft *Fetcher) askNode(ctx context.Context, id peer.ID) (pinset.NodeID, error) {
@@ -87,7 +87,7 @@ func (ft *Fetcher) identifyNode(ctx context.Context) (pinset.NodeID, error) {
 		return ft.nodes.get(ft.self).NodeID, err
 	}
 
-	ft.nodes.learn(ft.self, id, ft.members.Monotonic())
+	ft.nodes.learn(ft.self, id, ft.clock.Monotonic())
 	return id, nil
 }
 

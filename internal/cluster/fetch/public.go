@@ -42,7 +42,7 @@ func (b *Blocks) own(ctx context.Context, w wanted) ([]byte, error) {
 		return b.storedPart(ctx, cid.Undef, w.cid, w.span)
 	}
 	open := b.isOpen(ctx)
-	b.noteRefusal(b.members.ID(), !open)
+	b.noteRefusal(b.self, !open)
 	if !open {
 		return nil, errRefused
 	}

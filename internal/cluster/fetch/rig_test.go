@@ -2,6 +2,7 @@ package fetch_test
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"testing"
 
@@ -34,7 +35,7 @@ func newRig(t *testing.T, n int) *rig {
 }
 
 func withFetcher(p *memberstest.Peer) *member {
-	return &member{p, fetch.New(p.Members, fetch.Config{State: p.State, Node: p.Node, Network: p.Net})}
+	return &member{p, fetch.New(p.Members, fetch.Config{Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), State: p.State, Node: p.Node, Network: p.Net})}
 }
 
 // Open returns a new instance of member i, as after a restart with the given store.

@@ -1,7 +1,6 @@
 package fetch_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -42,7 +41,7 @@ func TestSizesArePublishedOnce(t *testing.T) {
 		{"not if the pin has the size already", func(r *rig) { r.Peers[0].PublishSize(memberstest.CID(2), 5, 0) }, 2 * time.Hour, 0, 0},
 		{"not of an unpinned CID", func(r *rig) { r.Peers[0].PublishSize(memberstest.CID(3), 5, 0) }, 2 * time.Hour, 0, 0},
 		{"not by who has left", func(r *rig) {
-			memberstest.Must(r.T, 0, r.Peers[1].Leave(context.Background()))
+			r.Depart(1)
 			r.Peers[1].PublishSize(memberstest.CID(1), 5, 0)
 		}, 2 * time.Hour, 0, 0},
 		{"after a full disk", func(r *rig) {

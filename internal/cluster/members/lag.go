@@ -82,7 +82,7 @@ func (ms *Members) measureLags(differing []pinset.PeerState) {
 	ms.lags.mu.Unlock()
 
 	awake := ms.AwakeSince()
-	now := ms.Monotonic()
+	now := ms.clock.Monotonic()
 	own := ms.state.Summary()
 	next := map[peer.ID]lag{}
 	for _, s := range differing {

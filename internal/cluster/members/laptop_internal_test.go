@@ -34,7 +34,7 @@ func TestLaptopsHearOfWhatIsDue(t *testing.T) {
 		now := time.Now()
 		states := map[peer.ID]pinset.PeerState{friend: {LastSeen: now}}
 		store := ds.NewMapDatastore()
-		ms := &Members{cfg: Config{Clock: func() time.Time { return now }}}
+		ms := &Members{clock: func() time.Time { return now }}
 		ms.presence, _ = openPresence(t.Context(), store, 10*time.Minute, now)
 		problems := new(health.Alerter)
 		messages := 0
@@ -43,10 +43,10 @@ func TestLaptopsHearOfWhatIsDue(t *testing.T) {
 			for step := range 6 * (3 + dice.IntN(6)) {
 				now = now.Add(monitorInterval)
 				wasSilent := ms.presence.of(friend).isSilent
-				ms.presence.tick(ms.Monotonic())
-				_ = ms.presence.update(t.Context(), ms.Monotonic(), monitorInterval, pinset.Agreement{Online: 2, Offline: []peer.ID{friend}}, map[peer.ID]bool{}, states, authority)
+				ms.presence.tick(ms.clock.Monotonic())
+				_ = ms.presence.update(t.Context(), ms.clock.Monotonic(), monitorInterval, pinset.Agreement{Online: 2, Offline: []peer.ID{friend}}, map[peer.ID]bool{}, states, authority)
 
-				m := health.Moment{Now: ms.Now(), Awake: ms.AwakeSince()}
+				m := health.Moment{Now: ms.clock.Now(), Awake: ms.AwakeSince()}
 				problems.Observe(m, found)
 				news := problems.News(m, problems.Judge(m, found), func(health.Severity, time.Time) bool { return false })
 				messages += len(news)

@@ -27,7 +27,7 @@ type awaitedReport struct {
 // LateReports returns the members that are not known to be offline, and whose status report is not
 // current. Each has the time of the first call that has found this, so call it regularly.
 func (ms *Members) LateReports() map[peer.ID]time.Time {
-	now := ms.Monotonic()
+	now := ms.clock.Monotonic()
 	vector := ms.state.Vector()
 	awake := ms.AwakeSince()
 	unheard := ms.Offline()

@@ -116,7 +116,7 @@ func TestViewFollowsTheMembership(t *testing.T) {
 		{"nothing", func(*memberstest.Rig) {}, false},
 		{"a new name", func(r *memberstest.Rig) { r.Rewrite(1, func(rec *identity.Record) { rec.Name = "bob" }) }, false},
 		{"more lent", func(r *memberstest.Rig) { r.Rewrite(1, func(rec *identity.Record) { rec.Lent *= 2 }) }, true},
-		{"a member leaves", func(r *memberstest.Rig) { memberstest.Must(r.T, 0, r.Peers[1].Leave(t.Context())) }, true},
+		{"a member leaves", func(r *memberstest.Rig) { r.Depart(1) }, true},
 		{"a role that stores nothing", func(r *memberstest.Rig) { r.GiveRole(1, identity.RoleObserver) }, true},
 		{"a role that stores data", func(r *memberstest.Rig) { r.GiveRole(1, identity.RoleKeeper) }, false},
 		{"another default replication", func(r *memberstest.Rig) { r.ChangePolicy(func(p *identity.Policy) { p.Min, p.Max = 1, 1 }) }, true},

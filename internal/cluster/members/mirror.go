@@ -30,7 +30,7 @@ func (ms *Members) AddMirror(ctx context.Context, of string) error {
 			WithHint("ask an admin of the cluster for the role keeper. If all admins are gone, a member can become the steward: %s", pinset.DoStewardClaim)
 	}
 
-	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {
+	return ms.cfg.Record.Change(ctx, func(r *identity.Record) error {
 		mirrors := append(slices.Clone(r.Mirrors), setting)
 		slices.Sort(mirrors)
 		r.Mirrors = slices.Compact(mirrors)
@@ -40,7 +40,7 @@ func (ms *Members) AddMirror(ctx context.Context, of string) error {
 
 // RemoveMirror undoes AddMirror.
 func (ms *Members) RemoveMirror(ctx context.Context, of string) error {
-	return ms.cfg.Record.change(ctx, func(r *identity.Record) error {
+	return ms.cfg.Record.Change(ctx, func(r *identity.Record) error {
 		setting, err := membership.FindMirror(ms.state.Authority(), r.Mirrors, of)
 		if err != nil {
 			return err

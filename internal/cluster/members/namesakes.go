@@ -6,6 +6,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/wait"
 )
 
 // A host that has lost its disk returns with its old name and a new key. So an offline member is "presumed
@@ -32,7 +33,7 @@ func namesakesIn(a *identity.Authority) (out []namesakes) {
 // status report includes no change of by. All members can check that, and it needs no clock.
 func (ms *Members) unmetNamesakes() []namesakes {
 	return slices.DeleteFunc(namesakesIn(ms.state.Authority()), func(n namesakes) bool {
-		return n.old.Peer == ms.self || ms.hasHeardOf(n.old.Peer, n.by.Peer)
+		return n.old.Peer == ms.self || ms.HasHeardOf(n.old.Peer, n.by.Peer)
 	})
 }
 
@@ -52,15 +53,15 @@ func (ms *Members) findPresumedReplaced() map[peer.ID]bool {
 		if presumedReplaced[old] || answering[old] {
 			continue
 		}
-		if answering[by] || ms.hasHeardOf(by, old) {
+		if answering[by] || ms.HasHeardOf(by, old) {
 			presumedReplaced[old] = true
 		}
 	}
 	return presumedReplaced
 }
 
-// hasHeardOf reports whether a member's latest report covers a change of another one.
-func (ms *Members) hasHeardOf(member, other peer.ID) bool {
+// HasHeardOf reports whether a member's latest report covers a change of another one.
+func (ms *Members) HasHeardOf(member, other peer.ID) bool {
 	report := ms.reports.Latest(member)
 	return report != nil && report.Vector[other].Seq > 0
 }
@@ -69,6 +70,14 @@ func (ms *Members) hasHeardOf(member, other peer.ID) bool {
 func (ms *Members) mayPresumeMore() bool {
 	presumedReplaced := ms.PresumedReplaced()
 	return slices.ContainsFunc(ms.unmetNamesakes(), func(n namesakes) bool { return !presumedReplaced[n.old.Peer] })
+}
+
+// LookForNamesakes makes Run begin a round at once if a member has taken the name of another one. Call it
+// when the members have changed.
+func (ms *Members) LookForNamesakes() {
+	if ms.mayPresumeMore() {
+		wait.Signal(ms.wake)
+	}
 }
 
 // IsReplacement reports whether some members have one name, and only one of them is online. The problem
@@ -86,11 +95,4 @@ func (ms *Members) IsReplacement(ids []peer.ID) bool {
 		}
 	}
 	return len(names) == 1 && online == 1
-}
-
-// isReplacedHost reports whether a former member has a namesake in a cluster that uses a shared secret. That is
-// routine there, and nobody should be advised to evict it.
-func isReplacedHost(a *identity.Authority, former identity.Record) bool {
-	usesSecret := slices.ContainsFunc(a.Invites(), func(i identity.InviteState) bool { return i.IsSecret() })
-	return usesSecret && slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == former.Name })
 }

@@ -31,7 +31,7 @@ func (ms *Members) Connected() map[peer.ID]bool {
 // connected for a while after it counts as offline, and no view should wait for it.
 func (ms *Members) Answering() map[peer.ID]bool {
 	out := ms.Connected()
-	limit := ms.Monotonic().Add(-ms.cfg.OnlineTimeout)
+	limit := ms.clock.Monotonic().Add(-ms.cfg.OnlineTimeout)
 	if ms.AwakeSince().After(limit) { // this peer has not listened for long enough
 		return out
 	}
@@ -50,8 +50,22 @@ func (ms *Members) IsMember(id peer.ID) bool { return ms.state.Authority().IsMem
 // NameOf returns the name of a current or former member, as users type it in a command.
 func (ms *Members) NameOf(id peer.ID) string { return membership.Ref(ms.state.Authority(), id) }
 
-// LastNameOf is like NameOf, but never returns a whole peer ID.
-func (ms *Members) LastNameOf(id peer.ID) string { return ms.uniqueName(ms.state.Authority(), id) }
+// LastNameOf is like NameOf, but never returns a whole peer ID. It takes the name of a steward that this peer
+// does not know from the other members. It returns the end of the peer ID if another member has that name.
+// Otherwise a claimer could pose as that member.
+func (ms *Members) LastNameOf(id peer.ID) string {
+	a := ms.state.Authority()
+	if a.EverMember(id) {
+		return membership.Ref(a, id)
+	}
+
+	name := ms.network.StewardName(id)
+	others := slices.Concat(a.Members(), a.FormerMembers())
+	if name == "" || slices.ContainsFunc(others, func(m identity.Record) bool { return m.Name == name }) {
+		return membership.EndOf(id)
+	}
+	return name
+}
 
 // DiskAway reports whether a member's latest report says that its IPFS node or its disk does not work.
 func (ms *Members) DiskAway(id peer.ID) bool {
@@ -183,7 +197,7 @@ func (ms *Members) Agreement(ctx context.Context) (pinset.Agreement, error) {
 func (ms *Members) SyncLag() (longest time.Duration) {
 	for _, id := range ms.Count().Behind {
 		if since := ms.lags.since(id); !since.IsZero() {
-			longest = max(longest, ms.Monotonic().Sub(since))
+			longest = max(longest, ms.clock.Monotonic().Sub(since))
 		}
 	}
 	return longest
@@ -260,7 +274,7 @@ const startTime = 30 * time.Second
 
 // Starting reports whether this peer has just started or woken up, and still connects to the
 // others.
-func (ms *Members) Starting() bool { return ms.Monotonic().Sub(ms.AwakeSince()) < startTime }
+func (ms *Members) Starting() bool { return ms.clock.Monotonic().Sub(ms.AwakeSince()) < startTime }
 
 // FirstHeads returns, for each other member, the heads that it had when this peer heard from it
 // again. It leaves out those that are still apart: not heard since the connection was lost, or out of
@@ -268,16 +282,16 @@ func (ms *Members) Starting() bool { return ms.Monotonic().Sub(ms.AwakeSince()) 
 func (ms *Members) FirstHeads() map[peer.ID][]cid.Cid {
 	out := map[peer.ID][]cid.Cid{}
 	for id, s := range ms.States() {
-		if seen := ms.presence.of(id); s.FirstHeads != nil && !seen.isLong(ms.Monotonic()) {
+		if seen := ms.presence.of(id); s.FirstHeads != nil && !seen.isLong(ms.clock.Monotonic()) {
 			out[id] = s.FirstHeads
 		}
 	}
 	return out
 }
 
-// clockAhead returns how far this machine's clock is ahead of the median clock of the
+// ClockAhead returns how far this machine's clock is ahead of the median clock of the
 // online members, or 0 if no other member is online.
-func (ms *Members) clockAhead() time.Duration {
+func (ms *Members) ClockAhead() time.Duration {
 	offsets := []time.Duration{0} // the median includes this machine, which is 0 ahead of itself
 	return -lowerMedian(slices.AppendSeq(offsets, maps.Values(ms.clockOffsets())))
 }
@@ -301,10 +315,10 @@ func lowerMedian(offsets []time.Duration) time.Duration {
 // CorrectedNow returns the current time, or the members' median if this machine's clock
 // is ahead. Use it only to decide whether a deadline has passed. Set deadlines with Now, or a
 // member with a slow clock could shorten them.
-func (ms *Members) CorrectedNow() time.Time { return ms.Now().Add(-max(0, ms.clockAhead())) }
+func (ms *Members) CorrectedNow() time.Time { return ms.clock.Now().Add(-max(0, ms.ClockAhead())) }
 
 // AwakeSince returns when this peer has started, or its computer has last woken up.
-func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince(ms.Monotonic()) }
+func (ms *Members) AwakeSince() time.Time { return ms.presence.awakeSince(ms.clock.Monotonic()) }
 
 // CannotWrite returns the members that can store nothing new, according to their last heartbeats, each
 // with the reason. It includes this peer. Do not modify the map.
@@ -326,4 +340,29 @@ func (ms *Members) noteWhoCannotWrite(states map[peer.ID]pinset.PeerState) {
 
 	maps.DeleteFunc(all, func(_ peer.ID, why pinset.Reason) bool { return why == pinset.NoReason })
 	ms.cannotWrite.Store(&all)
+}
+
+// IsLongOffline reports whether this peer has not seen another one for the policy's time `absent`.
+//
+// The offline times of presence stand still while this peer is alone, as the survivor of two
+// members is. So the time since the last message also counts, once this peer has looked for a while.
+func (ms *Members) IsLongOffline(a *identity.Authority, id peer.ID) bool {
+	if id == ms.self || !a.IsMember(ms.self) || ms.IsEvicted() {
+		return false
+	}
+	if !a.IsMember(id) {
+		return true
+	}
+	limit := cmp.Or(a.Policy().Absent, identity.DefaultPolicy().Absent)
+	awake := ms.AwakeSince()
+	hasLooked := ms.clock.Monotonic().Sub(awake) >= min(limit, ms.cfg.Outage)
+	isSilent := hasLooked && ms.clock.Now().Sub(cmp.Or(ms.LastSeen(id), awake)) >= limit
+	return slices.Contains(ms.Offline(), id) && (isSilent || ms.presence.of(id).offline >= limit)
+}
+
+// IsServer reports whether a member is expected never to sleep: this peer lists hosts, and the member
+// has founded the cluster, or came with a shared secret. A server's copies stop counting after
+// Config.Outage. That causes temporary copies and alarms, but never a deletion.
+func (ms *Members) IsServer(id peer.ID) bool {
+	return ms.cfg.ListsHosts && membership.IsHost(ms.state.Authority(), id)
 }

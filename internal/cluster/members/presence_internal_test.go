@@ -66,7 +66,7 @@ func TestSilence(t *testing.T) {
 		"never heard, and new":           {memberPresence{}, day, 3 * day, false},
 		"never heard, and long known":    {memberPresence{known: ago(31)}, day, 3 * day, true},
 	} {
-		tc.member.noteSilence(now, now.Add(-tc.awake), 0, silenceLimit(tc.absent))
+		tc.member.noteSilence(now, now.Add(-tc.awake), 0, SilenceLimit(tc.absent))
 		if tc.member.isSilent != tc.want {
 			t.Errorf("%s: silent = %t, want %t", name, tc.member.isSilent, tc.want)
 		}

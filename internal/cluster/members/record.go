@@ -70,9 +70,9 @@ func NewRecord(cfg RecordConfig) *Record {
 // CaughtUp returns a channel that is closed once this peer has the complete pinset.
 func (rc *Record) CaughtUp() <-chan struct{} { return rc.synced.Done() }
 
-// change publishes a new version of this peer's member record. The given function
+// Change publishes a new version of this peer's member record. The given function
 // must replace the record's slices, not change their elements.
-func (rc *Record) change(ctx context.Context, change func(*identity.Record) error) error {
+func (rc *Record) Change(ctx context.Context, change func(*identity.Record) error) error {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	a := rc.cfg.State.Authority()

@@ -1,68 +1,52 @@
 package members_test
 
 import (
-	"log/slog"
-	"reflect"
-	"slices"
+	"context"
+	"errors"
+	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
-
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/identity/identitytest"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
-// noSettings is a peer whose configuration says nothing about its record.
-type noSettings struct{}
+func TestChangeRecordWritesOnlyChanges(t *testing.T) {
+	r := memberstest.New(t, 2)
+	p := r.Peers[1]
+	before := len(r.Shared.Commits)
+	if err := p.Record.Change(context.Background(), func(*identity.Record) error { return nil }); err != nil || len(r.Shared.Commits) != before {
+		t.Errorf("no change: %v, %d deltas", err, len(r.Shared.Commits)-before)
+	}
+	if err := p.Record.Change(context.Background(), func(rec *identity.Record) error { rec.Lent = 7; return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if m, _ := r.Shared.Current.Member(p.ID()); m.Lent != 7 || m.Seq != 2 {
+		t.Errorf("the record lends %d bytes and has seq %d", m.Lent, m.Seq)
+	}
+	if err := p.Record.Change(context.Background(), func(rec *identity.Record) error { rec.Name = ""; return nil }); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("an invalid record: %v", err)
+	}
 
-func (noSettings) WithSettings(have identity.Record) identity.Record { return have }
-func (noSettings) Joining() bool                                     { return false }
-func (noSettings) Replaces() peer.ID                                 { return "" }
-func (noSettings) Joined() error                                     { return nil }
+	r.Shared.Fail = errors.New("disk full")
+	if err := p.Record.Change(context.Background(), func(rec *identity.Record) error { rec.Lent = 8; return nil }); err == nil {
+		t.Error("no error though nothing could be written")
+	}
+}
 
-func TestMemberReturnsWithItsLastRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		other := identitytest.Key(t, 99).ID()
-		r := memberstest.NewWith(t, 5, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
-			if i == 4 {
-				rec.InPerDay = 1
-				rec.Region = "eu"
-				rec.Household = "home"
-				rec.Tags = []string{"ssd"}
-				rec.Mirrors = []string{"*"}
-				rec.State = identity.Draining
-				rec.Replaces = other
-				rec.OpenNode = true
-				rec.Version = "1.0.0"
+func TestConcurrentRecordChangesAreKept(t *testing.T) {
+	r := memberstest.New(t, 1)
+	var wg sync.WaitGroup
+	for i := range 8 {
+		wg.Go(func() {
+			if err := r.Peers[0].Record.Change(context.Background(), func(rec *identity.Record) error { rec.InPerDay += 1 << i; return nil }); err != nil {
+				t.Error(err)
 			}
 		})
-		id := r.IDs.ID(4)
-		p := r.Peers[4]
-		before, _ := r.Shared.Current.Member(id)
+	}
 
-		r.Attest(0, 0)
-		r.Split(4)
-		r.Attest(72*time.Hour, 0, 1, 2, 3)
-		if r.Shared.Current.IsMember(id) {
-			t.Fatal("the member was not removed")
-		}
-
-		record := members.NewRecord(members.RecordConfig{Key: r.IDs.Keys[4], State: p.State, Node: p.Node, Peer: noSettings{}, Log: slog.New(slog.DiscardHandler)})
-		memberstest.Must(t, 0, record.Sync(t.Context(), nil))
-		after, _ := r.Shared.Current.Member(id)
-
-		madeAnew := []string{"Seq", "Incarnation", "IPFSPeer", "IPFSProof"}
-		for f, want := range reflect.ValueOf(before).Fields() {
-			if !f.IsExported() || slices.Contains(madeAnew, f.Name) {
-				continue
-			}
-			if got := reflect.ValueOf(after).FieldByIndex(f.Index); want.IsZero() || !reflect.DeepEqual(got.Interface(), want.Interface()) {
-				t.Errorf("%s is %v, want %v; if that is zero, give it a value above", f.Name, got, want)
-			}
-		}
-	})
+	wg.Wait()
+	if m, _ := r.Shared.Current.Member(r.IDs.ID(0)); m.InPerDay != 255 {
+		t.Errorf("after eight changes the record says %d, want 255", m.InPerDay)
+	}
 }

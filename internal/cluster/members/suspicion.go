@@ -46,14 +46,14 @@ func (s *suspicion) take(now time.Time) (lasts, mustTell bool) {
 
 // timedOut notes that a member has not answered a request in time.
 func (ms *Members) timedOut(id peer.ID) {
-	ms.timeouts.Store(id, ms.Monotonic())
-	if ms.suspicion.raise(ms.Monotonic(), true) {
+	ms.timeouts.Store(id, ms.clock.Monotonic())
+	if ms.suspicion.raise(ms.clock.Monotonic(), true) {
 		wait.Signal(ms.wake)
 	}
 }
 
 func (ms *Members) answerProbe(context.Context, peer.ID, ask.None) (ask.None, error) {
-	if ms.suspicion.raise(ms.Monotonic(), false) {
+	if ms.suspicion.raise(ms.clock.Monotonic(), false) {
 		wait.Signal(ms.wake)
 	}
 	return ask.None{}, nil
@@ -61,7 +61,7 @@ func (ms *Members) answerProbe(context.Context, peer.ID, ask.None) (ask.None, er
 
 // followSuspicion sends the probeRequests that are due, and reports whether Run must call Probe.
 func (ms *Members) followSuspicion(ctx context.Context) bool {
-	lasts, mustTell := ms.suspicion.take(ms.Monotonic())
+	lasts, mustTell := ms.suspicion.take(ms.clock.Monotonic())
 	if mustTell {
 		ms.tasks.Detach(ctx, RequestTimeout, func(ctx context.Context) { AskConnectedSlow(ctx, ms, probeRequest, ask.None{}) })
 	}

@@ -64,33 +64,5 @@ func (ms *Members) checkVersions() (out []health.Finding) {
 		}
 		out = append(out, f)
 	}
-	return append(out, ms.checkLevel(a)...)
-}
-
-// checkLevel says who keeps the cluster below identity.ConvergeLevel.
-func (ms *Members) checkLevel(a *identity.Authority) []health.Finding {
-	if a.Level() >= identity.ConvergeLevel || !a.IsMember(ms.self) {
-		return nil
-	}
-
-	hasAdmin := slices.ContainsFunc(a.AllAdmins(), func(id peer.ID) bool { return !ms.isAway(a, id) })
-	missing := a.Lacking(identity.ConvergeLevel)
-	if len(missing) == 0 && !hasAdmin {
-		missing = a.AllAdmins() // only their peers raise the level
-	}
-	if len(missing) == 0 {
-		return nil
-	}
-
-	var names []string
-	for _, id := range missing {
-		names = append(names, ms.LastNameOf(id))
-	}
-	slices.Sort(names)
-
-	f := kindLevelWaits.Found(health.Args{"members": strings.Join(names, ", ")})
-	if !hasAdmin && !ms.stewardOf().HasConfirmedClaim() {
-		f.Todo = pinset.Advise("%s\nNo admin has been seen for a long time. If they are gone for good, first run: %s", f.Todo, claimAsHost)
-	}
-	return []health.Finding{f}
+	return out
 }

@@ -2,13 +2,11 @@ package members_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -60,37 +58,5 @@ func TestMemberBelowTheFeatureLevelIsNamed(t *testing.T) {
 		alarm := healthtest.Raised(t, "member-too-old", r.Peers[0].Members.Health())
 		r.Rewrite(2, func(rec *identity.Record) { rec.Level = 2 })
 		alarm.Ended(r.Peers[0].Members.Health())
-	})
-}
-
-func TestLevelRisesWhenNobodyLacksIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := memberstest.NewWith(t, 3, identity.DefaultPolicy(), func(i int, rec *identity.Record) {
-			if i == 2 {
-				rec.Level = identity.RegionLevel
-			}
-		})
-		admin := r.Peers[0].Members
-		want := func(level uint64, note bool) {
-			t.Helper()
-			if err := admin.Monitor(t.Context(), 0); err != nil {
-				t.Fatal(err)
-			}
-			hasNote := slices.ContainsFunc(admin.Health(), func(f health.Finding) bool {
-				return f.Code == "level-waits" && strings.Contains(f.Title, "peer2")
-			})
-			if got := r.Shared.Current.Level(); got != level || hasNote != note {
-				t.Fatalf("level = %d, note = %t; want %d, %t", got, hasNote, level, note)
-			}
-		}
-		write := func(e identity.Element) {
-			memberstest.Value(r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: e.Key, Value: e.Value}))
-		}
-
-		want(1, true)
-		write(memberstest.Value(r.Shared.Current.LastingAbsence(r.IDs.ID(2), r.IDs.ID(0))))
-		want(1, true) // it may return
-		write(identity.Eviction(r.IDs.ID(2), r.IDs.ID(0)))
-		want(identity.ConvergeLevel, false)
 	})
 }

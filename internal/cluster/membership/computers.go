@@ -141,3 +141,22 @@ func FindLast(a *identity.Authority, text string) (peer.ID, error) {
 	r, err := Find(a, text)
 	return r.Peer, pinset.Wrap(pinset.KindOf(err), err, "find the old computer")
 }
+
+// LastName returns the name of a current or former member, and otherwise the end of the peer ID.
+func LastName(a *identity.Authority, id peer.ID) string {
+	if m, ok := a.LastRecord(id); ok {
+		return m.Name
+	}
+	return EndOf(id)
+}
+
+// EndOf returns the end of a peer ID, which users can type in place of a name.
+func EndOf(id peer.ID) string {
+	text := id.String()
+	return text[max(0, len(text)-6):]
+}
+
+// IsHost reports whether a member has founded the cluster, or came with a shared secret.
+func IsHost(a *identity.Authority, id peer.ID) bool {
+	return id == a.Founding().Founder() || a.CameWithSecret(id)
+}

@@ -345,7 +345,7 @@ func (ct *Controller) protect(ctx context.Context, sizes map[cid.Cid]uint64) (se
 
 		one, err := ct.cfg.Tracker.Protect(ctx, pinset.ImportedDAG{CID: block, Name: pinset.FolderName, Size: size})
 		if err != nil {
-			ct.members.Log().Warn("cannot keep a folder on a path; its holders must find it elsewhere", "cid", block, "err", err)
+			ct.cfg.Log.Warn("cannot keep a folder on a path; its holders must find it elsewhere", "cid", block, "err", err)
 			continue
 		}
 		all = append(all, one)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"hash/maphash"
 	"iter"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -22,6 +23,9 @@ import (
 
 // Config contains the components that a Controller uses.
 type Config struct {
+	Self peer.ID
+	Log  *slog.Logger
+
 	State   State
 	Feed    Feed
 	Pins    Pins
@@ -156,7 +160,7 @@ func (ct *Controller) note(ctx context.Context, changes pinset.Changes) (written
 		name := pinset.FamilyOf(p.Owner)
 		if !p.IsDerived() && !changes.Rescan {
 			author, _, _ := ct.cfg.State.Origin(ctx, p.Key()) // after an error, this peer only acts later
-			ct.leads.Store(name, author == ct.members.ID())
+			ct.leads.Store(name, author == ct.cfg.Self)
 			written = append(written, p)
 		}
 		ct.schedule(name)

@@ -2,6 +2,7 @@ package paths
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -41,6 +42,7 @@ func newRig(t *testing.T) *rig {
 	r.must(r.folder.AddRawLink("alias", &ipld.Link{Cid: r.alias("1.png").CID}))
 
 	r.Controller = New(r.peer.Members, Config{
+		Self: r.peer.ID(), Log: slog.New(slog.DiscardHandler),
 		State: r.peer.State, Feed: r, Pins: r.peer.Cluster, Status: r, Tracker: r,
 		Block: r.block, LocalBlock: func(context.Context, cid.Cid) ([]byte, error) { return r.folder.RawData(), nil },
 		RemovedSplit: func(context.Context, pinset.Pin) {},
@@ -59,7 +61,7 @@ func (r *rig) ReportedCopies(context.Context, cid.Cid) (pinset.Summary, error) {
 	if r.isUnreported {
 		return pinset.Summary{}, nil
 	}
-	return pinset.Summary{Holdings: []pinset.Holding{{Peer: r.members.ID(), Local: pinset.Local{Status: pinset.StatusPinned}}}}, nil
+	return pinset.Summary{Holdings: []pinset.Holding{{Peer: r.cfg.Self, Local: pinset.Local{Status: pinset.StatusPinned}}}}, nil
 }
 
 func (r *rig) Room() uint64 { return 1 << 20 }

@@ -16,12 +16,14 @@ package remnants
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
@@ -36,6 +38,9 @@ import (
 
 // Config contains the components that a Controller uses.
 type Config struct {
+	Self peer.ID
+	Log  *slog.Logger
+
 	State   State
 	Feed    derived.Feed
 	Tracker Tracker
@@ -108,7 +113,7 @@ func New(ms *members.Members, cfg Config) *Controller {
 	ct.prepared, _ = lru.New[cid.Cid, offer](maxPrepared) // fails only if the size is not positive
 	ct.loop = derived.NewLoop(ms, ct, derived.Config{
 		State: cfg.State, Feed: cfg.Feed, Stagger: stagger, Pause: stagger, PauseFactor: 1,
-		Report: logs.Retrying(ms.Log(), "update the pins of incomplete data"),
+		Report: logs.Retrying(cfg.Log, "update the pins of incomplete data"),
 	})
 
 	ask.Handle(ms.Mux(), offerRequest, ct.answerOffer)
@@ -177,7 +182,7 @@ func (ct *Controller) Recheck(ctx context.Context) time.Duration {
 	for item, w := range ct.watched {
 		if time.Until(w.due) < w.pause/4 { // items that are nearly due share a round
 			if err := ct.settle(ctx, item, w); err != nil && ctx.Err() == nil {
-				ct.members.Log().Debug("cannot update the remnants of incomplete data, will retry", "cid", item, "err", err)
+				ct.cfg.Log.Debug("cannot update the remnants of incomplete data, will retry", "cid", item, "err", err)
 			}
 			w.pause = wait.Backoff{First: firstPause, Max: maxPause}.Following(w.pause)
 			w.due = time.Now().Add(w.pause)

@@ -263,7 +263,7 @@ func (ct *Controller) shouldCompare(s pinset.Summary) bool {
 		if h.Status != pinset.StatusPinned || !a.CanWrite(h.Peer) {
 			continue
 		}
-		if h.Peer == ct.members.ID() {
+		if h.Peer == ct.cfg.Self {
 			return true
 		}
 		isLeftToOthers = isLeftToOthers || connected[h.Peer]

@@ -24,9 +24,9 @@ const placeholderLife = 7 * 24 * time.Hour // time without progress after which 
 func (s *Splitter) Plan(p pinset.Pin, size uint64, fitsHere bool) (split bool, err error) {
 	view := s.members.Reports().View()
 	item := wholeItem(p)
-	others := slices.DeleteFunc(view.Ranked(item), func(id peer.ID) bool { return id == s.members.ID() })
+	others := slices.DeleteFunc(view.Ranked(item), func(id peer.ID) bool { return id == s.cfg.Self })
 	needed := max(1, view.Allocate(item).Required)
-	goesElsewhere := !fitsHere && size >= MinSize && len(others) >= needed && !slices.Contains(p.Include, s.members.ID())
+	goesElsewhere := !fitsHere && size >= MinSize && len(others) >= needed && !slices.Contains(p.Include, s.cfg.Self)
 	if !p.Split && !goesElsewhere && !TooLarge(view, p, size) {
 		return false, nil
 	}
@@ -71,9 +71,9 @@ func (s *Splitter) takeOver(ctx context.Context, key string) (_ context.Context,
 func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 	p := in.Options
 	holder := pinset.Pin{
-		CID: pinset.PlaceholderCID(fmt.Sprintf("%s %q %q %s", s.members.ID(), p.Name, in.From, p.Raid)), Owner: p.Owner,
+		CID: pinset.PlaceholderCID(fmt.Sprintf("%s %q %q %s", s.cfg.Self, p.Name, in.From, p.Raid)), Owner: p.Owner,
 		Name: p.Name, Item: p.Item,
-		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, ExpireAt: s.members.Now().Add(placeholderLife),
+		Replication: p.Replication, Tags: p.Tags, Include: p.Include, By: p.By, Priority: p.Priority, ExpireAt: s.cfg.Clock.Now().Add(placeholderLife),
 		Split: true, Raid: p.Raid, Scale: ScaleOf(s.members.Reports().View(), p),
 	}
 
@@ -106,7 +106,7 @@ func (s *Splitter) partSetOf(p pinset.Pin) string {
 	if item == "" {
 		item = fmt.Sprint(uint64(allocation.PlacementKeyOf(p)))
 	}
-	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q", s.members.ID(), pinset.UserOf(p.Owner), item)))
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q", s.cfg.Self, pinset.UserOf(p.Owner), item)))
 }
 
 // sinkOf returns the DAG service for an importer whose blocks go to a Cutter.
@@ -124,7 +124,7 @@ func sinkOf(c *parts.Cutter) ipld.DAGService {
 
 // extend keeps a placeholder from expiring while its add makes progress.
 func (s *Splitter) extend(ctx context.Context, p pinset.Pin) (err error) {
-	if end := s.members.Now().Add(placeholderLife); p.IsPlaceholder() && end.Sub(p.ExpireAt) > 24*time.Hour {
+	if end := s.cfg.Clock.Now().Add(placeholderLife); p.IsPlaceholder() && end.Sub(p.ExpireAt) > 24*time.Hour {
 		_, err = s.change(ctx, p, func(p pinset.Pin) pinset.Pin { p.ExpireAt = end; return p })
 	}
 	return err

@@ -93,7 +93,7 @@ func ScaleOf(view *allocation.View, p pinset.Pin) uint8 {
 // isResponsible reports whether this peer does the background work for a pin.
 func (s *Splitter) isResponsible(ctx context.Context, p pinset.Pin) bool {
 	author, _, _ := s.cfg.State.Origin(ctx, p.Key()) // after an error, the ranking decides
-	return derived.IsResponsible(s.members, author, wholeItem(p))
+	return derived.IsResponsible(s.members, s.cfg.Self, author, wholeItem(p))
 }
 
 const (
@@ -182,7 +182,7 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 	if p.IsHole() {
 		s.considerHole(ctx, p.CID, size)
 	}
-	if p.Split || !p.Type().KeepsDAG() || p.CID.Type() == cid.Raw || p.Expired(s.members.Now()) {
+	if p.Split || !p.Type().KeepsDAG() || p.CID.Type() == cid.Raw || p.Expired(s.cfg.Clock.Now()) {
 		return nil
 	}
 	if size == 0 && len(reports.Declined(p.CID)) == 0 || size > 0 && !TooLarge(reports.View(), p, size) || !s.isResponsible(ctx, p) {
@@ -193,7 +193,7 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 	}
 
 	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{p}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
-		change := exists && !p.Split && p.Mode == pinset.Recursive && !p.Expired(s.members.Now())
+		change := exists && !p.Split && p.Mode == pinset.Recursive && !p.Expired(s.cfg.Clock.Now())
 		p.Split = true
 		return p, change
 	})

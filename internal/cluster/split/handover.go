@@ -377,14 +377,14 @@ func (h *handover) hasArrived(s pinset.Summary) bool {
 	if s.Pins[0].Shard > 0 {
 		return hasShardArrived(s)
 	}
-	return s.Stored() || h.isHeldHere(s) || s.HasSloppyQuorum(h.members.ID()) && !h.members.RestsOnGuests(s)
+	return s.Stored() || h.isHeldHere(s) || s.HasSloppyQuorum(h.cfg.Self) && !h.members.RestsOnGuests(s)
 }
 
 // isHeldHere reports whether this peer's node pins a part other than a shard. The shards of a stripe must
 // not gather on one member.
 func (h *handover) isHeldHere(s pinset.Summary) bool {
 	return s.Pins[0].Shard == 0 && slices.ContainsFunc(s.Holdings, func(m pinset.Holding) bool {
-		return m.Peer == h.members.ID() && m.Status == pinset.StatusPinned
+		return m.Peer == h.cfg.Self && m.Status == pinset.StatusPinned
 	})
 }
 

@@ -22,7 +22,7 @@ import (
 const maxJobs = 2 // maximum number of pins that this peer splits at the same time
 
 func (s *Splitter) keepMaintaining(ctx context.Context, jobs *errgroup.Group) error {
-	loop := wait.Loop{Pause: time.Second, PauseFactor: pauseFactor, Wake: s.wake, Report: logs.Retrying(s.members.Log(), "check the parts of split pins")}
+	loop := wait.Loop{Pause: time.Second, PauseFactor: pauseFactor, Wake: s.wake, Report: logs.Retrying(s.cfg.Log, "check the parts of split pins")}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		waiting, err := s.maintain(ctx, jobs)
 		if waiting || err != nil {
@@ -46,7 +46,7 @@ func (s *Splitter) maintain(ctx context.Context, jobs *errgroup.Group) (waiting 
 	s.forgetOthers(parents)
 	s.partBlocks.keepOnly(parents)
 	for _, p := range parents {
-		if p.IsPlaceholder() || p.Expired(s.members.Now()) {
+		if p.IsPlaceholder() || p.Expired(s.cfg.Clock.Now()) {
 			continue
 		}
 		work, err := s.workFor(ctx, p)

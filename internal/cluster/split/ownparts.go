@@ -36,7 +36,7 @@ func (h *handover) staysHere(parent pinset.Pin, unit []parts.Part) bool {
 		return false
 	}
 	p := unit[0].Pin(parent)
-	return len(unit) == 1 && slices.Contains(h.cfg.Pins.Allocate(p), h.members.ID())
+	return len(unit) == 1 && slices.Contains(h.cfg.Pins.Allocate(p), h.cfg.Self)
 }
 
 // arrivesSoon waits for a part in memory, and returns false if it must go to the disk.
@@ -44,7 +44,7 @@ func (h *handover) arrivesSoon(ctx context.Context, k cid.Cid) bool {
 	ctx, cancel := context.WithTimeout(ctx, memoryTime)
 	defer cancel()
 	declines := func(m pinset.Holding) bool {
-		return m.Peer == h.members.ID() && (m.Reason.IsHeldBack() || m.Status == pinset.StatusRefused || m.Status == pinset.StatusPinError)
+		return m.Peer == h.cfg.Self && (m.Reason.IsHeldBack() || m.Status == pinset.StatusRefused || m.Status == pinset.StatusPinError)
 	}
 
 	for s, err := range h.cfg.Status.Watch(ctx, k) {

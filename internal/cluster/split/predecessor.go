@@ -50,7 +50,7 @@ func predecessorOf(p pinset.Pin, splitPins []pinset.Pin) (_ pinset.Pin, found bo
 func (h *handover) inherit(ctx context.Context, last pinset.Pin) {
 	listed, err := h.Listed(ctx, last)
 	if err != nil {
-		h.members.Log().Warn("cannot read the parts of the last version, so the new one may need more space", "cid", last.CID, "err", err)
+		h.cfg.Log.Warn("cannot read the parts of the last version, so the new one may need more space", "cid", last.CID, "err", err)
 		return
 	}
 
@@ -90,7 +90,7 @@ func (h *handover) isInReach(ctx context.Context, k cid.Cid) bool {
 	s, _ := h.cfg.Status.ReportedCopies(ctx, k) // after an error, it has no holdings
 	connected := h.members.Connected()
 	return slices.ContainsFunc(s.Holdings, func(m pinset.Holding) bool {
-		isThere := m.Peer == h.members.ID() || connected[m.Peer]
+		isThere := m.Peer == h.cfg.Self || connected[m.Peer]
 		return isThere && m.Status == pinset.StatusPinned && !h.members.DiskAway(m.Peer)
 	})
 }

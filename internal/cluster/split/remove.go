@@ -40,7 +40,7 @@ func (s *Splitter) Removed(ctx context.Context, parent pinset.Pin) {
 		return
 	}
 	if err := s.RemoveParts(ctx, parent); err != nil {
-		s.members.Log().Debug("cannot remove the parts of a pin, will retry", "cid", parent.CID, "err", err)
+		s.cfg.Log.Debug("cannot remove the parts of a pin, will retry", "cid", parent.CID, "err", err)
 	}
 }
 
@@ -184,7 +184,7 @@ func (s *Splitter) rootsOf(ctx context.Context, orphans []pinset.UnneededPart) (
 // orphans' split pin, or be about to get a new manifest.
 func (s *Splitter) stillNeeds(ctx context.Context, root cid.Cid, orphans []pinset.UnneededPart) bool {
 	pins, err := s.cfg.State.PinsOf(ctx, root)
-	isWanted := func(p pinset.Pin) bool { return p.Mode == pinset.Recursive && !p.Expired(s.members.Now()) }
+	isWanted := func(p pinset.Pin) bool { return p.Mode == pinset.Recursive && !p.Expired(s.cfg.Clock.Now()) }
 	if err == nil && !slices.ContainsFunc(pins, isWanted) {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"iter"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -23,6 +24,10 @@ import (
 
 // Config contains the components that a Splitter uses.
 type Config struct {
+	Self  peer.ID
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	State   State
 	Feed    Feed
 	Pins    Pins
@@ -143,14 +148,14 @@ func (s *Splitter) noteResult(p pinset.Pin, err error) {
 	const warning = "cannot keep a pin in parts, will retry"
 	if err == nil {
 		if known {
-			s.members.Log().Info("no longer fails to keep "+p.CID.String()+" in parts", logs.Ends(warning), "cid", p.CID)
+			s.cfg.Log.Info("no longer fails to keep "+p.CID.String()+" in parts", logs.Ends(warning), "cid", p.CID)
 		}
 		return
 	}
 
 	now := time.Now()
 	if !known {
-		s.members.Log().Warn(warning, "cid", p.CID, "err", err)
+		s.cfg.Log.Warn(warning, "cid", p.CID, "err", err)
 		f.since = now
 	}
 

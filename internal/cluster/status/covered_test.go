@@ -50,7 +50,7 @@ func TestCovered(t *testing.T) {
 			memberstest.Value(r.Shared.Write(r.IDs.ID(0), r.Peers[0].State.SizeOp(p.CID, pinset.LargeDAG)))
 		}, false, true},
 		{"it was removed since", nil, func(r *clustertest.Rig, _ pinset.Pin, h int) {
-			memberstest.Must(r.T, 0, r.Peers[h].Leave(t.Context()))
+			memberstest.Must(r.T, 0, r.Peers[h].Rights.Departure.Leave(t.Context()))
 		}, false, false},
 	} {
 		r := clustertest.New(t, 4)
@@ -132,7 +132,7 @@ func TestSaidAcceptsEarlierMembership(t *testing.T) {
 	}
 
 	check("the same membership")
-	memberstest.Must(t, 0, r.Peers[5].Leave(t.Context()))
+	memberstest.Must(t, 0, r.Peers[5].Rights.Departure.Leave(t.Context()))
 	check("one has left")
 	if later == 0 || kept == 0 {
 		t.Errorf("%d members got the item by the change, %d had it before", later, kept)
@@ -183,7 +183,7 @@ func TestHeldAfterThisPeerWasRemoved(t *testing.T) {
 	}
 
 	check("a member")
-	memberstest.Must(t, 0, out.Leave(t.Context()))
+	memberstest.Must(t, 0, out.Rights.Departure.Leave(t.Context()))
 	check("removed")
 	r.Rewrite(1, func(rec *identity.Record) { rec.Lent /= 2 })
 	check("removed, and another member has changed")

@@ -26,7 +26,7 @@ func (rp *Reporter) IsCutOff() bool {
 func (rp *Reporter) CircumstancesNow() judge.Circumstances {
 	a := rp.state.Authority()
 	c := judge.Circumstances{
-		Now: rp.members.Now(), CutOff: rp.IsCutOff(), CannotWrite: rp.members.CannotWrite(),
+		Now: rp.clock.Now(), CutOff: rp.IsCutOff(), CannotWrite: rp.members.CannotWrite(),
 		Silent: rp.members.LateReports(), DiskAway: map[peer.ID]bool{}, Busy: rp.KnownFetches().Busy(),
 		Name: func(id peer.ID) string { return membership.Name(a, id) },
 	}

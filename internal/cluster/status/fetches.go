@@ -31,7 +31,7 @@ func (rp *Reporter) Fetches(ctx context.Context, maxAge time.Duration) judge.Fet
 	f := &rp.fetches
 	f.mu.Lock()
 	maxAge = max(maxAge, maxAge/40*time.Duration(len(rp.members.IDs()))) // with many members, ask them less often what they are fetching
-	if now := rp.members.Monotonic(); now.Sub(f.asked) >= maxAge {
+	if now := rp.clock.Monotonic(); now.Sub(f.asked) >= maxAge {
 		done := make(chan struct{})
 		f.asked = now
 		f.done = done

@@ -39,6 +39,10 @@ type recoverArgs struct {
 
 // Config contains the components that a Reporter uses.
 type Config struct {
+	Self  peer.ID
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	State   State
 	Tracker Tracker
 	Network Network
@@ -66,6 +70,7 @@ type common struct {
 	members   *members.Members
 	reports   *members.Reports
 	self      peer.ID
+	clock     wait.Clock
 	log       *slog.Logger
 	state     State
 	tracker   Tracker
@@ -91,7 +96,7 @@ type common struct {
 // New returns a Reporter, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Reporter {
 	both := &common{
-		members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
+		members: ms, reports: ms.Reports(), self: cfg.Self, clock: cfg.Clock, log: cfg.Log, state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
 		repairs:   cfg.Repairs,
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},

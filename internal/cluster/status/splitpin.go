@@ -99,7 +99,7 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.H
 	h.Progress.Bytes = m.Held
 	h.Reason = m.Reason
 	if m.Offline {
-		h.Age = max(rp.members.Now().Sub(rp.members.LastSeen(m.Peer)), time.Second)
+		h.Age = max(rp.clock.Now().Sub(rp.members.LastSeen(m.Peer)), time.Second)
 	}
 
 	switch {

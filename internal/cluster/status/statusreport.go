@@ -72,7 +72,7 @@ func (rp *Reporter) Publish(ctx context.Context) error {
 }
 
 func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusReport) copies.StatusReport {
-	s := copies.StatusReport{At: rp.members.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Overhead: r.Overhead, Refused: r.RefusedItems, DiskAway: r.DiskAway}
+	s := copies.StatusReport{At: rp.clock.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Overhead: r.Overhead, Refused: r.RefusedItems, DiskAway: r.DiskAway}
 	s.Missing = uint64(len(r.Missing))
 	s.Except = exceptionsOf(r)
 	if rp.repairs != nil {

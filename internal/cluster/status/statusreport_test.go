@@ -28,7 +28,7 @@ func TestStatusReportsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 2)
 		p := r.Peers[0]
-		memberstest.Must(t, 0, p.Monitor(t.Context(), 0)) // its first duties change the state, and so the report
+		r.Attest(0, p.Index) // its first duties change the state, and so the report
 		p.Holds()
 		stop := r.Run(t, 0)
 		time.Sleep(time.Hour)
@@ -118,7 +118,7 @@ func TestStatusReportsArePublishedWhenChanged(t *testing.T) {
 			memberstest.Value(p.Accept(t.Context(), raw))
 		}, true},
 		{"after leaving", func() {
-			memberstest.Must(t, 0, p.Leave(t.Context()))
+			memberstest.Must(t, 0, p.Rights.Departure.Leave(t.Context()))
 			p.Holds()
 		}, false},
 	}

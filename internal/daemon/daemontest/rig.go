@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
@@ -136,7 +137,7 @@ func (r *Rig) Add(p *Peer, link string) *Peer {
 	r.T.Helper()
 	switch {
 	case len(r.Peers) > 0:
-		inv, err := client.Call(r.T.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
+		inv, err := client.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
 		if err != nil {
 			r.T.Fatal(err)
 		}
@@ -301,14 +302,14 @@ func (r *Rig) AwaitPins(count int) {
 // SetPolicy changes the policy at the first peer, and waits until every peer has the change.
 func (r *Rig) SetPolicy(key, value string) {
 	r.T.Helper()
-	want, err := client.Call(r.T.Context(), r.Peers[0], members.SetPolicy, api.BodyOf(map[string]string{key: value}))
+	want, err := client.Call(r.T.Context(), r.Peers[0], rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
 	if err != nil {
 		r.T.Fatal(err)
 	}
 
 	for _, p := range r.Peers {
 		kubotest.Eventually(r.T, Timeout, "every peer has the new policy", func() error {
-			got, err := client.Get(r.T.Context(), p, members.GetPolicy)
+			got, err := client.Get(r.T.Context(), p, rights.GetPolicy)
 			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("%s has %v", p.Dir, got)
 			}
@@ -344,7 +345,7 @@ func (p *Peer) ID(t *testing.T) peer.ID {
 // Invite returns a new invite of the first peer.
 func (r *Rig) Invite() string {
 	r.T.Helper()
-	inv, err := client.Call(r.T.Context(), r.Peers[0], members.Invite, members.DefaultInvite())
+	inv, err := client.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
 	if err != nil {
 		r.T.Fatal(err)
 	}

@@ -26,7 +26,7 @@ const (
 // Audit lists lost pins, and counts the losses that were repaired within maxAge. It also
 // asks members for random blocks of some pins.
 func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges int) (Audit, error) {
-	now := au.members.Now()
+	now := au.cfg.Clock.Now()
 	out := Audit{From: now.Add(-maxAge).UTC(), At: now.UTC()}
 	offline := au.members.Count().Offline
 	statusReports := map[peer.ID][]*copies.StatusReport{}
@@ -231,7 +231,7 @@ func (au *Auditor) Receipt(ctx context.Context, k cid.Cid) (SignedReceipt, error
 	if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return p.Split }) {
 		return au.Report(ctx, k)
 	}
-	return au.issuer().Issue(ctx, k, au.members.Now(), au.members.Count().Offline)
+	return au.issuer().Issue(ctx, k, au.cfg.Clock.Now(), au.members.Count().Offline)
 }
 
 func (au *Auditor) issuer() Issuer {

@@ -7,6 +7,7 @@ package audit
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"sync"
 
 	"github.com/ipfs/go-cid"
@@ -18,11 +19,15 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Config contains the components that an Auditor uses.
 type Config struct {
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	Key       identity.Key
 	State     State
 	Blocks    Blocks
@@ -48,7 +53,7 @@ type Auditor struct {
 
 // New returns an Auditor, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Auditor {
-	au := &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), state: cfg.State, disputes: map[dispute]disputeState{}}
+	au := &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: cfg.Key.ID(), state: cfg.State, disputes: map[dispute]disputeState{}}
 	ask.Handle(ms.Mux(), inventoryRequest, au.signInventory)
 	return au
 }

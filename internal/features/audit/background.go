@@ -22,7 +22,7 @@ func (au *Auditor) Run(ctx context.Context) error {
 	defer retests.Wait()
 	retests.Go(func() { au.retestAlways(ctx) })
 	jitter := func() time.Duration { return rand.N(challengeInterval) }
-	loop := wait.Loop{Delay: challengeInterval/2 + jitter(), Pause: challengeInterval / 2, PauseFactor: 200, Report: logs.Retrying(au.members.Log(), "challenge the other members")}
+	loop := wait.Loop{Delay: challengeInterval/2 + jitter(), Pause: challengeInterval / 2, PauseFactor: 200, Report: logs.Retrying(au.cfg.Log, "challenge the other members")}
 	return loop.Run(ctx, func(ctx context.Context) (idle time.Duration, err error) {
 		if len(au.members.Connected()) > 0 {
 			_, err = au.Audit(ctx, 0, roundChallenges)

@@ -41,7 +41,7 @@ func (au *Auditor) openDispute(d dispute, failed Challenge) {
 	au.disputing.Lock()
 	defer au.disputing.Unlock()
 	if old, ok := au.disputes[d]; !ok || old.isRepaired {
-		au.disputes[d] = disputeState{failed: failed, since: au.members.Now(), isRepeated: ok}
+		au.disputes[d] = disputeState{failed: failed, since: au.cfg.Clock.Now(), isRepeated: ok}
 	}
 	au.reports.SetDisputed(d.member, copies.ItemHash(d.root), true)
 }
@@ -49,7 +49,7 @@ func (au *Auditor) openDispute(d dispute, failed Challenge) {
 // retestAlways asks for the blocks of all disputes, less often as they get older, until ctx ends.
 func (au *Auditor) retestAlways(ctx context.Context) {
 	for wait.Sleep(ctx, retestInterval) == nil {
-		for d, state := range au.dueDisputes(au.members.Now()) {
+		for d, state := range au.dueDisputes(au.cfg.Clock.Now()) {
 			au.retest(ctx, d, state)
 		}
 	}
@@ -82,7 +82,7 @@ func (au *Auditor) retest(ctx context.Context, d dispute, state disputeState) {
 		au.settleDispute(d, nil)
 	case err == nil:
 		state.isRepaired = true
-		state.next = au.members.Now().Add(rereadAfter)
+		state.next = au.cfg.Clock.Now().Add(rereadAfter)
 		au.settleDispute(d, &state)
 	case pinset.KindOf(err) == pinset.KindNotFound:
 		au.openDispute(d, state.failed)

@@ -60,7 +60,7 @@ func (au *Auditor) signInventory(ctx context.Context, _ peer.ID, list ask.Items)
 		return nil, pinset.Errorf(pinset.KindUnavailable, "the IPFS node does not answer: %s", node.Error)
 	}
 
-	inv := inventory{At: toUnix(au.members.Now()), List: digestOf(list.CIDs), Node: node.Peer}
+	inv := inventory{At: toUnix(au.cfg.Clock.Now()), List: digestOf(list.CIDs), Node: node.Peer}
 	conditions, err := au.conditionsOf(ctx, list.CIDs)
 	if err != nil {
 		return nil, err

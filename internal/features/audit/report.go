@@ -116,7 +116,7 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 		return SignedReceipt{}, err
 	}
 
-	r.At = toUnix(au.members.Now())
+	r.At = toUnix(au.cfg.Clock.Now())
 	signed, err := r.seal(au.cfg.Key, a.Founding().ID())
 	if err != nil {
 		return SignedReceipt{}, err
@@ -306,7 +306,7 @@ func (au *Auditor) inventoriesOf(ctx context.Context, id peer.ID, lists [][]cid.
 			_, err = openInventory(au.state.Authority().Founding().ID(), id, list, raw)
 		}
 		if err != nil {
-			au.members.Log().Info("a member has sent no inventory, so the audit report does not count its copies", "peer", id, "err", err)
+			au.cfg.Log.Info("a member has sent no inventory, so the audit report does not count its copies", "peer", id, "err", err)
 			return nil
 		}
 		all = append(all, raw)

@@ -1,6 +1,7 @@
 package audit_test
 
 import (
+	"log/slog"
 	"testing"
 
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
@@ -23,6 +24,7 @@ func newRig(t *testing.T, n int) *rig {
 
 func auditorOf(p *clustertest.Peer) *audit.Auditor {
 	return audit.New(p.Members, audit.Config{
+		Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler),
 		Key: p.Rig().IDs.Keys[p.Index], State: p.State, Blocks: p.Fetcher.Blocks(),
 		SplitPins: p.Reporter, OwnNode: p.OwnNode, Condition: p.Tracker.Condition,
 	})

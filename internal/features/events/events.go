@@ -17,11 +17,16 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/journal"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Config contains the components that a Log uses.
 type Config struct {
+	Self  peer.ID
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	Store    ds.Datastore
 	Pin      func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf   func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
@@ -70,10 +75,10 @@ type Log struct {
 
 // New reads the stored events. Call Run to record new ones.
 func New(ctx context.Context, ms *members.Members, cfg Config) (_ *Log, err error) {
-	ev := &Log{cfg: cfg, members: ms, self: ms.ID(), log: ms.Log(), notifiers: []*notifier{{send: callWebhook}, {send: runCommand}}}
+	ev := &Log{cfg: cfg, members: ms, self: cfg.Self, log: cfg.Log, notifiers: []*notifier{{send: callWebhook}, {send: runCommand}}}
 	ev.desktop = newDesktopNotifier(cfg.Desktop)
 	ev.versions = make(chan newVersion, maxWaitingVersions)
-	if ev.recorder, err = openRecorder(ctx, cfg.Store, ms.Monotonic()); err == nil {
+	if ev.recorder, err = openRecorder(ctx, cfg.Store, cfg.Clock.Monotonic()); err == nil {
 		ev.samples, err = journal.Open[Sample](ctx, cfg.Store, "/samples", maxSamples)
 	}
 	if err != nil {
@@ -98,7 +103,7 @@ func (ev *Log) Run(ctx context.Context) error {
 		g.Go(func() error { return ev.watchMembers(ctx) })
 	}
 	err := g.Wait()
-	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.members.Monotonic(), ev.members.LastNameOf, true) // if the disk fails now, these events are lost
+	_ = ev.recorder.Flush(context.WithoutCancel(ctx), ev.cfg.Clock.Monotonic(), ev.members.LastNameOf, true) // if the disk fails now, these events are lost
 	return err
 }
 

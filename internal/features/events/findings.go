@@ -24,7 +24,7 @@ type watch struct {
 // problemEvents returns the news about problems, or nothing if it is not time to look.
 func (ev *Log) problemEvents(ctx context.Context) []health.Event {
 	w := &ev.watch
-	now := ev.members.Now()
+	now := ev.cfg.Clock.Now()
 
 	var urgent []health.Problem
 	for _, f := range ev.cfg.Urgent() {

@@ -2,6 +2,7 @@ package events_test
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -67,7 +68,9 @@ func (c *checks) takeCalls() int {
 func TestIdlePeerRarelyComputesFindings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c checks
-		log := memberstest.Value(events.New(t.Context(), clustertest.New(t, 1).Peers[0].Members, events.Config{
+		p := clustertest.New(t, 1).Peers[0]
+		log := memberstest.Value(events.New(t.Context(), p.Members, events.Config{
+			Self: p.ID(), Log: slog.New(slog.DiscardHandler),
 			Store:    dssync.MutexWrap(ds.NewMapDatastore()),
 			Problems: &c,
 			Urgent:   c.urgent,

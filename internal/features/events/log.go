@@ -21,8 +21,8 @@ const (
 func (ev *Log) recordEvents(ctx context.Context) error {
 	loop := wait.Loop{Delay: eventInterval, Report: logs.Retrying(ev.log, "save events")}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
-		err := ev.recorder.Flush(ctx, ev.members.Monotonic(), ev.members.LastNameOf, false)
-		err = errors.Join(err, ev.recorder.Update(ctx, ev.members.Monotonic(), ev.eventState(ctx)))
+		err := ev.recorder.Flush(ctx, ev.cfg.Clock.Monotonic(), ev.members.LastNameOf, false)
+		err = errors.Join(err, ev.recorder.Update(ctx, ev.cfg.Clock.Monotonic(), ev.eventState(ctx)))
 		if err == nil {
 			err = ev.recordSample(ctx)
 		}
@@ -49,7 +49,7 @@ func (ev *Log) eventState(ctx context.Context) State {
 		}
 	}
 
-	s.Rights = rightsOf(ev.members)
+	s.Rights = rightsOf(ev.members, ev.self)
 	s.Repairs = ev.repairsOfMembers(ctx)
 	return s
 }
@@ -86,7 +86,7 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 	for _, r := range e.Removed {
 		p, err := pinset.Check(r.Key, r.Value)
 		change := &removed
-		if err == nil && p.Expired(ev.members.Now()) {
+		if err == nil && p.Expired(ev.cfg.Clock.Now()) {
 			change = &expired
 			if p.IsFollowedFolder() {
 				change = &oldVersions
@@ -99,7 +99,7 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 
 	for _, change := range []Change{added, removed, oldVersions, expired} {
 		if change.Count > 0 {
-			ev.recorder.Changed(ev.members.Monotonic(), change)
+			ev.recorder.Changed(ev.cfg.Clock.Monotonic(), change)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (ev *Log) Events(ctx context.Context, q Query) iter.Seq2[health.Event, erro
 
 // recordSample stores a sample once an hour.
 func (ev *Log) recordSample(ctx context.Context) error {
-	if ev.samples.Latest().Time.Truncate(time.Hour).Equal(ev.members.Now().Truncate(time.Hour)) {
+	if ev.samples.Latest().Time.Truncate(time.Hour).Equal(ev.cfg.Clock.Now().Truncate(time.Hour)) {
 		return nil
 	}
 	s, ok := ev.sample()
@@ -157,7 +157,7 @@ func (ev *Log) sample() (s Sample, ok bool) {
 	}
 	used, lent := ev.cfg.Space()
 	return Sample{
-		Time: ev.members.Now().UTC().Truncate(time.Second), Bytes: all.Bytes, Items: all.Items, Safe: all.Safe,
+		Time: ev.cfg.Clock.Now().UTC().Truncate(time.Second), Bytes: all.Bytes, Items: all.Items, Safe: all.Safe,
 		Lost: all.Lost, Used: used, Lent: lent,
 	}, true
 }

@@ -165,13 +165,13 @@ func (ev *Log) watchMembers(ctx context.Context) error {
 	for wait.Sleep(ctx, 2*time.Second) == nil {
 		authority := ev.members.Authority()
 		offline := ev.members.Offline()
-		if !authority.IsMember(ev.members.ID()) {
+		if !authority.IsMember(ev.self) {
 			continue
 		}
 
 		now := map[peer.ID]bool{}
 		for _, m := range authority.Members() {
-			if m.Peer == ev.members.ID() {
+			if m.Peer == ev.self {
 				continue
 			}
 			now[m.Peer] = !slices.Contains(offline, m.Peer)

@@ -31,9 +31,9 @@ type Rights struct {
 }
 
 // rightsOf returns nil until this peer has the state of its cluster.
-func rightsOf(ms *members.Members) *Rights {
+func rightsOf(ms *members.Members, self peer.ID) *Rights {
 	a := ms.Authority()
-	if !a.EverMember(ms.ID()) {
+	if !a.EverMember(self) {
 		return nil
 	}
 	r := &Rights{Steward: a.Steward().String(), Admins: map[string]string{}, Trash: a.Policy().Trash, Public: a.Policy().Public}

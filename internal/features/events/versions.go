@@ -59,7 +59,7 @@ func (ev *Log) recordVersion(ctx context.Context, v newVersion) {
 			c.Files = &files
 		}
 	}
-	ev.recorder.Changed(ev.members.Monotonic(), c)
+	ev.recorder.Changed(ev.cfg.Clock.Monotonic(), c)
 }
 
 // versionText describes a new version. Removed files come first, because they can be a mistake.

@@ -39,7 +39,7 @@ func TestFolderOfAComputerThatIsOffForTwoWeeksAlarmsAllOthers(t *testing.T) {
 
 			r.Split(2)
 			if isRemoved {
-				memberstest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "1m"}))
+				memberstest.Must(t, 0, r.Peers[0].Rights.Roles.SetPolicy(t.Context(), map[string]string{"absent": "1m"}))
 				stop := r.RunCore(t, 0, 1)
 				time.Sleep(5 * time.Minute)
 				stop()

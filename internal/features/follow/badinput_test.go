@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"testing"
 	"time"
@@ -48,6 +49,7 @@ func tree(t *testing.T, dag ipld.DAGService, file string, depth int) cid.Cid {
 func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source, *clustertest.Peer) {
 	p := clustertest.New(t, 1).Peers[0]
 	f := memberstest.Value(New(p.Members, Config{
+		Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), Predecessors: p.Rights.NewComputers.Predecessors,
 		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {},
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster,

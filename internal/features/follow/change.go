@@ -178,7 +178,7 @@ func (s source) endPasses() {
 }
 
 func (f *Follower) newSource(r SourceRequest) (source, error) {
-	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.members.ID()))
+	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.cfg.Self))
 	name = cmp.Or(r.Name, shorten(name, maxName))
 	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule, Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
 	_, optionsErr := def.Template()
@@ -192,7 +192,7 @@ func (f *Follower) newSource(r SourceRequest) (source, error) {
 		return source{}, pinset.Invalid("options such as --hidden, --ignore and --chunker work only for a folder")
 	}
 	if def.kind() != KindName {
-		def.Peer = f.members.ID()
+		def.Peer = f.cfg.Self
 	}
 
 	def.Format = r.Folder.format()
@@ -353,7 +353,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 
 	q.Name = f.resolveName(defs, q.Name)
 	def, exists := defs[q.Name]
-	if at := f.local.get(q.Name); at.Kind != "" && def.Peer != f.members.ID() { // see orphans
+	if at := f.local.get(q.Name); at.Kind != "" && def.Peer != f.cfg.Self { // see orphans
 		defer f.source(q.Name, def).endPasses()
 		if err := f.local.forget(q.Name); err != nil || exists || !q.Unpin {
 			return err

@@ -134,11 +134,11 @@ func (c *checkpointer) save(ctx context.Context) {
 
 	c.due = time.Now().Add(checkpointEvery)
 	if err != nil {
-		p.members.Log().Warn("cannot save how far a folder was read, so a restart would read more files", "source", p.name, "err", err)
+		p.cfg.Log.Warn("cannot save how far a folder was read, so a restart would read more files", "source", p.name, "err", err)
 		return
 	}
 	c.saved = &x
-	p.first.noteCheckpoint(p.members.Now(), len(x.Files))
+	p.first.noteCheckpoint(p.cfg.Clock.Now(), len(x.Files))
 }
 
 // snapshot returns the files that are safe so far, and those of the last index that the import has not reached.

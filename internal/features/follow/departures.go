@@ -8,6 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -25,9 +26,9 @@ type Pass struct {
 }
 
 // NewPass returns a pass that happens now, with the options of a source.
-func NewPass(ms *members.Members, options Definition, accepts bool) Pass {
+func NewPass(ms *members.Members, clock wait.Clock, options Definition, accepts bool) Pass {
 	return Pass{
-		Now: ms.Now(), Corrected: ms.CorrectedNow(), Hold: options.hold(),
+		Now: clock.Now(), Corrected: ms.CorrectedNow(), Hold: options.hold(),
 		Percent: ms.Authority().Policy().MassRemoval, Renews: options.Renews, Accepts: accepts,
 	}
 }

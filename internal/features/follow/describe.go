@@ -147,7 +147,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateScanning, "it has no version yet", nil
 	case len(pins) == 0:
 		return StateCopying, "it has no version yet", nil
-	case s.isOthers() && s.members.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:
+	case s.isOthers() && s.cfg.Clock.Now().Sub(s.lastSaved(ctx, pins[len(pins)-1])) > s.def.every()+overdueAfter:
 		return StateOverdue, s.members.NameOf(s.def.Peer) + " has not saved it for days; the list of problems on that computer says why", nil
 	}
 
@@ -235,7 +235,7 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 	why := s.abandoned()
 	stalled := s.work.Findings()
 	isOnHoliday := slices.ContainsFunc(s.members.Authority().Absentees(), func(m identity.Record) bool {
-		return m.Peer == s.def.Peer && m.Peer != s.members.ID()
+		return m.Peer == s.def.Peer && m.Peer != s.cfg.Self
 	})
 	switch {
 	case s.def.StoppedBy != "" && s.isOthers():
@@ -273,7 +273,7 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 		add(note)
 		surplus.differing = 1
 	}
-	for _, f := range surplus.Findings(s.acceptance(), seen.delay, s.members.Now()) {
+	for _, f := range surplus.Findings(s.acceptance(), seen.delay, s.cfg.Clock.Now()) {
 		add(f)
 	}
 
@@ -292,7 +292,7 @@ const maxUnsaved = 14 * day
 
 // unsavedSince returns when another member has last saved its source, and whether that is too long ago.
 func (s source) unsavedSince(ctx context.Context) (saved time.Time, isLongAgo bool) {
-	if s.def.Peer == "" || s.def.Peer == s.members.ID() || s.def.Every == Never {
+	if s.def.Peer == "" || s.def.Peer == s.cfg.Self || s.def.Every == Never {
 		return saved, false
 	}
 
@@ -302,7 +302,7 @@ func (s source) unsavedSince(ctx context.Context) (saved time.Time, isLongAgo bo
 			saved = s.lastSaved(ctx, versions[len(versions)-1])
 		}
 	}
-	return saved, !saved.IsZero() && s.members.Now().Sub(saved) > max(maxUnsaved, s.def.every()+overdueAfter)
+	return saved, !saved.IsZero() && s.cfg.Clock.Now().Sub(saved) > max(maxUnsaved, s.def.every()+overdueAfter)
 }
 
 // describeOmitted says what the newest version lacks, and what to do. The texts are empty if it lacks

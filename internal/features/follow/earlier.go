@@ -75,11 +75,11 @@ func (s source) isEarlier() (is bool, waits error) {
 	if s.def.kind() != KindFolder {
 		return false, nil
 	}
-	if s.def.Peer == s.members.ID() {
+	if s.def.Peer == s.cfg.Self {
 		return s.local.get(s.name).Kind == "", nil
 	}
 
-	old, waits := s.members.Predecessors()
+	old, waits := s.cfg.Predecessors()
 	if !slices.Contains(old, s.def.Peer) {
 		return false, nil
 	}
@@ -103,7 +103,7 @@ func (s source) waitsFor() peer.ID {
 	later := slices.DeleteFunc(membership.Computers(a, s.def.Peer), func(id peer.ID) bool {
 		return !a.IsMember(id) || a.JoinHeight(id) < a.JoinHeight(s.def.Peer)
 	})
-	if len(later) == 0 || slices.Contains(later, s.members.ID()) {
+	if len(later) == 0 || slices.Contains(later, s.cfg.Self) {
 		return ""
 	}
 	return later[0]
@@ -111,9 +111,9 @@ func (s source) waitsFor() peer.ID {
 
 // isByUser reports whether this computer or an earlier one has written the value of a key.
 func (f *Follower) isByUser(ctx context.Context, key string) bool {
-	old, _ := f.members.Predecessors() // isEarlier returns the error
+	old, _ := f.cfg.Predecessors() // isEarlier returns the error
 	author, _, err := f.cfg.State.Origin(ctx, key)
-	return err == nil && (author == f.members.ID() || slices.Contains(old, author))
+	return err == nil && (author == f.cfg.Self || slices.Contains(old, author))
 }
 
 // folderName undoes ownName, unless this peer has another source with the plain name.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
@@ -91,10 +91,10 @@ func TestSuccessorGoesOnOnlyAfterTheYes(t *testing.T) {
 	d.rig.Rewrite(2, func(r *identity.Record) { r.Name, r.Replaces = old.Name, old.Peer })
 	d.member = newMember(t, d.rig.Peers[2])
 	d.cfg.Reader = d.old.cfg.Reader
-	_, waits := d.members.Predecessors()
+	_, waits := d.cfg.Predecessors()
 	d.expectRefusal(waits.Error())
 
-	memberstest.Value(d.rig.Peers[0].Members.Change(d.ctx, members.Change{Action: members.Evict, Member: old.Peer}))
+	memberstest.Value(d.rig.Peers[0].Rights.Roles.Change(d.ctx, rights.Change{Action: rights.Evict, Member: old.Peer}))
 	restarted := d.cfg
 	d.cfg.Node = slowImports{Node: d.cfg.Node}
 	if _, err := d.AddSource(d.ctx, SourceRequest{Source: d.path}); err == nil {
@@ -167,7 +167,7 @@ func TestLockedVersionNeedsAChoice(t *testing.T) {
 
 func TestAnotherWriterChoosesNeitherFilesNorOptions(t *testing.T) {
 	d := newDeadLaptop(t)
-	forged := memberstest.Value(Records.Set("Photos", Definition{Source: KindFolder, Peer: d.members.ID(), Keep: 1, Renews: 1000}))
+	forged := memberstest.Value(Records.Set("Photos", Definition{Source: KindFolder, Peer: d.cfg.Self, Keep: 1, Renews: 1000}))
 	memberstest.Value(d.rig.Peers[2].State.Commit(d.ctx, forged, memberstest.PinOpOf(d.version)))
 	d.expectRefusal("another member")
 
@@ -225,7 +225,7 @@ func TestSourceBelongsToTheNewComputer(t *testing.T) {
 	admin, writer := newMember(t, r.Peers[0]), newMember(t, r.Peers[3])
 	r.GiveRole(2, identity.RoleWriter)
 	r.Rewrite(2, func(record *identity.Record) { record.Replaces = r.IDs.ID(1) })
-	memberstest.Value(admin.members.Change(admin.ctx, members.Change{Action: members.Evict, Member: r.IDs.ID(1)}))
+	memberstest.Value(r.Peers[0].Rights.Roles.Change(admin.ctx, rights.Change{Action: rights.Evict, Member: r.IDs.ID(1)}))
 
 	if f := admin.Health()[0]; !strings.Contains(f.Detail, "has not brought it back") || strings.Contains(f.Advice, "follow") {
 		t.Fatalf("detail %q, advice %q; want \"has not brought it back\", and no advice to follow", f.Detail, f.Advice)

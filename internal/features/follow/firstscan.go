@@ -131,7 +131,7 @@ func (s source) scanFinding(ctx context.Context) (f health.Finding, found bool) 
 		return kindScanning.Found(args).Because(scan.String()), true
 	case s.isOthers():
 		return kindFirstScan.Found(args).Because("it goes on while the computer of " + s.members.NameOf(s.def.Peer) + " runs"), true
-	case s.first.isStuck(s.members.Now()):
+	case s.first.isStuck(s.cfg.Clock.Now()):
 		return kindFirstScanStuck.Found(args), true
 	case scan != nil:
 		return kindFirstScan.Found(args).Because(scan.String()), true

@@ -81,7 +81,7 @@ type folderPass struct {
 func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content, error) {
 	s.observe(s.watcher, func(o *observation) { o.readsAll = "" })
 	if len(versions) == 0 {
-		defer s.first.measure(ctx, s.members.Now())()
+		defer s.first.measure(ctx, s.cfg.Clock.Now())()
 	}
 
 	progress.Step(ctx, stepListing, 0, 0)

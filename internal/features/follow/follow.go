@@ -22,6 +22,7 @@ package follow
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"reflect"
@@ -49,6 +50,10 @@ import (
 
 // Config contains the parts of the program that a Follower uses.
 type Config struct {
+	Self  peer.ID
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	Dir     string // directory for what is not replicated
 	DataDir string // the peer's data directory, which is never stored
 	Reserve uint64 // bytes that temporary files in Dir must leave free
@@ -81,6 +86,9 @@ type Config struct {
 	Removed func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error]
 	// EndStaleLinks ends the share links that an earlier item with the same key has left; see package gateway.
 	EndStaleLinks func(ctx context.Context, key pinset.ItemKey) error
+
+	// Predecessors returns the earlier computers of this peer's user; see rights.NewComputers.Predecessors.
+	Predecessors func() ([]peer.ID, error)
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.

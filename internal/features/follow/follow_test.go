@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -64,9 +65,9 @@ func TestOlderAndForgedRecordsAreRefused(t *testing.T) {
 
 func TestOnlyTheLocalUserChoosesPaths(t *testing.T) {
 	p := clustertest.New(t, 2).Peers[0]
-	f := memberstest.Value(New(p.Members, Config{Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {}, Dir: t.TempDir(), State: p.State}))
+	f := memberstest.Value(New(p.Members, Config{Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), Predecessors: p.Rights.NewComputers.Predecessors, Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {}, Dir: t.TempDir(), State: p.State}))
 	for _, text := range []string{KindFolder, KindMFS, KindNode, "/etc", "node:http://localhost:5001"} {
-		if s := f.source("x", Definition{Source: text, Peer: p.Members.ID()}); s.isWatchedHere() || s.abandoned() == "" {
+		if s := f.source("x", Definition{Source: text, Peer: p.ID()}); s.isWatchedHere() || s.abandoned() == "" {
 			t.Errorf("another member's definition of %q is active", text)
 		}
 		routes := Routes(f)
@@ -97,7 +98,7 @@ func TestVersionWaitsForTheMirror(t *testing.T) {
 	for _, holdings := range [][]pinset.Holding{{alice}, {alice, mirror}} {
 		drawn := []peer.ID{alice.Peer, mirror.Peer}[:len(holdings)] // a mirror takes its normal share
 		status := pinset.Summary{Allocation: drawn, Holdings: holdings, Want: pinset.Replication{Min: 2, Max: 3}, Copies: 1, Short: 2 - len(drawn)}
-		s := source{Follower: &Follower{members: r.Peers[0].Members, cfg: Config{Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {}, Pins: fixedHolders{holders: status.Allocation},
+		s := source{Follower: &Follower{members: r.Peers[0].Members, cfg: Config{Self: r.Peers[0].ID(), Log: slog.New(slog.DiscardHandler), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {}, Pins: fixedHolders{holders: status.Allocation},
 			Status: func(context.Context, cid.Cid, bool) (pinset.Summary, error) { return status, nil }}}}
 		if got, err := s.askCopies(t.Context(), pinset.Pin{}); err != nil || got != (copies{exist: true, reached: len(holdings) == 1}) {
 			t.Errorf("%d members: %+v, %v", len(holdings), got, err)

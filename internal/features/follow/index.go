@@ -141,7 +141,7 @@ func (p *folderPass) whyUnusable(ctx context.Context, x index) string {
 
 func (s source) saveIndex(next index) {
 	if err := next.save(s.local.indexPath(s.name)); err != nil {
-		s.members.Log().Warn("cannot save the index of a folder, so the next pass reads more files", "source", s.name, "err", err)
+		s.cfg.Log.Warn("cannot save the index of a folder, so the next pass reads more files", "source", s.name, "err", err)
 	}
 }
 
@@ -160,7 +160,7 @@ type indexer struct {
 func (p *folderPass) newIndexer() *indexer {
 	return &indexer{
 		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, file: p.last.file},
-		now:     p.members.Now().Unix(),
+		now:     p.cfg.Clock.Now().Unix(),
 		scratch: disk.Scratch{Dir: p.local.dir, Reserve: p.cfg.Reserve},
 	}
 }
@@ -229,7 +229,7 @@ func (x index) dueFiles(now time.Time, every time.Duration) map[string]bool {
 // rereadSome compares the files that are due with the index, and removes those from it that differ.
 // It stores nothing, and reports whether it has changed the index.
 func (p *folderPass) rereadSome(ctx context.Context) (bool, error) {
-	now := p.members.Now()
+	now := p.cfg.Clock.Now()
 	every := p.def.every()
 	if p.def.Every == Never {
 		every = now.Sub(p.lastSaved(ctx, p.newest()))

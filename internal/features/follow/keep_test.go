@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -286,6 +287,7 @@ type member struct {
 
 func newMember(t *testing.T, p *clustertest.Peer) member {
 	f := memberstest.Value(New(p.Members, Config{
+		Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), Predecessors: p.Rights.NewComputers.Predecessors,
 		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {},
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node, Removed: p.History.Removed,

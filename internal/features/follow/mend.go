@@ -29,7 +29,7 @@ func (p *folderPass) planMending(ctx context.Context) bool {
 		p.mended = time.Time{}
 		return false
 	}
-	if !newest.Split && p.members.Now().Sub(p.mended).Abs() < mendAgainAfter {
+	if !newest.Split && p.cfg.Clock.Now().Sub(p.mended).Abs() < mendAgainAfter {
 		return false
 	}
 
@@ -55,8 +55,8 @@ func hasLostData(status pinset.Summary) bool {
 
 // finishMending tells the holders that the data is back. They would otherwise try again much later.
 func (p *folderPass) finishMending(ctx context.Context) {
-	p.mended = p.members.Now()
+	p.mended = p.cfg.Clock.Now()
 	if _, err := p.cfg.Recover(ctx, p.newest().CID); err != nil {
-		p.members.Log().Debug("cannot tell the holders that a folder was stored again; they retry by themselves", "source", p.name, "err", err)
+		p.cfg.Log.Debug("cannot tell the holders that a folder was stored again; they retry by themselves", "source", p.name, "err", err)
 	}
 }

@@ -54,7 +54,7 @@ func (s source) readName(ctx context.Context, versions []pinset.Pin) (content, e
 	}
 
 	root, err := s.resolvePath(lookup, resolved.Path)
-	if r := resolved.Record; r != nil && (names.nodeIsBehind || s.members.Now().Sub(s.renewed).Abs() >= renewInterval) {
+	if r := resolved.Record; r != nil && (names.nodeIsBehind || s.cfg.Clock.Now().Sub(s.renewed).Abs() >= renewInterval) {
 		s.renew(ctx, names, *r)
 	}
 	return content{root: root, record: resolved.Record, unordered: resolved.Record == nil}, err
@@ -64,10 +64,10 @@ func (s source) renew(ctx context.Context, names ipfsclient.Namer, r ipfsclient.
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	if err := names.PutNameRecord(ctx, r.Name, r.Data); err != nil {
-		s.members.Log().Debug("cannot announce an IPNS record, will retry", "source", s.name, "err", err)
+		s.cfg.Log.Debug("cannot announce an IPNS record, will retry", "source", s.name, "err", err)
 		return
 	}
-	s.renewed = s.members.Now()
+	s.renewed = s.cfg.Clock.Now()
 }
 
 // resolvePath returns the CID at a path that begins with /ipfs/CID.

@@ -41,7 +41,7 @@ func (s source) openNode() (ipfsclient.Node, func() error, error) {
 // nodeHasChanged reports whether the pins of a node should be listed now. Kubo has no feed of
 // changes, but each change of its pins changes the size of its repository.
 func (s source) nodeHasChanged(ctx context.Context) bool {
-	now := s.members.Monotonic()
+	now := s.cfg.Clock.Monotonic()
 	if now.Before(s.nextListing) {
 		return false
 	}
@@ -61,7 +61,7 @@ func (s source) nodeHasChanged(ctx context.Context) bool {
 
 // passNode gives the cluster a pin for each pin of a node's owner.
 func (s source) passNode(ctx context.Context, force bool) error {
-	began := s.members.Monotonic()
+	began := s.cfg.Clock.Monotonic()
 	listed, template, err := s.readNode(ctx)
 	var existing []pinset.Pin
 	if err == nil {
@@ -99,7 +99,7 @@ func (s source) passNode(ctx context.Context, force bool) error {
 
 // pauseAfter keeps the watcher of a large node idle for most of the time.
 func (s source) pauseAfter(began time.Time) {
-	now := s.members.Monotonic()
+	now := s.cfg.Clock.Monotonic()
 	s.nextListing = now.Add(pauseFactor * min(now.Sub(began), time.Minute))
 	if !s.settleAt.IsZero() && s.settleAt.Before(s.nextListing) {
 		s.settleAt = s.nextListing
@@ -108,7 +108,7 @@ func (s source) pauseAfter(began time.Time) {
 
 // settleNode finds out whether a scan of a node is complete, and lets expire what had ended by then.
 func (s source) settleNode(ctx context.Context) error {
-	defer s.pauseAfter(s.members.Monotonic())
+	defer s.pauseAfter(s.cfg.Clock.Monotonic())
 	pins, err := s.pins(ctx)
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (f *pinFacts) measure(pins []pinset.Pin) {
 	defer closeNode()
 
 	for _, p := range pins {
-		if !f.isUnmeasured(p) || f.members.Now().Sub(p.Created).Abs() <= sizeTime {
+		if !f.isUnmeasured(p) || f.cfg.Clock.Now().Sub(p.Created).Abs() <= sizeTime {
 			continue
 		}
 		size, err := node.DAGSize(f.ctx, p.CID, p.Mode)

@@ -27,17 +27,17 @@ func (f *Follower) restoreDefinitions(ctx context.Context, defs map[string]Defin
 		if at.Unpinned.Defined() || !f.needsRestoring(ctx, name, defs[name], at) {
 			continue
 		}
-		def := at.definition(f.members.ID())
+		def := at.definition(f.cfg.Self)
 		op, err := Records.Set(name, def)
 		if err == nil {
 			_, err = f.cfg.State.Commit(ctx, op)
 		}
 		if err != nil {
-			f.members.Log().Debug("cannot restore the definition of a source, will retry", "source", name, "err", err)
+			f.cfg.Log.Debug("cannot restore the definition of a source, will retry", "source", name, "err", err)
 			continue
 		}
 
-		f.members.Log().Warn("a source of this computer goes on, although another member has removed or changed it", "source", name)
+		f.cfg.Log.Warn("a source of this computer goes on, although another member has removed or changed it", "source", name)
 		defs[name] = def
 	}
 }
@@ -48,7 +48,7 @@ func (f *Follower) needsRestoring(ctx context.Context, name string, def Definiti
 		return false
 	case f.source(name, def).mayContinue(): // the files are back, and the first pass was cut off
 		return true
-	case def.Peer != f.members.ID():
+	case def.Peer != f.cfg.Self:
 		return def.Source == "" // two members must not take a name from each other for ever
 	case def.StoppedBy == "":
 		return def.Source != at.Kind
@@ -76,7 +76,7 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 		def, exists := defs[name]
 		why := "another member has removed it"
 		switch {
-		case def.Peer == f.members.ID():
+		case def.Peer == f.cfg.Self:
 			continue
 		case at.Unpinned.Defined():
 			if _, err := f.cfg.State.Pin(ctx, at.Unpinned, pinset.FollowOwner+name); err != nil || exists {
@@ -87,7 +87,7 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 			why = "a source of another member has taken its name"
 		}
 
-		s := source{Follower: f, name: name, def: at.definition(f.members.ID())}
+		s := source{Follower: f, name: name, def: at.definition(f.cfg.Self)}
 		advice := s.reviveAdvice()
 		if exists {
 			advice = pinset.Advise("forget it on this computer: %s\nUnless that member has taken it over from you, add it again under another name: %s",
@@ -101,13 +101,13 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 
 // isOthers reports whether the source belongs to another member.
 func (s source) isOthers() bool {
-	return s.def.Peer != s.members.ID() && s.members.IsMember(s.def.Peer)
+	return s.def.Peer != s.cfg.Self && s.members.IsMember(s.def.Peer)
 }
 
 // checkMayStop returns an error unless this member may stop the source.
 func (s source) checkMayStop() error {
 	isOthers := s.isOthers() || s.waitsFor() != ""
-	if !isOthers || s.members.Authority().Role(s.members.ID()) == identity.RoleAdmin {
+	if !isOthers || s.members.Authority().Role(s.cfg.Self) == identity.RoleAdmin {
 		return nil
 	}
 	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(cmp.Or(s.waitsFor(), s.def.Peer))).
@@ -119,7 +119,7 @@ func (s source) stop(ctx context.Context) error {
 	s.defining.Lock()
 	defer s.defining.Unlock()
 	if s.isOthers() {
-		s.def.StoppedBy = s.members.ID()
+		s.def.StoppedBy = s.cfg.Self
 		op, err := Records.Set(s.name, s.def)
 		if err == nil {
 			_, err = s.cfg.State.Commit(ctx, op)
@@ -143,7 +143,7 @@ func (s source) rememberUnpinned(newest cid.Cid) error {
 
 // ownName returns the name that a source of this member gets if another member has the plain one.
 func (f *Follower) ownName(name string) string {
-	suffix := ownSuffix(f.members.NameOf(f.members.ID()))
+	suffix := ownSuffix(f.members.NameOf(f.cfg.Self))
 	return shorten(name, maxName-len(suffix)) + suffix
 }
 
@@ -151,7 +151,7 @@ func ownSuffix(member string) string { return " (" + shorten(member, maxName/2) 
 
 // resolveName returns the name of the source that this member means.
 func (f *Follower) resolveName(defs map[string]Definition, name string) string {
-	if own := f.ownName(name); f.local.get(name).Kind == "" && defs[own].Peer == f.members.ID() {
+	if own := f.ownName(name); f.local.get(name).Kind == "" && defs[own].Peer == f.cfg.Self {
 		return own
 	}
 	return name
@@ -165,7 +165,7 @@ func (s source) withFreeName(ctx context.Context) (source, error) {
 	}
 
 	def, exists := defs[s.name]
-	isTaken := exists && def.Peer != s.members.ID()
+	isTaken := exists && def.Peer != s.cfg.Self
 	if !exists {
 		versions, err := s.pins(ctx)
 		if err != nil {
@@ -182,7 +182,7 @@ func (s source) withFreeName(ctx context.Context) (source, error) {
 
 func (s source) wasSavedHere(ctx context.Context, v pinset.Pin) bool {
 	author, _, _ := s.cfg.State.Origin(ctx, v.Key()) // after an error, the named members decide
-	return author == s.members.ID() || slices.Contains(v.Include, s.members.ID())
+	return author == s.cfg.Self || slices.Contains(v.Include, s.cfg.Self)
 }
 
 // withAddedItem returns a folder whose versions form one item with those that `pinfold add` makes
@@ -217,7 +217,7 @@ const savedInterval = 6 * time.Hour
 func (s source) publishedSave(ctx context.Context) time.Time {
 	entries, _ := s.cfg.State.Records(ctx, saves.Prefix()) // after an error, the time is unknown
 	seconds := saves.Decode(entries)[s.name]
-	if seconds <= 0 || seconds > s.members.Now().Add(24*time.Hour).Unix() {
+	if seconds <= 0 || seconds > s.cfg.Clock.Now().Add(24*time.Hour).Unix() {
 		return time.Time{}
 	}
 	return time.Unix(seconds, 0).UTC()
@@ -225,7 +225,7 @@ func (s source) publishedSave(ctx context.Context) time.Time {
 
 // noteSaved tells the members of a good pass, unless they know of a recent one.
 func (s source) noteSaved(ctx context.Context, newest pinset.Pin) {
-	now := s.members.Now()
+	now := s.cfg.Clock.Now()
 	s.observe(s.watcher, func(o *observation) { o.saved, o.savedAs = now, newest.CID })
 	if now.Sub(newest.Created).Abs() < savedInterval || now.Sub(s.publishedSave(ctx)) < savedInterval {
 		return
@@ -235,13 +235,13 @@ func (s source) noteSaved(ctx context.Context, newest pinset.Pin) {
 		_, err = s.cfg.State.Commit(ctx, op)
 	}
 	if err != nil {
-		s.members.Log().Debug("cannot tell the members of a pass, will retry", "source", s.name, "err", err)
+		s.cfg.Log.Debug("cannot tell the members of a pass, will retry", "source", s.name, "err", err)
 	}
 }
 
 // lastSaved returns when the source was last known to be the same as its newest version.
 func (s source) lastSaved(ctx context.Context, newest pinset.Pin) time.Time {
-	if newest.Created.After(s.members.Now().Add(24 * time.Hour)) { // the clock was wrong
+	if newest.Created.After(s.cfg.Clock.Now().Add(24 * time.Hour)) { // the clock was wrong
 		newest.Created = time.Time{}
 	}
 	return slices.MaxFunc([]time.Time{newest.Created, s.publishedSave(ctx), s.observed().saved}, time.Time.Compare)

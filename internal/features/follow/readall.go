@@ -36,6 +36,6 @@ func (p *folderPass) noteReadingAll(why string) {
 	if len(p.versions) == 0 || p.observed().readsAll != "" {
 		return
 	}
-	p.members.Log().Info("a scan of a folder has to read all files again", "source", p.name, "why", why)
+	p.cfg.Log.Info("a scan of a folder has to read all files again", "source", p.name, "why", why)
 	p.observe(p.watcher, func(o *observation) { o.readsAll = "the latest scan has to read all files again, because " + why })
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"log/slog"
 	"maps"
 	"slices"
 	"testing"
@@ -69,7 +70,7 @@ func newFollowed(t *testing.T, kind string, percent uint64) *followed {
 	}
 	f.Node = f.peer.Node
 	f.peer.Clock = func() time.Time { return f.now }
-	f.def = Definition{Source: kind, Peer: f.peer.Members.ID()}
+	f.def = Definition{Source: kind, Peer: f.peer.ID()}
 	if kind == KindName {
 		f.def = Definition{Source: "/ipns/example.org"}
 	}
@@ -80,6 +81,7 @@ func newFollowed(t *testing.T, kind string, percent uint64) *followed {
 // restart replaces the watcher by one that knows only what is stored.
 func (f *followed) restart() {
 	follower := memberstest.Value(New(f.peer.Members, Config{
+		Self: f.peer.ID(), Clock: f.peer.Monotonic, Log: slog.New(slog.DiscardHandler), Predecessors: f.peer.Rights.NewComputers.Predecessors,
 		Batches: batch.NewRegistry("peer", f.peer.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {},
 		Removed: func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error] {
 			return func(func(history.Removed, error) bool) {}

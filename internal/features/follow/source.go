@@ -33,7 +33,7 @@ func (f *Follower) source(name string, def Definition) source {
 	if at.Unpinned.Defined() {
 		at = location{}
 	}
-	if at.Kind == def.Source && def.Peer == f.members.ID() {
+	if at.Kind == def.Source && def.Peer == f.cfg.Self {
 		def.Keep = at.Keep
 		def.Hold = at.Hold
 		def.Every = at.Every
@@ -67,7 +67,7 @@ func (s source) abandoned() string {
 		return "the computer that watched it is not a member"
 	case s.def.StoppedBy != "":
 		return "it was stopped by " + s.members.NameOf(s.def.StoppedBy)
-	case s.def.Peer == s.members.ID() && s.at.Kind != kind:
+	case s.def.Peer == s.cfg.Self && s.at.Kind != kind:
 		return "it was not added on this computer"
 	case !s.members.Authority().CanWrite(s.def.Peer):
 		return s.members.NameOf(s.def.Peer) + " may not add items"
@@ -78,9 +78,9 @@ func (s source) abandoned() string {
 // isWatchedHere reports whether this peer makes passes.
 func (s source) isWatchedHere() bool {
 	if s.def.kind() == KindName {
-		return s.abandoned() == "" && s.members.Authority().CanWrite(s.members.ID()) && ipfsclient.SupportsNames(s.cfg.Node)
+		return s.abandoned() == "" && s.members.Authority().CanWrite(s.cfg.Self) && ipfsclient.SupportsNames(s.cfg.Node)
 	}
-	return s.def.Peer == s.members.ID() && s.abandoned() == ""
+	return s.def.Peer == s.cfg.Self && s.abandoned() == ""
 }
 
 const (
@@ -109,12 +109,12 @@ func (s source) step(ctx context.Context) time.Duration {
 	s.adoptOmittedFile(ctx)
 	if s.isPassDue(ctx) {
 		_ = s.pass(ctx, false) // health shows the error
-	} else if !s.settleAt.IsZero() && !s.members.Monotonic().Before(s.settleAt) {
+	} else if !s.settleAt.IsZero() && !s.cfg.Clock.Monotonic().Before(s.settleAt) {
 		s.noteResult(ctx, s.settle(ctx))
 		s.noteSurplus(ctx)
 	}
 
-	now := s.members.Monotonic()
+	now := s.cfg.Clock.Monotonic()
 	delay := s.next.Sub(now)
 	if s.def.Every == Never {
 		s.noteSurplus(ctx) // health must know of locked pins before the first pass
@@ -133,7 +133,7 @@ func (s source) isPassDue(ctx context.Context) bool {
 	if s.def.Every == Never { // not even after a start or a failure, because the source may be half written
 		return false
 	}
-	left := s.next.Sub(s.members.Now())
+	left := s.next.Sub(s.cfg.Clock.Now())
 	wasSetBack := left > s.def.every()
 	return left <= 0 || wasSetBack || s.def.kind() == KindNode && s.nodeHasChanged(ctx)
 }
@@ -165,7 +165,7 @@ func (s source) pass(ctx context.Context, force bool) error {
 		}
 	}
 
-	s.next = s.members.Now().Add(s.def.every())
+	s.next = s.cfg.Clock.Now().Add(s.def.every())
 	s.noteResult(ctx, err)
 	if s.def.hasVersions() {
 		s.noteSpace(ctx, err)
@@ -203,18 +203,18 @@ func (s source) settle(ctx context.Context) error {
 
 // settleLater plans the next call of settle, which waits for data of the given age.
 func (s source) settleLater(since time.Time) {
-	now := s.members.Monotonic()
+	now := s.cfg.Clock.Monotonic()
 	s.settleAt = now.Add(min(max(now.Sub(since).Abs()/4, 2*time.Second), 10*time.Minute))
 }
 
 // goodPass returns the rules for a pass that has just read the source.
 func (s source) goodPass(accepts bool) Pass {
-	return NewPass(s.members, s.def, accepts)
+	return NewPass(s.members, s.cfg.Clock, s.def, accepts)
 }
 
 // noteResult records how a pass has ended. After a failure, it plans an earlier one.
 func (s source) noteResult(ctx context.Context, err error) {
-	now := s.members.Now()
+	now := s.cfg.Clock.Now()
 	if err != nil {
 		retries := wait.Backoff{First: firstRetry, Max: 1024 * firstRetry}
 		s.next = now.Add(min(s.def.every(), retries.After(s.failures)))
@@ -272,7 +272,7 @@ func (s source) template(here bool) (pinset.Pin, error) {
 	p.Replication = p.Replication.Complete(s.cfg.Pins.Replication())
 	p = p.WithoutFormerMembers(s.members.IsMember)
 	if here {
-		p.Include = append(p.Include, s.members.ID())
+		p.Include = append(p.Include, s.cfg.Self)
 	}
 	p.By = s.members.AsAdder()
 	p.Normalise()
@@ -291,7 +291,7 @@ func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error 
 	}
 	return s.cfg.Pins.ChangePins(ctx, changed, func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 		old, existed := known[changed[i].Key()]
-		return changed[i], exists == existed && (!exists || isSame(old, current)) && !changed[i].Expired(s.members.Now())
+		return changed[i], exists == existed && (!exists || isSame(old, current)) && !changed[i].Expired(s.cfg.Clock.Now())
 	})
 }
 

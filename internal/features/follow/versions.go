@@ -98,7 +98,7 @@ func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pins
 
 	// All writers watch a name, and see the same changes. It has no Peer, so it never conflicts.
 	item, err := pinset.FindItem(ctx, s.cfg.State, p.ItemKey())
-	return p.After(s.versionsToReplace(item, versions), s.def.Peer, s.members.Now()), err
+	return p.After(s.versionsToReplace(item, versions), s.def.Peer, s.cfg.Clock.Now()), err
 }
 
 // versionsToReplace returns the versions of an item that the next one of the source counts as
@@ -121,7 +121,7 @@ func (s source) versionsToReplace(item pinset.Item, versions []pinset.Pin) []pin
 // one. During a network partition, two members can have had a source with the same name.
 func (s source) lastOwnVersion(versions []pinset.Pin) pinset.Pin {
 	for _, v := range slices.Backward(versions) {
-		if slices.Contains(v.Include, s.members.ID()) {
+		if slices.Contains(v.Include, s.cfg.Self) {
 			return v
 		}
 	}

@@ -103,7 +103,7 @@ func changeAtRandom(dice *rand.Rand, dir string, now time.Time) {
 // removeExpired does what the members do with expired pins, and returns the others.
 func (m member) removeExpired(name string) (left []pinset.Pin) {
 	for _, p := range memberstest.Value(m.source(name, Definition{}).pins(m.ctx)) {
-		if !p.Expired(m.members.Now()) {
+		if !p.Expired(m.cfg.Clock.Now()) {
 			left = append(left, p)
 			continue
 		}

@@ -22,7 +22,7 @@ func (h *History) ReadLog(ctx context.Context) error { return h.readLog(ctx) }
 
 // RecordOnce does what Run does in one round.
 func (h *History) RecordOnce(ctx context.Context, retention time.Duration) error {
-	now := h.members.Now()
+	now := h.cfg.Clock.Now()
 	return errors.Join(h.merges.finish(ctx, now.Add(-mergeIdle)), h.readLog(ctx), h.removed.prune(ctx, now.Add(-retention)))
 }
 

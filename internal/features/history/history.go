@@ -33,6 +33,10 @@ import (
 
 // Config contains the components that a History uses.
 type Config struct {
+	Self  peer.ID
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	State  State
 	Feed   Feed
 	Store  ds.Datastore
@@ -127,7 +131,7 @@ func progressKey() ds.Key { return ds.NewKey("/history/progress") }
 func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error) {
 	store := cfg.Store
 	h := &History{
-		cfg: cfg, members: ms, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, pins: cfg.Pins, firstHeads: ms.FirstHeads,
+		cfg: cfg, members: ms, reports: ms.Reports(), self: cfg.Self, log: cfg.Log, state: cfg.State, pins: cfg.Pins, firstHeads: ms.FirstHeads,
 		tasks: wait.NewTasks(),
 		wake:  make(chan struct{}, 1),
 	}
@@ -196,14 +200,14 @@ func (h *History) recordHistory(ctx context.Context) error {
 		select {
 		case <-saveIsDue:
 		case <-ctx.Done():
-			_ = h.mass.save(context.WithoutCancel(ctx), h.members.Monotonic(), h.state.Authority().Policy().MassRemoval, h.trashTime())
+			_ = h.mass.save(context.WithoutCancel(ctx), h.cfg.Clock.Monotonic(), h.state.Authority().Policy().MassRemoval, h.trashTime())
 			return ctx.Err()
 		case <-h.wake:
 		case <-tick.C:
 		case <-h.late.nextLook():
 		}
 
-		err := h.merges.finish(ctx, h.members.Monotonic().Add(-mergeIdle))
+		err := h.merges.finish(ctx, h.cfg.Clock.Monotonic().Add(-mergeIdle))
 		if err == nil {
 			err = h.readLog(ctx)
 		}
@@ -213,13 +217,13 @@ func (h *History) recordHistory(ctx context.Context) error {
 		if err == nil {
 			err = h.undoLateChanges(ctx)
 		}
-		if now := h.members.Monotonic(); err == nil && now.Sub(saved) >= massSaveInterval {
+		if now := h.cfg.Clock.Monotonic(); err == nil && now.Sub(saved) >= massSaveInterval {
 			h.mass.dropPinned(ctx, h.state)
 			h.mass.measure(h.cfg.Totals)
 			err = h.mass.save(ctx, now, h.state.Authority().Policy().MassRemoval, h.trashTime())
 			saved = now
 		}
-		if now := h.members.Monotonic(); err == nil && now.Sub(pruned) >= pruneInterval {
+		if now := h.cfg.Clock.Monotonic(); err == nil && now.Sub(pruned) >= pruneInterval {
 			err = errors.Join(h.removed.prune(ctx, now.Add(-h.retention())), h.pruneWeakened(ctx))
 			pruned = now
 		}
@@ -274,7 +278,7 @@ func (h *History) readLog(ctx context.Context) error {
 }
 
 func (h *History) recordEntry(ctx context.Context, e pinset.LogEntry) error {
-	now := h.members.Monotonic()
+	now := h.cfg.Clock.Monotonic()
 	if err := h.late.note(ctx, e, now); err != nil {
 		return err
 	}

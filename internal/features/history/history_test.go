@@ -51,7 +51,7 @@ type historyRig struct {
 
 func newHistoryRig(t *testing.T) *historyRig {
 	p := clustertest.New(t, 1).Peers[0]
-	memberstest.Must(t, 0, p.SetPolicy(t.Context(), map[string]string{"retention": "1h"}))
+	memberstest.Must(t, 0, p.Rights.Roles.SetPolicy(t.Context(), map[string]string{"retention": "1h"}))
 	w := &historyRig{t: t, Peer: p, log: &memberstest.ChangeLog{}, at: time.Unix(1e9, 0).UTC()}
 	w.open()
 	return w

@@ -223,7 +223,7 @@ func (l *lateChanges) due(now time.Time) map[string]lateValue {
 func (h *History) undoLateChanges(ctx context.Context) error {
 	h.reading.Lock()
 	defer h.reading.Unlock()
-	values := h.late.due(h.members.Monotonic())
+	values := h.late.due(h.cfg.Clock.Monotonic())
 	keys := slices.Sorted(maps.Keys(values))
 	if len(keys) == 0 || !h.state.Authority().IsWriter(h.self) {
 		return h.late.finish(ctx, keys)
@@ -254,7 +254,7 @@ func (h *History) dropUnwanted(ctx context.Context, values map[string]lateValue)
 			continue
 		}
 
-		for _, key := range removedOnPurpose(e, h.members.Now()) {
+		for _, key := range removedOnPurpose(e, h.cfg.Clock.Now()) {
 			v, ok := values[key]
 			if !ok || v.Epoch != e.Next.Epoch {
 				continue
@@ -303,7 +303,7 @@ func (h *History) LateHealth() (out []health.Finding) {
 	h.late.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(authors)) {
 		id, err := peer.Decode(key[1:])
-		if a := authors[key]; err == nil && h.members.Now().Sub(time.Unix(a.Last, 0)) < lateWarning {
+		if a := authors[key]; err == nil && h.cfg.Clock.Now().Sub(time.Unix(a.Last, 0)) < lateWarning {
 			out = append(out, h.lateFinding(id, a))
 		}
 	}

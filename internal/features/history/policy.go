@@ -61,7 +61,7 @@ func (h *History) notePolicy(ctx context.Context, accept bool) error {
 	h.policy.mu.Lock()
 	defer h.policy.mu.Unlock()
 	p := h.state.Authority().Policy()
-	now := h.members.Now()
+	now := h.cfg.Clock.Now()
 	next := h.policy.state.next(pinset.Replication{Min: p.Min, Max: p.Max}, h.state.Summary().Count, now)
 	if next.Seen != h.policy.state.Seen {
 		next.IsConfirmed = h.members.Confirmations().Take(next.Seen.String())

@@ -168,7 +168,7 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 	return func(yield func(Removed, error) bool) {
 		_ = h.readLog(ctx) // before the first result, record the latest removals; ignore the error, because recordHistory logs it and retries
 		retention := h.retention()
-		oldest := h.members.Now().Add(-retention).Unix()
+		oldest := h.cfg.Clock.Now().Add(-retention).Unix()
 		seen := map[string]bool{}
 		p := h.removed
 		for _, row := range slices.Backward(p.latest(maxRemovals)) {
@@ -240,7 +240,7 @@ func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restor
 			if named := len(f.CIDs)+len(f.Keys) > 0 || f.Name != ""; r.Pin.Expired(r.At) && !named {
 				continue
 			}
-			if r.Pin.Expired(h.members.Now()) {
+			if r.Pin.Expired(h.cfg.Clock.Now()) {
 				r.Pin.ExpireAt = time.Time{}
 			}
 			removed = append(removed, r)

@@ -44,7 +44,7 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 		return
 	}
 
-	latest := h.members.Now().Add(h.trashTime()).Unix() // for a part that is still pinned, and may be removed now
+	latest := h.cfg.Clock.Now().Add(h.trashTime()).Unix() // for a part that is still pinned, and may be removed now
 	until := map[cid.Cid]int64{}
 	inTrash := map[peer.ID]bool{}
 	loose := map[cid.Cid]bool{} // parts that a member has only as garbage

@@ -87,7 +87,7 @@ func (h *History) readWeakened(ctx context.Context, key string) (w weakened, err
 }
 
 func (h *History) isOld(w weakened) bool {
-	return h.members.Now().Sub(time.Unix(w.At, 0)) >= h.trashTime()
+	return h.cfg.Clock.Now().Sub(time.Unix(w.At, 0)) >= h.trashTime()
 }
 
 // noteReplaced records the changes in a log entry that weaken a pin. It returns the old values of
@@ -131,7 +131,7 @@ func (h *History) putWeakened(ctx context.Context, w weakened, r pinset.Replaced
 	if shortened {
 		w.Shortener = []byte(by)
 	}
-	w.At = h.members.Now().Unix()
+	w.At = h.cfg.Clock.Now().Unix()
 	return w, h.storedWeakened(r.Key).Save(ctx, w)
 }
 
@@ -163,7 +163,7 @@ func (h *History) removalsOf(ctx context.Context, e pinset.LogEntry) (byMember m
 
 		by := e.Author
 		if w.Value != nil {
-			if p, err := pinset.Check(r.Key, r.Value); err == nil && w.Shortener != nil && p.Expired(h.members.Now().Add(clockSlack)) {
+			if p, err := pinset.Check(r.Key, r.Value); err == nil && w.Shortener != nil && p.Expired(h.cfg.Clock.Now().Add(clockSlack)) {
 				by = peer.ID(w.Shortener)
 				bySource[r.Key] = w.BySource
 			}

@@ -123,7 +123,7 @@ func (lk *Linker) LinkAddrs() []string {
 }
 
 // NoteLink records that a link was used just now (see InviteLink).
-func (lk *Linker) NoteLink(id peer.ID) { lk.linksSeen.Store(id, lk.members.Now()) }
+func (lk *Linker) NoteLink(id peer.ID) { lk.linksSeen.Store(id, lk.cfg.Clock.Now()) }
 
 // ownLinkTimes returns when this peer last received a request through each link (see
 // InviteLink), in Unix milliseconds.

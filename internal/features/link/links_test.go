@@ -17,6 +17,7 @@ import (
 func linkerOf(p *clustertest.Peer) *link.Linker {
 	p.Net.OwnAddrs = []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/203.0.113.7/tcp/9096")}
 	return link.New(p.Members, link.Config{
+		Self: p.ID(), Clock: p.Monotonic,
 		State: p.State, Network: p.Net, Items: p.Aggregator, Capacity: p.Capacity,
 		Used:  func(context.Context) *link.UsedCluster { return nil },
 		Below: func(context.Context, []string) []pinset.TreeCluster { return nil },

@@ -29,11 +29,14 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/progress"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Config contains the components that a Service uses.
 type Config struct {
+	Clock wait.Clock
+
 	Pins       Pins
 	Records    Records
 	Aggregator Aggregator
@@ -319,7 +322,7 @@ func (ls *Service) Remove(ctx context.Context, q RemoveQuery) (RemovedList, erro
 	ctx, end := ls.cfg.Work.Begin(ctx, pinset.WorkRemove, q.Name)
 	defer end()
 
-	began := slices.MinFunc([]time.Time{ls.members.Now(), ls.members.CorrectedNow()}, time.Time.Compare)
+	began := slices.MinFunc([]time.Time{ls.cfg.Clock.Now(), ls.members.CorrectedNow()}, time.Time.Compare)
 	err = ls.cfg.Pins.UnpinAll(ctx, pins, q.Force)
 	if errors.Is(err, pinset.ErrMassRemoval) {
 		return RemovedList{}, pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all items", pinset.ErrMassRemoval, q.Name)

@@ -469,4 +469,6 @@ func TestItemCountsWithItsLargestVersion(t *testing.T) {
 	}
 }
 
-func plannerOf(p *clustertest.Peer) *plan.Planner { return plan.New(p.Members, p.State, p.Cluster) }
+func plannerOf(p *clustertest.Peer) *plan.Planner {
+	return plan.New(p.Members.Reports(), p.State, p.Cluster)
+}

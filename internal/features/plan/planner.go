@@ -21,8 +21,8 @@ type Planner struct {
 }
 
 // New returns a Planner.
-func New(ms *members.Members, state State, peers Peers) *Planner {
-	return &Planner{reports: ms.Reports(), state: state, peers: peers}
+func New(reports *members.Reports, state State, peers Peers) *Planner {
+	return &Planner{reports: reports, state: state, peers: peers}
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.

@@ -138,7 +138,7 @@ func TestOnlyThePublishedListLacksPrivateFields(t *testing.T) {
 	private := api.ExportLines(func(head func(pinset.Export, []byte) error, pin func(pinset.Pin) error) (pinset.Export, []byte, error) {
 		return p.Cluster.Export(t.Context(), head, pin)
 	})
-	published := New(p.Members, Config{Cluster: p.Cluster}).lines(t.Context())
+	published := New(p.Members, Config{Key: p.Rig().IDs.Keys[p.Index], Cluster: p.Cluster}).lines(t.Context())
 	for isPrivate, lines := range map[bool]iter.Seq2[[]byte, error]{true: private, false: published} {
 		var text string
 		for line, err := range lines {

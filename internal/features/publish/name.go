@@ -20,7 +20,7 @@ func (pb *Publisher) publishers(ctx context.Context) (out []peer.ID, err error) 
 		}
 
 		isFresh := func(p pinset.Pin) bool {
-			return pb.members.Now().Sub(p.Created) <= listname.StaleAfter && isSignedBy(admin, p)
+			return pb.cfg.Clock.Now().Sub(p.Created) <= listname.StaleAfter && isSignedBy(admin, p)
 		}
 		if slices.ContainsFunc(candidates, isFresh) {
 			out = append(out, admin)
@@ -43,7 +43,7 @@ func (pb *Publisher) nameToShare(admin peer.ID, publishers []peer.ID) (name, war
 // checkPublishers warns the admins if the public name depends on one member.
 func (pb *Publisher) checkPublishers() []health.Finding {
 	a := pb.members.Authority()
-	if !a.Policy().Public || !a.IsAdmin(pb.members.ID()) {
+	if !a.Policy().Public || !a.IsAdmin(pb.self) {
 		return nil
 	}
 	publishers, err := pb.publishers(context.Background())

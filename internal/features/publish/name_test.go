@@ -27,7 +27,7 @@ func twoAdmins(t *testing.T) (r *clustertest.Rig, steward, admin *Publisher) {
 	r.ChangePolicy(func(p *identity.Policy) { p.Public = true })
 	r.GiveRole(1, identity.RoleAdmin)
 	open := func(p *clustertest.Peer) *Publisher {
-		return New(p.Members, Config{Key: r.IDs.Keys[p.Index], Store: p.Store, Feed: p.State.Subscribe(), Cluster: p.Cluster, Node: p.Node, Contact: noContact, Volunteers: noVolunteers{}, Names: willingNamer{}})
+		return New(p.Members, Config{Clock: p.Monotonic, Key: r.IDs.Keys[p.Index], Store: p.Store, Feed: p.State.Subscribe(), Cluster: p.Cluster, Node: p.Node, Contact: noContact, Volunteers: noVolunteers{}, Names: willingNamer{}})
 	}
 	return r, open(r.Peers[0]), open(r.Peers[1])
 }

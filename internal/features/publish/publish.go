@@ -40,6 +40,8 @@ import (
 
 // Config contains the components that a Publisher uses.
 type Config struct {
+	Clock wait.Clock
+
 	Key     identity.Key
 	Store   ds.Datastore // remembers whether this peer publishes; a writer must not be able to switch that on
 	Feed    members.Feed // tells when the admins change
@@ -72,6 +74,7 @@ type Node interface {
 // concurrent use.
 type Publisher struct {
 	cfg     Config
+	self    peer.ID
 	members *members.Members
 	reader  *exportdag.Reader
 	writing sync.Mutex // held while a version is made or removed
@@ -83,7 +86,7 @@ type Publisher struct {
 
 // New returns a Publisher. Call Run to keep the names alive.
 func New(ms *members.Members, cfg Config) *Publisher {
-	return &Publisher{cfg: cfg, members: ms, reader: exportdag.NewReader(cfg.Reader), unannounced: map[peer.ID]error{}}
+	return &Publisher{cfg: cfg, self: cfg.Key.ID(), members: ms, reader: exportdag.NewReader(cfg.Reader), unannounced: map[peer.ID]error{}}
 }
 
 const (
@@ -172,10 +175,10 @@ func (pb *Publisher) StartPublishing(ctx context.Context) (Published, error) {
 		return Published{}, err
 	}
 	pb.setFailed(nil)
-	_ = pb.announce(ctx, pb.members.ID(), p) // describe reports the error, and Run tries again
+	_ = pb.announce(ctx, pb.self, p) // describe reports the error, and Run tries again
 
 	publishers, err := pb.publishers(ctx)
-	return pb.describe(pb.members.ID(), p, publishers), err
+	return pb.describe(pb.self, p, publishers), err
 }
 
 // StopPublishing lets this peer's versions expire, so that the members stop announcing its name.
@@ -188,13 +191,13 @@ func (pb *Publisher) StopPublishing(ctx context.Context) error {
 
 	pb.mu.Lock()
 	pb.failed = nil
-	delete(pb.unannounced, pb.members.ID())
+	delete(pb.unannounced, pb.self)
 	pb.mu.Unlock()
 	all, err := pb.versions(ctx)
 	if err != nil {
 		return err
 	}
-	return pb.retire(ctx, all[pb.members.ID()])
+	return pb.retire(ctx, all[pb.self])
 }
 
 // versions returns the versions of each present or former admin that are not about to expire, the newest last.
@@ -319,7 +322,7 @@ func (pb *Publisher) ReadPublished(ctx context.Context, path string) iter.Seq2[j
 	}
 
 	resolver := listname.Resolver{
-		Names: pb.cfg.Names, Now: pb.members.Now,
+		Names: pb.cfg.Names, Now: pb.cfg.Clock.Now,
 		Get:   func(ctx context.Context, root cid.Cid) ([]byte, error) { return pb.getter(ctx, root)(root) },
 		Fetch: func(ctx context.Context, root cid.Cid) error { return exportdag.Fetch(pb.getter(ctx, root), root) },
 	}
@@ -359,7 +362,7 @@ func (pb *Publisher) checkOwnList() []health.Finding {
 	defer pb.mu.Unlock()
 	err := pb.failed
 	if err == nil {
-		err = pb.unannounced[pb.members.ID()]
+		err = pb.unannounced[pb.self]
 	}
 	if err == nil {
 		return nil

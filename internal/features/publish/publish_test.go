@@ -15,7 +15,7 @@ func TestWriterCannotChooseTheSequenceNumber(t *testing.T) {
 	r := clustertest.New(t, 2)
 	r.ChangePolicy(func(p *identity.Policy) { p.Public = true })
 	admin, writer := r.Peers[0], r.Peers[1]
-	pb := New(admin.Members, Config{Key: r.IDs.Keys[0], Cluster: admin.Cluster, Node: admin.Node, Contact: noContact, Volunteers: noVolunteers{}})
+	pb := New(admin.Members, Config{Clock: admin.Monotonic, Key: r.IDs.Keys[0], Cluster: admin.Cluster, Node: admin.Node, Contact: noContact, Volunteers: noVolunteers{}})
 	first := memberstest.Value(pb.publish(t.Context(), true))
 	forged := pinset.Pin{CID: memberstest.CID(1), Owner: first.Owner, Name: first.Name, Item: first.Item, Number: math.MaxUint64 - 1, Notes: first.Notes}
 	writer.MustPin(forged)

@@ -40,7 +40,7 @@ const (
 // cover twice as much, or a further tenth of the archive.
 // pb.writing must be held.
 func (pb *Publisher) publish(ctx context.Context, asked bool) (pinset.Pin, error) {
-	self := pb.members.ID()
+	self := pb.self
 	if err := pb.mayPublish(); err != nil {
 		return pinset.Pin{}, cmp.Or(pb.cfg.Volunteers.Stop(ctx), err)
 	}
@@ -76,7 +76,7 @@ func (pb *Publisher) publish(ctx context.Context, asked bool) (pinset.Pin, error
 	shown := last.Noted().Volunteers
 	hasNews := asked && sums != shown || sums.Once > shown.Once+min(shown.Once, sums.Bytes/10)
 	hasChanged := hasNews || last.Noted().Digest != next.Noted().Digest
-	if !hasChanged && pb.members.Now().Sub(last.Created).Abs() < renewAfter {
+	if !hasChanged && pb.cfg.Clock.Now().Sub(last.Created).Abs() < renewAfter {
 		return last, pb.cfg.Volunteers.Serve(ctx, last.CID, contents)
 	}
 
@@ -91,7 +91,7 @@ func (pb *Publisher) publish(ctx context.Context, asked bool) (pinset.Pin, error
 }
 
 func (pb *Publisher) mayPublish() error {
-	if err := pb.members.CheckAdmin(pb.members.ID()); err != nil {
+	if err := pb.members.CheckAdmin(pb.self); err != nil {
 		return err
 	}
 	if pb.members.Authority().Policy().Isolated {
@@ -124,7 +124,7 @@ func (pb *Publisher) addVersion(ctx context.Context, next, last pinset.Pin, abou
 	if next.CID, err = pb.store(ctx, last.CID, about); err != nil {
 		return next, fmt.Errorf("store the published list: %w", err)
 	}
-	next.Created, next.PlacementKey = pb.members.Now().UTC().Truncate(time.Second), allocation.PlacementKeyOf(next)
+	next.Created, next.PlacementKey = pb.cfg.Clock.Now().UTC().Truncate(time.Second), allocation.PlacementKeyOf(next)
 	if last.CID.Defined() {
 		next.PlacementKey = allocation.PlacementKeyOf(last)
 	}
@@ -182,7 +182,7 @@ func (pb *Publisher) lines(ctx context.Context) iter.Seq2[[]byte, error] {
 // retire lets versions expire in an hour, in which their readers can finish.
 func (pb *Publisher) retire(ctx context.Context, versions []pinset.Pin) error {
 	return pb.cfg.Cluster.ChangePins(ctx, versions, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
-		p.ExpireAt = pb.members.Now().Add(time.Hour)
+		p.ExpireAt = pb.cfg.Clock.Now().Add(time.Hour)
 		return p, exists
 	})
 }

@@ -25,7 +25,7 @@ func (pb *Publisher) summarise(ctx context.Context, contents exportdag.Contents)
 	if err != nil {
 		return pinset.VolunteerSums{}, nil, err
 	}
-	address, _ := pb.nameToShare(pb.members.ID(), publishers)
+	address, _ := pb.nameToShare(pb.self, publishers)
 	return pb.cfg.Volunteers.Summarise(ctx, pb.members.Authority().Founding().Name(), address, contents)
 }
 

@@ -70,7 +70,7 @@ func (rs *Rules) withRules(ctx context.Context, parents derived.Parents) derived
 		now := rs.members.CorrectedNow()
 		rs.plan = func(pins []pinset.Pin) (set, remove []pinset.Pin) {
 			it := item{pins, rs.members.IsMember, rs.demand.count(pins[0].CID, now)}
-			return plan(rules, it, def, rs.members.Now(), now)
+			return plan(rules, it, def, rs.cfg.Clock.Now(), now)
 		}
 		parents(yield)
 	}
@@ -117,6 +117,6 @@ func (rs *Rules) Recheck(context.Context) time.Duration { return time.Until(rs.n
 // write stores the pins of rules with the same checks as those of users.
 func (rs *Rules) write(ctx context.Context, pins []pinset.Pin) error {
 	return rs.cfg.Pins.ChangePins(ctx, pins, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) {
-		return pins[i], !pins[i].Expired(rs.members.Now())
+		return pins[i], !pins[i].Expired(rs.cfg.Clock.Now())
 	})
 }

@@ -30,7 +30,7 @@ func withRule(t *testing.T, rule Rule, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := memberstest.New(t, 1).Peers[0]
 		r := &rig{State: p.State, t: t}
-		r.rules = New(p.Members, Config{State: r, Feed: r.Subscribe(), Pins: r})
+		r.rules = New(p.Members, Config{Clock: p.Monotonic, State: r, Feed: r.Subscribe(), Pins: r})
 		rule.Min, rule.Max = 5, 5
 		memberstest.Value(r.rules.SetRule(t.Context(), "r", rule))
 

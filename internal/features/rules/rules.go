@@ -13,11 +13,14 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/derived"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Config contains the components that Rules uses.
 type Config struct {
+	Clock wait.Clock
+
 	State State
 	Feed  derived.Feed
 	Pins  Pins
@@ -83,7 +86,7 @@ func (rs *Rules) read(ctx context.Context) (map[string]Rule, error) {
 
 // NoteRead counts that a user of this peer reads a path below root.
 func (rs *Rules) NoteRead(root cid.Cid, path string) {
-	if rs.demand.note(root, path, rs.members.Monotonic()) && rs.onDemand.Load() {
+	if rs.demand.note(root, path, rs.cfg.Clock.Monotonic()) && rs.onDemand.Load() {
 		rs.loop.Notify(pinset.Changes{CIDs: []cid.Cid{pinset.V1(root)}})
 	}
 }
@@ -139,7 +142,7 @@ func (rs *Rules) ListRules(ctx context.Context) ([]Listed, error) {
 		return out, err
 	}
 
-	now := rs.members.Monotonic()
+	now := rs.cfg.Clock.Monotonic()
 	for _, id := range slices.Sorted(maps.Keys(rules)) {
 		var matched pinset.Amount
 		for p, err := range rs.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: pinset.RuleOwner + id, Owned: true, Sized: true}) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -33,6 +34,9 @@ import (
 
 // FollowerConfig contains the parts of the program that a Follower uses.
 type FollowerConfig struct {
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	File string // for what the volunteer saves; without that file, the peer is no volunteer
 	Key  identity.Key
 
@@ -78,6 +82,7 @@ type FollowerNetwork interface {
 // Follower keeps a volunteer's share of an archive. It is safe for concurrent use.
 type Follower struct {
 	cfg     FollowerConfig
+	self    peer.ID
 	members *members.Members
 	lists   *exportdag.Reader
 	budget  *readBudget // of lists
@@ -148,7 +153,7 @@ func NewFollower(ms *members.Members, cfg FollowerConfig) (*Follower, error) {
 	m, err := loadMemory(cfg.File)
 	budget := &readBudget{reader: cfg.Reader}
 	return &Follower{
-		cfg: cfg, members: ms, lists: exportdag.NewReader(budget.open), budget: budget, memory: m,
+		cfg: cfg, self: cfg.Key.ID(), members: ms, lists: exportdag.NewReader(budget.open), budget: budget, memory: m,
 		wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), interrupt: func() {},
 	}, err
 }
@@ -234,7 +239,7 @@ func (fl *Follower) Run(ctx context.Context) error {
 // guessSurplus tells the health checks of the former pins before the first good pass, which measures them.
 func (fl *Follower) guessSurplus(ctx context.Context) {
 	m := fl.remembered()
-	pass := follow.NewPass(fl.members, m.Source.definition(), false)
+	pass := follow.NewPass(fl.members, fl.cfg.Clock, m.Source.definition(), false)
 	surplus := follow.Surplus{Noun: "item", HighWaterMarks: m.HighWaterMarks}
 	pins, _ := fl.pins(ctx) // the pass reports the error
 	for _, p := range pins {
@@ -267,7 +272,7 @@ func (fl *Follower) isPassDue(ctx context.Context) bool {
 		}
 	}
 
-	isDue := fl.last.pass.isDue(fl.members.Now()) || fl.lent() != fl.last.lent
+	isDue := fl.last.pass.isDue(fl.cfg.Clock.Now()) || fl.lent() != fl.last.lent
 	return isDue && m.Source.Every != follow.Never
 }
 
@@ -318,7 +323,7 @@ func (fl *Follower) scan(ctx context.Context, force bool) error {
 		_, _ = fl.noteRefusals(ctx)
 	}
 
-	now := fl.members.Now()
+	now := fl.cfg.Clock.Now()
 	fl.last.pass.done(now, fl.remembered().every(), err)
 	fl.observe(func(o *outcome) {
 		if o.err == nil {
@@ -421,7 +426,7 @@ func keyOf(k cid.Cid) string { return pinset.V1(k).String() }
 func (fl *Follower) pins(ctx context.Context) (map[string]pinset.Pin, error) {
 	pins := map[string]pinset.Pin{}
 	locked := 0
-	for p, err := range fl.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: Owner(fl.members.ID()), Owned: true}) {
+	for p, err := range fl.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: Owner(fl.self), Owned: true}) {
 		if err != nil {
 			return nil, fmt.Errorf("list the volunteer's items: %w", err)
 		}
@@ -443,7 +448,7 @@ func (fl *Follower) noteRefusals(ctx context.Context) (map[string]pinset.Pin, er
 	}
 
 	m := fl.remembered()
-	own := history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: Owner(fl.members.ID()), Owned: true}}
+	own := history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: Owner(fl.self), Owned: true}}
 	if err := m.Refusals.forgetVanished(pins, fl.cfg.Removed(ctx, own)); err != nil {
 		return nil, err
 	}

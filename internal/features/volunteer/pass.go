@@ -45,7 +45,7 @@ func (fl *Follower) pass(ctx context.Context, force bool) error {
 	err = fl.keepShare(ctx, found, force, true)
 	if newer, ok := errors.AsType[newerList](err); ok { // names take some time to spread
 		if err := fl.read(ctx, found, newer.root); err != nil {
-			fl.members.Log().Debug("cannot read the archive's newest list, will retry", "err", err)
+			fl.cfg.Log.Debug("cannot read the archive's newest list, will retry", "err", err)
 		}
 		return fl.keepShare(ctx, found, force, false)
 	}
@@ -53,7 +53,7 @@ func (fl *Follower) pass(ctx context.Context, force bool) error {
 }
 
 func (fl *Follower) resolver() listname.Resolver {
-	return listname.Resolver{Names: fl.cfg.Names, Now: fl.members.Now, Get: func(ctx context.Context, c cid.Cid) ([]byte, error) {
+	return listname.Resolver{Names: fl.cfg.Names, Now: fl.cfg.Clock.Now, Get: func(ctx context.Context, c cid.Cid) ([]byte, error) {
 		nd, err := fl.cfg.Reader(ctx, c).Get(ctx, c)
 		if err != nil {
 			return nil, pinset.Errorf(pinset.KindUnavailable, "fetch the published list: %v", err)
@@ -93,7 +93,7 @@ func (fl *Follower) read(ctx context.Context, found listname.Found, root cid.Cid
 		return nil
 	}
 
-	self, _ := fl.members.Authority().Member(fl.members.ID())
+	self, _ := fl.members.Authority().Member(fl.self)
 	fl.budget.renew(self.Lent)
 	list, err := fl.lists.Read(ctx, root)
 	if err := cmp.Or(fl.budget.check(), err); err != nil {
@@ -122,7 +122,7 @@ func (fl *Follower) read(ctx context.Context, found listname.Found, root cid.Cid
 // keepShare chooses units of the current list, and changes the pins. With wantsNewest, it returns a
 // newerList instead if the publisher names one.
 func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, wantsNewest bool) error {
-	now := fl.members.Now()
+	now := fl.cfg.Clock.Now()
 	pins, err := fl.noteRefusals(ctx)
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 		return err
 	}
 	sizes := &meter{node: fl.cfg.Node, local: fl.cfg.Local, earlier: fl.last.added, added: map[[2]cid.Cid]uint64{}}
-	pass := follow.NewPass(fl.members, m.Source.definition(), force)
+	pass := follow.NewPass(fl.members, fl.cfg.Clock, m.Source.definition(), force)
 	inv, err := takeInventory(ctx, fl.last.list, pins, &m, sizes, pass)
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func (fl *Follower) keepShare(ctx context.Context, found listname.Found, force, 
 	p := newPlan(inv, template, space, now)
 	p.keepList(fl.last.root, found.Saved.Way)
 	p.judgeLosses(pass, &m)
-	o := p.offer(fl.members.ID())
+	o := p.offer(fl.self)
 
 	// Only the publisher knows which units can go without leaving a gap.
 	chosen := choose(o, needs{})
@@ -234,7 +234,7 @@ func (fl *Follower) commit(ctx context.Context, p *plan, m memory) error {
 	changed := p.changes()
 	err := fl.cfg.Pins.ChangePins(ctx, changed, func(i int, _ pinset.Pin, exists bool) (pinset.Pin, bool) {
 		next := changed[i]
-		if soon := fl.members.Now().Add(dropDelay / 2); next.Expired(soon) { // the pass has taken long
+		if soon := fl.cfg.Clock.Now().Add(dropDelay / 2); next.Expired(soon) { // the pass has taken long
 			next.ExpireAt = soon
 		}
 		old, existed := p.pins[keyOf(next.CID)]
@@ -253,10 +253,10 @@ func (fl *Follower) commit(ctx context.Context, p *plan, m memory) error {
 // that this peer has ever had the data.
 func (fl *Follower) template(m memory) (pinset.Pin, error) {
 	p, err := m.Source.template()
-	p.Owner = Owner(fl.members.ID())
+	p.Owner = Owner(fl.self)
 	p.Replication = p.Replication.Complete(fl.cfg.Pins.Replication())
 	p = p.WithoutFormerMembers(fl.members.IsMember)
-	p.Include = append(p.Include, fl.members.ID())
+	p.Include = append(p.Include, fl.self)
 	p.By = fl.members.AsAdder()
 	p.Rescued = true
 	p.Normalise()
@@ -264,7 +264,7 @@ func (fl *Follower) template(m memory) (pinset.Pin, error) {
 }
 
 func (fl *Follower) lent() uint64 {
-	self, _ := fl.members.Authority().Member(fl.members.ID())
+	self, _ := fl.members.Authority().Member(fl.self)
 	return self.Lent
 }
 
@@ -274,7 +274,7 @@ func (fl *Follower) space(ctx context.Context) (uint64, error) {
 	if err := fl.members.CheckWriter(); err != nil {
 		return 0, err
 	}
-	self, _ := fl.members.Authority().Member(fl.members.ID())
+	self, _ := fl.members.Authority().Member(fl.self)
 	owner := Owner(self.Peer)
 
 	space := less(self.Lent, self.Lent/100+fl.cfg.Headroom)

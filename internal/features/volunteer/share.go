@@ -134,5 +134,5 @@ func (fl *Follower) findings() (out []health.Finding) {
 		f.Todo = pinset.Advise("if that was intended, %s", seen.surplus.Accept(accept))
 		out = append(out, f)
 	}
-	return append(out, seen.surplus.Findings(accept, seen.delay, fl.members.Now())...)
+	return append(out, seen.surplus.Findings(accept, seen.delay, fl.cfg.Clock.Now())...)
 }

@@ -130,7 +130,7 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 	share, err := fl.Share(ctx)
 	seen := fl.observed()
 	s := follow.Source{
-		Name: share.Source, Kind: Kind, Source: share.Address, Peer: fl.members.ID(), State: follow.StateFollowed,
+		Name: share.Source, Kind: Kind, Source: share.Address, Peer: fl.self, State: follow.StateFollowed,
 		Pins: seen.pins, Changed: share.Changed, Scanned: seen.scanned, OnRequest: fl.remembered().Source.Every == follow.Never,
 	}
 

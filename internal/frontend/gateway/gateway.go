@@ -47,6 +47,8 @@ type Config struct {
 	Local     net.Listener // replaces the port of Listen in tests; may be nil
 
 	State   State
+	Self    peer.ID
+	Clock   wait.Clock
 	Members Members
 	Blocks  Blocks
 	Log     *slog.Logger
@@ -74,11 +76,9 @@ type State interface {
 	IsEntitled(id peer.ID) bool
 }
 
-// Members knows the time and this peer's role; see package members.
+// Members knows this peer's role, and the names of the members; see package members.
 type Members interface {
-	Now() time.Time
 	CheckWriter() error
-	ID() peer.ID
 	LastNameOf(id peer.ID) string
 }
 

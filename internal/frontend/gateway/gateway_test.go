@@ -48,11 +48,12 @@ type site struct {
 
 func newSite(t *testing.T, change ...func(*Config)) *site {
 	s := &site{t: t, data: map[cid.Cid][]byte{}, pins: map[cid.Cid]pinset.Pin{}, records: map[string][]byte{}, now: time.Unix(1_800_000_000, 0)}
-	s.makers = makers{self: "alice", authors: map[string]peer.ID{}}
+	s.makers = makers{authors: map[string]peer.ID{}}
 	s.beach, s.diary, s.private = s.file("sand and sea"), s.file("dear diary"), s.file("tax return")
 	s.holiday = s.folder(map[string]cid.Cid{"beach.txt": s.beach, "diary.txt": s.diary})
 	s.pins[s.holiday] = pinset.Pin{CID: s.holiday, Name: "holiday", Mode: pinset.Recursive}
 	cfg := Config{Listen: "127.0.0.1:0", Public: true, State: s, Members: s, Blocks: s, Log: slog.New(slog.DiscardHandler),
+		Self: "alice", Clock: func() time.Time { return s.now },
 		IsLeaf:   func(c cid.Cid) bool { return c.Type() == cid.Raw },
 		IsPublic: func(context.Context, cid.Cid) bool { return false },
 		NoteRead: func(path string) { s.reads = append(s.reads, path) },
@@ -131,12 +132,11 @@ func (s *site) Records(_ context.Context, prefix string) (map[string][]byte, err
 }
 
 func (s *site) Policy() identity.Policy { return s.policy }
-func (s *site) Now() time.Time          { return s.now }
 func (s *site) CheckWriter() error      { return nil }
 
 func (s *site) Commit(_ context.Context, ops ...pinset.Op) (id pinset.ChangeID, _ error) {
 	for _, op := range ops {
-		s.authors[op.Key] = s.self
+		s.authors[op.Key] = s.cfg.Self
 		s.records[op.Key] = op.Value
 		if op.Value == nil {
 			delete(s.records, op.Key)

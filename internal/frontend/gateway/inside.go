@@ -44,7 +44,7 @@ func (g *Gateway) pinAround(ctx context.Context, c cid.Cid) (root cid.Cid, found
 		pin, pinned, _ := g.pinOf(ctx, root)
 		found = pinned && pin.Mode == pinset.Recursive
 	}
-	if now := g.cfg.Members.Now(); !found && now.Sub(in.searched).Abs() >= searchEvery {
+	if now := g.cfg.Clock.Now(); !found && now.Sub(in.searched).Abs() >= searchEvery {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), searchTime) // others use the result, too
 		defer cancel()
 		in.roots = g.search(ctx)
@@ -74,7 +74,7 @@ func (g *Gateway) search(ctx context.Context) map[cid.Cid]cid.Cid {
 		if err != nil || len(roots) >= maxKnownLinks/2 {
 			break
 		}
-		if pin.Mode == pinset.Recursive && !pin.Expired(g.cfg.Members.Now()) {
+		if pin.Mode == pinset.Recursive && !pin.Expired(g.cfg.Clock.Now()) {
 			note(pin.CID, pin.CID)
 		}
 	}

@@ -75,7 +75,7 @@ func (g *Gateway) chosenPin(ctx context.Context, q ShareRequest) (pinset.Pin, er
 
 	items := pinset.GroupItems(slices.DeleteFunc(slices.Clone(pins), func(pin pinset.Pin) bool {
 		isOthers := q.Owner != nil && pin.Owner != *q.Owner
-		return isOthers || pin.IsPlaceholder() || pin.Expired(g.cfg.Members.Now())
+		return isOthers || pin.IsPlaceholder() || pin.Expired(g.cfg.Clock.Now())
 	}))
 	switch len(items) {
 	case 0:

@@ -139,10 +139,10 @@ func TestKeyIsNewAfterItsLinkHasEnded(t *testing.T) {
 			old := s.shareLatest(q)
 			end(s, old)
 
-			s.self = "bob"
+			s.cfg.Self = "bob"
 			next := s.shareLatest(q)
 			s.expect(stranger, old.Path, 404, notServed)
-			s.self = "carol"
+			s.cfg.Self = "carol"
 			if got := s.shareLatest(q); got.Path != next.Path {
 				t.Errorf("another member got %s, want %s", got.Path, next.Path)
 			}

@@ -23,7 +23,7 @@ type madeShare struct {
 
 // ownID returns the ID of this member's record for a CID. Each member has its own, so that
 // nobody's link is replaced by one that ends with the eviction of somebody else.
-func (g *Gateway) ownID(c cid.Cid) string { return recordID(c) + "/" + g.cfg.Members.ID().String() }
+func (g *Gateway) ownID(c cid.Cid) string { return recordID(c) + "/" + g.cfg.Self.String() }
 
 // prefixOf returns a beginning that the keys of all records for a CID have. Other keys can have it, too.
 func prefixOf(c cid.Cid) string {
@@ -53,7 +53,7 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 	for id, r := range records.Decode(entries) {
 		text, _, _ := strings.Cut(id, "/")
 		c, err := cid.Decode(text)
-		if err != nil || text != recordID(c) || r.expired(g.cfg.Members.Now()) {
+		if err != nil || text != recordID(c) || r.expired(g.cfg.Clock.Now()) {
 			continue
 		}
 		if r.Latest && !r.hasKey(c) {
@@ -128,7 +128,7 @@ func (g *Gateway) Adopt(ctx context.Context, maker peer.ID) (names []string, ops
 	for _, s := range shares {
 		if s.maker == maker {
 			names = append(names, s.Name)
-		} else if s.maker != g.cfg.Members.ID() {
+		} else if s.maker != g.cfg.Self {
 			continue
 		}
 		if other, ok := longest[s.cid]; !ok || s.outlasts(other.record) {

@@ -10,11 +10,10 @@ import (
 
 // makers is the part of a site that knows who has signed each record.
 type makers struct {
-	self, evicted peer.ID
-	authors       map[string]peer.ID
+	evicted peer.ID
+	authors map[string]peer.ID
 }
 
-func (m *makers) ID() peer.ID                  { return m.self }
 func (m *makers) LastNameOf(id peer.ID) string { return string(id) }
 func (m *makers) IsEntitled(id peer.ID) bool   { return id != m.evicted }
 
@@ -38,7 +37,7 @@ func (s *site) expectMakers(want ...string) {
 func TestEvictionEndsOnlyTheLinksOfThatMember(t *testing.T) {
 	s := newSite(t)
 	beach := s.share(s.holiday.String()+"/beach.txt", 0)
-	s.self = "mallory"
+	s.cfg.Self = "mallory"
 	s.share(s.holiday.String()+"/beach.txt", 0)
 	diary := s.share(s.holiday.String()+"/diary.txt", 0)
 	s.expectMakers("alice", "mallory", "mallory")
@@ -67,7 +66,7 @@ func TestNobodyCanShareInTheNameOfAnother(t *testing.T) {
 func TestLinkOfTwoMembersEndsForBoth(t *testing.T) {
 	s := newSite(t)
 	s.share(s.holiday.String(), 0)
-	s.self = "bob"
+	s.cfg.Self = "bob"
 	made, err := s.AddShare(t.Context(), ShareRequest{Path: s.holiday.String(), ExpireIn: 60})
 	if err != nil || len(made.Shares) != 2 || made.Shares[0].MakerName != "bob" {
 		t.Fatalf("got %+v (%v), want the link of bob and then that of alice", made, err)

@@ -47,7 +47,7 @@ func recordID(c cid.Cid) string { return pinset.V1(c).String() }
 func (g *Gateway) pinOf(ctx context.Context, c cid.Cid) (best pinset.Pin, found bool, err error) {
 	pins, err := g.cfg.State.PinsOf(ctx, c)
 	for _, p := range pins {
-		if p.Expired(g.cfg.Members.Now()) {
+		if p.Expired(g.cfg.Clock.Now()) {
 			continue
 		}
 		if !found || p.Mode == pinset.Recursive && (best.Mode != pinset.Recursive || best.Name == "") {
@@ -99,7 +99,7 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 		return Shares{}, err
 	}
 	if q.ExpireIn > 0 {
-		r.Expire = g.cfg.Members.Now().Unix() + int64(q.ExpireIn)
+		r.Expire = g.cfg.Clock.Now().Unix() + int64(q.ExpireIn)
 	}
 
 	op, err := records.Set(g.ownID(target), r)
@@ -111,7 +111,7 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 	}
 
 	g.awaitRouter(ctx)
-	own := madeShare{r, g.ownID(target), pinset.V1(target), g.cfg.Members.ID()}
+	own := madeShare{r, g.ownID(target), pinset.V1(target), g.cfg.Self}
 	others, err := g.sharesOf(ctx, target, q.Latest)
 	if err != nil {
 		return Shares{}, err
@@ -206,7 +206,7 @@ func (g *Gateway) commit(ctx context.Context, ops ...pinset.Op) error {
 	const slack, most = 24 * time.Hour, 100 // slack allows for a clock that is ahead
 	for id, r := range records.Decode(entries) {
 		isChanged := slices.ContainsFunc(ops, func(op pinset.Op) bool { return op.Key == records.Key(id) })
-		if r.expired(g.cfg.Members.Now().Add(-slack)) && !isChanged && len(ops) < most {
+		if r.expired(g.cfg.Clock.Now().Add(-slack)) && !isChanged && len(ops) < most {
 			ops = append(ops, records.Remove(id))
 		}
 	}

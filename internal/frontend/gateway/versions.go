@@ -61,7 +61,7 @@ func (g *Gateway) versionsOf(ctx context.Context, items []sharedItem) ([]pinset.
 		}
 		versions = append(versions, item.Versions...)
 	}
-	return slices.DeleteFunc(versions, func(p pinset.Pin) bool { return p.Expired(g.cfg.Members.Now()) }), nil
+	return slices.DeleteFunc(versions, func(p pinset.Pin) bool { return p.Expired(g.cfg.Clock.Now()) }), nil
 }
 
 // keptIn returns the CID of a pin that contains the data of a share, or cid.Undef. It searches for

@@ -25,6 +25,7 @@ import (
 	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
@@ -222,8 +223,8 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("peers (-want +got)\n%s", diff)
 	}
 
-	i, err := client.Call(ctx, c, members.Invite, members.DefaultInvite())
-	if wantI, _ := s.Invite(ctx, members.DefaultInvite()); err != nil || cmp.Diff(wantI, i, same) != "" {
+	i, err := client.Call(ctx, c, rights.Invite, rights.DefaultInvite())
+	if wantI, _ := s.Invite(ctx, rights.DefaultInvite()); err != nil || cmp.Diff(wantI, i, same) != "" {
 		t.Errorf("invite: %+v, %v", i, err)
 	}
 
@@ -444,16 +445,16 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 	ctx := context.Background()
 	bob := testPeer("bob")
 	s.adminCalls = nil
-	for what, err := range map[string]error{"drain": client.Do(ctx, c, members.Drain, members.ByID{ID: bob}), "undrain": client.Do(ctx, c, members.Undrain, members.ByID{ID: bob}), "role": client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: "keeper"})} {
+	for what, err := range map[string]error{"drain": client.Do(ctx, c, rights.Drain, rights.ByID{ID: bob}), "undrain": client.Do(ctx, c, rights.Undrain, rights.ByID{ID: bob}), "role": client.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: "keeper"})} {
 		if err != nil {
 			t.Errorf("%s failed: %v", what, err)
 		}
 	}
 
-	if err := client.Do(ctx, c, members.SetRole, members.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
+	if err := client.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no role: %v", err)
 	}
-	if _, err := client.Call(ctx, c, members.Replace, members.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
+	if _, err := client.Call(ctx, c, rights.Replace, rights.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
 		t.Errorf("replace: %v, %v", s.adminCalls, err)
 	}
 
@@ -463,10 +464,10 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 	}
 
 	want, _ := s.Policy(ctx)
-	if got, err := client.Get(ctx, c, members.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := client.Get(ctx, c, rights.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("policy: %v, %v", got, err)
 	}
-	if got, err := client.Call(ctx, c, members.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := client.Call(ctx, c, rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("set policy: %v, %v", got, err)
 	}
 

@@ -30,6 +30,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/split"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
@@ -186,8 +187,8 @@ func (f *fake) Pause(_ context.Context, d time.Duration) error {
 }
 func (f *fake) Resume(context.Context) error { return f.recordCall("resume", testPeer("self")) }
 
-func (f *fake) Replace(_ context.Context, r members.Replacement) (members.ReplacementPlan, error) {
-	return members.ReplacementPlan{Old: r.ID, Effects: []string{}}, f.recordCall("replace by "+r.By.String(), r.ID)
+func (f *fake) Replace(_ context.Context, r rights.Replacement) (rights.ReplacementPlan, error) {
+	return rights.ReplacementPlan{Old: r.ID, Effects: []string{}}, f.recordCall("replace by "+r.By.String(), r.ID)
 }
 
 func (f *fake) Drain(_ context.Context, id peer.ID) error { return f.recordCall("drain", id) }
@@ -442,7 +443,7 @@ func (f *fake) KnownPeers(ctx context.Context) (out []pinset.Peer) {
 	return out
 }
 
-func (f *fake) Invite(context.Context, members.InviteOptions) (pinset.Invite, error) {
+func (f *fake) Invite(context.Context, rights.InviteOptions) (pinset.Invite, error) {
 	f.changed()
 	return pinset.Invite{Text: "pinfold-secret", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}}, f.err
 }
@@ -726,7 +727,8 @@ func (f *fake) ItemOf(ctx context.Context, id cid.Cid, owner string) (overview.I
 // routes returns the declared endpoints of all packages. If no test reads the answer of an endpoint, its
 // handler only counts a change.
 func (f *fake) routes() []api.Route {
-	routes := slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f), members.ReplacerRoutes(f),
+	routes := slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f),
+		rights.Handlers{Roles: f, Stewardship: f, Inviter: f, Secret: f, Drainer: f, Newcomers: f}.Routes(), rights.ReplacerRoutes(f),
 		cluster.Routes(f), overview.Routes(f), events.Routes(f), history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), gateway.Routes(f),
 		follow.Routes(fakeSources{f}), volunteer.FollowerRoutes(fakeFollower{}))
 	for i, r := range routes {
@@ -746,9 +748,9 @@ func (f *fake) routes() []api.Route {
 
 // unreadEndpoints are the endpoints whose methods the fake gets from nilCore.
 var unreadEndpoints = []api.Spec{
-	api.Spec(members.ListNewComputers), api.Spec(members.PlanReplacement), api.Spec(members.InviteReplacement),
-	api.Spec(members.GetSteward), api.Spec(members.ListNewcomers), api.Spec(members.Vouch), api.Spec(members.ChangeRights),
-	api.Spec(members.RotateSecret), api.Spec(members.ListInvites), api.Spec(members.CloseInvite),
+	api.Spec(rights.ListNewComputers), api.Spec(rights.PlanReplacement), api.Spec(rights.InviteReplacement),
+	api.Spec(rights.GetSteward), api.Spec(rights.ListNewcomers), api.Spec(rights.Vouch), api.Spec(rights.ChangeRights),
+	api.Spec(rights.RotateSecret), api.Spec(rights.ListInvites), api.Spec(rights.CloseInvite),
 	api.Spec(overview.Mute), api.Spec(overview.Unmute), api.Spec(events.TestWebhook),
 	api.Spec(cluster.ListVersions), api.Spec(cluster.ListFileVersions), api.Spec(cluster.ListDeleted),
 	api.Spec(cluster.ListOnlyFiles), api.Spec(cluster.FindNameConflicts), api.Spec(history.ListMassRemovals),
@@ -756,8 +758,13 @@ var unreadEndpoints = []api.Spec{
 
 // nilCore has the methods that the routes ask for, and that no test calls.
 type nilCore struct {
+	*rights.Roles
+	*rights.Stewardship
+	*rights.Inviter
+	*rights.SharedSecret
+	*rights.Newcomers
 	*members.Members
-	*members.Replacer
+	*rights.Replacer
 	*cluster.Cluster
 	*overview.Aggregator
 	*events.Log

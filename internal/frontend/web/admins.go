@@ -8,7 +8,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -25,10 +25,10 @@ type adminNeeds struct {
 	KeyNotSaved bool        // this peer is the steward, and its key has no copy
 	Choices     []memberBar // members that can become an admin
 
-	NewComputers []members.NewComputer
+	NewComputers []rights.NewComputer
 
 	Guests  []memberBar      // guests whom this peer could confirm
-	Steward *members.Steward // nil unless the steward is away, or somebody claims the role
+	Steward *rights.Steward  // nil unless the steward is away, or somebody claims the role
 	Reports []health.Finding // other warnings about rights
 }
 
@@ -45,8 +45,8 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	if has("guests-wait") {
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })
 	}
-	if has(members.NewComputerCode) {
-		if n.NewComputers, err = client.Get(r.Context(), s.API, members.ListNewComputers); err != nil {
+	if has(rights.NewComputerCode) {
+		if n.NewComputers, err = client.Get(r.Context(), s.API, rights.ListNewComputers); err != nil {
 			return n, err
 		}
 	}
@@ -55,7 +55,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 		return !slices.Contains(rightsReports, f.Code)
 	})
 	if has("steward-claim") || has("steward-rival") || has("steward-away") {
-		steward, err := client.Get(r.Context(), s.API, members.GetSteward)
+		steward, err := client.Get(r.Context(), s.API, rights.GetSteward)
 		n.Steward = &steward
 		return n, err
 	}
@@ -82,7 +82,7 @@ func (s *Server) chooseAdmin(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Invalid("choose a member")
 	}
-	return &notice{Text: "The cluster now has a second admin"}, client.Do(r.Context(), s.API, members.SetRole, members.RoleChange{ID: id, Role: "admin"})
+	return &notice{Text: "The cluster now has a second admin"}, client.Do(r.Context(), s.API, rights.SetRole, rights.RoleChange{ID: id, Role: "admin"})
 }
 
 // saveKey sends this peer's key as a download.
@@ -116,8 +116,8 @@ func (v *view) mayChange(m memberBar, do string) bool {
 }
 
 // QuestionAbout returns the finding about a new computer, or nil.
-func (v *view) QuestionAbout(n members.NewComputer) *health.Finding {
-	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return f.Code == members.NewComputerCode && f.Subject == n.Ref })
+func (v *view) QuestionAbout(n rights.NewComputer) *health.Finding {
+	i := slices.IndexFunc(v.Findings, func(f health.Finding) bool { return f.Code == rights.NewComputerCode && f.Subject == n.Ref })
 	if i < 0 {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/health"
@@ -114,7 +114,7 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 
 func TestAdminSaysYesToTheNewComputerOfAMember(t *testing.T) {
 	a := harbourStreet()
-	a.findings = []health.Finding{{Code: members.NewComputerCode, Severity: health.Warning, Subject: "attic", Title: "attic has a new computer"}}
+	a.findings = []health.Finding{{Code: rights.NewComputerCode, Severity: health.Warning, Subject: "attic", Title: "attic has a new computer"}}
 
 	b := open(t, a, "/", desktop)
 	b.sees("has a new computer")

@@ -27,7 +27,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/split"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
@@ -49,15 +49,15 @@ import (
 // archive is a fictional cluster. It answers the requests that the web page sends to the
 // REST API, so that tests and screenshots can show every state.
 type archive struct {
-	invites []members.ListedInvite
+	invites []rights.ListedInvite
 
 	onlyAdminsInvite bool
 
-	steward members.Steward
-	outcome members.Outcome // answer to each change of rights
-	made    members.Change  // the last change of rights that was no dry run
+	steward rights.Steward
+	outcome rights.Outcome // answer to each change of rights
+	made    rights.Change  // the last change of rights that was no dry run
 
-	former    []members.FormerMember
+	former    []rights.FormerMember
 	clusters  []api.Cluster
 	created   api.NewCluster // the last request for a new cluster
 	autostart bool
@@ -443,26 +443,26 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	case "GET /new-computers":
-		lines = append(lines, []members.NewComputer{{ID: testPeer("attic"), Ref: "attic", Old: testPeer("dead"), Name: "attic", InvitedBy: "bilal-nas", MayAnswer: true}})
+		lines = append(lines, []rights.NewComputer{{ID: testPeer("attic"), Ref: "attic", Old: testPeer("dead"), Name: "attic", InvitedBy: "bilal-nas", MayAnswer: true}})
 	case "GET /replacement":
-		plan := members.ReplacementPlan{Old: testPeer("attic"), Name: "attic", Step: members.StepMove}
+		plan := rights.ReplacementPlan{Old: testPeer("attic"), Name: "attic", Step: rights.StepMove}
 		if r.URL.Query().Get("of") == testPeer("dead").String() {
-			plan = members.ReplacementPlan{Old: testPeer("dead"), Name: "attic", Step: members.StepEvict, Question: "Have you heard this from attic in person?"}
+			plan = rights.ReplacementPlan{Old: testPeer("dead"), Name: "attic", Step: rights.StepEvict, Question: "Have you heard this from attic in person?"}
 		}
 		lines = append(lines, plan)
 	case "POST /peers/" + testPeer("dead").String() + "/replace", "POST /peers/" + testPeer("attic").String() + "/replace":
-		lines = append(lines, members.ReplacementPlan{Old: testPeer("dead"), Name: "attic", Step: members.Step(r.URL.Query().Get("step"))})
+		lines = append(lines, rights.ReplacementPlan{Old: testPeer("dead"), Name: "attic", Step: rights.Step(r.URL.Query().Get("step"))})
 	case "GET /steward":
 		lines = append(lines, a.steward)
 	case "POST /rights":
-		var change members.Change
+		var change rights.Change
 		_ = json.NewDecoder(r.Body).Decode(&change)
 		if !change.DryRun {
 			a.changeRights(change)
 		}
 		lines = append(lines, a.outcome)
 	case "GET /invites":
-		list := members.InviteList{Invites: a.invites, Former: a.former}
+		list := rights.InviteList{Invites: a.invites, Former: a.former}
 		if role := a.members[0].Role; role == "admin" || role == "writer" && !a.onlyAdminsInvite {
 			list.Roles = []string{"writer", "keeper", "observer"}
 		}
@@ -471,10 +471,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.invites = nil
 	case "POST /cluster/invite":
 		uses, _ := strconv.ParseUint(r.URL.Query().Get("uses"), 10, 64)
-		a.invites = []members.ListedInvite{{ID: "a3f9ab", By: "study-pc", Role: "writer", Uses: uses, State: "open", MayClose: true}}
+		a.invites = []rights.ListedInvite{{ID: "a3f9ab", By: "study-pc", Role: "writer", Uses: uses, State: "open", MayClose: true}}
 		lines = append(lines, pinset.Invite{ID: "a3f9ab", Text: "pinfold1" + strings.Repeat("mz4kq7d2xw", 200), Short: "pinfold1" + strings.Repeat("mz4kq7d2xw", 60), LocalOnly: a.isolated})
 	case "POST /cluster/secret/rotate":
-		lines = append(lines, members.Rotated{})
+		lines = append(lines, rights.Rotated{})
 	case "GET /events":
 		for i := range 20 {
 			if limit := r.URL.Query().Get("limit"); limit == "" || i >= 4 {

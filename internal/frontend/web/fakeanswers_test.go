@@ -19,7 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -202,7 +202,7 @@ func withAlbum(photos int) (a *archive, root string) {
 // changeMember changes a member as the REST API does.
 func (a *archive) changeMember(r *http.Request, id, change string) error {
 	i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID.String() == id })
-	if change == "replace" && slices.ContainsFunc(a.former, func(m members.FormerMember) bool { return m.ID.String() == id }) {
+	if change == "replace" && slices.ContainsFunc(a.former, func(m rights.FormerMember) bool { return m.ID.String() == id }) {
 		return nil
 	}
 	if i < 0 {
@@ -220,15 +220,15 @@ func (a *archive) changeMember(r *http.Request, id, change string) error {
 	return nil
 }
 
-func (a *archive) changeRights(c members.Change) {
+func (a *archive) changeRights(c rights.Change) {
 	a.made = c
 	i := slices.IndexFunc(a.members, func(m pinset.Peer) bool { return m.ID == c.Member })
 	switch {
-	case c.Action == members.Evict && i < 0:
-		a.former = slices.DeleteFunc(a.former, func(m members.FormerMember) bool { return m.ID == c.Member })
-	case c.Action == members.Evict:
+	case c.Action == rights.Evict && i < 0:
+		a.former = slices.DeleteFunc(a.former, func(m rights.FormerMember) bool { return m.ID == c.Member })
+	case c.Action == rights.Evict:
 		a.members = slices.Delete(a.members, i, i+1)
-	case c.Action == members.GiveRole:
+	case c.Action == rights.GiveRole:
 		a.members[i].Role = c.Role
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
@@ -50,7 +50,7 @@ func openForForm(t *testing.T, use formUse) formTab {
 	newest := a.newVersion(old, old+"/read me.txt").CID
 	a.deleted.Files = []cluster.DeletedFile{{File: api.Link{Name: "read me.txt"}, Pin: cluster.VersionRef{CID: old}}}
 	a.clusters = twoClusters().clusters[:1]
-	a.steward = members.Steward{ID: a.members[1].ID, Name: a.members[1].Name}
+	a.steward = rights.Steward{ID: a.members[1].ID, Name: a.members[1].Name}
 	if use.Given != nil {
 		use.Given(a)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/rules"
@@ -188,7 +188,7 @@ func withManyMembers(a *archive) {
 }
 
 func withFormerAttic(a *archive) {
-	a.former = []members.FormerMember{{ID: testPeer("dead"), Name: "attic"}}
+	a.former = []rights.FormerMember{{ID: testPeer("dead"), Name: "attic"}}
 }
 
 func withGuest(a *archive) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,11 +17,11 @@ type invitesData struct {
 	Form    bool         // whether to show the form for a new invite
 	Problem *problem
 
-	Former   []members.FormerMember // those who can return without an invite
-	Excluded []members.FormerMember // those who cannot, and have no new computer
+	Former   []rights.FormerMember // those who can return without an invite
+	Excluded []rights.FormerMember // those who cannot, and have no new computer
 	Admin    bool
-	Evict    *members.FormerMember // the one that the dialog asks about, or nil
-	Plan     rightsPlan            // what else evicting it would do
+	Evict    *rights.FormerMember // the one that the dialog asks about, or nil
+	Plan     rightsPlan           // what else evicting it would do
 
 	Invite      *pinset.Invite // the new invite, if the page shows it
 	Message     string         // text with which the user invites a friend
@@ -29,14 +29,14 @@ type invitesData struct {
 }
 
 type inviteRow struct {
-	members.ListedInvite
+	rights.ListedInvite
 	RoleName, Used, Ends string
 }
 
 type inviteRole struct{ Value, Name, Text string }
 
 func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
-	list, err := client.Get(r.Context(), s.API, members.ListInvites)
+	list, err := client.Get(r.Context(), s.API, rights.ListInvites)
 	if err != nil {
 		return nil, err
 	}
@@ -45,9 +45,9 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 	d.Former = list.Former
 	d.Admin = v.IsAdmin()
 	d.Excluded = list.Replaceable
-	if i := slices.IndexFunc(d.Former, func(m members.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 && d.Admin {
+	if i := slices.IndexFunc(d.Former, func(m rights.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 && d.Admin {
 		d.Evict = &d.Former[i]
-		d.Plan, _ = s.planRights(r, members.Change{Action: members.Evict, Member: d.Evict.ID}) // if that fails, sending the form says why
+		d.Plan, _ = s.planRights(r, rights.Change{Action: rights.Evict, Member: d.Evict.ID}) // if that fails, sending the form says why
 	}
 
 	for _, id := range list.Roles {
@@ -94,7 +94,7 @@ func (s *Server) mayInvite(r *http.Request, v *view) (bool, error) {
 	if v.IsAdmin() || !v.Writes() {
 		return v.IsAdmin(), nil
 	}
-	list, err := client.Get(r.Context(), s.API, members.ListInvites)
+	list, err := client.Get(r.Context(), s.API, rights.ListInvites)
 	return len(list.Roles) > 0, err
 }
 
@@ -113,7 +113,7 @@ func (s *Server) createInvite(r *http.Request) (*notice, error) {
 	if err1 != nil || err2 != nil {
 		return nil, pinset.Invalid("say how many people can join, and for how long")
 	}
-	invite, err := client.Call(r.Context(), s.API, members.Invite, members.InviteOptions{
+	invite, err := client.Call(r.Context(), s.API, rights.Invite, rights.InviteOptions{
 		Uses: uses, ExpireIn: expireIn, Role: r.PostForm.Get("role"), Note: r.PostForm.Get("note"),
 	})
 	if err == nil {
@@ -123,5 +123,5 @@ func (s *Server) createInvite(r *http.Request) (*notice, error) {
 }
 
 func (s *Server) closeInvite(r *http.Request) (*notice, error) {
-	return &notice{Text: "Closed the invite"}, client.Do(r.Context(), s.API, members.CloseInvite, members.ByInvite{ID: r.PostForm.Get("id")})
+	return &notice{Text: "Closed the invite"}, client.Do(r.Context(), s.API, rights.CloseInvite, rights.ByInvite{ID: r.PostForm.Get("id")})
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/browse"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/pinset"
@@ -98,7 +98,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.addVersions(&it.Pin, versions, v.Now)
-	policy, err := client.Get(r.Context(), s.API, members.GetPolicy)
+	policy, err := client.Get(r.Context(), s.API, rights.GetPolicy)
 	if err != nil {
 		return "", err
 	}

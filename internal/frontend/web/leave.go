@@ -9,6 +9,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -66,15 +67,15 @@ func (s *Server) checkLeave(r *http.Request) error {
 // evictFormer keeps a former member from returning. A current member needs the checks of
 // memberActions.
 func (s *Server) evictFormer(r *http.Request) (*notice, error) {
-	list, err := client.Get(r.Context(), s.API, members.ListInvites)
+	list, err := client.Get(r.Context(), s.API, rights.ListInvites)
 	if err != nil {
 		return nil, err
 	}
 	id, _ := peer.Decode(r.PostForm.Get("former")) // an invalid ID is in no list
-	i := slices.IndexFunc(list.Former, func(m members.FormerMember) bool { return m.ID == id })
+	i := slices.IndexFunc(list.Former, func(m rights.FormerMember) bool { return m.ID == id })
 	if i < 0 {
 		return nil, pinset.Errorf(pinset.KindConflict, "this is no longer a former member").WithHint("look at the list of members")
 	}
-	_, err = s.changeRights(r, members.Change{Action: members.Evict, Member: id})
+	_, err = s.changeRights(r, rights.Change{Action: rights.Evict, Member: id})
 	return &notice{Text: list.Former[i].Name + " can no longer return" + s.stillReadable(r)}, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/pinset"
@@ -297,10 +298,10 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	case "role":
 		d.Role = cmp.Or(r.PostForm.Get("role"), d.Member.Peer.Role)
 		if r.PostForm.Has("role") {
-			d.Plan, _ = s.planRights(r, members.Change{Action: members.GiveRole, Member: id, Role: d.Role})
+			d.Plan, _ = s.planRights(r, rights.Change{Action: rights.GiveRole, Member: id, Role: d.Role})
 		}
 	case "remove":
-		d.Plan, _ = s.planRights(r, members.Change{Action: members.Evict, Member: id})
+		d.Plan, _ = s.planRights(r, rights.Change{Action: rights.Evict, Member: id})
 	}
 	return d, nil
 }
@@ -309,12 +310,12 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error){
 	"rename": (*Server).rename,
 	"role": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		_, err := s.changeRights(r, members.Change{Action: members.GiveRole, Member: id, Role: r.PostForm.Get("role")})
+		_, err := s.changeRights(r, rights.Change{Action: rights.GiveRole, Member: id, Role: r.PostForm.Get("role")})
 		return &notice{Text: "Changed the role of " + name}, err
 	},
 	"drain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		undo := map[string]string{"do": "undrain", "member": id.String(), "name": name}
-		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, client.Do(r.Context(), s.API, members.Drain, members.ByID{ID: id})
+		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, client.Do(r.Context(), s.API, rights.Drain, rights.ByID{ID: id})
 	},
 	"mirror": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		return &notice{Text: "This computer now mirrors " + name}, client.Do(r.Context(), s.API, members.AddMirror, members.Mirrored{Of: id.String()})
@@ -323,10 +324,10 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 		return &notice{Text: "This computer no longer mirrors " + name}, client.Do(r.Context(), s.API, members.RemoveMirror, members.Mirrored{Of: id.String()})
 	},
 	"undrain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: name + " keeps their copies"}, client.Do(r.Context(), s.API, members.Undrain, members.ByID{ID: id})
+		return &notice{Text: name + " keeps their copies"}, client.Do(r.Context(), s.API, rights.Undrain, rights.ByID{ID: id})
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		_, err := s.changeRights(r, members.Change{Action: members.Evict, Member: id})
+		_, err := s.changeRights(r, rights.Change{Action: rights.Evict, Member: id})
 		return &notice{Text: name + " is no longer a member" + s.stillReadable(r)}, err
 	},
 }

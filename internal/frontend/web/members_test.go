@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -140,7 +140,7 @@ func TestMembersKeepTheirPlaces(t *testing.T) {
 func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
 	a := harbourStreet()
 	a.items[0].Holders = append(a.items[0].Holders[:0:0], testPeer("attic"))
-	a.outcome = members.Outcome{Leaving: []members.Leaver{{ID: testPeer("attic"), Name: "attic"}}, Costs: []string{"any share links made by attic end"}}
+	a.outcome = rights.Outcome{Leaving: []rights.Leaver{{ID: testPeer("attic"), Name: "attic"}}, Costs: []string{"any share links made by attic end"}}
 	b := open(t, a, "/web/members?do=remove&member="+testPeer("attic").String(), desktop)
 	b.sees("attic has the only copy of 1 item")
 	b.sees("Any share links made by attic end.")
@@ -156,9 +156,9 @@ func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
 func TestRemovalNamesWhatOnlyGuestsHave(t *testing.T) {
 	a := harbourStreet()
 	a.items[0].Holders = append(a.items[0].Holders[:0:0], testPeer("attic"), testPeer("dora"))
-	a.outcome = members.Outcome{
-		Leaving: []members.Leaver{{ID: testPeer("attic"), Name: "attic"}},
-		Guests:  []members.Guest{{ID: testPeer("dora"), Name: "dora", InvitedBy: "attic"}},
+	a.outcome = rights.Outcome{
+		Leaving: []rights.Leaver{{ID: testPeer("attic"), Name: "attic"}},
+		Guests:  []rights.Guest{{ID: testPeer("dora"), Name: "dora", InvitedBy: "attic"}},
 	}
 	b := open(t, a, "/web/members?do=remove&member="+testPeer("attic").String(), desktop)
 	b.sees("If you do not keep the guests:")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/events"
@@ -104,7 +104,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 }
 
 // ownSections are the codes of findings that the overview shows in another way.
-var ownSections = []string{pinset.TrashRequestCode, unlisted.Code, "members-offline", members.NewComputerCode}
+var ownSections = []string{pinset.TrashRequestCode, unlisted.Code, "members-offline", rights.NewComputerCode}
 
 func (d *overviewData) addProblems(o *overview.Overview) {
 	for _, f := range o.Findings {

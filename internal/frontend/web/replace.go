@@ -6,14 +6,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // replaceDialog asks whether a member gets the place of another one, or whether to invite one that does.
 type replaceDialog struct {
-	By      peer.ID                  // "" for an invite
-	Plan    *members.ReplacementPlan // nil if Problem says why not
+	By      peer.ID                 // "" for an invite
+	Plan    *rights.ReplacementPlan // nil if Problem says why not
 	Problem *problem
 }
 
@@ -24,7 +24,7 @@ func (s *Server) replaceDialog(r *http.Request, v *view) *replaceDialog {
 
 	d := &replaceDialog{Problem: v.Problem.In("replace")}
 	d.By, _ = peer.Decode(r.FormValue("by"))
-	plan, err := client.Call(r.Context(), s.API, members.PlanReplacement, members.ReplacementQuery{Of: r.FormValue("replace"), By: d.By})
+	plan, err := client.Call(r.Context(), s.API, rights.PlanReplacement, rights.ReplacementQuery{Of: r.FormValue("replace"), By: d.By})
 	if err != nil {
 		d.Problem = v.problem("", err)
 	} else {
@@ -41,9 +41,9 @@ func (s *Server) replaceMember(r *http.Request) (*notice, error) {
 		return nil, pinset.Invalid("the form is incomplete")
 	}
 
-	yes := members.Replacement{ID: old, By: by, Step: members.Step(r.PostForm.Get("step")), Force: r.PostForm.Has("lose")}
-	done, err := client.Call(r.Context(), s.API, members.Replace, yes)
-	if done.Step == members.StepMove {
+	yes := rights.Replacement{ID: old, By: by, Step: rights.Step(r.PostForm.Get("step")), Force: r.PostForm.Has("lose")}
+	done, err := client.Call(r.Context(), s.API, rights.Replace, yes)
+	if done.Step == rights.StepMove {
 		return &notice{Text: "The copies of " + done.Name + " now move to the other member"}, err
 	}
 	return &notice{Text: "The new computer of " + done.Name + " has replaced the old one"}, err
@@ -55,7 +55,7 @@ func (s *Server) inviteReplacement(r *http.Request) (*notice, error) {
 		return nil, pinset.Invalid("the form is incomplete")
 	}
 
-	invite, err := client.Call(r.Context(), s.API, members.InviteReplacement, members.ReplacementInvite{ID: old, ExpireIn: members.DefaultInvite().ExpireIn})
+	invite, err := client.Call(r.Context(), s.API, rights.InviteReplacement, rights.ReplacementInvite{ID: old, ExpireIn: rights.DefaultInvite().ExpireIn})
 	if err == nil {
 		s.invite.Store(&invite)
 	}

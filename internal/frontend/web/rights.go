@@ -10,7 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
@@ -20,14 +20,14 @@ import (
 // no other page, and such a browser can download this peer's key anyway.
 
 // dryRun returns what a change of rights would do.
-func (s *Server) dryRun(r *http.Request, c members.Change) (members.Outcome, error) {
+func (s *Server) dryRun(r *http.Request, c rights.Change) (rights.Outcome, error) {
 	c.DryRun = true
-	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
+	return client.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
 }
 
 // rightsPlan is what a change of rights would do, with the items that it would lose.
 type rightsPlan struct {
-	members.Outcome
+	rights.Outcome
 	Loss           loss // through those who lose their entitlement in any case
 	LossWithGuests loss // if the user also drops the guests; zero unless that loses more
 }
@@ -35,11 +35,11 @@ type rightsPlan struct {
 // loss contains the first of the items that would be lost without some members.
 type loss struct {
 	overview.ItemPage
-	Holders []members.Leaver
+	Holders []rights.Leaver
 }
 
 // planRights returns what a change would do and cost.
-func (s *Server) planRights(r *http.Request, c members.Change) (p rightsPlan, err error) {
+func (s *Server) planRights(r *http.Request, c rights.Change) (p rightsPlan, err error) {
 	if p.Outcome, err = s.dryRun(r, c); err != nil {
 		return p, err
 	}
@@ -53,7 +53,7 @@ func (s *Server) planRights(r *http.Request, c members.Change) (p rightsPlan, er
 	return p, nil
 }
 
-func (s *Server) lossOf(r *http.Request, leaving []members.Leaver) (loss, error) {
+func (s *Server) lossOf(r *http.Request, leaving []rights.Leaver) (loss, error) {
 	if len(leaving) == 0 {
 		return loss{}, nil
 	}
@@ -67,8 +67,8 @@ func (s *Server) lossOf(r *http.Request, leaving []members.Leaver) (loss, error)
 
 // checkLoss refuses a change that would lose items, unless the user has ticked the box. A change
 // of the steward may be urgent, so it only shows them.
-func (s *Server) checkLoss(r *http.Request, c members.Change, leaving []members.Leaver) error {
-	if r.PostForm.Has("lose") || c.Action == members.ClaimSteward || c.Action == members.AcceptSteward {
+func (s *Server) checkLoss(r *http.Request, c rights.Change, leaving []rights.Leaver) error {
+	if r.PostForm.Has("lose") || c.Action == rights.ClaimSteward || c.Action == rights.AcceptSteward {
 		return nil
 	}
 	lost, err := s.lossOf(r, leaving)
@@ -80,9 +80,9 @@ func (s *Server) checkLoss(r *http.Request, c members.Change, leaving []members.
 
 // changeRights makes a change with the answers from the template "questions". If one is missing,
 // the dialog appears again and asks for it.
-func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcome, error) {
+func (s *Server) changeRights(r *http.Request, c rights.Change) (rights.Outcome, error) {
 	c.Guests = r.PostForm.Get("guests")
-	c.Revive = r.PostForm.Has("revive") || c.Action == members.ClaimSteward
+	c.Revive = r.PostForm.Has("revive") || c.Action == rights.ClaimSteward
 	c.Alone = r.PostForm.Has("alone")
 	plan, err := s.dryRun(r, c)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *Server) changeRights(r *http.Request, c members.Change) (members.Outcom
 	if err := s.checkLoss(r, c, plan.Leaving); err != nil {
 		return plan, err
 	}
-	return client.Call(r.Context(), s.API, members.ChangeRights, api.BodyOf(c))
+	return client.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
 }
 
 func (s *Server) confirmGuest(r *http.Request) (*notice, error) {
@@ -104,15 +104,15 @@ func (s *Server) confirmGuest(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Invalid("the form is incomplete")
 	}
-	_, err = s.changeRights(r, members.Change{Action: members.Confirm, Member: id})
+	_, err = s.changeRights(r, rights.Change{Action: rights.Confirm, Member: id})
 	return &notice{Text: "The guest is now a confirmed member"}, err
 }
 
 // stewardDialog asks about a change of the steward.
 type stewardDialog struct {
 	Do      string // give, claim, claimed, accept or again
-	Steward members.Steward
-	Member  members.Claim  // the next steward, for give and accept
+	Steward rights.Steward
+	Member  rights.Claim   // the next steward, for give and accept
 	Old     string         // for claim: evict or writer; "" until the user has chosen
 	Since   string         // for claim: how far to go back, as the user has typed it
 	Plan    *rightsPlan    // nil if there is none yet, or if Problem says why not
@@ -125,7 +125,7 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 	if !slices.Contains([]string{"give", "claim", "claimed", "accept", "again"}, d.Do) {
 		return nil, nil
 	}
-	if d.Steward, err = client.Get(r.Context(), s.API, members.GetSteward); err != nil {
+	if d.Steward, err = client.Get(r.Context(), s.API, rights.GetSteward); err != nil {
 		return nil, err
 	}
 
@@ -149,23 +149,23 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 }
 
 // nextSteward finds a peer among the claims or else among the members.
-func nextSteward(id string, s members.Steward, all []memberBar) members.Claim {
-	if i := slices.IndexFunc(s.Claims, func(c members.Claim) bool { return c.ID.String() == id }); i >= 0 {
+func nextSteward(id string, s rights.Steward, all []memberBar) rights.Claim {
+	if i := slices.IndexFunc(s.Claims, func(c rights.Claim) bool { return c.ID.String() == id }); i >= 0 {
 		return s.Claims[i]
 	}
 	if i := slices.IndexFunc(all, func(m memberBar) bool { return m.ID == id }); i >= 0 {
-		return members.Claim{ID: all[i].Peer.ID, Name: all[i].Name}
+		return rights.Claim{ID: all[i].Peer.ID, Name: all[i].Name}
 	}
-	return members.Claim{Name: "this member"}
+	return rights.Claim{Name: "this member"}
 }
 
 // stewardChange reads the fields of the template "steward".
-func stewardChange(r *http.Request) (c members.Change, err error) {
-	switch c.Action = members.Action(r.FormValue("steward")); c.Action {
-	case members.GiveSteward, members.AcceptSteward:
+func stewardChange(r *http.Request) (c rights.Change, err error) {
+	switch c.Action = rights.Action(r.FormValue("steward")); c.Action {
+	case rights.GiveSteward, rights.AcceptSteward:
 		c.Member, err = peer.Decode(r.FormValue("next"))
 		return c, pinset.Wrap(pinset.KindInvalid, err, "choose a member")
-	case members.ClaimSteward:
+	case rights.ClaimSteward:
 		if r.FormValue("old") == "writer" {
 			c.Role = "writer"
 		}
@@ -193,7 +193,7 @@ func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	if change.Action == members.ClaimSteward {
+	if change.Action == rights.ClaimSteward {
 		s.claimInvite.Store(out.Invite)
 	}
 	if err := s.restoreRemovedBy(r, out.Undone, from); err != nil {

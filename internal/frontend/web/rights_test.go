@@ -10,12 +10,12 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (a *archive) hasMade(t *testing.T, want members.Change) {
+func (a *archive) hasMade(t *testing.T, want rights.Change) {
 	t.Helper()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -39,9 +39,9 @@ func TestAdminDecidesAboutGuests(t *testing.T) {
 	b.sees("attic has invited them")
 	b.press("Confirm")
 	b.sees("now a confirmed member")
-	a.hasMade(t, members.Change{Action: members.Confirm, Member: testPeer("yuki 雪")})
+	a.hasMade(t, rights.Change{Action: rights.Confirm, Member: testPeer("yuki 雪")})
 
-	a.change(func() { a.outcome.Guests = []members.Guest{{ID: testPeer("dora"), Name: "dora", InvitedBy: "attic"}} })
+	a.change(func() { a.outcome.Guests = []rights.Guest{{ID: testPeer("dora"), Name: "dora", InvitedBy: "attic"}} })
 	b.press("Actions for attic")
 	b.press("Change role")
 	b.sees("What may attic do?")
@@ -51,7 +51,7 @@ func TestAdminDecidesAboutGuests(t *testing.T) {
 	eval[bool](b, "document.querySelector('dialog [value=keep]').checked = true; document.querySelector('dialog .primary').click(); true")
 	b.sees("Changed the role of attic")
 	b.expectError("422")
-	a.hasMade(t, members.Change{Action: members.GiveRole, Member: testPeer("attic"), Role: "keeper", Guests: members.KeepGuests})
+	a.hasMade(t, rights.Change{Action: rights.GiveRole, Member: testPeer("attic"), Role: "keeper", Guests: rights.KeepGuests})
 }
 
 func TestMemberAcceptsAndClaims(t *testing.T) {
@@ -62,7 +62,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 		{Code: "steward-claim", Severity: health.Warning},
 		{Code: "steward-unconfirmed", Severity: health.Warning, Title: "attic has not confirmed that"},
 	}
-	a.steward = members.Steward{ID: testPeer("bilal-nas"), Name: "bilal-nas", Claims: []members.Claim{
+	a.steward = rights.Steward{ID: testPeer("bilal-nas"), Name: "bilal-nas", Claims: []rights.Claim{
 		{ID: testPeer("attic"), Name: "attic", Confirmed: true, Between: []string{"cellar"}, Accepted: []string{"yuki 雪"}},
 		{ID: testPeer("attic"), Name: "attic", Between: []string{"mallory"}},
 	}}
@@ -76,7 +76,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 	b.views("accept-steward")
 	b.press("Yes, accept")
 	b.sees("has a new steward")
-	a.hasMade(t, members.Change{Action: members.AcceptSteward, Member: testPeer("attic")})
+	a.hasMade(t, rights.Change{Action: rights.AcceptSteward, Member: testPeer("attic")})
 
 	a.change(func() {
 		a.removed, a.items = a.items[:1], a.items[1:]
@@ -94,7 +94,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 	b.sees("pinfold1again")
 	b.sees("These computers have not accepted yet: attic")
 	b.views("claimed")
-	a.hasMade(t, members.Change{Action: members.ClaimSteward, Since: 48 * time.Hour, Revive: true})
+	a.hasMade(t, rights.Change{Action: rights.ClaimSteward, Since: 48 * time.Hour, Revive: true})
 	a.change(func() {
 		if len(a.removed) > 0 {
 			t.Error("the item that the thief has removed is not back")
@@ -112,7 +112,7 @@ func TestStewardHandsOverAndMemberJoinsAgain(t *testing.T) {
 	b.sees("Hand over to attic?")
 	b.press("Hand over")
 	b.sees("has a new steward")
-	a.hasMade(t, members.Change{Action: members.GiveSteward, Member: testPeer("attic")})
+	a.hasMade(t, rights.Change{Action: rights.GiveSteward, Member: testPeer("attic")})
 
 	b = open(t, a, "/web/members?steward=again", desktop)
 	b.enter("[name=again]", "pinfold1abc")

@@ -4,11 +4,11 @@ import (
 	"net/http"
 
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 )
 
 func (s *Server) rotateSecret(r *http.Request) (*notice, error) {
-	rotated, err := client.Get(r.Context(), s.API, members.RotateSecret)
+	rotated, err := client.Get(r.Context(), s.API, rights.RotateSecret)
 	text := "The cluster has a new rendezvous key"
 	if rotated.Secret != "" {
 		text += ", and the shared secret is " + string(rotated.Secret)

@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
@@ -137,7 +137,7 @@ func TestCreateFurtherClusters(t *testing.T) {
 func TestKeepOutFormerMember(t *testing.T) {
 	a := harbourStreet()
 	a.members = a.members[:3]
-	a.former = []members.FormerMember{{ID: testPeer("old-laptop"), Name: "old-laptop"}}
+	a.former = []rights.FormerMember{{ID: testPeer("old-laptop"), Name: "old-laptop"}}
 	b := open(t, a, "/web/members", desktop)
 	b.sees("Can return without a new invite")
 	b.picture("former")

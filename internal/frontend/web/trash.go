@@ -10,7 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -28,7 +28,7 @@ func (s *Server) massRemovals(r *http.Request, v *view) ([]history.MassRemoval, 
 // undoRemoval restores all pins that a member has removed since a certain time.
 func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
 	if old := r.PostForm.Get("replication"); old != "" {
-		_, err := client.Call(r.Context(), s.API, members.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
+		_, err := client.Call(r.Context(), s.API, rights.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
 		return &notice{Text: "Items get as many copies as before"}, err
 	}
 	by, err := peer.Decode(r.PostForm.Get("by"))

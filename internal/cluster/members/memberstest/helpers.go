@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
@@ -122,6 +121,12 @@ func (r *Rig) GiveRole(i int, role identity.Role) {
 	Must(r.T, 0, err)
 }
 
+// Depart writes that a member has left.
+func (r *Rig) Depart(i int) {
+	e := Value(r.Shared.Current.Departure(r.IDs.ID(i)))
+	Value(r.Shared.Write(r.IDs.ID(i), pinset.Op{Key: e.Key, Value: e.Value}))
+}
+
 // Rewrite changes a member's record.
 func (r *Rig) Rewrite(i int, change func(*identity.Record)) {
 	r.T.Helper()
@@ -140,16 +145,6 @@ func (r *Rig) ChangePolicy(change func(*identity.Policy)) {
 	Must(r.T, value, err)
 	_, err = r.Shared.Write(r.IDs.ID(0), pinset.Op{Key: identity.PolicyKey, Value: value})
 	Must(r.T, 0, err)
-}
-
-// Attest lets peers attest who is absent, after some time and in turn.
-func (r *Rig) Attest(after time.Duration, peers ...int) {
-	r.T.Helper()
-	for _, i := range peers {
-		if err := r.Peers[i].Monitor(context.Background(), after); err != nil {
-			r.T.Fatal(err)
-		}
-	}
 }
 
 // Uses changes a member's record to name an IPFS node that has signed for the member.

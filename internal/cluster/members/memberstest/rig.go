@@ -50,6 +50,8 @@ type Peer struct {
 	RendezvousKeys *identity.RendezvousKeys
 
 	Clock func() time.Time // time.Now, unless the test replaces it
+
+	id peer.ID
 }
 
 // New returns a cluster of n members, with the default policy.
@@ -102,14 +104,21 @@ type AnyState interface {
 func (p *Peer) Build(key identity.Key, rendezvous identity.RendezvousKey, state AnyState, net members.Network) {
 	ctx := context.Background()
 	log := slog.New(slog.DiscardHandler)
+	p.id = key.ID()
 	p.Reports = Value(members.OpenReports(ctx, p.Store, key, state, log))
 	p.RendezvousKeys = identity.NewRendezvousKeys(rendezvous)
 	p.Record = members.NewRecord(members.RecordConfig{Key: key, State: state, Log: log})
 	p.Members = Value(members.New(ctx, members.Config{
-		Key: key, RendezvousKeys: p.RendezvousKeys, State: state, Network: net, Mux: new(ask.Mux), Record: p.Record, Reports: p.Reports, Store: p.Store,
-		Clock: func() time.Time { return p.Clock() }, Log: log,
+		Self: key.ID(), State: state, Network: net, Mux: new(ask.Mux), Record: p.Record, Reports: p.Reports, Store: p.Store,
+		Clock: p.Monotonic, Log: log,
 	}))
 }
+
+// ID returns the ID of the peer.
+func (p *Peer) ID() peer.ID { return p.id }
+
+// Monotonic follows the field Clock, also if the test replaces that later.
+func (p *Peer) Monotonic() time.Time { return p.Clock() }
 
 // RestartedAgo returns a new instance of a peer, which seems to have run for the given time.
 func (p *Peer) RestartedAgo(d time.Duration) *Peer {

@@ -29,6 +29,10 @@ import (
 
 // Config contains the components that an Aggregator uses.
 type Config struct {
+	Self  peer.ID
+	Clock wait.Clock
+	Log   *slog.Logger
+
 	State   State
 	Feed    Feed
 	Tracker Tracker
@@ -56,6 +60,7 @@ type Aggregator struct {
 	helpsArchive func() bool // Config.IsVolunteer
 	reports      *members.Reports
 	self         peer.ID
+	clock        wait.Clock
 	log          *slog.Logger
 	state        State
 	feed         Feed
@@ -84,7 +89,7 @@ type Aggregator struct {
 // New returns an Aggregator. Call Run to keep its results up to date.
 func New(ms *members.Members, cfg Config) *Aggregator {
 	ag := &Aggregator{
-		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: ms.ID(), log: ms.Log(), state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, lastKnown: cfg.Counter, sizes: cfg.Sizes,
+		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: cfg.Self, clock: cfg.Clock, log: cfg.Log, state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, lastKnown: cfg.Counter, sizes: cfg.Sizes,
 		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
 	}
 	ag.changed.limit = MaxChanges

@@ -80,7 +80,7 @@ func (ag *Aggregator) Mute(ctx context.Context, r MuteRequest) (health.Finding, 
 
 	var until time.Time
 	if r.For > 0 {
-		until = ag.members.Now().Add(r.For)
+		until = ag.clock.Now().Add(r.For)
 	}
 	ag.problems.Mute(f.Problem(), until)
 	ag.problems.save(ctx)

@@ -91,7 +91,7 @@ func (ag *Aggregator) age() time.Duration {
 	if at == nil {
 		return 0
 	}
-	return max(0, ag.members.Now().Sub(*at)).Round(time.Second)
+	return max(0, ag.clock.Now().Sub(*at)).Round(time.Second)
 }
 
 // rounds queues the requests for an update. All that arrive during one update share the next.
@@ -181,11 +181,11 @@ type counter struct {
 
 // update brings the catalog up to date, and publishes a snapshot if it has changed.
 func (ag *Aggregator) update(ctx context.Context, c *counter) error {
-	now := ag.members.Now()
+	now := ag.clock.Now()
 	last := ag.snapshot.Load()
 	isAlone := len(ag.state.Authority().Members()) == 1
 	fetches := ag.status.KnownFetches()
-	c.queues.update(ag.members, c.fetches, fetches)
+	c.queues.update(ag.members, ag.clock.Now(), c.fetches, fetches)
 	c.noteEvents(ag.status.CircumstancesNow(), fetches, ag.status.LateManifests())
 
 	ag.readFeed()
@@ -216,7 +216,7 @@ func (ag *Aggregator) update(ctx context.Context, c *counter) error {
 		return err
 	}
 
-	current := situation{now: ag.members.Now(), unheard: ag.members.Offline(), queues: c.queues.moved, refusing: ag.reports.Declined}
+	current := situation{now: ag.clock.Now(), unheard: ag.members.Offline(), queues: c.queues.moved, refusing: ag.reports.Declined}
 	if ag.members.ShareLowerCluster() {
 		current.lone = kindOnlyLinked
 	} else if len(ag.state.Authority().EverMembers()) == 1 {

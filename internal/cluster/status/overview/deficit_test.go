@@ -26,7 +26,7 @@ func TestCopyOfAbsentMemberIsMissing(t *testing.T) {
 		one := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Replication: pinset.Replication{Min: 1, Max: 1}})
 		h := r.HolderOf(one)
 		asker := r.Peers[(h+1)%4]
-		memberstest.Must(t, 0, r.Peers[0].SetPolicy(t.Context(), map[string]string{"absent": "2h"}))
+		memberstest.Must(t, 0, r.Peers[0].Rights.Roles.SetPolicy(t.Context(), map[string]string{"absent": "2h"}))
 		defer r.Run(t, asker.Index)()
 
 		r.Peers[h].Tracker.Set(pinset.Local{CID: memberstest.CID(1), Status: pinset.StatusPinned})

@@ -31,7 +31,7 @@ func (ag *Aggregator) checkNotes(s *snapshot) (out []health.Finding) {
 		out = append(out, kindPartial.Found(health.Args{"summary": Describe(pinset.StatePartlyFound, n)}))
 	}
 	if d := s.dropped; d.Items > 0 {
-		out = append(out, kindDropped.Found(health.Args{"items": countItems(d.Items)}).Because(d.Text(ag.members.Now())))
+		out = append(out, kindDropped.Found(health.Args{"items": countItems(d.Items)}).Because(d.Text(ag.clock.Now())))
 	}
 	if s.locked > 0 {
 		out = append(out, kindLocked.Found(health.Args{"items": countItems(s.locked)}))
@@ -48,7 +48,7 @@ const longUnfinished = time.Hour
 // checkUnfinished reports the add that has not grown for the longest time.
 func (ag *Aggregator) checkUnfinished(s *snapshot) []health.Finding {
 	oldest := s.longestUnfinished
-	if oldest.entry == nil || ag.members.Now().Sub(oldest.began) < longUnfinished {
+	if oldest.entry == nil || ag.clock.Now().Sub(oldest.began) < longUnfinished {
 		return nil
 	}
 

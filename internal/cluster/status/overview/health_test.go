@@ -271,7 +271,7 @@ func TestNewPolicyDoesNotHideThatNoCopyIsOnline(t *testing.T) {
 		r.Split(2)
 		time.Sleep(time.Minute)
 
-		memberstest.Must(t, 0, p.SetPolicy(t.Context(), map[string]string{"trash": "200h"}))
+		memberstest.Must(t, 0, p.Rights.Roles.SetPolicy(t.Context(), map[string]string{"trash": "200h"}))
 		if o := memberstest.Value(p.Overview(t.Context())); o.State != pinset.StateNoCopyOnline {
 			t.Errorf("state = %s, want %s", o.State, pinset.StateNoCopyOnline)
 		}

@@ -46,7 +46,7 @@ func TestSlowCountKeepsTheLastStates(t *testing.T) {
 			r.Peers[0].Net.Hears(1, &pinset.PeerState{LastSeen: time.Now().Add(-10 * time.Minute)})
 		}, 2},
 		{"a member loses its disk", func(r *clustertest.Rig) { r.Peers[1].SaysDiskAway() }, 2},
-		{"a member leaves", func(r *clustertest.Rig) { memberstest.Must(r.T, 0, r.Peers[1].Leave(r.T.Context())) }, pins},
+		{"a member leaves", func(r *clustertest.Rig) { memberstest.Must(r.T, 0, r.Peers[1].Rights.Departure.Leave(r.T.Context())) }, pins},
 		{"the policy asks for more", func(r *clustertest.Rig) {
 			r.ChangePolicy(func(p *identity.Policy) { p.Min++ })
 		}, pins},

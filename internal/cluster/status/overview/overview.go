@@ -177,7 +177,7 @@ func (ag *Aggregator) finishOverview(t *tally, count countResult, findings []hea
 	t.Volunteer = ag.isVolunteer()
 	t.Linked = ag.members.ShareLowerCluster()
 	t.New = len(ag.state.Authority().EverMembers()) == 1
-	t.At = ag.members.Now().UTC()
+	t.At = ag.clock.Now().UTC()
 	t.Copies = ag.reports.View().Replication().Min
 
 	p := ag.proofs(count)

@@ -53,7 +53,7 @@ type queues struct {
 }
 
 // update compares the reports, and two answers about the running fetches.
-func (q *queues) update(ms *members.Members, before, fetches judge.Fetches) {
+func (q *queues) update(ms *members.Members, now time.Time, before, fetches judge.Fetches) {
 	held := map[peer.ID]uint64{}
 	moved := map[peer.ID]time.Time{}
 	for _, id := range ms.IDs() {
@@ -62,14 +62,14 @@ func (q *queues) update(ms *members.Members, before, fetches judge.Fetches) {
 			held[id] = r.Items
 		}
 		if had, isKnown := q.held[id]; isKnown && held[id] > had {
-			moved[id] = ms.Now()
+			moved[id] = now
 		}
 	}
 
 	for k, running := range fetches {
 		for id, l := range running {
 			if last, isKnown := before[k][id]; isKnown && l.Progress.Bytes > last.Progress.Bytes {
-				moved[id] = ms.Now()
+				moved[id] = now
 			}
 		}
 	}

@@ -20,7 +20,7 @@ type proofs struct {
 }
 
 func (ag *Aggregator) proofs(count countResult) (p proofs) {
-	now := ag.members.Monotonic()
+	now := ag.clock.Monotonic()
 	switch {
 	case count == countResult{}:
 		p.Counted.Holds = true
@@ -79,7 +79,7 @@ func (ag *Aggregator) checkProofs(p proofs, isReading bool, countErr error) (out
 	}
 
 	if gaps.Reported == health.Unknown { // reports are late for a moment after each change
-		now := ag.members.Monotonic()
+		now := ag.clock.Monotonic()
 		maps.DeleteFunc(p.late, func(_ peer.ID, since time.Time) bool { return now.Sub(since) < judge.MaxLate/2 })
 		late := slices.Sorted(maps.Keys(p.late))
 		f := kindReportLate.Found(health.Args{"members": membership.Names(ag.state.Authority(), late)})

@@ -134,7 +134,7 @@ func (ag *Aggregator) checkShortages(s *shortages) (out []health.Finding) {
 	}
 
 	for key, g := range s.groups {
-		if key.kind == kindCopiesComing && ag.members.Now().Sub(g.example.began) < newPinTime {
+		if key.kind == kindCopiesComing && ag.clock.Now().Sub(g.example.began) < newPinTime {
 			continue
 		}
 		if key.kind == kindNoCopyOnline && ag.members.IsServer(key.member) {

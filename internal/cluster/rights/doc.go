@@ -1,0 +1,16 @@
+// Package rights changes who may do what in a cluster: roles, the policy, the steward, invites, the shared
+// secret, replacements and leaving. It stands on package members, which knows who is online. Package identity
+// decides what the changes mean.
+//
+// Each job has its own type, and New builds them from the bottom up (rights.go).
+//
+// A change that a user asks for goes through Roles.Change. It first computes the result, so that the user can be
+// asked about the guests who would drop out. One lock is held from that computation to the commit (change.go).
+//
+// What a peer does without its user is in duties.go: it votes on absent members, confirms its own newcomers,
+// becomes the steward when the old one hands over, and keeps the rendezvous key up to date.
+//
+// A member's new computer asks to replace the old one (newcomputers.go). A user's approval, called a
+// yes, then makes several changes of rights at once (replace.go). An invite can contain that approval
+// in advance (preapprovals.go).
+package rights

@@ -1,0 +1,25 @@
+package rights_test
+
+import (
+	"testing"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func TestNoTokenCanVouch(t *testing.T) {
+	for _, r := range newRig(t, 1).Peers[0].Routes() {
+		if r.Path != rights.Vouch.Path {
+			continue
+		}
+		_, err := r.Call(api.WithCaller(t.Context(), api.Caller{Admin: true}), api.BodyOf([]peer.ID{}))
+		if pinset.KindOf(err) != pinset.KindForbidden {
+			t.Errorf("an admin's token: %v", err)
+		}
+		return
+	}
+	t.Fatal("the route is missing")
+}

@@ -1,0 +1,55 @@
+package rights
+
+import (
+	"context"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Roles makes the changes of rights that a user asks for.
+type Roles struct {
+	thisPeer
+	changer     *changer
+	stewardship *Stewardship
+}
+
+// Change makes a change of rights. The error has KindConflict if an answer is missing.
+func (ro *Roles) Change(ctx context.Context, c Change) (Outcome, error) {
+	if c.Guests != "" && c.Guests != KeepGuests && c.Guests != DropGuests {
+		return Outcome{}, pinset.Invalid("guests is %q: want keep or drop", c.Guests)
+	}
+	if c.Since < 0 || c.Since > 0 && !slices.Contains([]Action{Evict, GiveRole, ClaimSteward}, c.Action) {
+		return Outcome{}, pinset.Invalid("since needs a time such as 2d, and works only with evict, role and claim")
+	}
+
+	switch c.Action {
+	case AcceptSteward:
+		return ro.stewardship.accept(ctx, c)
+	case ClaimSteward:
+		return ro.stewardship.claim(ctx, c)
+	case GiveSteward:
+		return ro.stewardship.handOver(ctx, c)
+	}
+	return ro.changer.change(ctx, c)
+}
+
+// SetRole changes a member's role. Only the steward can change who is an admin.
+func (ro *Roles) SetRole(ctx context.Context, id peer.ID, role string) error {
+	_, err := ro.Change(ctx, Change{Action: GiveRole, Member: id, Role: role})
+	return err
+}
+
+// Policy returns the keys of the cluster's policy with their values.
+func (ro *Roles) Policy(context.Context) ([]pinset.Rule, error) {
+	return membership.ListPolicy(ro.state.Authority().Policy()), nil
+}
+
+// SetPolicy changes several keys of the policy, or none if one change is invalid.
+func (ro *Roles) SetPolicy(ctx context.Context, changes map[string]string) error {
+	_, err := ro.Change(ctx, Change{Action: ChangePolicy, Policy: changes})
+	return err
+}
