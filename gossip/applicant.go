@@ -208,7 +208,9 @@ func (ap *applicant) askersHaveNoCluster(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 	states := inParallel(ap.recentRequests(), func(r request) identity.SecretState {
-		state, _, _ := askSecret(ctx, ap.listener, r.from, "", ap.cfg.Secret) // fails for a dialer, which has hung up
+		// Another applicant asks under both of its keys. Only its listener answers here, because its
+		// dialer hangs up after each request.
+		state, _, _ := askSecret(ctx, ap.listener, r.from, "", ap.cfg.Secret)
 		return state
 	})
 
@@ -216,7 +218,8 @@ func (ap *applicant) askersHaveNoCluster(ctx context.Context) bool {
 	return slices.Equal(slices.Compact(states), []identity.SecretState{noCluster})
 }
 
-// askAll asks all peers at once, and each at one address after the other.
+// askAll asks all peers at once. If a peer has several addresses, it asks them one after the other,
+// because ask closes all connections to that peer when it has the answer.
 func (ap *applicant) askAll(ctx context.Context, seen []sighting) []hostAnswer {
 	turns := map[peer.ID]*sync.Mutex{}
 	for _, s := range seen {
@@ -290,7 +293,7 @@ func inviteAt(text string, sender peer.AddrInfo) (*identity.Invite, error) {
 	}
 
 	for _, i := range []*identity.Invite{&longer, &invite} {
-		if i.String() != "" {
+		if i.String() != "" { // String returns "" for an invite that is too long
 			return i, nil
 		}
 	}

@@ -39,9 +39,9 @@ type Config struct {
 	Relays       []peer.AddrInfo    // relays without a data limit; see RunRelay
 	RelaySecrets map[peer.ID]string // the secret of each of the Relays
 
-	// Relayed counts data that this peer relays for other members, and waits as its rates demand.
-	// It returns false if the
-	// traffic limits allow no more. If it is nil, there is no limit.
+	// Relayed counts data that this peer relays for other members, and blocks for as long as this
+	// peer's rate limits require. It returns false if the traffic limits allow no more. If it is nil,
+	// there is no limit.
 	Relayed func(ctx context.Context, bytes uint64) bool
 
 	// Public contains nodes of the public IPFS network. Through this network, members

@@ -138,15 +138,17 @@ func clearBackoff(h host.Host, p peer.ID) {
 	}
 }
 
-// learnPublicAddress connects to a public IPFS node, which tells this peer its current
-// public address. libp2p notices a changed address only through new connections. The
-// connection to a relay stays, unless it could use QUIC and does not: the relay may be the last node.
+// learnPublicAddress connects to a public IPFS node, which tells this peer its current public address.
+// libp2p notices a changed address only through new connections.
 func (n *Network) learnPublicAddress(ctx context.Context) {
 	if n.public == nil {
 		return
 	}
 	nodes, _ := n.public.relays(ctx)
 	for _, p := range nodes {
+		// Leave the connection to a relay open, because others reach this peer through it. The
+		// exception is one that could use QUIC and does not. The relay may be the only public node
+		// left, and hole punching needs this peer's QUIC address; see preferQUIC.
 		hasQUIC := func(c network.Conn) bool { return isQUIC(c.RemoteMultiaddr()) }
 		lacksQUIC := slices.ContainsFunc(p.Addrs, isQUIC) && !slices.ContainsFunc(n.host.Network().ConnsToPeer(p.ID), hasQUIC)
 		if n.isRelay(p.ID) && !lacksQUIC {

@@ -138,8 +138,9 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 	return errors.Join(err, snapshotErr)
 }
 
-// follow stores a heartbeat of p, and fetches the deltas that this peer lacks. It returns
-// false if the heartbeat is invalid.
+// follow stores a heartbeat of p, and fetches the deltas that this peer lacks. It fetches them from
+// the peers in from: p itself, and the peer that has forwarded the heartbeat, if any. It returns false
+// if the heartbeat is invalid.
 func (n *Network) follow(p peer.ID, h *wire.Heartbeat, from ...peer.ID) bool {
 	heads, ok := n.peers.onHeartbeat(p, h)
 	if ok {
@@ -172,7 +173,9 @@ func (n *Network) newerStatusReports(from peer.ID, seqs []wire.Seq, ownReport []
 	var out [][]byte
 	total := 0
 	for p, seq := range n.deps.StatusReports.Seqs() {
-		// A peer that was restored can use a number again. It must learn of the first report.
+		// A peer that was restored from a backup can give a new report a number that it has used
+		// before. Send it the stored report with that number, so that it notices and signs another
+		// one.
 		reused := p == from && seq == theirs[p] && !bytes.Equal(ownReport, n.reportHash(p))
 		if seq <= theirs[p] && !reused {
 			continue

@@ -71,7 +71,9 @@ func haveSameHistory(a, b *identity.Invite) bool {
 	return a.RendezvousKey == b.RendezvousKey && slices.Equal(a.Stewards, b.Stewards) && bytes.Equal(a.Snapshot, b.Snapshot)
 }
 
-// firstHost returns the lowest peer ID behind the first name, or "".
+// firstHost returns the peer that may found the cluster, or "" if none was reached. That is the peer
+// at the first name in Config.Hosts. If that name leads to several peers, it is the one with the
+// lowest ID.
 func firstHost(answers []hostAnswer) (first peer.ID) {
 	for _, a := range answers {
 		isLower := first == "" || a.peer.ID < first

@@ -79,7 +79,10 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	if req.Cluster != string(n.cfg.Founding.ID()) {
 		return wire.JoinResponse{Refused: "the computer that was asked belongs to another cluster"}
 	}
-	a := n.deps.Authority() // before the checks, so that they know every eviction for which a rendezvous key was made
+	// Export decides by this Authority which rendezvous keys p gets. Read it before p is checked. The
+	// checks then know every eviction that it knows, so an evicted peer never gets the key that was
+	// made to lock it out.
+	a := n.deps.Authority()
 	var resp wire.JoinResponse
 	rec, err := n.deps.Authority().CheckRecord(req.Record)
 	if err == nil && !n.deps.Authority().EverMember(p) {
@@ -132,6 +135,8 @@ func (n *Network) offlineNamesake(name string) (id []byte, seen uint64) {
 	return id, seen
 }
 
+// canRejoin reports whether this peer has a valid member record to show to the others. It is false if
+// Config.Record is nil, or if this peer was evicted.
 func (n *Network) canRejoin(a *identity.Authority) bool {
 	_, err := a.CheckRecord(n.cfg.Record)
 	return err == nil

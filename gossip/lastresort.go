@@ -16,10 +16,10 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Every member runs a relay, because it can be the only one that all others reach in a private
-// network. But peers outside that network cannot use such a relay. So it must not replace a public
-// relay, or appear in a published address. Older versions do both with every member that announces
-// libp2p's hop protocol.
+// Every member runs a relay, because in a private network, such as a VPN, it can be the only member
+// that all others reach. But peers outside that network cannot use such a relay. So it must not
+// replace a public relay, or appear in a published address. Older versions of pinfold make both
+// mistakes with every member that announces libp2p's hop protocol.
 
 // lastResortProtocol is what a member that is not public announces instead. It still answers the hop protocol.
 const lastResortProtocol protocol.ID = "/pinfold/hop/1"
@@ -112,7 +112,7 @@ func (n *Network) dialLastResort(ctx context.Context, p peer.ID) bool {
 	}
 
 	most := maxLastResorts
-	if time.Since(n.state(p).LastSeen) > 3*n.scaled(n.cfg.Heartbeat) { // it is probably off
+	if time.Since(n.state(p).LastSeen) > 3*n.scaled(n.cfg.Heartbeat) { // after three missed heartbeats, p is probably switched off
 		most = 1
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })

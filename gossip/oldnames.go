@@ -52,7 +52,9 @@ func (n *Network) findSleepers(ctx context.Context, lookup int) {
 // addrsToPublish returns the signed peer records for the name of a rendezvous key, under which the given
 // ones are published now. If an evicted peer may know the rendezvous key, this peer adds only its own.
 func (n *Network) addrsToPublish(ctx context.Context, rendezvous identity.RendezvousKey, published [][]byte) [][]byte {
-	all := n.allSignedAddrs() // first, because a member's heads arrive before the addresses that it sends
+	// Read the addresses before the check below. A member's heads arrive before the addresses that it
+	// sends, so the check then includes the heads that came with these addresses.
+	all := n.allSignedAddrs()
 	if n.hasHeadsOfConnected(ctx) {
 		if a := n.deps.Authority(); a.IsCurrentRendezvousKey(rendezvous) && !a.RendezvousExposed() {
 			return all

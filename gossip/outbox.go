@@ -71,6 +71,8 @@ func (o *outbox) announce(head cid.Cid, block []byte) {
 	switch {
 	case len(block) == 0 || len(block) > wire.MaxInline || o.bytes+len(block) > maxQueuedBlocks:
 		o.next.Blocks = nil // without this delta, receivers could not use later ones, so the message contains no deltas at all
+
+		// The message now counts as full, so later deltas stay out, too.
 		o.bytes = maxQueuedBlocks
 	default:
 		o.next.Blocks = append(o.next.Blocks, block)

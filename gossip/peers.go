@@ -236,8 +236,9 @@ func (n *Network) Peers() (out []pinset.PeerState) {
 	return out
 }
 
-// Absentees is like Peers, for those that were removed for absence. Their heartbeats arrive before
-// their new records, which can wait behind a claim.
+// Absentees is like Peers, for the members that were removed for their absence. When such a member
+// returns, its heartbeats arrive before its new member record. If it has claimed the role of steward,
+// that record even waits until this peer accepts the claim.
 func (n *Network) Absentees() (out []pinset.PeerState) {
 	for _, m := range n.deps.Authority().Absentees() {
 		if m.Peer != n.ID() {

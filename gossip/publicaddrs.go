@@ -136,6 +136,8 @@ func (n *Network) findMembers(ctx context.Context) {
 	if n.public == nil {
 		return
 	}
+	// tried is what this peer had to publish at its last lookup. published is what a lookup has last
+	// found in the IPNS record.
 	var tried, published publication
 	var next time.Time
 	backoff := wait.Backoff{First: minLookup, Max: maxLookup}
@@ -177,9 +179,10 @@ func (n *Network) publicationUnder(key identity.RendezvousKey) publication {
 	return publication{string(n.signedAddrs(n.ID())), time.Now().UTC().Truncate(publishInterval), key}
 }
 
-// exchangePublicAddrs reports whether the IPNS record contains this peer's current
-// addresses. If publish is true, it adds missing addresses. Another member can overwrite
-// them, so check again later.
+// exchangePublicAddrs reads the IPNS record, and stores the addresses in it. It reports whether the
+// record contains this peer's current addresses. If it does not and publish is true,
+// exchangePublicAddrs adds them. The result is then still false, because another member can overwrite
+// the record, so the caller must check again later.
 func (n *Network) exchangePublicAddrs(ctx context.Context, publish bool, own publication) (found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*lookupTimeout)
 	defer cancel()
@@ -187,6 +190,8 @@ func (n *Network) exchangePublicAddrs(ctx context.Context, publish bool, own pub
 	n.storeAddrs(false, addrs...)
 	n.dialAbsent(addrs)
 
+	// The sequence number of a record is at least the Unix time at which it was published. A record
+	// from before the current period does not count, so that it is renewed.
 	found = seq >= uint64(own.periodStart.Unix()) && isPublished(addrs, n.signedAddrs(n.ID()))
 	if found || !publish {
 		return found, err

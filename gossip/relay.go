@@ -143,7 +143,7 @@ const relayPause = 10 * time.Second
 func (l relayLimit) AllowConnect(src peer.ID, _ ma.Multiaddr, dest peer.ID) bool {
 	link, isLink := l.authority().Link(src)
 	isWelcome := l.Status(src) != unknownPeer || isLink && !link.Removed
-	return l.relayed(0) && isWelcome && l.Status(dest) != unknownPeer
+	return l.relayed(0) && isWelcome && l.Status(dest) != unknownPeer // relayed(0) counts nothing, and only asks whether the limits allow more
 }
 
 // BytesTransferred slows relayed connections down when the traffic limits are exceeded.

@@ -76,15 +76,18 @@ func (n *Network) joinTopic(ctx context.Context) (topic *pubsub.Topic, leave fun
 	if topic, err = ps.Join(n.topicName()); err != nil {
 		return nil, nil, fmt.Errorf("join topic: %w", err)
 	}
+	// Relay receives messages without a Subscription. None is needed, because validate processes each
+	// message.
 	if leave, err = topic.Relay(); err != nil {
 		return nil, nil, fmt.Errorf("join topic: %w", err)
 	}
 	return topic, leave, nil
 }
 
-// meshParams returns parameters for a mesh with few links, because authors send their
-// messages directly to most peers. A member accepts more links than it makes, because those who reach
-// only a hub hear the others through no other link.
+// meshParams returns parameters for a mesh with few links, because authors send their messages
+// directly to most peers. A member accepts more links (Dhi) than it makes (D). That is for a network
+// in the shape of a star: its members reach only the hub, and hear the others only if the hub keeps a
+// link to them.
 func meshParams(members int) pubsub.GossipSubParams {
 	p := pubsub.DefaultGossipSubParams()
 	p.HistoryGossip = 0

@@ -89,7 +89,9 @@ func (n *Network) postpone(p peer.ID, err error) bool {
 	}
 	own := n.cfg.Stewards.Succession()
 	n.peers.update(p, func(info *peerInfo) {
-		if !own.BeginsWith(info.Stewards) { // otherwise, the user has accepted during the transfer
+		// If this peer obeys all of p's stewards by now, its user has accepted them during the
+		// transfer, and no pause is needed.
+		if !own.BeginsWith(info.Stewards) {
 			info.postponed = postponement{time.Now().Add(postponeTime), own, info.Stewards}
 		}
 	})
@@ -154,6 +156,7 @@ func (n *Network) receive(p peer.ID, data io.Reader, deltas uint64) (next func()
 	n.peers.update(p, func(info *peerInfo) { info.Sync = &progress })
 	next = func() ([]byte, error) {
 		raw, err := r.Next()
+		// Blocks counts only deltas, so it stays 0 for a snapshot.
 		n.peers.update(p, func(*peerInfo) { progress.Blocks += min(deltas, 1); progress.Bytes += uint64(len(raw)) })
 		return raw, err
 	}
@@ -235,7 +238,7 @@ func (n *Network) fetchSnapshot(ctx context.Context, p peer.ID, epoch uint64) (i
 		if err != nil {
 			return nil, err
 		}
-		return raw[1:], nil
+		return raw[1:], nil // drop the zero byte that sendSnapshot has added
 	})
 	if err != nil {
 		n.refusedSnapshots.note(p, epoch, err)

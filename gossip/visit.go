@@ -92,7 +92,9 @@ func (n *Network) Visit(ctx context.Context, to peer.ID, contact []string, proto
 	}
 
 	if n.gater.Status(to) == unknownPeer && !n.gater.HasLink(to) {
-		n.host.Peerstore().ClearAddrs(to) // in the last visit, the peer may have named private ones
+		// The peerstore can still have addresses that the peer has announced during the last visit.
+		// These may be private ones, which Visit must not dial.
+		n.host.Peerstore().ClearAddrs(to)
 		defer func() { _ = n.host.Network().ClosePeer(to) }()
 	}
 	s, err := n.openVisit(ctx, peer.AddrInfo{ID: to, Addrs: addrs}, proto)

@@ -86,7 +86,7 @@ func cutOff(err error) error {
 
 // Heartbeat describes the state of the peer that sends it.
 type Heartbeat struct {
-	Number           uint64    `cbor:"n"` // higher than in all earlier heartbeats of the sender, so that receivers can ignore old heartbeats
+	Number           uint64    `cbor:"n"` // time of the sender's clock in Unix microseconds; receivers compare it with their own clocks
 	Heads            [][]byte  `cbor:"h"`
 	Count            uint64    `cbor:"c"`           // how many pins the sender's pinset contains
 	Digest           []byte    `cbor:"d"`           // digest of the sender's pinset, 32 bytes
@@ -183,7 +183,7 @@ type JoinResponse struct {
 	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted; only with Excluded
 	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
 	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the succession, if the sender has its charter
-	CannotWrite      uint64    `cbor:"cw,omitempty"` // why the sender can store nothing new, as a pinset.Reason
+	CannotWrite      uint64    `cbor:"cw,omitempty"` // never set or read; Heartbeat.CannotWrite has this reason
 
 	Namesake     []byte `cbor:"n,omitempty"` // ID of an offline member with the same name as the receiver
 	NamesakeSeen uint64 `cbor:"t,omitempty"` // how many seconds ago this offline member was last seen; 0 if unknown
