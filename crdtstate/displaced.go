@@ -88,8 +88,9 @@ func (c *contestedKeys) scanPage(db store.DB) error {
 // one pin of a CID.
 func canHideItem(key string) bool { return strings.HasSuffix(key, "/-") && isListedPin(key) }
 
-// A peer that catches up sees keys whose items others have moved long ago, and may have removed since.
-// So it moves nothing until the log has not grown for moveDelay, or maxMoveDelays times as long has passed.
+// A peer that is catching up sees displaced items that other members have moved long ago, and may have
+// removed since. Moving such an item again would bring it back. So runMoves waits until the log has
+// not grown for moveDelay. It waits at most maxMoveDelays times that long.
 const (
 	moveDelay     = time.Second
 	maxMoveDelays = 30

@@ -208,8 +208,9 @@ func (fs *feeds) notify(authors []blocklog.Author, changed []changedCID, authori
 		late += a.Late.Count
 	}
 
-	// Other peers cannot use a vector that lacks a late delta, so wake the readers even if the
-	// delta has changed nothing.
+	// Report a late delta (see blocklog.Late) like a change of rights, which wakes every reader even
+	// if the delta has changed nothing. This peer's status report needs the new vector, because other
+	// peers cannot use one that lacks a late delta.
 	authority, fs.late = authority || late > fs.late, late
 	advanced := !maps.Equal(before, fs.vector) // a status report is current only if it has the whole vector
 	for f := range fs.open {

@@ -159,8 +159,8 @@ func changedKeys(d *pb.Delta) (written, deleted []string) {
 	return written, slices.Sorted(maps.Keys(gone))
 }
 
-// earlierValues returns the values that a delta has taken from the keys in its log entry. It can
-// do that without removing them, if its own value wins.
+// earlierValues returns the value that each key in a log entry had before the delta. The delta has
+// either removed that value, or only hides it because its own value wins.
 func earlierValues(e *epoch.Epoch, d *pb.Delta, entry *pinset.LogEntry) ([]pinset.RemovedKey, error) {
 	gone, err := removedValues(e.Reader(), d, isRestorable)
 	if err != nil {

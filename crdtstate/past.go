@@ -51,7 +51,8 @@ var errNoPast = errors.New("the earlier state cannot be rebuilt")
 
 var tombstoneSeed = maphash.MakeSeed()
 
-// hashOf identifies the value that a tombstone removes. A collision can only hide a value.
+// hashOf identifies the value that a tombstone removes. A collision only makes another value count as
+// removed, so that Value leaves it out.
 func hashOf(t *pb.Element) uint64 { return maphash.String(tombstoneSeed, t.Id+t.Key) }
 
 func (p *past) knows(b blocklog.Source) bool { return b.Seq <= p.vector[b.Author].Seq }
@@ -201,8 +202,9 @@ func (p *past) isRemovedBeside(e *epoch.Epoch, change uint64, t *pb.Element) (bo
 		}
 	}
 
-	// If the scanned deltas link only to the one before them, each of them descends from all earlier deltas. None of
-	// those has removed the value, or the change would have no tombstone for it.
+	// Extend the scan backwards until it includes the change, and no head or parent of a scanned delta
+	// lies before the position from-1. Each scanned delta then descends from all deltas before from.
+	// None of those has removed the value, or the change would have no tombstone for it.
 	for ; log.from > r.KeptBlocks() && (log.from > change || log.reach < log.from-1); log.from-- {
 		if err := p.scan(r, log.from-1); err != nil {
 			return false, err
@@ -238,7 +240,9 @@ func (p *past) scan(r *blocklog.Reader, pos uint64) error {
 		return err
 	}
 
-	// The peer may have acted on a later delta. That matters if it has removed a key for good.
+	// An unknown delta gets here only if the vector is not exact, so the peer may have had that delta
+	// after all. If the delta removes a key and does not set it again, the peer may have had no value.
+	// So these tombstones count, too.
 	isRewritten := map[string]bool{}
 	if !p.knows(source) {
 		for _, el := range b.Delta.Elements {

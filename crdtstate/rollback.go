@@ -58,7 +58,7 @@ func (s *State) checkRollback() (err error) {
 		reason = fmt.Sprintf("the state is empty, but this computer has made %d changes", signed)
 	case signed > own:
 		reason = fmt.Sprintf("the state is damaged or from an old backup: it has only %d of the %d changes that this computer has made", own, signed)
-	case moved && members > 0:
+	case moved && members > 0: // without another member, nobody could end the pause
 		reason = "the state directory was restored from a backup, or moved"
 	}
 

@@ -97,7 +97,8 @@ func claimsOf(e *epoch.Epoch, c cid.Cid) (claims []sizeClaim, replaced bool, err
 		return claims, false, err
 	}
 
-	// The size 0 has never counted, so it does not matter if another one has replaced it.
+	// earlier is the number of sizes that their authors have replaced: all sizes, less the claims. The
+	// size 0 is left out of both. It has never counted, so it does not matter if it was replaced.
 	earlier := 0
 	for _, pos := range state.Live {
 		size, err := e.Reader().Size(pos, c)

@@ -61,8 +61,9 @@ type ackRecord struct {
 	Root     []byte `cbor:"root"`
 }
 
-// isCurrent reports whether p exists, and was signed at feature level 3 or later. An older proposal
-// was one part of a frontier, so this version cannot compute the snapshot that its author has acknowledged.
+// isCurrent reports whether p exists, and was signed at feature level 3 or later. Below that level,
+// the proposals of all members together formed the frontier. So from one such proposal, this version
+// cannot compute the snapshot that its author has acknowledged.
 func (p *Proposal) isCurrent() bool { return p != nil && p.Members == [32]byte{} }
 
 // Sign returns a signed copy of the proposal, with its encoding in Raw.

@@ -29,6 +29,8 @@ func (s Set) Compare(other Set) int { return slices.Compare(s, other) }
 
 // difference returns the numbers that are in exactly one of two sets, in ascending order.
 func (s Set) difference(other Set) (numbers []uint64) {
+	// At each bound, one of the sets begins or ends a range. So after sorting, exactly one set has the
+	// numbers between the first and the second bound, between the third and the fourth, and so on.
 	bounds := slices.Concat(s, other)
 	slices.Sort(bounds)
 	for r := range slices.Chunk(bounds, 2) {
@@ -88,7 +90,7 @@ func unpackSets(b []byte, limit uint64) (SetList, error) {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {
 			b = nil
-			return 1 << 63
+			return 1 << 63 // fails each of the checks below, which then report the damage
 		}
 		b = b[n:]
 		return v

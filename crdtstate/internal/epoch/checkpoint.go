@@ -97,8 +97,8 @@ func readCheckpoint(db store.DB) (checkpoint, error) {
 	return decodeCheckpoint(b)
 }
 
-// readHash returns the hash of the state that Close has saved. After a crash, this hash
-// is missing or outdated. Then found is false, and the caller must compute the hash.
+// readHash returns the hash of the state that SaveHash has stored. After a crash, this hash can be
+// missing or outdated. Then found is false, and the caller must compute the hash.
 func readHash(db store.DB, c checkpoint) (h SetHash, found bool, err error) {
 	if c.Commit == 0 {
 		return h, true, nil
