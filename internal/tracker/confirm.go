@@ -15,7 +15,9 @@ import (
 // shown that it can read it. While it is still reading, the status is StatusQueued.
 func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, error) {
 	if t.node.IdentityError() != nil {
-		return nil, nil // after an error, the member would go on relying on earlier answers
+		// Answer "none", and not with an error. After an error, the member that asks would keep this peer's
+		// earlier confirmations.
+		return nil, nil
 	}
 	if !t.holders.HasPinset() {
 		return nil, pinset.Errorf(pinset.KindUnavailable, "this computer does not have the whole list of items yet")

@@ -41,7 +41,8 @@
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
 //     copy only if they confirm theirs.
 //   - It keeps the data of a removed pin in the trash for some days. Only fresh trash,
-//     which nobody relies on, goes earlier when its space is needed; that of a rescue after an hour.
+//     which nobody relies on, goes earlier when its space is needed. If it was a rescue, whose data
+//     came from the network and may have no original, it still stays for an hour.
 //   - It unpins a copy only if package deletion allows it. A copy whose pin went
 //     missing without a removal stays.
 //   - It pins what exists of data with holes, as a remnant.

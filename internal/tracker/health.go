@@ -135,6 +135,7 @@ func (t *Tracker) quotaExceeded(s Stats) health.Finding {
 	lendMore := pinset.DoConfigSetGive.With("SIZE")
 	f := kindQuotaExceeded.Found(health.Args{"used": pinset.FormatSize(s.Used), "lent": pinset.FormatSize(s.Lent)})
 
+	// The empty item stands for a pin with the cluster's default number of copies.
 	if others := t.holders.View().Without(t.cfg.Self); others.Allocate(allocation.Item{}).Short > 0 {
 		f.Detail = "the cluster has too few other members to take over these copies"
 		f.Todo = pinset.Advise("keep fewer items, or lend more disk space: %s", lendMore)

@@ -112,7 +112,9 @@ func (t *Tracker) probe(ctx context.Context) error {
 		if n%6 == 0 {
 			t.scheduler.RetryStorage()
 		}
-		if busy && !t.node.IsOffline() && n%3 != 0 { // workers notice most faults, but take a node that hangs for a slow fetch
+		// Busy workers notice most faults of the node, but they cannot tell a node that hangs from a slow
+		// fetch. So the node is still probed in every third round.
+		if busy && !t.node.IsOffline() && n%3 != 0 {
 			continue
 		}
 

@@ -47,7 +47,9 @@ func (a *Account) Measure(ctx context.Context, c cid.Cid, placementKey pinset.Pl
 	if base, baseSize := a.FindBase(c, placementKey); baseSize > 0 {
 		added, err := a.added(ctx, c, base)
 		declared := a.declaredSize(ctx, c)
-		if err == nil && pinset.IsAbout(declared, baseSize+added) { // the sum includes what the version has removed
+		// The sum still includes the blocks of the base that the version has dropped. If it is therefore far
+		// above the declared size, the whole DAG is measured.
+		if err == nil && pinset.IsAbout(declared, baseSize+added) {
 			return pinset.Added{CID: c, Size: declared, Distinct: baseSize + added}, nil
 		}
 	}

@@ -130,7 +130,9 @@ func (b *budget) allowBlock(ctx context.Context, size uint64) bool {
 	if size <= b.lease.Entry().MaxPartial {
 		return true
 	}
-	if first && b.isPart { // its block can come from the index, although nobody has its data
+	// Record no more than the first block of a part. That block can come from an index part, although nobody
+	// has the part's data.
+	if first && b.isPart {
 		return b.record(ctx, size) == nil
 	}
 

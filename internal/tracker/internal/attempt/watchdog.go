@@ -142,7 +142,7 @@ func (w *watchdog) State() scheduler.FetchState {
 	s.HasRareBlocks = hasUnpinnedBlocks && (w.neverHad || w.standsStill())
 
 	patience := stallTimeout
-	if !w.neverHad { // on a full line, it takes this long to find the member that has the data
+	if !w.neverHad { // if the bandwidth is used up, it takes this long to find the member that has the data
 		patience = nextBlockTime + answerTimeout
 	}
 	isSearching := time.Since(w.lastProgress) > patience && w.slot.IsSearching()
@@ -238,7 +238,8 @@ func (w *watchdog) noteActive() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	// A patient request for the first block is a search. So the fetch must stall, and get a slot for that.
+	// If the gateway does not have the first block at hand, waiting for it is a search. That wait does not
+	// count as activity until the fetch has stalled, and has so got a slot for searches.
 	needsSearchSlot := w.searchesAtGateway() && !w.slot.IsSearching()
 	if w.cancel != nil && !needsSearchSlot {
 		w.keepAlive()

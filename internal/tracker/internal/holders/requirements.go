@@ -83,7 +83,9 @@ func (h *Holders) requirementsOf(ctx context.Context, view *allocation.View, pin
 		among := at.Holders
 		need := at.Required
 		short := at.Short > 0
-		if p.Shard > 0 { // a mirror can have the other shards of the stripe, too
+		// For a shard, only the chosen holders count. A mirror can have the other shards of the stripe, too,
+		// so its loss would cost several shards at once.
+		if p.Shard > 0 {
 			among = at.Chosen()
 		}
 		if !view.Has(h.cfg.Self) {
@@ -215,7 +217,7 @@ func CountSplit(view *allocation.View, pins []pinset.Pin) (n int) {
 			continue
 		}
 		copies := view.CopiesOf(allocation.ItemOf(p, 0)).Min
-		if copies < 0 {
+		if copies < 0 { // -1 asks for a copy on every member
 			copies = len(view.Members())
 		}
 		n = max(n, copies)

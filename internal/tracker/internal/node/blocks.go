@@ -31,8 +31,9 @@ func (n *Node) HasRoot(ctx context.Context, c cid.Cid) bool {
 	return !n.IsOffline() && n.FindData(ctx, c) == nil
 }
 
-// FindData returns an error of KindNotFound if the node has nothing of a DAG. Usually, the root
-// block tells that. But the block of a part is also in an index part, so there its links decide.
+// FindData returns an error of KindNotFound if the node has nothing of a DAG. Usually, the root block tells
+// that. But the root block of a part of a split pin is also stored in an index part, so the node can have it
+// without any of the part's data. For a part, FindData therefore looks for the linked blocks.
 func (n *Node) FindData(ctx context.Context, k cid.Cid) error {
 	if _, err := n.DAGSize(ctx, k, pinset.Direct); err != nil || k.Version() == 0 || k.Type() != cid.DagProtobuf {
 		return err

@@ -132,8 +132,9 @@ func (n *Node) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	return stat, err
 }
 
-// TakesFallbacks reports whether an owner's pin on the node can get a fallback. Another cluster shows no such
-// pins. Without names, pinfold's own pins look like them, and it could never remove a fallback again.
+// TakesFallbacks reports whether an owner's pin on the node can get a fallback. It cannot if another cluster
+// serves as the node, because that shows no pins of an owner. Nor can it if the node keeps no names of pins:
+// pinfold's own pins then look like the owner's, so it could never recognise a fallback and remove it.
 func (n *Node) TakesFallbacks() bool { return !n.IsCluster() && !n.dropsNames.Load() }
 
 // IsCluster reports whether another cluster serves as the node, according to the last RepoStat.

@@ -89,7 +89,8 @@ func (n *Node) Unwrap(c cid.Cid) cid.Cid {
 
 const guardName = "taking over "
 
-// GuardOf returns the pin that holds a DAG while its own pin is renamed.
+// GuardOf returns the pin that holds a DAG while its own pin is renamed. The "+" gives the guard another CID
+// than this peer's wrapper of the same DAG.
 func (n *Node) GuardOf(c cid.Cid, mode pinset.Mode) pinset.NodePin {
 	return pinset.NodePin{CID: (n.cfg.Prefix + "+").Wrapper(c, ledger.DepthOf(mode)), Mode: pinset.Recursive, Name: n.cfg.Prefix.PinName(guardName + c.String())}
 }

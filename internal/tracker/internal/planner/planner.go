@@ -214,7 +214,8 @@ func (pl *Planner) EvaluateChanges(ctx context.Context, view *allocation.View, c
 }
 
 // EvaluateAll queues all CIDs for which this peer's copy differs from the assignment. It
-// returns the members and the policy that it used.
+// returns the members and the policy that it used. isNew says whether the fetches count as those of new
+// pins; see Scheduler.Enqueue.
 func (pl *Planner) EvaluateAll(ctx context.Context, isNew bool) (*allocation.View, error) {
 	began := time.Now()
 	vector := pl.cfg.State.Vector() // read the vector before the view, so that the view contains all changes in the vector

@@ -19,7 +19,8 @@ import (
 // once, and the others only if it does not. PublishSize must not block.
 type Sizes interface {
 	PublishSize(c cid.Cid, bytes uint64, rank int)
-	// PublishHad publishes the size 0, unless there is another one.
+	// PublishHad publishes the size 0, unless there is another one. Any published size tells the members that
+	// one of them has had all the data; see pinset.EverHad.
 	PublishHad(ctx context.Context, c cid.Cid, rank int)
 }
 
@@ -66,6 +67,6 @@ func (pl *Planner) correctSize(k cid.Cid, e ledger.Entry, pins []pinset.Pin, pub
 		return p.Mode == pinset.Recursive && pinset.IsFarOff(cmp.Or(published, p.Size), e.Size)
 	}
 	if isMeasured(e) && slices.ContainsFunc(pins, isWrong) {
-		pl.cfg.Sizes.PublishSize(k, e.Size, 0)
+		pl.cfg.Sizes.PublishSize(k, e.Size, 0) // with rank 0, it is published at once
 	}
 }

@@ -251,7 +251,9 @@ func (q *Queue) Schedule(j *Job, now, due time.Time) {
 		return
 	}
 
-	// If the first holder is slow or gone, the next two take its searches from opposite ends.
+	// Searches start from the front of their lane. The second holder adds its jobs at the front, and the third
+	// at the back. If the first holder is slow or gone, these two then work through its searches from opposite
+	// ends, and do not both begin with the same CIDs.
 	lane := &q.ownerOf(j).lanes[j.Lane]
 	j.phase, j.place = ready, lane.PushBack(j)
 	if j.Lane == Assist && j.Rank == 1 {

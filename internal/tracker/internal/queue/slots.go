@@ -34,8 +34,8 @@ const idle = 4
 // maxRepeats is how many jobs from the lane NoProvider run at a time, however many wait.
 const maxRepeats = 2
 
-// maxOvertaking is how many jobs from the lane Urgent download even if all download slots are taken. On a full
-// line, it can take hours until one is free.
+// maxOvertaking is how many jobs from the lane Urgent download even if all download slots are taken. If
+// downloads use up the bandwidth, it can take hours until a slot is free.
 const maxOvertaking = 4
 
 // Slot is the permission to run a job.
@@ -97,7 +97,8 @@ func (q *Queue) Start(allowed Allowed) *Slot {
 	return nil
 }
 
-// searchOrder is like order, for searches. Data that has had a copy comes first.
+// searchOrder is like order, for searches. Data that has had a copy comes first. But in each 32 starts, Search
+// and Assist each come first once, and Confirm comes before these two once.
 func (q *Queue) searchOrder() [4]Lane {
 	switch q.started % 32 {
 	case 15:
@@ -110,8 +111,8 @@ func (q *Queue) searchOrder() [4]Lane {
 	return [...]Lane{HadCopy, Search, Assist, Confirm}
 }
 
-// order returns the lanes in the order of their urgency. Now and then, a less urgent one
-// comes first, so that none waits for ever.
+// order returns the lanes in the order of their urgency. In some starts, Repair or Bulk comes before NewPin,
+// so that new pins cannot hold them back for ever. Urgent is always first, and Excess always last.
 func (q *Queue) order() [6]Lane {
 	first := NewPin
 	switch {
@@ -123,8 +124,9 @@ func (q *Queue) order() [6]Lane {
 	return [...]Lane{Urgent, first, NewPin, Repair, Bulk, Excess}
 }
 
-// next returns the next job to start in a lane, or nil. It prefers owners with few
-// running jobs, and usually their newest job.
+// next returns the next job to start in a lane, or nil. It prefers owners with few running jobs, and usually
+// their newest job. One start in 16 takes the oldest job instead, so that this gets its turn, too. Searches
+// always start from the front of their lane.
 func (q *Queue) next(l Lane) *Job {
 	var best *owner
 	for _, o := range q.owners {

@@ -95,14 +95,14 @@ func (q *DiskQuota) Refresh(ctx context.Context, from RepoStater) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	// Some nodes always report 0 free bytes. If a node has ever reported more, 0 means that
-	// its disk is full.
 	d := &q.disk
 	if asked < d.answered { // the node has already answered a later request, so this answer is out of date
 		return nil
 	}
 
 	d.stat = stat
+	// Some nodes always report 0 free bytes. If a node has ever reported more, 0 means that
+	// its disk is full.
 	d.known = d.known || stat.Free > 0
 	d.answered = asked
 	d.receivedBefore = received // keep counting the bytes that arrived during the request, because the answer perhaps does not include them

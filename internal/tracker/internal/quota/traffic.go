@@ -174,7 +174,7 @@ func (u TrafficUse) Limits() string {
 	}
 	if u.Reason != "" {
 		why := u.Reason
-		if !u.Until.IsZero() && u.Until.Year() < 9999 {
+		if !u.Until.IsZero() && u.Until.Year() < 9999 { // a pause without an end lasts until the year 9999
 			why += ", until " + u.Until.Local().Format("2006-01-02 15:04")
 		}
 		parts = append(parts, why)

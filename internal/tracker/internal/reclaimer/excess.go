@@ -55,8 +55,9 @@ func kindOf(w holders.Assignment) kind {
 	return replaceable
 }
 
-// FindExcess returns copies that enough other members confirm, until they have the given total
-// size. Those that are not assigned to this peer come first.
+// FindExcess returns copies that enough other members confirm, until they have the given total size. Those
+// that are not assigned to this peer come first. soon is true if further copies will probably become excess
+// replicas in a moment.
 func (r *Reclaimer) FindExcess(ctx context.Context, bytes uint64) (found []Candidate, soon bool, err error) {
 	return r.findCopies(ctx, bytes, forFetches)
 }
@@ -96,6 +97,8 @@ func (r *Reclaimer) findCopies(ctx context.Context, bytes uint64, why purpose) (
 			var candidates []Candidate
 			for _, it := range batch {
 				e := it.Entry
+				// Trash is left to findFresh, which takes only copies without a pin. A cut copy still has its
+				// pin, so it is a candidate here if it is fresh.
 				mustStay := e.InTrash() && !(e.Retention.IsCut() && e.Retention.IsFresh())
 				if mustStay || e.Actual == ledger.Nothing || e.State != pinset.StatusPinned || (e.Desired > ledger.Nothing) != assigned {
 					continue
@@ -242,6 +245,8 @@ func (r *Reclaimer) awaitRefusals(ctx context.Context, copies []Candidate) []Can
 // unpinExcess unpins a copy, and reports whether it is gone.
 func (r *Reclaimer) unpinExcess(ctx context.Context, l *scheduler.Lease, c *Candidate) bool {
 	out, err := r.reconciler.Reconcile(ctx, l, reconciler.Confirmed(c.Excess))
+	// A copy that is still assigned to this peer needs an entry again, so that it comes back. With its size in
+	// Expected, the fetch waits until there is room for all of it.
 	if next := c.Assigned.Plan(time.Now(), out.Entry, len(c.Pins)); err == nil && !out.Entry.Exists() && next != out.Entry {
 		next.Expected = max(next.Expected, c.bytes)
 		err = l.Write(ctx, next)

@@ -65,9 +65,9 @@ func (r *Reclaimer) NoticeCollection(ctx context.Context, sample ledger.Replica)
 	return r.forgetCollected(ctx, time.UnixMilli(sample.Entry.Since))
 }
 
-// forgetCollected is called after a garbage collection. It deletes the ledger entries of
-// unpinned data that is gone. That includes all garbage from before the given time, at which
-// the collection had not begun. Its root blocks can still be there, for example in a part.
+// forgetCollected is called after a garbage collection. It deletes the ledger entries of unpinned data that is
+// gone. The collection had not begun at the time before, so older garbage is gone even if the node still has
+// its root block. Another DAG, such as a part of a split pin, can hold that block.
 func (r *Reclaimer) forgetCollected(ctx context.Context, before time.Time) error {
 	r.account.ForgetUnpinned()
 	for it, err := range r.account.All(ctx) {

@@ -250,6 +250,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, why purpose) (f
 
 	upload := why != forFetches
 	space := r.account.AfterCollection()
+	// Excess replicas are deleted until target bytes fit, and fresh trash until forTrash bytes fit.
 	target := fitting(needs, space.Lent)
 	forTrash := target
 	if upload {
@@ -271,6 +272,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, why purpose) (f
 		}
 	}
 
+	// Now that it is known how much can go, aim only at the DAGs that would then fit.
 	if !upload {
 		forTrash = fitting(needs, after.Without(totalBytes(excess)).Room())
 		reachable := after.Lent + totalBytes(excess)

@@ -176,7 +176,8 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion
 	held := max(e.Held(), e.Handoff, onNode)
 	why := garbage()
 
-	// The node's pin counts, too, because a crash can lose the record of a fetch together with the pin's delta.
+	// Go by the pin on the node, and not by the ledger. A crash can lose both the ledger's record of a fetch
+	// and the delta that has added the pin to the pinset.
 	// In another cluster, an incomplete pin is one that has too few copies so far.
 	isRemoved := e.Exists() && onNode > f.pinned && (!damaged || f.space.Cluster == "")
 	isKept := f.importing || f.neededByParent
@@ -202,6 +203,8 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion
 		return f.assigned.Depth, stay{}, why
 	case isKept:
 		return held, stay{}, deletion.Verdict{}
+	// The CID has no pin. But a handoff replica that has never had one goes on to judgeExcess, and gets the
+	// grace period.
 	case f.pinCount == 0 && (e.Seen || e.Handoff == ledger.Nothing):
 		return f.assigned.Depth, stay{}, why
 	case f.pinCount > 0 && !f.covered:

@@ -145,7 +145,8 @@ func (g *inspection) chooseCopy(ctx context.Context) error {
 		return err
 	}
 
-	// Unlisted data must stay, but decide forgets it if only the owner's pin holds it.
+	// Unlisted data must stay, but decide would forget it if only the owner's pin held it. So for such data,
+	// the fallback is always this peer's copy.
 	isEnough := plain.depth >= fallback.depth && !g.prefix.IsForeign(plain.name) && !e.Retention.IsUnlisted()
 	if isEnough || fallback.depth == ledger.Nothing {
 		e.Wrapped = false

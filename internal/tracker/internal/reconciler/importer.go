@@ -76,6 +76,8 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 		e.Apply(retention.Provisional{})
 	}
 	e.Seen = true // if the pin is later removed from the pinset, the copy can be removed, too
+	// Keep an incomplete pin only if another cluster has made it for this import. There, it only means that
+	// the pin has too few copies so far. In all other cases, the DAG is pinned again.
 	if g.incomplete.name != dag.Name || !im.rc.node.IsCluster() {
 		g.incomplete = nodePin{}
 	}
@@ -130,7 +132,9 @@ func (im *Importer) adopt(ctx context.Context, g *inspection) error {
 	if err := im.reserve(ctx, g, g.node.depth, size.Bytes); err != nil {
 		return err
 	}
-	isGuarded := im.rc.node.TakesFallbacks() // another cluster would make an item of a guard
+	// A guard is a wrapper, like a fallback. Another cluster gets none, because it would list the guard as an
+	// item of its own.
+	isGuarded := im.rc.node.TakesFallbacks()
 	if isGuarded {
 		if err := im.rc.node.AddGuard(call, c, mode); err != nil {
 			return err

@@ -184,7 +184,9 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 		}
 
 		for _, it := range batch {
-			if it.Entry.Fallback > ledger.Nothing && it.Entry.Actual == ledger.Nothing { // nobody will watch the owner's pin any more
+			// After this peer has left, nobody notices if the owner removes their pin. So the fallback is
+			// judged as this peer's copy.
+			if it.Entry.Fallback > ledger.Nothing && it.Entry.Actual == ledger.Nothing {
 				it.Entry = it.Entry.OnFallback()
 			}
 
@@ -213,7 +215,7 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 // among the other members.
 func whyNobodyTakes(others *allocation.View, required []holders.Requirement, size uint64) pinset.Reason {
 	for _, r := range required {
-		if !r.Pin.CID.Defined() {
+		if !r.Pin.CID.Defined() { // the impossible requirement of requiredForLeave has no pin
 			continue
 		}
 		if placed := others.Allocate(allocation.ItemOf(r.Pin, size)); len(placed.Holders) == 0 {

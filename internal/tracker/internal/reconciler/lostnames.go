@@ -31,7 +31,7 @@ type LostNames struct {
 	mu          sync.Mutex // held while the records change, and while Notice compares
 	noMoveUntil time.Time  // until then, Notice relies on its last comparison
 	checkedRun  time.Time  // the node's OnlineSince at the last check of noteIntactNames
-	intactRun   time.Time  // the same, if the node had our names then, so that no move came before that start
+	intactRun   time.Time  // equals checkedRun if that check found an older pin with its name, which rules out a move
 }
 
 // OpenLostNames returns the LostNames whose records are in the ledger former.
@@ -94,7 +94,9 @@ func withoutName(pin pinset.NodePin) pinset.NodePin {
 func (l *LostNames) Notice(ctx context.Context, k cid.Cid) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.node.TakesFallbacks() || time.Now().Before(l.noMoveUntil) { // a node without fallbacks shows no names of its own
+	// A node that takes no fallbacks is another cluster, or keeps no names. Neither has names of its own that
+	// a move could take.
+	if !l.node.TakesFallbacks() || time.Now().Before(l.noMoveUntil) {
 		return nil
 	}
 	if e, err := l.former.Get(ctx, k); err != nil || e.Exists() {
@@ -154,7 +156,9 @@ func (l *LostNames) hasMoved(ctx context.Context, listing Listing) (bool, error)
 			lost++
 		}
 	}
-	return lost > 1 || lost == 1 && l.node.IsNew(), nil // for a single pin, "all" says nothing
+	// If pinfold has only one pin, the owner may as well have pinned that CID. It then takes a new node to
+	// show a move.
+	return lost > 1 || lost == 1 && l.node.IsNew(), nil
 }
 
 // record stores the entries of all pins that the node lists without their names. l.mu must be held.

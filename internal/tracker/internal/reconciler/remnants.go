@@ -236,8 +236,9 @@ func (g *inspection) reserveRemnant(ctx context.Context, size uint64, handover s
 	return ok
 }
 
-// rebaseRemnants makes the largest remnant of a DAG the base of the others. A DAG has only one
-// base, so the largest would otherwise share its bytes with only one of several that it has joined.
+// rebaseRemnants makes the largest remnant of a DAG the base of the others. The largest can contain the blocks
+// of several smaller ones, but an entry has only one base. If the largest named a smaller one as its base, the
+// blocks that it shares with the rest would count twice.
 func (rc *Reconciler) rebaseRemnants(ctx context.Context, parent, largest cid.Cid) error {
 	all := rc.account.Remnants(parent)
 	if len(all) <= 2 { // one is the base of the other

@@ -121,7 +121,9 @@ func (im *Importer) Claim(ctx context.Context, c cid.Cid, mode pinset.Mode) (hel
 				return err
 			}
 		}
-		if g.lease.Entry().Actual < x || !g.lease.Entry().Retention.WasSeen() { // the copy would not go into the trash
+		// A copy of which this peer has seen no pin does not count as held. It can be provisional, and would
+		// then skip the trash.
+		if g.lease.Entry().Actual < x || !g.lease.Entry().Retention.WasSeen() {
 			return nil
 		}
 

@@ -137,7 +137,9 @@ type Listed struct{}
 
 func (Listed) apply(s *Stored) {
 	if s.Unlisted || s.Damaged {
-		s.Vanished = s.Vanished && !s.Unlisted // a part can have its own pin without its split pin
+		// If the copy is not unlisted, Vanished comes from SplitPinVanished. The mark then stays, because the
+		// part's own pin does not show that its split pin is back.
+		s.Vanished = s.Vanished && !s.Unlisted
 		s.Unlisted = false
 		s.Damaged = false
 		s.Accepted = false
@@ -175,7 +177,8 @@ func (e Removed) apply(s *Stored) {
 	s.Trashed = min(s.Trashed, e.At.Wall.UnixMilli()) // a time in the future comes from a wrong clock
 	if s.Trashed <= 0 {
 		s.Trashed, s.TrashedUp = e.At.millis()
-		s.Requested = false // these were about something else
+		// A request or consent from before this removal does not apply to it.
+		s.Requested = false
 		s.Accepted = false
 	}
 	s.UndoOver = s.Rescued && e.At.Uptime-millis(s.TrashedUp) >= deletion.UndoTime
@@ -234,7 +237,8 @@ type Accepted struct{}
 
 func (Accepted) apply(s *Stored) { s.Accepted = true }
 
-// Inspected means that a worker judges the copy anew. Damaged and Cut follow if they still hold.
+// Inspected means that a worker judges the copy anew. It clears Damaged and Cut, and the worker applies these
+// events again if they still hold.
 type Inspected struct{}
 
 func (Inspected) apply(s *Stored) { s.Damaged, s.Cut = false, false }
@@ -317,7 +321,8 @@ func (Vanished) apply(s *Stored) {
 	s.Vanished = true
 }
 
-// SplitPinVanished means the same for the split pin of a part. The part's own pin goes later.
+// SplitPinVanished means that the split pin of a part went missing with a downloaded snapshot. The part
+// becomes unlisted later, when it loses its own pin. A part that is in the trash already stays there.
 type SplitPinVanished struct{}
 
 func (SplitPinVanished) apply(s *Stored) { s.Vanished = s.Vanished || s.Trashed == 0 }
@@ -386,6 +391,8 @@ func (r Retention) GivesWay() bool { return r.IsFresh() && (!r.s.Rescued || r.s.
 // IsDue reports whether a worker should look at a copy in the trash: its time there is over, or it
 // is fresh trash of a rescue whose deletion.UndoTime has just ended.
 func (r Retention) IsDue(now time.Time, p Periods) bool {
+	// With NeedsSpace, the time of a fresh rescue ends with its UndoTime, so that a worker records UndoOver.
+	// Once a copy gives way, it is due only at the end of its full time in the trash.
 	p.NeedsSpace = !r.s.Cut && !r.GivesWay()
 	return r.TimeLeft(now, p) == 0
 }
@@ -450,7 +457,7 @@ func (r Retention) since(now time.Time, p Periods, wall, uptime int64) deletion.
 // TimeLeft returns how much longer a removed or cut copy stays in the trash if the peer keeps running.
 func (r Retention) TimeLeft(now time.Time, p Periods) time.Duration {
 	if r.s.Cut {
-		return deletion.Decide(r.Excess(now, p, 1)).Wait
+		return deletion.Decide(r.Excess(now, p, 1)).Wait // a cut has left one holder
 	}
 	return deletion.Decide(r.Removal(now, p)).Wait
 }

@@ -252,7 +252,9 @@ func (s *Scheduler) RetryRefused(ctx context.Context) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queue.WakeWaiting(queue.Space, 0, time.Now()) // the space was short, even if checkLimits has not seen that
+	// WakeWaiting acts only if the free bytes have grown since its last call. So pass 0 first, because
+	// checkLimits may not have seen the shortage.
+	s.queue.WakeWaiting(queue.Space, 0, time.Now())
 	s.queue.WakeWaiting(queue.Space, left, time.Now())
 	wait.Signal(s.dispatchNow)
 }

@@ -95,8 +95,9 @@ func (s *Scheduler) takeFamily(parent cid.Cid) *Lease {
 	return l
 }
 
-// Withdraw is like TryAcquire for copies that this peer wants to delete although they are pinned. In the same
-// step, IsWithdrawn becomes true for them, and the report refuses those for which isAssigned has true.
+// Withdraw is like TryAcquire for copies that this peer wants to delete although they are pinned. Their CIDs
+// are the keys of isAssigned. In the same step, IsWithdrawn becomes true for them, and the report lists the
+// assigned ones as refused.
 func (s *Scheduler) Withdraw(ctx context.Context, isAssigned map[cid.Cid]bool) (map[cid.Cid]*Lease, error) {
 	leases := map[cid.Cid]*Lease{}
 	s.mu.Lock()

@@ -136,7 +136,9 @@ func (s *Scheduler) UpdateWaiting(k cid.Cid, r Reading) bool {
 	if j == nil || s.queue.IsBusy(k) || j.Lane == queue.Excess && r.Assigned.Required {
 		return false
 	}
-	if isAssigned := r.Assigned.Depth > ledger.Nothing; j.Assigned != isAssigned { // NoteChange tells the job, but not the ledger
+	// NoteChange sets Job.Assigned without writing the ledger. So the job can be out of date although the
+	// ledger entry is right, and only a Plan corrects the job.
+	if isAssigned := r.Assigned.Depth > ledger.Nothing; j.Assigned != isAssigned {
 		return false
 	}
 

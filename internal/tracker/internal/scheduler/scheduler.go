@@ -190,7 +190,7 @@ func (s *Scheduler) runJob(ctx context.Context, work Work, l *Lease) {
 	switch {
 	case err == nil:
 		l.release(func(j *queue.Job) {
-			if s.cfg.Holders.WasBeingRead(j.CID) {
+			if s.cfg.Holders.WasBeingRead(j.CID) { // that holder can confirm its copy soon, so the pauses begin anew
 				j.Checks = 0
 			}
 			out.At = nextRecheck(j, out, time.Now(), s.cfg.RecheckInterval)

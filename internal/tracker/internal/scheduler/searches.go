@@ -29,7 +29,7 @@ const reportPause = 10 * time.Second
 // searchLane returns the lane of a CID that waits for a provider.
 func searchLane(e ledger.Entry, w holders.Assignment) queue.Lane {
 	switch {
-	case e.Retry == 0: // somebody has asked for an attempt
+	case e.Retry == 0: // a paused fetch goes on (see Resume), or a user or a resync has asked for a check
 		return queue.NewPin
 	case !w.NeverHad():
 		return queue.HadCopy

@@ -16,8 +16,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// NotePins records in a ledger entry what the trash needs to know about the CID's pins, which
-// will be gone by then. It takes the CID out of the trash if it is pinned again.
+// NotePins records in a ledger entry what the trash needs to know about the CID's pins. It must do so while
+// they exist, because they cannot be read after their removal. It takes the CID out of the trash if it is
+// pinned again.
 func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.Pin) {
 	t.noteVanished(e, pins)
 	if !e.Exists() || IsRemoved(e, pins) {

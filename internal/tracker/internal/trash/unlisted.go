@@ -45,7 +45,9 @@ func (t *Trash) noteVanished(e *ledger.Entry, pins []pinset.Pin) {
 		return
 	}
 	id, isUnmarked := t.unmarkedDownload()
-	if e.Parent != "" && id == t.comparedDownload.Load() { // only parts are still in doubt, and members often replace remnants
+	// markVanished has compared all copies with the snapshot, and only waits for the manifests of parts. A
+	// remnant that loses its pin now has not vanished. Members often replace a remnant by another one.
+	if e.Parent != "" && id == t.comparedDownload.Load() {
 		isUnmarked = false
 	}
 	if isUnmarked || e.Retention.HasVanished() {
