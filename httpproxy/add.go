@@ -41,11 +41,14 @@ func (c *call) add() error {
 			return c.forwardUnpinned()
 		}
 
-		// pinfold's importer outlasts Kubo's garbage collections; see ipfsclient.WithImportSettings.
+		// Prefer pinfold's own importer if it knows all options. It pins the blocks in batches, so that a
+		// garbage collection of Kubo cannot take them during a long add. ipfsclient.WithImportSettings makes
+		// the final choice.
 		if own := opts; c.fitsImporter() && c.importerOptions(&own) == nil {
 			opts = own
 		}
 		opts.Kubo = c.query()
+		// Kubo does not get the options that pinfold applies itself.
 		for _, name := range []string{"pin-name", "silent", "cid-base", "upgrade-cidv0-in-output", "timeout"} {
 			delete(opts.Kubo, name)
 		}

@@ -17,7 +17,7 @@ type command struct {
 	stdin     bool              // whether the request body can contain more arguments, one per line
 	file      string            // name of the file that the client must upload, or "" if the command needs no file
 	own       func(*call) error // answers a reading command without Kubo; nil for other commands
-	forwarded bool              // whether pinfold forwards the command to Kubo, which also checks the arguments and applies the timeout
+	forwarded bool              // whether the command is left to Kubo, which also checks the arguments and applies the timeout; without a Kubo, it fails
 	unlisted  bool              // whether the command is missing in the table of commands
 	unknown   bool              // whether the command is also missing in adminCommands
 	run       func(*call) error

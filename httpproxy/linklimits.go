@@ -80,6 +80,7 @@ func (s *Server) resumeQuotas(ctx context.Context) {
 				continue
 			}
 			if status, err := s.deps.Cluster.Status(ctx, p.CID, false); err == nil && status.Copies == 0 && status.DataSize() == 0 {
+				// Pass at least 1, because start takes 0 to mean that the quota does not matter.
 				s.watchQuota(s.quotas.start(owner, p.CID, max(1, quota-min(quota, own.Bytes))), false)
 			}
 		}

@@ -99,7 +99,8 @@ func linksOf(ctx context.Context, dag ipld.DAGService, nd ipld.Node) ([]*ipld.Li
 	var held dagblock.Held
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for found := range dir.EnumLinksAsync(ctx) { // a few blocks can stand for any number of entries
+	// A few blocks of a sharded directory can stand for any number of entries, so held limits their memory.
+	for found := range dir.EnumLinksAsync(ctx) {
 		if found.Err != nil {
 			return nil, found.Err
 		}

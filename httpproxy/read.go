@@ -89,7 +89,7 @@ func (c *call) resolveName() error {
 	if recursive := c.flag("recursive", true); strings.HasPrefix(arg, "/ipns/") && (c.cmd.name == "name/resolve" || !recursive) {
 		steps := uint(1)
 		if recursive {
-			steps = 0
+			steps = 0 // no limit
 		}
 
 		to, err := c.s.deps.Embedded.ResolveName(c.ctx, arg, steps)

@@ -158,7 +158,7 @@ func (s remoteSource) DAG(ctx context.Context, root cid.Cid) iter.Seq2[blocks.Bl
 				return nil, err
 			}
 			if !yield(nd, nil) {
-				return nil, io.ErrClosedPipe
+				return nil, io.ErrClosedPipe // only stops the walk, and is dropped below
 			}
 			return dagwalk.Links(k, nd.RawData())
 		})

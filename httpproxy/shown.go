@@ -70,7 +70,9 @@ func (c *call) otherOwner(pins []pinset.Pin) string {
 	return ""
 }
 
-// isPinned reports whether Kubo's clients may take a CID for pinned. A member's silence does not change that.
+// isPinned reports whether Kubo's clients may take a CID for pinned. It stays pinned while the member that may
+// have its only copy does not answer. Another cluster deletes copies because of the answer, so for it, the CID
+// must have its minimum of copies now.
 func (c *call) isPinned(s pinset.Summary) bool {
 	if c.isCluster() {
 		return s.Stored()
