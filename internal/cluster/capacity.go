@@ -21,7 +21,7 @@ func (c *Cluster) Capacity() pinset.Capacity {
 		out.Shared = append(out.Shared, g.Members)
 	}
 	out.Free = c.free()
-	out.Coded = view.UsableCoded(allocation.Item{Raid: pinset.UsualRaid}) << 20
+	out.Coded = view.UsableCoded(allocation.Item{Raid: pinset.UsualRaid}) << 20 // the view counts in MiB
 	for n := 1; n <= min(max(view.Replication().Max, 5), out.Members); n++ {
 		out.Usable = append(out.Usable, pinset.Fit{Replication: n, Bytes: view.Usable(n) << 20})
 	}

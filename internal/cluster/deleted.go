@@ -104,6 +104,7 @@ func (l laterFiles) deleted(d dagwalk.Difference) []dagwalk.File {
 	l.contents.Add(d.Added)
 	l.contents.Add(d.Changed)
 	return slices.DeleteFunc(d.Removed, func(f dagwalk.File) bool {
+		// A file has no name if it is the whole version.
 		return l.contents.Take(f) || l.paths[f.Name] || f.Name == ""
 	})
 }

@@ -376,8 +376,8 @@ func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node Node, 
 	return root.CID, err
 }
 
-// storeVersion brings all blocks of an edit's result to the IPFS node, and returns their size in
-// bytes.
+// storeVersion brings all blocks of an edit's result to the IPFS node, and returns the new version as
+// Cluster.Measure describes it.
 func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.Pin, item pinset.Item) (pinset.Added, error) {
 	source := func(put func(blocks.Block) error) error {
 		for b, err := range e.Blocks() {

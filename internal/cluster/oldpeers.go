@@ -103,7 +103,8 @@ func (m *move) notef(format string, args ...any) {
 	m.notes = append(m.notes, fmt.Sprintf(format, args...))
 }
 
-// read counts a line. It returns the old peers in it that lack a member although others have one.
+// read counts a line of the import. It returns those old holders of the line that neither have a member nor are
+// known to be gone. As long as no old peer has a member, it returns none.
 func (m *move) read(l pinset.ImportLine) (unknown []peer.ID) {
 	m.usual.add(l.Pin.Replication)
 	for _, old := range l.OldHolders {

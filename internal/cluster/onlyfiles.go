@@ -128,7 +128,9 @@ func (c *Cluster) foreignPathsMissingIn(ctx context.Context, next cid.Cid, item 
 		if len(missing) == 0 || !c.isForeign(v) {
 			continue
 		}
-		base := next // the oldest version has added all its files
+		// A version without a base has added all its files. Only those that next lacks matter, and a comparison
+		// with next lists them as added.
+		base := next
 		for _, older := range item.Versions[:i] {
 			if v.Includes(older) {
 				base = older.CID

@@ -241,8 +241,9 @@ func (g *removalGuard) allow(now time.Time, pins, planned, percent uint64) error
 	return nil
 }
 
-// asRestored returns a removed version as it comes back. If another version has taken its number
-// meanwhile, the later ones would seem to include it. It then gets a mark in Seen that they lack.
+// asRestored returns a removed version as it comes back. If another version has taken its number meanwhile, the
+// later ones would seem to include it. It then gets an entry in Seen that no other version has, so that it shows
+// as a conflict.
 func (c *Cluster) asRestored(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
 	if len(p.Seen) == 0 {
 		return p, nil
@@ -271,7 +272,7 @@ func (c *Cluster) Repin(ctx context.Context, removed []pinset.Pin) (restored []p
 		}
 
 		op, p, err := c.pinOp(p.WithoutFormerMembers(c.members.IsMember), existing)
-		if pinset.KindOf(err) == pinset.KindInvalid { // the pin has expired
+		if pinset.KindOf(err) == pinset.KindInvalid { // the pin has expired, or is no longer valid for another reason
 			return pinset.Op{}, nil
 		}
 		restored = append(restored, p)
@@ -289,8 +290,9 @@ const (
 	maxExpired     = 1 << 16 // maximum number of pins that one scan removes
 )
 
-// Run removes expired pins from the pinset until ctx ends. It searches for them
-// when the pinset has changed, and when the next pin expires.
+// Run removes expired pins from the pinset until ctx ends. It searches for them when the pinset has changed, and
+// when the next pin expires. It also removes replaced pins once their successors have enough copies; see
+// replaced.go.
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.tasks.Stop()
 	var seen pinset.Vector  // known changes at the time of the last scan

@@ -281,6 +281,8 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 			op = pinset.Op{}
 		}
 
+		// The pinset must go on showing that a member has had the data; see pinset.EverHad. A new pin with a
+		// measured size shows that by itself. For the others, CommitHad records it.
 		showsIt := pins[i].IsMeasured() && !group[i].Foreign && len(existing) == 0
 		returns := pinset.PathPins.Includes(&pins[i]) && !o.DryRun // its aliases make it again, but without its size
 		if pins[i].Had && (returns || op.Value != nil && !showsIt) {
@@ -309,6 +311,7 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	}
 
 	old, exists := pinBy(pins, l.Pin.Owner)
+	// A pin that the import keeps is written again, which protects it from a concurrent removal; see pinOp.
 	unchanged := pinset.Op{Key: old.Key()}
 	if exists {
 		if unchanged.Value, err = old.AddedBy(c.members.AsAdder()).Encode(); err != nil {

@@ -91,8 +91,9 @@ func sameCID(a, b cid.Cid) bool {
 	return a.Defined() && b.Defined() && pinset.V1(a).Equals(pinset.V1(b))
 }
 
-// baseOf returns the version from which version i was made. Beside a version that was made at the
-// same time, it would seem to have removed the files of that one. i must be at least 1.
+// baseOf returns the version from which version i was made. That is not always the one before it: compared with a
+// version that was made at the same time, version i would seem to have removed the files that the other one has
+// added. i must be at least 1.
 func baseOf(versions []Version, i int) Version {
 	for _, v := range slices.Backward(versions[:i]) {
 		if versions[i].Pin.Includes(v.Pin) {
@@ -258,6 +259,8 @@ func (a *adder) findVersions(ctx context.Context, name string) (err error) {
 		return err
 	}
 
+	// Only AddOptions.VersionOf can continue an item that was added from elsewhere, and it needs a name in the
+	// request.
 	isFromHere := func(p pinset.Pin) bool { return isFrom(&p, a.from) }
 	a.items[name] = slices.DeleteFunc(items, func(it pinset.Item) bool {
 		return a.template.Name == "" && !slices.ContainsFunc(it.Versions, isFromHere)

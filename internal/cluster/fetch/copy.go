@@ -172,7 +172,9 @@ func (c *copier) finished(ctx context.Context, block dagwalk.Ref, links []dagwal
 			return
 		}
 		c.add(c.base.Filter(block, links))
-		if c.open == 0 && c.base.Waiting() > 0 { // the other workers have nothing to do until then
+		if c.open == 0 && c.base.Waiting() > 0 {
+			// Next reads blocks while c.mu is held. That delays no other worker, because none has anything to do
+			// until Next returns.
 			defer c.keepActive()()
 			next, _ := c.base.Next(ctx) // run returns the cause of the context
 			c.add(next)
@@ -258,7 +260,8 @@ func (c *copier) store(ctx context.Context, l dagwalk.Ref, data []byte) error {
 
 	// Like a node, keep the root of a DAG that declares too much. Its size decides whether the pin is split.
 	tooLarge := c.meter.Announce(k, size, links)
-	below := dagwalk.Refs(links) // the import can take long
+	// The import can take long. Refs are much smaller than links, so only they stay in memory meanwhile.
+	below := dagwalk.Refs(links)
 	if err := c.countStored(ctx, size); err != nil {
 		return cmp.Or(tooLarge, err)
 	}
@@ -314,6 +317,7 @@ type importer struct {
 func (c *copier) newImporter(ctx context.Context) *importer {
 	im := &importer{blocks: make(chan blocks.Block, 8), result: make(chan error, 1)}
 	ctx, im.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	// A caller that sets Progress accounts for the disk space itself; see pinset.CopyOptions.
 	opts := ipfsclient.ImportOptions{NotUpload: c.opts.Progress != nil, Pending: c.opts.Pending}
 
 	source := func(put func(blocks.Block) error) error {

@@ -37,7 +37,7 @@ const (
 // gateways is what a Fetcher knows about gateways.
 type gateways struct {
 	client *trustless.Client
-	claims sync.Map // contains the roots for which this peer asks a gateway, in version 1
+	claims sync.Map // contains the roots for which this peer asks a gateway, as CIDv1
 }
 
 // gatewaysOf returns the gateways that the given pins and those of the root name, and that may be asked.
@@ -116,6 +116,7 @@ func (g *gateways) answerClaim(_ context.Context, _ peer.ID, r ask.Item) (bool, 
 // orFromGateway runs a copy from members, and gets what they lack from a gateway, if a pin names one.
 func (c *copier) orFromGateway(ctx context.Context, from []peer.ID) error {
 	ft := c.ft
+	// This peer's own ID in from permits the use of a gateway; see CopySources.
 	if c.opts.SkipGateways || !slices.Contains(from, ft.self) {
 		return c.run(ctx, from)
 	}

@@ -16,9 +16,10 @@ import (
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
-// A copy asks the gateways briefly for each block. A block that does not come is a hole, whatever the
-// reason. The copy then asks patiently for each hole, once, while the node searches for it too. If the
-// node or a member finds a hole, the copy ends, because they need no gateway's slots for the rest.
+// A copy asks the gateways briefly for each block. A block that does not come is a hole, whatever the reason. The
+// copy then asks patiently for each hole, once, while the node searches for it too. If the node gets such a block,
+// or a member has it, the copy ends. The next attempt can then try that source for the rest, which takes none of
+// the few requests that a gateway gets at a time.
 
 const (
 	maxSilences = 32              // number of silent brief requests in a row after which the gateway may just be slow
@@ -55,7 +56,9 @@ func (g *gatewayCopy) fetchAll(ctx context.Context) {
 	asking.Wait()
 }
 
-// maySearch reports whether it is the turn of the holes. g.mu must be held.
+// maySearch reports whether the patient requests and the node may search for the holes. They wait until only holes
+// are left, or until so many brief requests have got no answer that the gateway may just be slow. g.mu must be
+// held.
 func (g *gatewayCopy) maySearch() bool { return g.open == g.unsettled || g.silences >= maxSilences }
 
 // mayAskBriefly reports whether it is the turn of new blocks. Without a break, their requests would keep

@@ -16,7 +16,7 @@ type collectingNode interface {
 // keptDAGs are the DAGs whose copied blocks the node must not collect.
 type keptDAGs struct {
 	mu     sync.Mutex
-	byRoot map[cid.Cid]*keptDAG // in version 1
+	byRoot map[cid.Cid]*keptDAG // the keys are CIDv1
 }
 
 type keptDAG struct {

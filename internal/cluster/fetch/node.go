@@ -69,7 +69,8 @@ func (ft *Fetcher) askNode(ctx context.Context, id peer.ID) (pinset.NodeID, erro
 	return n.ID(), err
 }
 
-// isLink reports whether a peer uses another cluster as its IPFS node.
+// isLink reports whether a peer uses another cluster as its IPFS node. Such a node has an ID but no addresses,
+// because IPFS nodes cannot connect to a cluster.
 func isLink(n pinset.NodeID) bool { return n.Peer != "" && len(n.Addresses) == 0 }
 
 // identityWait is short, because people and other members wait for the answer. It must stay below

@@ -151,7 +151,8 @@ func (ft *Fetcher) rebuildBlock(ctx context.Context, w wanted, at position) ([]b
 	block := []parts.Block{{Entry: parts.Entry{CID: w.cid, Size: uint64(at.span.Length)}, Offset: uint64(at.span.Offset)}}
 	rebuilt, err := parts.Rebuild(label.raid, label.number, block, append(spans, heldBlocks...))
 
-	// A span cannot be checked on its own. If the result is wrong, whole blocks show which shard is.
+	// A span cannot be checked on its own. So if the result is wrong, try again with whole blocks, whose CIDs show
+	// which shard has sent wrong bytes.
 	if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
 		rebuilt, err = parts.Rebuild(label.raid, label.number, block, blocks)
 	}

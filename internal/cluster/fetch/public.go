@@ -94,7 +94,7 @@ func (b *Blocks) isOffered(ctx context.Context, k cid.Cid) bool {
 	return b.offers == nil || b.offers(ctx, k)
 }
 
-// fromMember is like From, for either kind of request.
+// fromMember is like From, for any kind of request: for a member, for a shared block or for a public one.
 func (b *Blocks) fromMember(ctx context.Context, id peer.ID, root cid.Cid, w wanted) ([]byte, error) {
 	if w.kind == blockRequest && (root.Defined() || !w.span.isZero()) {
 		return b.gathered(ctx, origin{id, root}, w)

@@ -151,7 +151,9 @@ type reading struct {
 }
 
 func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
-	if !r.linked { // a cluster needs a long time to find out that it lacks a block, so fetch asks it
+	// If the IPFS node is another cluster, it needs a long time to find out that it lacks a block. So r.fetch asks
+	// it only when the members have failed or are slow.
+	if !r.linked {
 		if data, err := r.ft.blocks.stored(ctx, r.root, k); err == nil {
 			return data, nil
 		}

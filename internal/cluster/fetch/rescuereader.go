@@ -89,7 +89,7 @@ func (r *rescueReading) findOutside(ctx context.Context, k cid.Cid, patient bool
 		select {
 		case f = <-fromNode:
 			if f.err != nil && pinset.KindOf(f.err) != pinset.KindNotFound {
-				return nil, f.err // a node that does not work makes no holes
+				return nil, f.err // the node does not work, which must not make the block count as a hole
 			}
 		case f = <-fromGateway:
 			awaitsGateway = false

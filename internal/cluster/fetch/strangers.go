@@ -51,7 +51,7 @@ func (b *Blocks) GetShared(ctx context.Context, k cid.Cid) ([]byte, error) {
 }
 
 func (b *Blocks) answerShared(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
-	r.Root = cid.Undef
+	r.Root = cid.Undef // so that a stranger's request for a missing block starts no check of a copy; see Blocks.stored
 	return b.sendBlock(ctx, r, reply, b.WaitToSend)
 }
 

@@ -51,8 +51,8 @@ func byJoining(a *identity.Authority) func(x, y peer.ID) int {
 	}
 }
 
-// holders returns the current and former members that match, the oldest first. It leaves out those that
-// have only asked for another one's place.
+// holders returns the current and former members that match, the oldest first. It leaves out a peer that claims to
+// replace another one, unless it was confirmed.
 func holders(a *identity.Authority, matches func(identity.Record) bool) (out []peer.ID) {
 	for _, id := range a.EverMembers() {
 		if r, _ := a.LastRecord(id); matches(r) && (r.Replaces == "" || wasConfirmed(a, id)) {

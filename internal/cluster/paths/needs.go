@@ -62,7 +62,9 @@ func (n *needs) put(p pinset.Pin) {
 	switch {
 	case other == nil:
 		n.pins[key] = new(p)
-	case p.Created.Before(other.Created): // so a further alias changes neither name nor address
+	case p.Created.Before(other.Created):
+		// In join, the first pin wins. That must be the older one, so that a further alias changes neither the
+		// name nor the address of the shared pin.
 		*other = n.join(p, *other)
 	default:
 		*other = n.join(*other, p)
@@ -72,7 +74,7 @@ func (n *needs) put(p pinset.Pin) {
 // join merges two pins of one CID into a pin that meets the options of both. If an option cannot be
 // merged, such as the gateway, the value of a wins.
 func (n *needs) join(a, b pinset.Pin) pinset.Pin {
-	a.Mode = min(a.Mode, b.Mode)
+	a.Mode = min(a.Mode, b.Mode) // Recursive is the lower value, and wins
 	a.Replication = n.mostCopies(a.Replication, b.Replication)
 	a.Include = union(a.Include, b.Include, pinset.MaxInclude)
 	a.Tags = slices.DeleteFunc(slices.Clone(a.Tags), func(tag string) bool { return !slices.Contains(b.Tags, tag) })

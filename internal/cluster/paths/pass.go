@@ -32,7 +32,7 @@ type plan struct {
 
 	wasChecked hashSet // see family.checked
 	checked    hashSet
-	unchecked  hashSet // the other addresses, and the owners of their folder pins
+	unchecked  hashSet // addresses whose folder blocks could not all be read, and the owners of their folder pins
 	watched    hashSet
 }
 
@@ -129,7 +129,9 @@ func (pl *plan) addAliases(ctx context.Context, aliases []pinset.Pin) error {
 
 func (pl *plan) addStep(s *step) error {
 	pl.needs.add(*s.alias, s.at, s.found)
-	if !s.found.Exists() { // the record may be all that is left of a lost folder
+	if !s.found.Exists() {
+		// A folder block on the path is missing, perhaps for ever. The stored resolution can then be the only way
+		// to the target, so the pins that it names stay.
 		pl.needs.add(*s.alias, s.at, s.stored)
 		pl.unchecked.add(s.at.V1().String())
 		pl.unchecked.add(pinset.OwnerOfFolders(s.alias.Owner, s.at.Root))

@@ -83,7 +83,7 @@ func (r *resolver) resolve(ctx context.Context, at pinset.Address) pinset.Resolu
 	defer r.mu.Unlock()
 
 	at = at.V1()
-	at.IsURL = true // a stored address has all readings
+	at.IsURL = true // a stored path is always tried as that of a URL, too; see pinset.Address.Meanings
 	w := &walk{resolver: r, root: at.Root}
 	target, reading, err := cluster.Follow(ctx, w, at)
 	found := pinset.Resolution{Folders: w.folders}

@@ -13,11 +13,16 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// The owner of this peer's IPFS node can have pinned a CID by hand. That pin counts as a copy, but the owner can
+// remove it at any time. A fallback is pinfold's own pin of a tiny block that links to the data, so the data stays
+// then. Here and in wait.go, "the owner's pin" always means that pin on the node.
+
 // headStart is how long a wait lets the first try for a fallback run before it counts the copies.
 const headStart = 2 * time.Second
 
-// startFallback tries to make a fallback before a wait. On a peer that is no holder, only that makes the owner's
-// pin count. A node that fails or hangs does not matter yet, because other members can make the copies.
+// startFallback tries to make a fallback before a wait. If this peer is no holder, the pin of the node's owner
+// counts as a copy only with a fallback. A node that fails or hangs does not matter yet, because other members can
+// make the copies. await waits for the end of the try, and stop cancels it.
 func (pn *Pinner) startFallback(ctx context.Context, k cid.Cid) (await, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})

@@ -123,7 +123,9 @@ func (r Request) next(current, inherited pinset.Pin, to target) (p pinset.Pin, e
 	p.Owner = to.owner
 	p.PlacementKey = cmp.Or(p.PlacementKey, to.placementKey)
 	p.Address = cmp.Or(r.Address, p.Address)
-	p.Rescued = r.By.Owner == "" // a link, or the token of one owner, is trusted to have the original
+	// The request brings no data, so nobody may have an original, and the pin counts as a rescue. A caller with an
+	// owner of its own, such as a linked cluster, is trusted to have the original.
+	p.Rescued = r.By.Owner == ""
 	if !current.CID.Defined() || r.continues(current) {
 		p.Item = cmp.Or(p.Item, to.item)
 	}

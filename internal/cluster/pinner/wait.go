@@ -114,7 +114,9 @@ func (pn *Pinner) Wait(ctx context.Context, of Result, goal Goal, report func(Pr
 		awaitFallback, stop := pn.startFallback(limited, k)
 		defer stop()
 		if at, err = pn.waitCopies(limited, of, goal, report); err == nil {
-			if pn.restsOnThisPeer(at) { // the ledger may not know the owner's pin yet
+			if pn.restsOnThisPeer(at) {
+				// requireFallbacks learns of a pin by the node's owner only from the ledger, which may not know
+				// that pin until the first try has ended.
 				awaitFallback()
 			}
 			return pn.requireFallbacks(limited, at.Status)
@@ -267,7 +269,8 @@ func (pn *Pinner) isReached(ctx context.Context, of Result, goal Goal, s pinset.
 			return pn.cfg.Status.CountsAsPinned(ctx, s)
 		}
 		if of.Repeated {
-			s.StandIns = nil // they begin at once only for a new pin
+			// Stand-ins begin to fetch at once only for a new pin, so their copies do not count as coming here.
+			s.StandIns = nil
 		}
 		return s.HasSloppyQuorum(pn.cfg.Self)
 	}

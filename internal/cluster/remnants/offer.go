@@ -49,7 +49,7 @@ func (ct *Controller) Prepare(ctx context.Context, item cid.Cid) (remnant.Found,
 // offerRequest asks a writer to pin the remnant of a member who may not write.
 const offerRequest ask.Kind[offer, ask.None] = "remnant"
 
-// maxOffered is the number of an item's remnants from which a writer accepts no more.
+// maxOffered limits the remnants of one item. Once the pinset has that many, a writer refuses further offers.
 const maxOffered = 16
 
 // offer describes a remnant.

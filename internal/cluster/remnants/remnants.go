@@ -97,7 +97,7 @@ type child struct {
 // watch is what the loop remembers about an item with remnants.
 type watch struct {
 	due   time.Time     // when to look at the item again, because copies come and go without an event
-	pause time.Duration // time before that
+	pause time.Duration // length of the pause that ends at due
 
 	joined []cid.Cid           // this peer's remnants when it last joined them
 	own    offer               // the result; zero if unknown
@@ -164,7 +164,8 @@ func (ct *Controller) Reconcile(ctx context.Context, parent cid.Cid) (set, remov
 		return nil, nil, err
 	}
 
-	// A part gets another owner when its options change, and must not lose its remnants by that.
+	// The parent can be a part of a split pin, which gets another owner when its options change. Its remnants then
+	// look like orphans, but must not be lost. So each orphan is pinned again for the parent's present owners.
 	set, remove = follow(pins, children)
 	heirs := family{item: pinset.Summary{Pins: pins}, pins: children}
 	for _, orphan := range remove {

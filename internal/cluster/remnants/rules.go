@@ -199,7 +199,9 @@ func (ct *Controller) pinOwn(ctx context.Context, f family, w *watch, held []tra
 		switch {
 		case err == nil || pinset.KindOf(err) == pinset.KindNotFound:
 			w.own = offerFor(f.item.CID, found)
-			w.joined = cidsOf(held) // if the result is a further one, the next look joins again
+			// If this peer now holds the result as a further remnant, the lists differ, and the next round joins
+			// again.
+			w.joined = cidsOf(held)
 		case pinset.KindOf(err) == pinset.KindConflict: // the search runs, and what it has found must not wait for its end
 			w.own, _ = ct.prepared.Get(pinset.V1(f.item.CID))
 		default:
