@@ -20,9 +20,10 @@ const (
 	answerTime = 5 * time.Second
 )
 
-// Readable is for a member that wants to delete its copies. It returns those of this peer's copies
-// that it has read completely since its start and within a day, and of which it can read a sample
-// now. It reads small copies at once. It returns the others with StatusQueued, and Run reads them.
+// Readable answers another member that wants to delete its own copies, and relies on those of this peer. A copy
+// keeps StatusPinned if this peer has read all of it within a day and since its start, and can read a sample of it
+// now. Readable reads small copies at once. It returns the other unread ones with StatusQueued, and Run reads
+// them. It leaves out the copies that cannot be read.
 func (n *Node) Readable(ctx context.Context, copies []pinset.Local) []pinset.Local {
 	if n.cfg.Remote {
 		return copies

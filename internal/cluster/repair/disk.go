@@ -113,8 +113,9 @@ func (n *Node) checkDisk(ctx context.Context) error {
 	return err
 }
 
-// probeDisk takes the disk for away if the node can neither read the first block of some pins nor
-// store a new block.
+// probeDisk takes the disk for away if the node can neither read the first block of some pins nor store a new
+// block. If one of these works, the unreadable blocks are gone for another reason. They say nothing about the
+// disk, so probeDisk drops them as probes.
 func (n *Node) probeDisk(ctx context.Context) error {
 	if n.cfg.CheckDisk != nil {
 		return n.askNode(ctx)

@@ -37,10 +37,11 @@ type reading struct {
 	Epoch      uint64      `json:",omitzero"`      // the value of Node.epoch at that time, or 0 for a pass
 	Generation uint64      `json:"Doubt,omitzero"` // the value of Node.generation
 
-	// Root is for the note of a placement key. It is the copy that was read.
+	// Root is set only in the record under placementIndexKey. It is the copy that was read.
 	Root cid.Cid `json:",omitzero"`
 
-	// Passed is for the blocks outside the copies. It is how many of them a check has read that has not finished yet.
+	// Passed is set only in the record under othersKey, while that check is unfinished. It is the number of blocks
+	// that the check has read, so that it can go on there after a restart.
 	Passed int `json:",omitzero"`
 }
 
@@ -85,6 +86,7 @@ func (n *Node) isReadAsCopy(ctx context.Context, root cid.Cid) bool {
 // LastRead returns when this peer last read every block of its copy of a CID, also before a
 // restart. It returns the zero time if it has not done so yet.
 func (n *Node) LastRead(ctx context.Context, root cid.Cid) time.Time {
+	// With Direct, lastReading accepts a read of either mode.
 	return n.lastReading(ctx, root, pinset.Direct).At
 }
 

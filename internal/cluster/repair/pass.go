@@ -16,10 +16,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Versions share most of their blocks. A pass looks at many copies, and notes each file and
-// folder that it has found intact, so that it skips them in the next copy. The background check
-// keeps these notes on disk. So it reads only the changes of a new version, and goes on where it
-// was after a restart. A pass never allows this peer to confirm a copy.
+// Versions share most of their blocks. A pass looks at many copies, and notes each file and folder that it has
+// found intact, so that it skips them in the next copy. The background check keeps these notes on disk. So it
+// reads only the changes of a new version, and goes on where it was after a restart. A pass never allows this peer
+// to confirm a copy, because it skips blocks. Its readings have no Epoch, so isFresh does not accept them.
 
 const (
 	workTime    = 100 * time.Millisecond // how long the background check reads before it pauses
@@ -41,8 +41,9 @@ type pass struct {
 // slowPass reads what has not been read lately, and leaves the disk to others most of the time.
 func (n *Node) slowPass() *pass { return &pass{n: n, readAt: time.Now, resumed: time.Now()} }
 
-// passAfterVerify follows a check in which the node has read all its blocks since the given time,
-// and has found the bad ones.
+// passAfterVerify follows a check in which the node has read its blocks since the given time, and has found the
+// bad ones. If that check was complete, the pass only looks whether the leaves are there, and does not read them
+// again. With Config.TrustsBlocks, it reads them all the same.
 func (n *Node) passAfterVerify(began time.Time, bad map[string]bool, complete bool) *pass {
 	return &pass{
 		n: n, intact: dagwalk.Set{}, bad: bad, quick: complete && !n.cfg.TrustsBlocks,
@@ -65,8 +66,9 @@ func (p *pass) check(ctx context.Context, root cid.Cid) (lost []cid.Cid, err err
 	return p.checkBeside(ctx, root, baseCopy{})
 }
 
-// baseCopy is an intact copy whose root links to many of the same blocks as that of another. The chunks
-// of a part have no notes of their own.
+// baseCopy is an intact copy whose root links to many of the same blocks as the root of the copy that is being
+// checked. The root of a part links directly to chunks, and chunks get no notes. Without the base, each new
+// version of a part would therefore be read in full.
 type baseCopy struct {
 	reading
 	links dagwalk.Set

@@ -36,6 +36,7 @@ func TooLarge(view *allocation.View, p pinset.Pin, size uint64) bool {
 		return false
 	}
 
+	// Cap is in MiB, so size>>19 is twice the size in MiB: the pin would take more than half of what m lends.
 	return slices.ContainsFunc(view.Members(), func(m allocation.Member) bool {
 		return slices.Contains(asLarge.Holders[:asLarge.Required], m.ID) && !slices.Contains(p.Include, m.ID) && size>>19 > m.Cap
 	})
@@ -189,7 +190,7 @@ func (s *Splitter) consider(ctx context.Context, p pinset.Pin, size uint64) erro
 		return nil
 	}
 	if !s.fitsOnlyInParts(ctx, p, size) {
-		return nil // a part of a split pin is of little use, so let it not fill the disks
+		return nil // if even the parts would not fit, some of them would only fill the disks, and be of little use
 	}
 
 	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{p}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
@@ -205,9 +206,11 @@ func (s *Splitter) WillSplit(ctx context.Context, p pinset.Pin) bool {
 	return err == nil && p.Mode == pinset.Recursive && p.CID.Type() != cid.Raw && s.fitsOnlyInParts(ctx, p, max(size, p.Size))
 }
 
-// fitsOnlyInParts reads the root block of a pin if size is 0, which means unknown. With a size, all
-// members can have refused the pin before they fetched that block.
+// fitsOnlyInParts reports whether a pin is too large to stay whole, and the members have room for its parts. size
+// is 0 if it is unknown, and only then does fitsOnlyInParts read the root block. If the size is known, all members
+// can have refused the pin before they fetched that block, so that nobody could send it.
 func (s *Splitter) fitsOnlyInParts(ctx context.Context, p pinset.Pin, size uint64) bool {
+	// A DAG that is larger than any single block must have links.
 	hasLinks := size > pinset.MaxSentBlock
 	if size == 0 {
 		size, hasLinks = s.readRoot(ctx, p.CID)

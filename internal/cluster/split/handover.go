@@ -170,6 +170,9 @@ func (h *handover) put(ctx context.Context, g *errgroup.Group, unit []parts.Part
 	if err != nil {
 		return err
 	}
+
+	// The pin of a manifest names the root of the DAG. Listing.Pin adds that note only if it gets the parent as it
+	// will be when it is finished.
 	if parent.PartSet != "" && parts.IsManifest(unit[0].Block) {
 		if parent.IsPlaceholder() {
 			parent.CID = h.cutter.Root()
@@ -245,8 +248,10 @@ func (h *handover) takeIndexed(index parts.Part) (indexed []parts.Listing) {
 	return indexed
 }
 
-// writeNew writes the pins of those parts that no other version has. They say what they belong to, if
-// that is known: they can be the only copy even if this cut never ends, and they share the space of a whole copy.
+// writeNew writes the pins of those parts that no other version has. If the CID of the whole DAG is known, each
+// data part names it in Notes.Root, for two reasons. The parts can be the only copy of the data even if this cut
+// never ends, and the note keeps them while that CID needs them (see stillNeeds). And a holder that has a whole
+// copy learns that the part shares its blocks, and so needs no space for them.
 func (h *handover) writeNew(ctx context.Context, parent pinset.Pin, listed []parts.Listing) error {
 	var pins []pinset.Pin
 	for _, l := range listed {
@@ -329,8 +334,8 @@ func (s *Splitter) checkPinned(ctx context.Context, listed []parts.Listing) erro
 	return nil
 }
 
-// spareShards returns how many shards need not wait for a holder who is offline, because the stripe
-// survives another loss.
+// spareShards returns how many shards of a stripe need not wait for a holder who is offline. That is one less than
+// the parity shards, so that the stripe still survives another loss. A plain part has none to spare.
 func spareShards(unit []parts.Listing, raid pinset.Raid) int {
 	if len(unit) == 1 {
 		return 0
@@ -358,6 +363,7 @@ func (h *handover) countArrived(ctx context.Context, unit []parts.Listing) {
 	stall.Progress(ctx)
 	var bytes uint64
 	for _, l := range unit {
+		// Only the data counts as progress. Shard is 0 for a plain part, and above Raid.Data for a parity shard.
 		if !l.Index && int(l.Shard) <= h.parent.Raid.Data() {
 			bytes += l.Size
 		}
@@ -515,7 +521,8 @@ func (s *Splitter) writeParts(ctx context.Context, parent pinset.Pin, listed []p
 
 func always(_, _ pinset.Pin) bool { return true }
 
-// differs compares two pins of a part in what their owner does not decide.
+// differs reports whether the pin of a part must be written again. It does not compare the options, such as the
+// number of copies. They are hashed into the owner (see pinset.Pin.OwnerOfParts), which both pins share.
 func differs(current, want pinset.Pin) bool {
 	otherNotes := want.IsIndex() && !current.Noted().Equal(want.Noted())
 	lacksMark := want.Rescued && !current.Rescued

@@ -168,7 +168,9 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 		}
 	}
 
-	if p.IsMeasured() { // the finished pin no longer shows that
+	// The size of this pin proves that a member has had all the data. The size of a finished split pin proves no
+	// such thing, so record the fact now.
+	if p.IsMeasured() {
 		if err := s.publishHad(ctx, p); err != nil {
 			return err
 		}
@@ -305,7 +307,7 @@ func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
 	for _, u := range unneeded {
 		p, err := s.cfg.State.Pin(ctx, u.CID, u.Owner)
 		if err != nil || !isMadeFor(p, parent) || u.Root != "" && p.IsIndex() {
-			continue // Complete writes what is missing
+			continue // an index part with a root is a manifest; Complete writes what is skipped here
 		}
 		listed = append(listed, parts.ListingOf(p))
 		if u.Owner != owner {
@@ -322,7 +324,8 @@ func (s *Splitter) moveNewParts(ctx context.Context, parent pinset.Pin) error {
 	return s.removeParts(ctx, old)
 }
 
-// isMadeFor reports whether the handover of an unfinished pin seems to have written a part.
+// isMadeFor reports whether the handover of an unfinished pin seems to have written a part. No manifest lists
+// these parts yet, but each has copied the pin's time of creation.
 func isMadeFor(part, unfinished pinset.Pin) bool {
 	return part.Created.Equal(unfinished.Created) && (part.Shard == 0 || part.Raid == unfinished.Raid)
 }

@@ -19,9 +19,9 @@ import (
 // soon is it written to the spool's disk, which can be the SD card of a small board.
 
 const (
-	maxInMemory = 8 << 20          // bytes of parts in memory beside which the next one is cut
+	maxInMemory = 8 << 20          // the next part is cut only while fewer bytes than this wait in memory
 	memoryTime  = 30 * time.Second // how long a part stays in memory
-	diskTime    = 10 * time.Minute // how long all parts go to the disk after that has not been enough
+	diskTime    = 10 * time.Minute // how long all parts go to the disk, after the node has not taken one from memory
 )
 
 // ownParts limits the parts of one handover that wait in memory.
@@ -90,12 +90,13 @@ func (h *handover) putOwn(ctx context.Context, g *errgroup.Group, unit []parts.P
 			return err
 		}
 		defer remove()
-		unit = nil // the wait can take days
+		unit = nil // lets the garbage collector free the blocks, because the wait can take days
 		free()
 		return h.await(ctx, listed, 0)
 	})
 
-	// The next part is not cut beside a large one.
+	// Cutting the next part takes memory, too. So wait here while the parts in memory take all the room, as a single
+	// large one does.
 	if err := h.own.room.Acquire(ctx, 1); err != nil {
 		return err
 	}

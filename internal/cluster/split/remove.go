@@ -83,6 +83,7 @@ func (s *Splitter) removeDue(ctx context.Context) (hasOrphans bool, err error) {
 	wait, canRemove := s.orphanWait()
 	isDue := func(u pinset.UnneededPart) bool { return s.isDue(u, wait) }
 	for set, unneeded := range sets {
+		// Held is the same for all parts of a set, so the first one stands for all.
 		hasOrphans = hasOrphans || !unneeded[0].Held
 		if !canRemove || unneeded[0].Held || !slices.ContainsFunc(unneeded, isDue) {
 			continue
@@ -94,8 +95,9 @@ func (s *Splitter) removeDue(ctx context.Context) (hasOrphans bool, err error) {
 	return hasOrphans, nil
 }
 
-// noteOrphans records since when each part is an orphan. The time does not begin while a part is
-// held, but it goes on, so that frequent new versions cannot keep old parts for ever.
+// noteOrphans records since when each part is an orphan. The wait does not begin while an unfinished version may
+// need the part (see pinset.UnneededPart.Held). But a wait that has begun goes on meanwhile, so that frequent new
+// versions cannot keep old parts for ever.
 func (s *Splitter) noteOrphans(sets map[string][]pinset.UnneededPart) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -168,7 +170,9 @@ func (s *Splitter) rootsOf(ctx context.Context, orphans []pinset.UnneededPart) (
 		return roots.Keys(), nil
 	}
 
-	for p, err := range s.cfg.State.SizedPins(ctx, "") { // the owner contains only a hash of the CID
+	// The parts of a pin without a PartSet do not name their root. Their owner contains only a hash of it, so try
+	// the CID of each pin.
+	for p, err := range s.cfg.State.SizedPins(ctx, "") {
 		if err != nil {
 			return nil, err
 		}
@@ -221,7 +225,8 @@ func (s *Splitter) removeReplaced(ctx context.Context, parent pinset.Pin) error 
 	return s.removeParts(ctx, slices.DeleteFunc(unneeded, func(u pinset.UnneededPart) bool { return !u.Replaced }))
 }
 
-// removeParts removes manifests last, because they tell which data the other parts contain.
+// removeParts removes the pins that name a root last, among them the manifests. If it is interrupted, these still
+// tell rootsOf which DAG the remaining parts belong to.
 func (s *Splitter) removeParts(ctx context.Context, unneeded []pinset.UnneededPart) error {
 	slices.SortFunc(unneeded, func(a, b pinset.UnneededPart) int { return strings.Compare(a.Root, b.Root) })
 	for group := range slices.Chunk(unneeded, maxOps) {

@@ -13,8 +13,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// partWaits knows the parts that only a member can take which is offline or has paused. Followed folders, the page and Kubo's
-// clients get no reports of a handover, so the health check says for whom they wait.
+// partWaits lists the parts that wait because the only members that can take them are offline or have paused.
+// Followed folders, the page and Kubo's clients get no reports of a handover, so the health check says for whom
+// the parts wait.
 type partWaits struct {
 	mu     sync.Mutex
 	byPart map[cid.Cid]health.Finding

@@ -30,7 +30,7 @@ type fetches struct {
 func (rp *Reporter) Fetches(ctx context.Context, maxAge time.Duration) judge.Fetches {
 	f := &rp.fetches
 	f.mu.Lock()
-	maxAge = max(maxAge, maxAge/40*time.Duration(len(rp.members.IDs()))) // with many members, ask them less often what they are fetching
+	maxAge = max(maxAge, maxAge/40*time.Duration(len(rp.members.IDs()))) // above 40 members, the age grows with their number, so that they are asked less often
 	if now := rp.clock.Monotonic(); now.Sub(f.asked) >= maxAge {
 		done := make(chan struct{})
 		f.asked = now

@@ -56,7 +56,9 @@ func (rp *Reporter) FetchReports(ctx context.Context) {
 		f.asked = time.Now()
 		f.done = done
 		f.vector = vector
-		// A member that steps in for a full one lacks nothing according to its report.
+		// fetchReports usually skips the members whose reports lack nothing. But one of these may be fetching a new
+		// pin in place of a full member, and its report does not list that pin as missing. So ask all for a while
+		// after each change.
 		everyone := time.Since(f.changed) < settleTime
 		rp.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
 			defer close(done)
@@ -140,8 +142,11 @@ func (rp *Reporter) publishOnRequest(ctx context.Context) error {
 
 	err := rp.Publish(rp.tasks.Context()) // a request that is cancelled must not interrupt the signing
 	pause = max(minPublishPause, 20*time.Since(began))
+
+	// With few missing pins, a report is quickly computed. If Publish was slow all the same, it has waited for the
+	// disk, and that needs no long pause.
 	if s := rp.reports.Latest(rp.self); s != nil && s.Missing < fewMissing {
-		pause = min(pause, time.Second) // the time was spent waiting for the disk
+		pause = min(pause, time.Second)
 	}
 
 	rp.mu.Lock()

@@ -24,7 +24,7 @@ import (
 type piece struct {
 	pinset.Summary
 	pin      pinset.Pin // with its measured size
-	declared uint64     // at least 1 if nobody has measured the size
+	declared uint64     // 0 if the size is measured; otherwise the size that the manifest declares, but at least 1
 	had      bool       // whether a member has it, or has ever had it
 }
 
@@ -176,7 +176,7 @@ func (rp *Reporter) Replaces(ctx context.Context, item cid.Cid, old []cid.Cid) b
 	var gaps []pinset.PartGap
 	switch {
 	case s.Remnant == nil:
-	case s.Remnant.CID == "":
+	case s.Remnant.CID == "": // a split pin with gaps, whose existing parts take the place of a remnant
 		gaps = s.Split.Lacking
 		s = s.Existing()
 	default:

@@ -147,7 +147,8 @@ func (rp *Reporter) splitOf(ctx context.Context, parent pinset.Pin, withEach boo
 	exact := listed != nil || parent.PartSet == ""
 	hasAll := isComplete(parent, pinned, exact) && parent.Parts > 0 && a.Parts >= int(parent.Parts)
 
-	// Versions often have the same number of parts. That can tell what is wrong, but only the manifest makes one safe.
+	// Without the manifest, only the number of parts was compared, and another version often has the same number.
+	// That is good enough to show that copies are missing, but not to call the pin safe.
 	seemsSafe := a.Short == 0 && a.Unreachable == 0
 	a.Complete = a.Complete && hasAll && (exact || !seemsSafe)
 	if !a.Complete {
@@ -275,7 +276,9 @@ func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*pa
 		u.inputs = append(u.inputs, c.watcher.InputsOf(ctx, p.CID, catalog.FoundIn(&p.Summary)))
 	}
 	if isMeasured {
-		if old := unit[0].counts[rp.reading]; old != nil { // the sums of versions with other shards still rely on it
+		// The old count was for a stripe with the same first shard, but other further ones. The sums of other versions
+		// still include it. Keep its inputs, so that an event for those shards still drops these sums.
+		if old := unit[0].counts[rp.reading]; old != nil {
 			u.inputs = append(u.inputs, slices.DeleteFunc(old.inputs, func(in catalog.Inputs) bool { return slices.Contains(u.inputs, in) })...)
 		}
 		u.isKept = true

@@ -347,7 +347,9 @@ func (rp *Reporter) UnneededParts(ctx context.Context) (map[string][]pinset.Unne
 		return nil, err
 	}
 
-	listed := rp.manifests.getAll(ctx, parents) // a pin that arrives meanwhile has none, so it holds its set
+	// A split pin that arrives after this call is missing in listed. Its parts then count as unknown, and all
+	// unneeded parts of its set as Held.
+	listed := rp.manifests.getAll(ctx, parents)
 	out := map[string][]pinset.UnneededPart{}
 	err = rp.withSets(ctx, func(x *partSets) {
 		// If the options have changed and the new pin of a part is not written yet, its other pins stay.

@@ -177,7 +177,9 @@ func (rp *Reporter) blockingFolder(ctx context.Context, owner string) (worst pin
 		if err != nil {
 			return worst, err
 		}
-		// A folder that a member has had usually only waits for a report. If it is gone, the alias's file is not found.
+		// If a member has had a folder, it usually lacks a copy only until the next report, and does not block the
+		// path. It does once a holder refuses it or has searched in vain. Had is then cleared, because the alias takes
+		// this status, and its file was never found: it must not count as lost.
 		if s.Copies == 0 && (!s.Had || slices.ContainsFunc(s.Holdings, isStuck)) {
 			worst = s
 			worst.Had = false

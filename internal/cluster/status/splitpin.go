@@ -49,6 +49,9 @@ func (rp *Reporter) withSplit(ctx context.Context, s pinset.Summary) (pinset.Sum
 	}
 
 	s.Shortage = cmp.Or(s.Shortage, s.Split.Shortage)
+
+	// Show the copies of the parts, unless there are more whole copies. The pin is then short if the parts lack
+	// copies, or if they have fewer than s.Copies+s.Short, which covers what the CID's other pins need.
 	if a := s.Split; a.Gaps == 0 && a.Copies >= s.Copies {
 		s.Copies, s.Short = a.Copies, max(a.Short, s.Short+s.Copies-a.Copies)
 	}

@@ -79,7 +79,9 @@ func (c *Catalog[V]) Update(ctx context.Context, changes pinset.Changes, lookup 
 		return nil, err
 	}
 
-	c.watcher.readInputs(ctx) // the lookups may have seen a member go that is back before the next update
+	// A member can have gone offline during the lookups, and be back before the next update. The watcher would then
+	// see no change, and the entries would stay wrong. So let it see the present state, too.
+	c.watcher.readInputs(ctx)
 	c.entries = next
 	return next, nil
 }
@@ -94,7 +96,8 @@ type update[V any] struct {
 	fresh  Snapshot[V]      // their new entries, unsorted
 }
 
-// readCost is about how many pins a scan reads in the time that it takes to find one.
+// readCost is about how many pins a scan of the whole pinset reads in the time that it takes to look up one by its
+// CID. If more than one in readCost entries is due, the scan is faster.
 const readCost = 8
 
 func (u *update[V]) run(ctx context.Context, changed []cid.Cid) (*Snapshot[V], error) {

@@ -118,7 +118,7 @@ func (d *doubts) addTakenBack(old member, now copies.Exceptions) {
 // needsMore reports whether the policy may ask for more copies than before.
 func needsMore(then, now *allocation.View) bool {
 	before, after := then.Replication().Min, now.Replication().Min
-	return after > before || after < 0 && after != before
+	return after > before || after < 0 && after != before // a negative number is pinset.Everywhere, which is more than any other
 }
 
 // newlySharing returns the members that have turned out to use the IPFS node of another one.

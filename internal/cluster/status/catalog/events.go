@@ -22,6 +22,8 @@ type Key uint64
 // KeyOf returns the key of a CID.
 func KeyOf(k cid.Cid) Key { return keyOfHash(copies.ItemHash(k)) }
 
+// keyOfHash takes the hash of a CID, or an entry of copies.Exceptions. It clears the last byte, in which an entry
+// has its kind and reason.
 func keyOfHash(hash uint64) Key { return Key(copies.Waiting.Entry(hash)) }
 
 // memberSet has a bit for each member. In a large cluster members share bits, which only causes needless lookups.
@@ -186,7 +188,9 @@ func (w *Watcher) Offline() map[peer.ID]time.Time { return w.last.offline }
 func (w *Watcher) InputsOf(ctx context.Context, k cid.Cid, f Found) Inputs {
 	in := Inputs{key: KeyOf(k)}
 
-	// Lookups read the newest reports. If the next report undid what this one says, no difference would show.
+	// The lookup has read the newest reports, which can be newer than w.last. If the next report undid what the
+	// lookup saw, comparing it with w.last would show no change, and the entry would stay wrong. So read the inputs
+	// now, and look the CID up again in the next update.
 	if w.reports.Version() != w.last.version {
 		w.readInputs(ctx)
 		w.pending.touch(in.key)

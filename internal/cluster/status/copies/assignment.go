@@ -22,7 +22,7 @@ type Assignment struct {
 	Reason      string        // why fewer copies than Needed are assigned, "" if there are enough
 	Holders     []peer.ID
 	Required    []peer.ID // holders whose copies count towards the minimum
-	Chosen      []peer.ID // holders that are not only appended; see allocation.Placement
+	Chosen      []peer.ID // holders without the mirrors and the holder of the off-site copy; see allocation.Placement.Chosen
 }
 
 // Assign returns the members that should hold a CID with the given pins. The size is 0 if

@@ -182,6 +182,9 @@ func (s *Store) SaveExceptions(ctx context.Context, all bool) error {
 	s.mu.RLock()
 	for id, log := range s.logs {
 		x := log.newest
+
+		// A small set is saved as a part of its report, and that of a former member is not needed. The empty set then
+		// replaces what is on the disk.
 		if x.FitsInReport() || !s.isMember(id) {
 			x = Exceptions{}
 		}

@@ -152,6 +152,9 @@ func (l *LastKnown) ViewOf(id peer.ID) (then *allocation.View, isLoose bool) {
 	return r.then, r.then != nil && l.isLoose(&r)
 }
 
+// isLoose reports whether the author may have given up copies that r.then assigns to it. That is so if it has left
+// and joined again since. It is also so if the policy has changed and the report is not exact, because the author
+// may already have acted on the new policy.
 func (l *LastKnown) isLoose(r *reading) bool {
 	return r.isReborn || !r.isExact() && r.then.Policy() != l.view.Policy()
 }
@@ -312,11 +315,11 @@ func (q *question) addAssigned(ctx context.Context, r *reading, i int, known *pi
 	switch {
 	case r.then == nil:
 		f.isUnsure = true
-	case !q.holds(r.then, r.Author, known):
-	case !q.knowsSize(ctx, r, i):
+	case !q.holds(r.then, r.Author, known): // the pin was not assigned to the author
+	case !q.knowsSize(ctx, r, i): // a large size changes the holders, and the author may not have known it
 		f.isUnsure = true
 		f.isBehind = true
-	case !r.isExact() && known != current && !q.holds(r.then, r.Author, current):
+	case !r.isExact() && known != current && !q.holds(r.then, r.Author, current): // the author may have known the present pin; see isExact
 		f.isUnsure = true
 	case q.isLoose(r) && !q.holds(q.view, r.Author, current):
 		f.isUnsure = true

@@ -208,7 +208,9 @@ func (s *Store) Accept(ctx context.Context, raw []byte) (isNew bool, err error) 
 	s.mu.Lock()
 	switch {
 	case x.Author == s.key.ID():
-		// Others ignore a second report with the same number, so that one is lost, too.
+		// This peer's own report has come back. After a restore from a backup, it can be one that this store has lost,
+		// and Sign must continue after it. That also holds for a different report with the number of the latest one,
+		// because the others ignore a second report with the same number.
 		if own := s.latest[x.Author]; x.Seq > s.lost.seq() && x.Seq >= own.seq() && !bytes.Equal(raw, own.Raw) {
 			s.lost = Signed{x, raw}
 		}

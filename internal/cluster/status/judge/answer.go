@@ -82,9 +82,10 @@ func (a *Answer) StallsAt(since time.Time, unheard []peer.ID) (at time.Time, ok 
 	return since.Add(MaxWaiting), true
 }
 
-// WaitsFor returns the missing copy that explains best why an item is not safe, and the zero value if none
-// is missing. The choice must not change each night, so refusing has the members whose last report refuses
-// the item, even if they are asleep now.
+// WaitsFor returns the missing copy that explains best why an item is not safe, and the zero value if none is
+// missing. It prefers a copy that will not come without help. refusing has the members whose last report refuses
+// the item, and their copies count as such even while they are offline. Otherwise the choice would change whenever
+// a full member sleeps, and the problem would be sent again as a new one.
 func (a *Answer) WaitsFor(now time.Time, refusing []peer.ID) MissingCopy {
 	if len(a.Missing) == 0 {
 		return MissingCopy{}

@@ -40,7 +40,7 @@ func (l List) State() pinset.State {
 	switch {
 	case l.found > pinset.StateSafe:
 		return l.found
-	case l.sought == pinset.StateUnknown:
+	case l.sought == pinset.StateUnknown: // the zero value: no row is sought
 		return Proven(l.found, !l.isUncounted)
 	case l.hasArrived:
 		return pinset.StatePartlyFound

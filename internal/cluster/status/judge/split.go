@@ -13,6 +13,7 @@ import (
 
 // split returns the state of a split pin. One with gaps takes the state of the parts that exist.
 func (f *Facts) split(now Circumstances, all Fetches) Answer {
+	// Only a Remnant without a CID stands for the existing parts of a pin with gaps; see pinset.Remnant.
 	if f.Remnant == nil || f.Remnant.CID != "" {
 		return ofParts(f.Summary, f.Size, now, all)
 	}

@@ -96,7 +96,8 @@ func (f *Facts) ofHoldings(s pinset.Summary, c Circumstances) Answer {
 	has := func(cause Cause) bool {
 		return slices.ContainsFunc(it.Missing, func(m MissingCopy) bool { return m.Cause == cause })
 	}
-	// A member whose disk is away does not report what it had.
+	// A member whose disk is away reports all its pins as missing, so it may have the data all the same. The item
+	// then has no copy online, unless no member has ever had the data, and a search for it has failed.
 	neverFetched := !s.Had && has(CauseNoProvider)
 	isNotFound := has(CauseNoProvider) && (!has(CauseFetching) || coming < s.Short)
 	mayBeOnDisk := waitsForDisk(it.Missing, c.Now) || isNotFound && has(CauseDiskAway)
@@ -209,7 +210,9 @@ func sortOffline(offline []MissingCopy) {
 	slices.SortStableFunc(offline, func(a, b MissingCopy) int { return cmp.Compare(b.Since.Unix(), a.Since.Unix()) })
 }
 
-// sortMissing sorts the missing copies of an item by cause. Users see the first cause.
+// sortMissing sorts the missing copies of an item by cause. Users see the first cause, so it must explain the
+// state. For an item in trouble, that is the gravest one. For the others, it is the copy that is closest to
+// arriving.
 func sortMissing(it *Answer) {
 	order := []Cause{CauseNoProvider, CauseTooFew, CauseDiskAway, CauseFull, CauseOffline,
 		CauseError, CausePaused, CauseQueued, CauseUnconfirmed, CauseNoNetwork, CauseFetching}

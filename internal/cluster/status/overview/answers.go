@@ -40,6 +40,8 @@ func (ag *Aggregator) LatestAnswers(ctx context.Context) (Answers, error) {
 	defer ag.index.mu.Unlock()
 	index, err := ag.pinEntries(ctx)
 	a.lists = s.lists.clone()
+
+	// The loop runs only for its side effect: group adds the rows that are not counted yet to a.lists.
 	for range a.lists.group(index, &ItemQuery{}) {
 	}
 	return a, err

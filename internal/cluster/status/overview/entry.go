@@ -197,6 +197,9 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 	if len(pins) == 1 && pins[0].IsAlias() {
 		c.worst = l.ag.aliasCopies(ctx, l.scan, pins[0])
 	}
+
+	// c.worst exists only if one of the quick checks above has found all copies, and one of them online. Otherwise
+	// the judge has to decide, and needs the facts.
 	var it *judge.Facts
 	if !c.worst.exists {
 		if isPlain {
@@ -308,7 +311,7 @@ func (l *lookups) setTimes(d *details, c *class, it *Item, old *entry) {
 		d.since = old.details.since
 	case c.isShort && old.isShort && !l.wasAlone:
 		d.since = old.details.since
-		if old.state != pinset.StateNotFound { // no copy was owed until now
+		if old.state != pinset.StateNotFound { // nobody can copy data that is not found, so that time is no wait
 			d.progress = old.details.progress
 		}
 	}

@@ -47,7 +47,9 @@ type pinEntry struct {
 	hidden  bool // whether the list leaves the entry out, because an earlier one stands for it
 }
 
-// furtherOwner returns an owner if it is a further one, and otherwise "".
+// furtherOwner returns the owner of a further pin, and "" for all other owners. If several items of the default
+// owner have the same CID, each but the first has a further pin under an owner of its own; see
+// pinset.IsFurtherOwner. This has nothing to do with pinEntry.further.
 func furtherOwner(owner string) string {
 	if pinset.IsFurtherOwner(owner) {
 		return owner
@@ -165,7 +167,7 @@ func (ag *Aggregator) replaceEntries(ctx context.Context, cids map[cid.Cid]uint6
 			return nil, err
 		}
 		for _, p := range pins {
-			if p.Type().Purpose == pinset.PurposeTarget { // its entry shows its size
+			if p.Type().Purpose == pinset.PurposeTarget { // the entry of an alias shows the size of its target, so it changes, too
 				todo = append(todo, p.At().Alias())
 			}
 		}
@@ -313,6 +315,8 @@ func cidPrefix(text string) func(cid string) bool {
 	}
 	text = strings.TrimPrefix(pinset.ContentPath(strings.TrimSpace(text)), "/ipfs/")
 	first, last := text, text // smallest and largest CID that begin with the text
+
+	// A CID of version 0 has 46 characters in base58, whose lowest digit is 1 and whose highest is z.
 	if n := len(text); n >= minCIDPrefix && n < 46 && strings.HasPrefix(text, "Qm") {
 		first, last = text+strings.Repeat("1", 46-n), text+strings.Repeat("z", 46-n)
 	}

@@ -109,7 +109,7 @@ func (ag *Aggregator) findItems(ctx context.Context, q ItemQuery, s *snapshot, i
 	}
 
 	anyState := len(q.States) == 0
-	before := q.Before.Add(time.Second - 1).Unix()
+	before := q.Before.Add(time.Second - 1).Unix() // rounded up, because the entries have whole seconds
 	matches := search(q.Search)
 	compare := func(a, b *pinEntry) int { return a.compare(b, q.Order) }
 	var found []*pinEntry // matching entries; complete up to the end of the requested page
