@@ -103,7 +103,15 @@ func OptionText(p pinset.Pin, name string) string {
 		return ""
 	}
 
-	v := reflect.ValueOf(p).Field(options[i].index)
+	return format(reflect.ValueOf(&p).Elem().Field(options[i].index))
+}
+
+// format returns the text of an addressable field.
+func format(v reflect.Value) string {
+	if l, ok := v.Addr().Interface().(pinset.AnyLenient); ok {
+		v = reflect.ValueOf(l.Any())
+	}
+
 	var words []string
 	switch {
 	case v.Kind() == reflect.Map:
@@ -171,6 +179,9 @@ func setMap(v reflect.Value, prefix string, q url.Values) {
 func parse(v reflect.Value, text string) error {
 	if text == "" {
 		return nil
+	}
+	if l, ok := v.Addr().Interface().(pinset.AnyLenient); ok {
+		return l.Parse(func(value any) error { return parse(reflect.ValueOf(value).Elem(), text) })
 	}
 	if t, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
 		err := t.UnmarshalText([]byte(text))

@@ -55,7 +55,7 @@ func fullDiskErrors(system string) []syscall.Errno {
 	return all
 }
 
-// shows is like errors.Is, but also compares the text, which is all that badger keeps of an error.
+// shows is like errors.Is, but also compares the text, which is all that badger v1.6.2 keeps of some errors.
 func shows(err error, errno syscall.Errno) bool {
 	return errors.Is(err, errno) || strings.Contains(err.Error()+"\n", ": "+errno.Error()+"\n")
 }

@@ -62,7 +62,7 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 			}
 			for _, anything := range []any{nil, false, 0, -1, uint64(1 << 63), "", "text", []byte{1}, []any{}, map[string]any{"a": 1}} {
 				if err := c.check(withField(t, c.value, name, anything)); err != nil {
-					t.Errorf("%s with %s = %#v: %v. See Versions in docs/protocol.md", c.of, name, anything, err)
+					t.Errorf("%s with %s = %#v: %v. Make the field a pinset.Lenient; see Versions in docs/protocol.md", c.of, name, anything, err)
 				}
 			}
 		}

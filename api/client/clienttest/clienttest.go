@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pinfold/pinfold/api"
@@ -30,37 +29,25 @@ func Pin(ctx context.Context, c Pinner, p pinset.Pin, wait string) (pinset.Pin, 
 // Options returns the options of a pin as query parameters.
 func Options(p pinset.Pin) url.Values {
 	q := url.Values{}
-	var include []string
-	for _, id := range p.Include {
-		include = append(include, id.String())
-	}
-
-	for name, value := range map[string]string{"owner": p.Owner, "name": p.Name, "tags": strings.Join(p.Tags, ","),
-		"user-allocations": strings.Join(include, ","), "origins": strings.Join(p.Origins, ","), "gateway": p.Gateway} {
-		if value != "" {
-			q.Set(name, value)
+	for _, name := range api.PinParameters() {
+		if text := api.OptionText(p, name); text != "" {
+			q.Set(name, text)
 		}
 	}
+	if p.Owner != "" {
+		q.Set("owner", p.Owner)
+	}
 
+	// OptionText writes these options for people, and not as the API reads them.
 	for key, value := range p.Metadata {
 		q.Set("meta-"+key, value)
 	}
+	q.Del("replication")
 	if !p.Replication.IsDefault() {
 		q.Set("replication-min", strconv.Itoa(p.Replication.Min))
 		q.Set("replication-max", strconv.Itoa(p.Replication.Max))
 	}
-	if p.Mode != pinset.Recursive {
-		q.Set("mode", p.Mode.String())
-	}
-	if p.Priority != pinset.PriorityNormal {
-		q.Set("priority", p.Priority.String())
-	}
-	if p.Split {
-		q.Set("split", "true")
-	}
-	if p.Raid != 0 {
-		q.Set("raid", p.Raid.String())
-	}
+	q.Del("expire-at")
 	if !p.ExpireAt.IsZero() {
 		q.Set("expire-at", p.ExpireAt.Format(time.RFC3339Nano))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -29,6 +30,8 @@ func fill(v reflect.Value) {
 		v.Set(reflect.ValueOf(cid.MustParse("bafkqaaa")))
 	case v.Type() == reflect.TypeFor[time.Time]():
 		v.Set(reflect.ValueOf(time.Unix(1, 0)))
+	case v.Addr().Type().Implements(reflect.TypeFor[pinset.AnyLenient]()):
+		_ = cbor.Unmarshal([]byte{1}, v.Addr().Interface()) // it accepts any value
 	case kind == reflect.Struct:
 		for i := range v.NumField() {
 			fill(v.Field(i))

@@ -22,6 +22,13 @@ import (
 // fill sets every exported field to a value that is not zero.
 func fill(t *testing.T, v reflect.Value) {
 	t.Helper()
+	if l, ok := v.Addr().Interface().(pinset.AnyLenient); ok {
+		if err := l.Parse(func(value any) error { fill(t, reflect.ValueOf(value).Elem()); return nil }); err != nil {
+			t.Fatalf("give fill a case with a valid %T: %v", l.Any(), err)
+		}
+		return
+	}
+
 	switch v.Interface().(type) {
 	case time.Time:
 		v.Set(reflect.ValueOf(time.Now().Add(time.Hour).UTC().Truncate(time.Second)))
@@ -86,8 +93,7 @@ func fill(t *testing.T, v reflect.Value) {
 }
 
 // TestEveryPinFieldSurvivesEveryEncoding checks that no encoding of a pin loses a field.
-// If this test fails after you added a field, the field lacks a tag in pinset.Pin, or
-// clienttest.Options does not set it.
+// If this test fails after you added a field, the field lacks a tag in pinset.Pin.
 func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	var want pinset.Pin
 	fill(t, reflect.ValueOf(&want).Elem())
