@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -57,6 +58,41 @@ func Example() {
 	// healed, they agree: true
 	// photos
 	// letters
+}
+
+// The founder of a cluster stores a pin in a new directory, and finds it there after a restart.
+func ExampleOpen() {
+	ctx := context.Background()
+	dir := orExit(os.MkdirTemp("", "state"))
+	defer os.RemoveAll(dir)
+
+	// A real program saves the key and the founding record, because each Open needs the same ones.
+	key := orExit(identity.NewKey())
+	founding := orExit(identity.FoundCluster(key, "friends", identity.RendezvousKey{1}, identity.DefaultPolicy(), time.Now()))
+	cfg := crdtstate.Config{Dir: dir, Founding: founding, Key: key}
+	state := orExit(crdtstate.Open(ctx, cfg))
+
+	// Even the founder begins with its member record.
+	record := identity.Record{Peer: key.ID(), Name: "alice", State: identity.Active, Seq: 1, Level: identity.OwnLevel}
+	orExit(state.Commit(ctx, pinset.Op{Key: identity.MemberKey(key.ID()), Value: orExit(record.Seal(key, founding.ID()))}))
+
+	// Below this feature level, the cluster would never compact its history.
+	level := identity.LevelChange(identity.ConvergeLevel)
+	orExit(state.Commit(ctx, pinset.Op{Key: level.Key, Value: level.Value}))
+
+	photos := pinset.Pin{CID: cid.MustParse("bafkqaalb"), Name: "photos"}
+	orExit(state.Commit(ctx, pinset.Op{Key: photos.Key(), Value: orExit(photos.Encode())}))
+	if err := state.Close(); err != nil {
+		log.Fatal(err)
+	}
+
+	state = orExit(crdtstate.Open(ctx, cfg))
+	defer state.Close()
+	for pin, err := range state.Pins(ctx, "") {
+		fmt.Println(orExit(pin, err).Name)
+	}
+
+	// Output: photos
 }
 
 func orExit[T any](value T, err error) T {

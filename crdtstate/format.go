@@ -20,6 +20,11 @@ func (s *State) hasOtherFormat() bool {
 	return os.IsNotExist(err) || err == nil && string(saved) != format
 }
 
+func (s *State) isEmptyDir() bool {
+	entries, err := os.ReadDir(s.cfg.Dir)
+	return err == nil && len(entries) == 0
+}
+
 // saveFormat records that this version can read the state.
 func (s *State) saveFormat() {
 	if s.hasOtherFormat() {
