@@ -65,7 +65,7 @@ func (c *testCluster) joinTopicAsMember(t *testing.T, i int, to *testPeer) *pubs
 	t.Helper()
 	h := c.fakePeer(t, i, func(network.Stream, *wire.Request) {})
 	ps, err := pubsub.NewGossipSub(t.Context(), h, pubsub.WithFloodPublish(true), pubsub.WithMaxMessageSize(1<<20),
-		pubsub.WithMessageSignaturePolicy(0), pubsub.WithNoAuthor(), pubsub.WithMessageIdFn(messageID))
+		pubsub.WithMessageSignaturePolicy(signaturePolicy), pubsub.WithNoAuthor(), pubsub.WithMessageIdFn(messageID))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,6 +40,12 @@ func (n *Network) topicName() string {
 	return id[max(0, len(id)-4):]
 }
 
+// signaturePolicy accepts messages with and without a signature, and verifies those that have one.
+// send signs only what other members must forward, because a connection already proves who has sent
+// a direct message. pubsub v0.20.0 deprecates this policy, but has no other that allows both kinds:
+// its default, StrictSign, drops unsigned messages, and StrictNoSign drops signed ones.
+const signaturePolicy = pubsub.LaxNoSign
+
 func (n *Network) joinTopic(ctx context.Context) (topic *pubsub.Topic, leave func(), err error) {
 	discard := slog.New(slog.DiscardHandler)
 
@@ -53,7 +59,7 @@ func (n *Network) joinTopic(ctx context.Context) (topic *pubsub.Topic, leave fun
 	}
 
 	ps, err := pubsub.NewGossipSub(ctx, restrictedHost{n.host, mayTakePart},
-		pubsub.WithMessageSignaturePolicy(0), // pubsub does not sign by default, because only some messages need a signature
+		pubsub.WithMessageSignaturePolicy(signaturePolicy),
 		pubsub.WithNoAuthor(),
 		pubsub.WithMaxMessageSize(wire.MaxMessage),
 		pubsub.WithFloodPublish(true),
