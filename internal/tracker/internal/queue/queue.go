@@ -101,6 +101,35 @@ const (
 
 // Job is a CID that needs work. There can be millions, so the struct is small. Call
 // Queue.Take before changing Owner or Lane.
+//
+// The scheduler sets most of the booleans from the ledger when a lease ends.
+//
+// Assigned, Confirmed and Suspect say whether this peer has its copy:
+//
+//	Assigned  Confirmed  Suspect
+//	false     any        any      no copy is due; Confirmed means nothing
+//	true      false      any      Missing: the copy is not fetched yet, or is being withdrawn
+//	true      true       false    the copy is there; the job has other work, such as finding its size
+//	true      true       true     Missing: the copy was there, but may be lost or no longer enough
+//
+// So Suspect does not clear Confirmed, but overrules it until a worker has checked the CID.
+//
+// Changed is set only together with Suspect, and only while the job is taken. The worker may have
+// looked too early, so the end of its lease clears Changed, keeps Suspect, and runs the job again.
+// A lease that ends with an error, or asks for a check, leaves both to the next one.
+//
+// Refused, Handoff and Surplus are what else this peer reports:
+//
+//   - Refused with Assigned refuses this peer's own copy. Without Assigned, it refuses a handoff replica.
+//   - Handoff excludes Assigned, except until a worker has seen a change of the assignment. If
+//     Refused is also set, the report has only the refusal.
+//   - Surplus can come with Handoff, and with Assigned if only the root block is assigned, or the
+//     assignment has just changed. It does not count while Suspect is set; see HasSurplus.
+//
+// Excess and Mirrored are copied from the assignment, in any combination. They say how much a refusal matters.
+//
+// NotFound, NoNetwork and Unasked describe the last search. NoNetwork implies NotFound, and both are
+// reported only while the CID is Missing. Unasked is independent of them, and only chooses the lane.
 type Job struct {
 	CID       cid.Cid       // always a CIDv1
 	Owner     string        // owner of the pin in the cluster; owners take turns

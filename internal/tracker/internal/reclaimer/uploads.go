@@ -75,10 +75,11 @@ func (u *Upload) prepare() error {
 
 	// Kubo cannot collect garbage during an upload, so make room before it
 	room := u.r.roomForUpload()
+	retryNeedsMore := room > u.r.roomStep() // an upload has just failed for lack of space, and this may be its retry
 	timeout := uploadRoomWait
 	if size := pinset.UploaderOf(u.ctx).Size; size > 0 && size <= u.r.account.Lent() {
 		size = min(size+size/16, u.r.account.Lent()) // blocks take more space than their data
-		if size <= u.r.account.Left() && room == u.r.roomStep() {
+		if size <= u.r.account.Left() && !retryNeedsMore {
 			return nil
 		}
 		room = max(room, size)

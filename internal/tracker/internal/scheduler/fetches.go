@@ -172,8 +172,9 @@ func (s *Scheduler) PauseRareFetches(ctx context.Context) (others map[cid.Cid]bo
 	return others, nil
 }
 
-// Preempt is like TryAcquireFamily, but pauses the fetch that is in the way, and waits. Call Hold first,
-// because the next attempt would begin at once.
+// Preempt takes the lease of a DAG and claims its family: the DAG and its remnants, of which only one
+// is fetched at a time. Unlike TryAcquireFamily, it pauses the fetch that is in the way, and waits.
+// Call Hold first, because the next attempt would begin at once.
 func (s *Scheduler) Preempt(ctx context.Context, parent cid.Cid) (*Lease, error) {
 	for {
 		s.mu.Lock()

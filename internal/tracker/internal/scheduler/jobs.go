@@ -185,7 +185,8 @@ func (s *Scheduler) queueCheck(k cid.Cid) {
 		return
 	}
 	if j == nil {
-		// The CID has no job yet. Create one, and assume that the CID is assigned to this peer.
+		// A CID without a job needed no work, so assume that it is assigned and was pinned. With
+		// Suspect, it counts as missing until a worker has checked it; see queue.Job.
 		j = s.queue.GetOrAdd(k)
 		j.Assigned = true
 		j.Confirmed = true
