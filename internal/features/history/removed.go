@@ -211,7 +211,7 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
 
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Owner == r.Pin.Owner })
 	switch {
-	case r.Change == "":
+	case r.WasRemoved():
 	case i < 0:
 		return false
 	case expiresEarlier(r.Pin, pins[i]):
@@ -268,10 +268,10 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 	byKey := map[string]*Removed{}
 	for i, r := range group {
 		byKey[r.Pin.Key()] = &group[i]
-		if r.Change != "" {
-			cut = append(cut, r.Pin)
-		} else {
+		if r.WasRemoved() {
 			gone = append(gone, r.Pin)
+		} else {
+			cut = append(cut, r.Pin)
 		}
 	}
 

@@ -35,7 +35,7 @@ func cidsOf(listed []parts.Listing) (items ask.Items) {
 
 // findParts is findData for a removed split pin of which no member has a whole copy.
 func (h *History) findParts(ctx context.Context, r *Removed) {
-	if r.Pin.Manifest == "" || len(r.Holders) > 0 || r.Change != "" {
+	if r.Pin.Manifest == "" || len(r.Holders) > 0 || !r.WasRemoved() {
 		return
 	}
 	listed, err := h.cfg.Parts.Listed(ctx, r.Pin)
@@ -111,7 +111,7 @@ func completeUntil(listed []parts.Listing, raid pinset.Raid, until map[cid.Cid]i
 
 // discardParts removes the parts of the removed split pins that a filter selects, or of all if it
 // is nil. It returns the requests that delete their data, except that of other removed versions.
-func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emptyArgs, err error) {
+func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emptyTrashRequest, err error) {
 	selected, err := h.removedSplitPins(ctx, *cmp.Or(f, &RemovedFilter{}))
 	if err != nil || len(selected) == 0 {
 		return nil, err
@@ -124,14 +124,14 @@ func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emp
 
 	for _, r := range selected {
 		listed, _ := h.cfg.Parts.Listed(ctx, r.Pin) // without the list, the parts stay in the trash until all of it is emptied
-		if r.Change == "" {
+		if r.WasRemoved() {
 			if err := h.cfg.Parts.RemoveParts(ctx, r.Pin); err != nil {
 				return nil, err
 			}
 		}
 		listed = slices.DeleteFunc(slices.Clone(listed), func(l parts.Listing) bool { return kept[l.CID] })
 		for group := range slices.Chunk(listed, ask.BatchStatuses) {
-			out = append(out, emptyArgs{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, splitPin: r.Pin.Key()})
+			out = append(out, emptyTrashRequest{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, splitPin: r.Pin.Key()})
 		}
 	}
 	return out, nil

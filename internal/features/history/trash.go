@@ -33,10 +33,11 @@ const (
 	trashRequest ask.Kind[ask.Items, []pinset.Trashed] = "trash"
 
 	// emptyRequest asks the member to delete data in its trash. Only admins may send it.
-	emptyRequest ask.Kind[emptyArgs, pinset.EmptiedTrash] = "empty"
+	emptyRequest ask.Kind[emptyTrashRequest, pinset.EmptiedTrash] = "empty"
 )
 
-type emptyArgs struct {
+// emptyTrashRequest asks a member to delete some CIDs from its trash, or all.
+type emptyTrashRequest struct {
 	ask.Items
 	All bool `cbor:"all,omitempty"`
 
@@ -123,7 +124,7 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 	for _, id := range h.members.IDs() {
 		for i := range batch {
 			switch r := &batch[i]; {
-			case r.Change != "": // the pin still has its holders
+			case !r.WasRemoved(): // the pin still has its holders
 			case len(answers[id]) != len(batch):
 				r.NotAsked++
 			case answers[id][i].Garbage:
@@ -147,7 +148,7 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool
 	if err := h.members.CheckAdmin(h.self); err != nil {
 		return out, err
 	}
-	requests := []emptyArgs{{All: true}}
+	requests := []emptyTrashRequest{{All: true}}
 	if f != nil {
 		if requests, err = h.emptyRequests(ctx, *f); err != nil {
 			return out, err
@@ -173,7 +174,7 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool
 	return out, nil
 }
 
-func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emptyArgs, err error) {
+func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emptyTrashRequest, err error) {
 	var cids []cid.Cid
 	for r, err := range h.Removed(ctx, f) {
 		if err != nil {
@@ -200,12 +201,12 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 	}
 	slices.SortFunc(cids, pinset.CompareCIDs)
 	for part := range slices.Chunk(slices.Compact(cids), ask.BatchStatuses) {
-		out = append(out, emptyArgs{Items: ask.Items{CIDs: part}})
+		out = append(out, emptyTrashRequest{Items: ask.Items{CIDs: part}})
 	}
 	return out, nil
 }
 
-func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyArgs, byOwner bool) EmptiedAt {
+func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyTrashRequest, byOwner bool) EmptiedAt {
 	out := EmptiedAt{Peer: id, Name: h.members.NameOf(id)}
 	freed := map[string]bool{}
 	waiting := map[string]bool{}
@@ -245,7 +246,7 @@ func addEmptied(total *pinset.Amount, more pinset.Amount, splitPin string, count
 	}
 }
 
-func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyArgs) (done pinset.EmptiedTrash, err error) {
+func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyTrashRequest) (done pinset.EmptiedTrash, err error) {
 	if a := h.state.Authority(); !a.IsMember(from) || a.Role(from) != identity.RoleAdmin {
 		return done, pinset.Errorf(pinset.KindForbidden, "%s is not an admin", from)
 	}

@@ -40,6 +40,9 @@ const (
 	EarlierExpiry Change = "earlier-expiry" // the pin expires earlier than before
 )
 
+// WasRemoved reports whether the pin is gone. Otherwise, it is still there after a Change.
+func (r *Removed) WasRemoved() bool { return r.Change == "" }
+
 // Together reports whether two versions of an item were removed in one go.
 func (r *Removed) Together(other *Removed) bool {
 	return r.By == other.By && r.At.Sub(other.At).Abs() <= time.Minute
@@ -70,7 +73,7 @@ func GroupRemoved(all []Removed) (items [][]Removed) {
 
 // InTrash reports whether members keep data that a restore would save.
 func (r *Removed) InTrash(now time.Time) bool {
-	return len(r.Holders) > 0 || r.Change != "" && now.Before(r.DataUntil)
+	return len(r.Holders) > 0 || !r.WasRemoved() && now.Before(r.DataUntil)
 }
 
 // Done says what has happened to the pin, such as "removed".

@@ -253,7 +253,7 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons
 				row.Text += " It was new, so it goes earlier if its space is needed."
 			}
 			d.InTrash++
-		case r.Change != "":
+		case !r.WasRemoved():
 			row.Text += ". " + sentence(r.Data()) + " Restoring undoes the change."
 		case r.Garbage > 0 || r.Unknown:
 			row.Text += ". " + sentence(r.Data())
