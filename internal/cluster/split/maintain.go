@@ -121,7 +121,13 @@ func (s *Splitter) hasStaleParts(ctx context.Context, p pinset.Pin) bool {
 func (s *Splitter) start(ctx context.Context, jobs *errgroup.Group, p pinset.Pin, work func(context.Context, pinset.Pin) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.jobs[p.Key()] != nil || p.Manifest == "" && len(s.jobs) >= maxJobs || time.Now().Before(s.failures[p.Key()].retry) {
+
+	// A pin without a manifest is still to be split, which reads all of its data. Only that work is
+	// limited, so that the repair of a finished pin never waits for it.
+	isRunning := s.jobs[p.Key()] != nil
+	waitsForTurn := p.Manifest == "" && len(s.jobs) >= maxJobs
+	hasJustFailed := time.Now().Before(s.failures[p.Key()].retry)
+	if isRunning || waitsForTurn || hasJustFailed {
 		return
 	}
 

@@ -95,8 +95,10 @@ func (h *handover) isInReach(ctx context.Context, k cid.Cid) bool {
 	})
 }
 
-// watchBase ends the handover if the holders of a part can no longer get the blocks that stay from its
-// base, which are not in the spool. The next handover brings them. The caller must call stop.
+// watchBase ends the handover if neither a part nor its base has been in reach for baseTime.
+//
+// A new part takes its unchanged blocks from the part of the last version, its base. They are not in
+// the spool, so the holders would wait in vain. The next handover brings them. The caller must call stop.
 func (h *handover) watchBase(ctx context.Context, part, base cid.Cid) (stop func()) {
 	if !base.Defined() {
 		return func() {}

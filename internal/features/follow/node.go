@@ -106,7 +106,11 @@ func (s source) pauseAfter(began time.Time) {
 	}
 }
 
-// settleNode finds out whether a scan of a node is complete, and lets expire what had ended by then.
+// settleNode finds out whether the data of a node's scan has arrived, and then lets old pins expire.
+//
+// A pin that the node has dropped ends after the source's hold time. But it expires only once a scan
+// from after that end has arrived. Before that, the cluster may lack what has replaced the pin, and
+// cannot tell whether the node has lost much of its data.
 func (s source) settleNode(ctx context.Context) error {
 	defer s.pauseAfter(s.cfg.Clock.Monotonic())
 	pins, err := s.pins(ctx)

@@ -56,7 +56,7 @@ type choice struct {
 
 // needs is what a check-in has told a volunteer. It is zero without an answer.
 type needs struct {
-	first   bitset // the units of which the volunteer is the first
+	first   bitset // the units that the volunteer has claimed before any other volunteer
 	gaps    bitset // the units that no volunteer claims
 	patient bool   // whether the publisher is so new that its gaps may be false
 }
@@ -85,8 +85,8 @@ func (n needs) classOf(i int, c candidate) int {
 	return classRest
 }
 
-// choose returns the units that a volunteer keeps. Only a gap displaces data, and never a unit of
-// which the volunteer is the first.
+// choose returns the units that a volunteer keeps. Only a gap displaces data. It never displaces a unit
+// that this volunteer was the first to claim, because all other volunteers may drop that one.
 func choose(o offer, n needs) choice {
 	ranked := o.ranked(n)
 	none := newBitset(len(o.units))
