@@ -48,24 +48,22 @@ func (u unsafeItems) load(ctx context.Context, running *client.Client, cids []ci
 		return err
 	}
 
-	searches := []string{" "} // only a search has the rows of lists, and a space finds all
-	if len(cids) > 0 {
-		searches = nil
+	if len(cids) == 0 {
+		return u.find(ctx, running, overview.ItemQuery{Rows: true}, o.CutOff)
 	}
 	for _, k := range cids {
-		searches = append(searches, k.String())
-	}
-	for _, search := range searches {
-		if err := u.find(ctx, running, search, o.CutOff); err != nil {
+		if err := u.find(ctx, running, overview.ItemQuery{Search: k.String()}, o.CutOff); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (u unsafeItems) find(ctx context.Context, running *client.Client, search string, isCutOff bool) error {
-	states := slices.DeleteFunc(pinset.States(), func(s pinset.State) bool { return s == pinset.StateSafe })
-	q := overview.ItemQuery{Search: search, States: states, Order: overview.ItemsByName, Limit: statesPage}
+// find adds those items of a query that are not safe.
+func (u unsafeItems) find(ctx context.Context, running *client.Client, q overview.ItemQuery, isCutOff bool) error {
+	q.States = slices.DeleteFunc(pinset.States(), func(s pinset.State) bool { return s == pinset.StateSafe })
+	q.Order = overview.ItemsByName
+	q.Limit = statesPage
 	for ; q.Offset < maxStates; q.Offset += q.Limit {
 		page, err := client.Call(ctx, running, overview.ListItems, q)
 		if err != nil {

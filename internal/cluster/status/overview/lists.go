@@ -104,16 +104,17 @@ func proven(counts map[pinset.State]int, isCurrent bool) map[pinset.State]int {
 func (e *pinEntry) isList() bool { return e.cid == "" }
 
 // group yields the index with one entry in place of all pins of a list, and completes the items
-// with what only the index knows. A search also gets the pins. A query about a member or an owner gets only these.
+// with what only the index knows. A search, or a query for rows, also gets the pins. A query about a member or an owner gets only these.
 func (all listItems) group(index []pinEntry, q *ItemQuery) iter.Seq[*pinEntry] {
 	onlyPins := q.Owned || q.Peer != "" || q.Holder != ""
+	withRows := q.Rows || q.Search != ""
 	return func(yield func(*pinEntry) bool) {
 		lists := map[string]*pinEntry{}
 		pins := map[string]int{}
 		for i := range index {
 			r := &index[i]
 			isGrouped := r.typ.Purpose == pinset.PurposeList && !onlyPins
-			if (!isGrouped || q.Search != "") && !yield(r) {
+			if (!isGrouped || withRows) && !yield(r) {
 				return
 			}
 			if !isGrouped {

@@ -118,6 +118,7 @@ type ItemQuery struct {
 	Search string         `query:"search"`                                  // words that the name contains, regardless of upper and lower case; or a CID, or at least its first eight characters
 	States []pinset.State `query:"state"`                                   // only items in one of these states, separated by commas: unknown, safe, partly_found, not_found, fetching, waiting, short_of_copies, refused, lost, no_copy_online
 	Here   bool           `query:"here"`                                    // only items that this computer has
+	Rows   bool           `query:"rows"`                                    // also the rows of lists, which otherwise only a search finds
 	Peer   peer.ID        `query:"peer"`                                    // peer ID of a member; only items with a missing copy that this member should have
 	Holder peer.ID        `query:"holder"`                                  // peer ID of a member; only items that this member has
 	Only   bool           `query:"only"`                                    // with holder: only items that no other member has
