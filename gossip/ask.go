@@ -195,7 +195,7 @@ func (c *streamConn) Read(p []byte) (int, error) {
 }
 
 // Close closes the connection. It resets the stream if the other peer has not sent
-// anything yet, because libp2p would wait for an answer.
+// anything yet, because go-libp2p v0.55.0 would wait for an answer.
 func (c *streamConn) Close() error {
 	if s, ok := c.Conn.(interface{ Reset() error }); ok && !c.answered.Load() {
 		return s.Reset()

@@ -91,7 +91,7 @@ func (n *Network) dial(ctx context.Context, p peer.ID) error {
 	clearBackoff(n.host, p) // peerTable decides when to dial again, not libp2p
 	addrs := n.addrsOf(p)
 	if len(addrs) > 0 && !slices.ContainsFunc(addrs, func(a ma.Multiaddr) bool { return !isRelayed(a) }) {
-		// libp2p offers hole punching only after it has found out this peer's public address.
+		// go-libp2p v0.55.0 offers hole punching only after it has found out this peer's public address.
 		waitFor(ctx, waitTime, func() bool { return slices.Contains(n.host.Mux().Protocols(), holepunch.Protocol) })
 	}
 	n.noteRelayAddrs(addrs)
@@ -106,7 +106,7 @@ func (n *Network) dial(ctx context.Context, p peer.ID) error {
 	return nil
 }
 
-// noteRelayAddrs tells libp2p all addresses of the relays in a member's addresses. It would
+// noteRelayAddrs tells libp2p all addresses of the relays in a member's addresses. go-libp2p v0.55.0 would
 // otherwise dial a relay at the address of the first circuit alone; see preferQUIC.
 func (n *Network) noteRelayAddrs(addrs []ma.Multiaddr) {
 	for _, a := range addrs {
@@ -117,7 +117,7 @@ func (n *Network) noteRelayAddrs(addrs []ma.Multiaddr) {
 	}
 }
 
-// connectNow connects to a peer, also right after a failure. libp2p would learn the addresses of
+// connectNow connects to a peer, also right after a failure. go-libp2p v0.55.0 would learn the addresses of
 // the peer's relays one by one, and wait five seconds for each that does not work from here, such as
 // those for IPv6. So it gets them all at once.
 func connectNow(ctx context.Context, h host.Host, p peer.AddrInfo) error {
@@ -139,7 +139,7 @@ func clearBackoff(h host.Host, p peer.ID) {
 }
 
 // learnPublicAddress connects to a public IPFS node, which tells this peer its current public address.
-// libp2p notices a changed address only through new connections.
+// go-libp2p v0.55.0 notices a changed address only through new connections.
 func (n *Network) learnPublicAddress(ctx context.Context) {
 	if n.public == nil {
 		return
@@ -192,7 +192,7 @@ func isRelayed(a ma.Multiaddr) bool {
 const directInterval = 10 * time.Minute // time between two attempts to replace relayed connections by direct ones
 
 // closeRelayed closes idle relayed connections to members, so that libp2p tries again to
-// open direct ones.
+// open direct ones. go-libp2p v0.55.0 tries that only for a new relayed connection.
 func (n *Network) closeRelayed() {
 	for _, s := range n.Peers() {
 		if s.Relay == "" {
@@ -217,7 +217,7 @@ const probeTimeout = 3 * time.Second
 // has proved to work. It returns at once.
 //
 // A connection can die without notice: when a laptop moves to another network, or when
-// `pinfold join` has dialed several addresses and exits. libp2p needs 30 seconds to find that
+// `pinfold join` has dialed several addresses and exits. go-libp2p v0.55.0 needs 30 seconds to find that
 // out. Until then, it prefers the connection with the most streams, which is often the dead one.
 func (n *Network) closeDead(ctx context.Context, working network.Conn) {
 	p := working.RemotePeer()

@@ -54,7 +54,7 @@ func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySou
 		libp2p.BandwidthReporter(traffic),
 		libp2p.UserAgent("pinfold"),
 		libp2p.DisableMetrics(),
-		// Turn off libp2p's black hole detector. After a long network partition, it would refuse
+		// Turn off the black hole detector of go-libp2p v0.55.0. After a long network partition, it would refuse
 		// to dial.
 		libp2p.UDPBlackHoleSuccessCounter(nil),
 		libp2p.IPv6BlackHoleSuccessCounter(nil),
@@ -91,7 +91,7 @@ func dialableAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
 	})
 }
 
-// assumeReachability sets what libp2p believes until other nodes have tested it, which takes at
+// assumeReachability sets what go-libp2p v0.55.0 believes until other nodes have tested it, which takes at
 // least 17 seconds. A private host looks for relays, and a public host announces itself as one.
 func assumeReachability(h host.Host, r network.Reachability) error {
 	reachability, err := h.EventBus().Emitter(new(event.EvtLocalReachabilityChanged), eventbus.Stateful)
@@ -102,7 +102,7 @@ func assumeReachability(h host.Host, r network.Reachability) error {
 }
 
 // transportOptions returns the libp2p transports. Connections must also work if the clock
-// of a peer is wrong. libp2p's TLS would refuse a peer whose clock is ahead, so the peers
+// of a peer is wrong. The TLS of go-libp2p v0.55.0 would refuse a peer whose clock is ahead, so the peers
 // use Noise for TCP, and a certificate that is always valid for QUIC.
 func transportOptions() []libp2p.Option {
 	return []libp2p.Option{
@@ -119,7 +119,7 @@ func alwaysValid() *x509.Certificate {
 }
 
 const (
-	maxConnsPerIP   = 128 // libp2p allows only 8 connections from one IP address, which a whole school may share
+	maxConnsPerIP   = 128 // go-libp2p v0.55.0 allows only 8 connections from one IP address, which a whole school may share
 	newConnsPerIP   = 10  // maximum number of new connections per second with the same IP address, after the first maxConnsPerIP
 	maxSyncStreams  = 8   // sync requests from one peer at the same time; each answer can need several MiB of memory
 	maxProxyStreams = 256 // connections from one peer to the IPFS proxy; a peer that uses this cluster as its IPFS node needs many
@@ -193,7 +193,7 @@ func relayOptions(cfg Config, relays relaySource, r *natInfo) []libp2p.Option {
 // Traffic returns how many bytes this peer has received and sent since it was started.
 func (n *Network) Traffic() (in, out uint64) { return n.traffic.in.Load(), n.traffic.out.Load() }
 
-// trafficCounter replaces libp2p's own counter, which starts a goroutine that never ends.
+// trafficCounter replaces the counter of go-libp2p v0.55.0, which starts a goroutine that never ends.
 type trafficCounter struct {
 	metrics.Reporter
 	in, out atomic.Uint64

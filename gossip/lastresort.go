@@ -24,8 +24,8 @@ import (
 // lastResortProtocol is what a member that is not public announces instead. It still answers the hop protocol.
 const lastResortProtocol protocol.ID = "/pinfold/hop/1"
 
-// relayHost intercepts the stream handler that libp2p's relay registers, so that announce can choose
-// the protocol under which other peers see it.
+// relayHost intercepts the stream handler that the relay of go-libp2p v0.55.0 registers, so that announce
+// can choose the protocol under which other peers see it.
 type relayHost struct {
 	host.Host
 	handle network.StreamHandler
@@ -83,7 +83,7 @@ func (n *Network) serveRelay(ctx context.Context) error {
 }
 
 // isLastResort reports whether a connection leads to a member that relays, but is not public. The hop
-// protocol does not tell, because libp2p notes it for each peer that has answered it.
+// protocol does not tell, because go-libp2p v0.55.0 notes it for each peer that has answered it.
 func (n *Network) isLastResort(c network.Conn) bool {
 	offers, _ := n.host.Peerstore().SupportsProtocols(c.RemotePeer(), lastResortProtocol)
 	return len(offers) > 0

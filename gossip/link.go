@@ -24,7 +24,7 @@ import (
 // It has a libp2p host of its own. It is safe for concurrent use.
 type Link struct {
 	network *Network           // opens connections to members; nobody connects to it, so Run is not needed
-	pings   singleflight.Group // shares one ping between concurrent calls, because libp2p limits the number of concurrent pings
+	pings   singleflight.Group // shares one ping between concurrent calls, because go-libp2p v0.55.0 accepts only two at a time from a peer
 
 	mu      sync.Mutex
 	members []peer.ID // in the order in which Dial tries them; the latest one that has answered comes first
@@ -148,7 +148,7 @@ func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
 	return nil, errLinkUnreachable
 }
 
-// dial connects to a member and checks that it answers, because libp2p is slow to notice a
+// dial connects to a member and checks that it answers, because go-libp2p v0.55.0 is slow to notice a
 // broken connection.
 func (l *Link) dial(ctx context.Context, p peer.ID) (net.Conn, error) {
 	if ctx.Err() != nil {
@@ -187,7 +187,7 @@ func (l *Link) prepareHolePunching(ctx context.Context, p peer.ID) {
 	}
 	nodes, _ := n.public.relays(ctx) // after an error, the member may still be reachable directly
 	for _, node := range nodes {
-		go func() { _ = n.host.Connect(ctx, node) }() // libp2p trusts an address only if several nodes have seen it
+		go func() { _ = n.host.Connect(ctx, node) }() // go-libp2p v0.55.0 trusts an address only if several nodes have seen it
 	}
 	waitFor(ctx, waitTime, offersPunching)
 }

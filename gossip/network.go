@@ -149,7 +149,7 @@ func (n *Network) possibleAddrs() []ma.Multiaddr {
 		n.log.Warn("cannot list the addresses of this computer", "err", err)
 	}
 
-	for _, a := range own { // libp2p leaves out public addresses until it knows that they are reachable
+	for _, a := range own { // go-libp2p v0.55.0 leaves out public addresses while it has a relay and assumes that this peer is unreachable
 		if publicaddr.Is(a) && !slices.ContainsFunc(addrs, a.Equal) {
 			addrs = append(addrs, a)
 		}

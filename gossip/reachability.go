@@ -32,7 +32,7 @@ func (n *Network) Connectivity() pinset.Connectivity {
 		for _, a := range n.Listening() {
 			if public := n.nat.ports.GetMapping(a); public != nil {
 				c.PortMapping = true
-				c.Reachable = c.Reachable || publicaddr.Is(public) // AutoNAT notices a new port only after several minutes
+				c.Reachable = c.Reachable || publicaddr.Is(public) // the AutoNAT of go-libp2p v0.55.0 notices a new port only after several minutes
 			}
 		}
 	}

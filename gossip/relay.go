@@ -105,7 +105,7 @@ func preferMembers(gater *gater) network.DialRanker {
 	}
 }
 
-// preferQUIC gives QUIC a longer lead on the Internet than libp2p does. A peer learns its public
+// preferQUIC gives QUIC a longer lead on the Internet than go-libp2p v0.55.0 does. A peer learns its public
 // address only for the transports that it uses, and hole punching needs the same one in both homes.
 // With few public nodes left, one slow handshake would decide that.
 func preferQUIC(addrs []ma.Multiaddr) []network.AddrDelay {
@@ -136,7 +136,7 @@ type relayLimit struct {
 }
 
 // relayPause is the pause after each 64 KiB that exceed the traffic limits. It makes the
-// relayed connection very slow, because libp2p offers no way to close it.
+// relayed connection very slow, because go-libp2p v0.55.0 offers no way to close it.
 const relayPause = 10 * time.Second
 
 // AllowConnect reports whether src may connect to dest through this peer.

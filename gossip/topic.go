@@ -49,7 +49,7 @@ const signaturePolicy = pubsub.LaxNoSign
 func (n *Network) joinTopic(ctx context.Context) (topic *pubsub.Topic, leave func(), err error) {
 	discard := slog.New(slog.DiscardHandler)
 
-	// Pubsub opens a stream only once, right after a peer has connected. If the peer is still
+	// Pubsub v0.20.0 opens a stream only once, right after a peer has connected. If the peer is still
 	// asking to join, the stream must wait.
 	mayTakePart := func(p peer.ID) bool {
 		waitFor(ctx, dialedTime, func() bool {
@@ -153,7 +153,7 @@ func (n *Network) validate(_ context.Context, from peer.ID, m *pubsub.Message) p
 // itself.
 const resubscribeTime = 5 * time.Second
 
-// restoreSubscriptions reconnects to peers whose subscription pubsub has lost. Pubsub
+// restoreSubscriptions reconnects to peers whose subscription pubsub has lost. Pubsub v0.20.0
 // loses a subscription when one of several connections to a peer ends.
 func (n *Network) restoreSubscriptions(ctx context.Context, topic *pubsub.Topic) {
 	events, err := topic.EventHandler()
@@ -177,7 +177,7 @@ func (n *Network) restoreSubscriptions(ctx context.Context, topic *pubsub.Topic)
 // subscribeTime is the minimum time that a peer has to subscribe after it has connected.
 const subscribeTime = 10 * time.Second
 
-// awaitSubscriptions reconnects to peers that have not subscribed. If pubsub fails to open
+// awaitSubscriptions reconnects to peers that have not subscribed. If pubsub v0.20.0 fails to open
 // its stream, it tries again only on a new connection.
 func (n *Network) awaitSubscriptions(ctx context.Context, topic *pubsub.Topic) {
 	var late []peer.ID

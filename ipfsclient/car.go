@@ -60,7 +60,7 @@ func carHeader(roots ...cid.Cid) []byte {
 	return header.Bytes()
 }
 
-// frameOf returns what comes before the data of a block in a CAR file. The writer of go-car would keep
+// frameOf returns what comes before the data of a block in a CAR file. The writer of go-car v2.17.0 would keep
 // an index of all blocks in memory.
 func frameOf(b blocks.Block) []byte {
 	k := b.Cid().Bytes()

@@ -165,7 +165,8 @@ func resolveOnce(ctx context.Context, n Namer, name string) (string, *NameRecord
 	return value, nil, pinset.Wrap(pinset.KindNotFound, err, "resolve /ipns/%s", name)
 }
 
-// dnsLink returns the path in the TXT records of a domain; see dnslink.dev. boxo's resolver would link the DHT.
+// dnsLink returns the path in the TXT records of a domain; see dnslink.dev. The resolver of boxo v0.43.0
+// would link the DHT.
 func dnsLink(records []string) (string, error) {
 	var paths []string
 	for _, record := range records {

@@ -13,7 +13,7 @@ import (
 // waitState matches the values of --wait, which is the only flag whose value is optional.
 var waitState = regexp.MustCompile(`^(accepted|pinned|seen)($|[:,])`)
 
-// reorderFlags moves all flags in front of the other arguments, as urfave/cli needs them.
+// reorderFlags moves all flags in front of the other arguments, as urfave/cli v2.27.7 needs them.
 func reorderFlags(a *cli.App, args []string) []string {
 	if len(args) == 0 {
 		return args
@@ -25,7 +25,7 @@ func reorderFlags(a *cli.App, args []string) []string {
 		rest = rest[1:]
 		if word == "--" {
 			if command.ArgsUsage != "" {
-				command.Subcommands = nil // otherwise, urfave/cli takes a pin called "explain" for the subcommand
+				command.Subcommands = nil // otherwise, urfave/cli v2.27.7 takes a pin called "explain" for the subcommand
 			}
 			return slices.Concat(args[:1], global, path, local, []string{"--"}, positional, rest)
 		}
@@ -74,7 +74,7 @@ func reorderFlags(a *cli.App, args []string) []string {
 
 	asksForHelp := slices.Contains(local, "--help") || slices.Contains(local, "-h")
 	if asksForHelp && command.ArgsUsage != "" && len(command.Subcommands) == 0 {
-		positional = nil // otherwise, urfave/cli looks for the help of a subcommand with that name
+		positional = nil // otherwise, urfave/cli v2.27.7 looks for the help of a subcommand with that name
 	}
 	return slices.Concat(args[:1], global, path, local, positional)
 }

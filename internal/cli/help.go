@@ -14,7 +14,7 @@ import (
 
 func init() { cli.HelpPrinter = printHelp }
 
-// printHelp replaces the help templates of urfave/cli, which do not wrap long lines.
+// printHelp replaces the help templates of urfave/cli v2.27.7, which do not wrap long lines.
 func printHelp(out io.Writer, _ string, of any) {
 	switch of := of.(type) {
 	case *cli.App:
@@ -151,7 +151,7 @@ func printOptions(out io.Writer, title string, flags []cli.Flag) {
 		}
 
 		name, usage, _ := strings.Cut(f.String(), "\t")
-		name, _, _ = strings.Cut(name, " [ ") // urfave/cli writes the name of a repeatable flag twice
+		name, _, _ = strings.Cut(name, " [ ") // urfave/cli v2.27.7 writes the name of a repeatable flag twice
 		gap := optionColumn - 2 - utf8.RuneCountInString(name)
 		if gap < 2 {
 			name += "\n"

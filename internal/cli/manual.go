@@ -110,7 +110,7 @@ func (p *manPage) text(text string) {
 func (p *manPage) options(flags []cli.Flag) {
 	for _, f := range flags {
 		name, usage, _ := strings.Cut(f.String(), "\t")
-		name, _, _ = strings.Cut(name, " [ ") // urfave/cli writes the name of a repeatable flag twice
+		name, _, _ = strings.Cut(name, " [ ") // urfave/cli v2.27.7 writes the name of a repeatable flag twice
 		p.item(name, strings.TrimSuffix(usage, " (default: false)"))
 	}
 }

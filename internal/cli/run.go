@@ -106,7 +106,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		return pinset.KindOf(err).Info().Exit
 	}
 
-	var library cli.ExitCoder // urfave/cli returns an error of this type if the user asks for the help of an unknown command
+	var library cli.ExitCoder // urfave/cli v2.27.7 returns an error of this type if the user asks for the help of an unknown command
 	if errors.As(err, &library) {
 		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
 	}
@@ -183,7 +183,7 @@ func app(s Streams) *cli.App {
 			&cli.BoolFlag{Name: "json", Usage: "print JSON", DisableDefaultText: true},
 			&cli.BoolFlag{Name: "wide", Usage: "show all columns of tables", DisableDefaultText: true},
 			&cli.BoolFlag{Name: "verbose", Usage: "log more to standard error", DisableDefaultText: true},
-			cli.HelpFlag, // urfave/cli adds this flag only together with its own help command
+			cli.HelpFlag, // urfave/cli v2.27.7 adds this flag only together with its own help command
 		},
 		Commands: slices.Concat(
 			section("Start", upCommand(), webCommand(), inviteCommand(), joinCommand(), serviceCommand(), initCommand(), downCommand(), testnetCommand()),
@@ -263,7 +263,7 @@ func checkArguments(c *cli.Context) error {
 	return pinset.Invalid("%s: wrong number of arguments (%d)", c.Command.HelpName, n).WithHint("usage: %s %s", c.Command.HelpName, usage)
 }
 
-// longFlag matches a long flag with a single dash, as in the errors of urfave/cli.
+// longFlag matches a long flag with a single dash, as in the errors of urfave/cli v2.27.7.
 var longFlag = regexp.MustCompile(`(^| )-(\w[\w-]+)`)
 
 func usageError(c *cli.Context, err error, _ bool) error {

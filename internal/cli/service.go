@@ -88,7 +88,7 @@ func installService(c *cli.Context) error {
 		return err
 	}
 	if platform == systemd && os.Geteuid() != 0 {
-		// Check now whether systemctl works. During the installation, the library would hide the
+		// Check now whether systemctl works. During the installation, kardianos/service v1.3.0 would hide the
 		// error message of systemctl, and leave a file behind.
 		if out, err := exec.Command("systemctl", "--user", "daemon-reload").CombinedOutput(); err != nil {
 			return pinset.Errorf(pinset.KindUnavailable, "systemd does not answer: %s", strings.TrimSpace(string(out))).

@@ -37,7 +37,7 @@ func serviceConfig(dir datadir.Dir, root bool) *service.Config {
 	return c
 }
 
-// systemdUnit replaces the library's template, which never starts the service of a user.
+// systemdUnit replaces the template of kardianos/service v1.3.0, which never starts the service of a user.
 const systemdUnit = `[Unit]
 Description={{Description}}
 StartLimitIntervalSec=0
@@ -52,7 +52,8 @@ RestartSec=10
 WantedBy={{if UserName}}multi-user.target{{else}}default.target{{end}}
 `
 
-// launchdPlist replaces the library's template, which starts the service again whenever it ends.
+// launchdPlist replaces the template of kardianos/service v1.3.0, which starts the service again whenever
+// it ends.
 func launchdPlist(c *service.Config, dir datadir.Dir) string {
 	command := plistString(c.Executable)
 	for _, argument := range c.Arguments {
@@ -77,7 +78,7 @@ func launchdPlist(c *service.Config, dir datadir.Dir) string {
 `
 }
 
-// plistString also escapes braces, because the library reads the plist as a template.
+// plistString also escapes braces, because kardianos/service v1.3.0 reads the plist as a template.
 func plistString(s string) string {
 	return "<string>" + strings.ReplaceAll(html.EscapeString(s), "{", "&#123;") + "</string>"
 }

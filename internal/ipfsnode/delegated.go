@@ -32,7 +32,7 @@ func withDelegated(dht routing.Routing, clients []*delegatedClient) routing.Cont
 	return routinghelpers.NewComposableParallel(routers)
 }
 
-// delegatedClient replaces the client in boxo, which depends on the archived module
+// delegatedClient replaces the client in boxo v0.43.0, which depends on the archived module
 // OpenCensus.
 type delegatedClient struct {
 	contentrouter.Client // nil, because the node calls only FindProviders

@@ -27,7 +27,7 @@ const (
 )
 
 // fetcher fetches blocks over bitswap. It repeats requests that have no response, because
-// bitswap can lose a request for a block when another request for the same block is
+// the bitswap of boxo v0.43.0 can lose a request for a block when another request for the same block is
 // cancelled (github.com/ipfs/boxo/issues/1064).
 type fetcher struct {
 	exchange.SessionExchange

@@ -49,7 +49,7 @@ func (s *swarm) newNetwork() (bitswapnet.BitSwapNetwork, error) {
 }
 
 // transportOf returns the transport of an httpnet.Network, or nil. It reads a private field, because
-// httpnet has no option for the dialer, and only the dialer knows where a DNS name leads.
+// the httpnet of boxo v0.43.0 has no option for the dialer, and only the dialer knows where a DNS name leads.
 func transportOf(n bitswapnet.BitSwapNetwork) *http.Transport {
 	field := reflect.ValueOf(n).Elem().FieldByName("client")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[*http.Client]() {

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// strangerServer answers the strangers of a public node. A bitswap server has a few workers, and
-// cannot tell for whom it reads a block. So with one server, strangers could keep all workers
-// waiting, and use the whole upload limit.
+// strangerServer answers the strangers of a public node. The bitswap server of boxo v0.43.0 has a few
+// workers, and cannot tell for whom it reads a block. So with one server, strangers could keep all
+// workers waiting, and use the whole upload limit.
 type strangerServer struct {
 	cfg   Config
 	net   bitswapnet.BitSwapNetwork

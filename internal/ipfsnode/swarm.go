@@ -121,7 +121,7 @@ func (cfg Config) isOffered(st blockstore.Blockstore, c cid.Cid) bool {
 }
 
 // dontHaveTimeout says how long bitswap waits for an answer before it assumes that a node
-// does not have a block. The default is too short for slow machines.
+// does not have a block. The default of boxo v0.43.0 is too short for slow machines.
 func dontHaveTimeout() *client.DontHaveTimeoutConfig {
 	cfg := client.DefaultDontHaveTimeoutConfig()
 	cfg.DontHaveTimeout = 30 * time.Second

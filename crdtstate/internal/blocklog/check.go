@@ -142,7 +142,7 @@ func checkTombstone(e *pb.Element) error {
 	return nil
 }
 
-// CheckKey only accepts the keys in docs/protocol.md, in canonical spelling. go-ds-crdt
+// CheckKey only accepts the keys in docs/protocol.md, in canonical spelling. go-ds-crdt v0.6.8
 // would change any other spelling, and store the value under a different key.
 func CheckKey(key string) error {
 	if len(key) > maxKey || len(key) < 4 || key[0] != '/' || key[2] != '/' || path.Clean(key) != key {

@@ -1,4 +1,4 @@
-// Package merge merges admitted blocks with go-ds-crdt (the library).
+// Package merge merges admitted blocks with go-ds-crdt v0.6.8 (the library).
 //
 // The library gets the blocks one by one, the oldest first. It runs with a single worker,
 // because with several workers it can lose a pin that is removed and added at the same
@@ -91,7 +91,7 @@ func newLibrary(store ds.Datastore, dag ipld.NodeGetter, feed *broadcaster, log 
 func (m *Merger) Merge(blocks []cid.Cid) error {
 	want := m.next + uint64(len(blocks))
 	if len(m.heads) == 0 && len(blocks) > 1 {
-		// If there are no heads yet, go-ds-crdt turns all blocks of the first message into heads
+		// If there are no heads yet, go-ds-crdt v0.6.8 turns all blocks of the first message into heads
 		// before it merges them. So send the first block in a message of its own.
 		if err := m.feed.send(blocks[:1]); err != nil {
 			return err
@@ -276,7 +276,7 @@ func (m *Merger) removeElement(state *change, block cid.Cid) error {
 	return nil
 }
 
-// fail saves the first error for Merge, because go-ds-crdt only logs most errors.
+// fail saves the first error for Merge, because go-ds-crdt v0.6.8 only logs most errors.
 func (m *Merger) fail(err error) error {
 	if err == nil {
 		return nil

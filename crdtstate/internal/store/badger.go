@@ -116,7 +116,7 @@ func openBadger(dir string) (DB, error) {
 }
 
 // removeAppleDoubles removes the files in which a Mac keeps the attributes of badger's logs on
-// foreign disks. Badger would take them for logs, and refuse to open.
+// foreign disks. Badger v1.6.2 would take them for logs, and refuse to open.
 func removeAppleDoubles(dir string) {
 	names, _ := fs.Glob(os.DirFS(dir), "._*.vlog") // the pattern is valid
 	for _, name := range names {
@@ -124,7 +124,7 @@ func removeAppleDoubles(dir string) {
 	}
 }
 
-// lacksMmap reports whether the file system of a directory refuses to map files. Badger would open a
+// lacksMmap reports whether the file system of a directory refuses to map files. Badger v1.6.2 would open a
 // new store there, and then try for ever to write its first table.
 func lacksMmap(dir string) bool {
 	f, err := os.CreateTemp(dir, "probe-*")
@@ -157,7 +157,7 @@ func listedTables(dir string) (map[uint64]badger.TableManifest, error) {
 }
 
 // checkTables returns an error if db lacks a table that the manifest listed before db was opened.
-// Badger opens a store without its damaged tables, and returns no error.
+// Badger v1.6.2 opens a store without its damaged tables, and returns no error.
 func checkTables(db *badger.DB, dir string, listed map[uint64]badger.TableManifest) error {
 	missing := maps.Clone(listed)
 	for _, opened := range db.Tables(false) {
@@ -204,7 +204,7 @@ func (b *badgerDB) Scan(from, to []byte, f func(key, value []byte) error) error 
 		opt.PrefetchValues = false
 		opt.Prefix = commonPrefix(from, to) // lets badger skip tables that cannot contain any of the keys
 
-		// If badger hid the deleted keys, it would read on past the end of the range until it finds a live one.
+		// If badger v1.6.2 hid the deleted keys, it would read on past the range until it finds a live one.
 		// After a mass removal, each short scan would then visit thousands of keys.
 		opt.AllVersions = true
 		it := tx.NewIterator(opt)
@@ -237,7 +237,7 @@ func commonPrefix(a, b []byte) []byte {
 }
 
 // Apply implements DB. After a failed write, it refuses all further writes, because
-// badger would lose them.
+// badger v1.6.2 would lose them.
 func (b *badgerDB) Apply(batch *Batch, durable bool) (err error) {
 	if err := b.failed.get(); err != nil {
 		return fmt.Errorf("an earlier write failed; if this message stays, restart pinfold: %w", err)
@@ -288,7 +288,7 @@ func (e Entry) writeTo(tx *badger.Txn) error {
 }
 
 // Close writes the memory table to disk, so that the next Open is fast. If the disk
-// accepts no writes, Close does not wait for badger, which would retry forever. Nothing
+// accepts no writes, Close does not wait for badger v1.6.2, which would retry forever. Nothing
 // is lost, because badger's log contains everything.
 func (b *badgerDB) Close() error {
 	b.release(b.current)

@@ -31,7 +31,7 @@ type Disks struct {
 	stripes stripes
 }
 
-// folder is a directory in the layout of flatfs, whose own code would write to it.
+// folder is a directory in the layout of flatfs. go-ds-flatfs v0.6.0 would write to it.
 type folder struct {
 	dir   string
 	shard flatfs.ShardFunc

@@ -188,7 +188,7 @@ func (c *copier) awaitBlock(ctx context.Context, network ipld.NodeGetter, h hole
 		}
 	})
 
-	// A Bitswap session drops a peer that lacks several blocks in a row. So once there are holes,
+	// In boxo v0.43.0, a Bitswap session drops a peer that lacks several blocks in a row. So once there are holes,
 	// each request gets a session of its own.
 	c.mu.Lock()
 	hasHoles := !c.lastSilence.IsZero()

@@ -64,7 +64,7 @@ func (r *rescueReading) findOutside(ctx context.Context, k cid.Cid, patient bool
 	defer cancel()
 
 	network := r.network()
-	if r.hasHoles.Load() { // a Bitswap session drops a peer that lacks several blocks in a row
+	if r.hasHoles.Load() { // in boxo v0.43.0, a Bitswap session drops a peer that lacks several blocks in a row
 		network = r.ft.node.Reader(ctx)
 	}
 	fromNode := make(chan fetched, 1)

@@ -16,7 +16,7 @@ import (
 )
 
 // PortLocks keeps other peers on this computer from choosing the ports of one that starts. Listening
-// early would not do: libp2p opens its own sockets, and shares their ports (SO_REUSEPORT).
+// early would not do: go-libp2p v0.55.0 opens its own sockets, and shares their ports (SO_REUSEPORT).
 // The zero value has no locks.
 type PortLocks struct {
 	held map[string]io.Closer // by address

@@ -64,7 +64,7 @@ func unusedFrom(addrs string) string {
 	return addrs
 }
 
-// PortInUse reports whether another program listens at an address. libp2p would share the
+// PortInUse reports whether another program listens at an address. go-libp2p v0.55.0 would share the
 // port with it (SO_REUSEPORT), and each would get some of the other's connections.
 func PortInUse(addr string) bool {
 	err := Probe(addr)

@@ -27,7 +27,7 @@ const (
 	maxLevelsAhead    = 4 // what was read ahead further up is dropped, and read again later
 )
 
-// File reads a UnixFS file. The reader in boxo fetches ten blocks or more after each seek, at each
+// File reads a UnixFS file. The reader in boxo v0.43.0 fetches ten blocks or more after each seek, at each
 // level of the file. It also takes a file that is shorter than it declares for complete. A File
 // fails at a block that does not have the size that its parent declares.
 type File struct {

@@ -177,7 +177,7 @@ func (s *shards) add(nd ipld.Node) error {
 }
 
 // ForEachEntry calls f for the entries of a directory, in their stored order, until the first error.
-// Unlike boxo, it forgets the blocks that it has left, so the directory can have any size.
+// Unlike boxo v0.43.0, it forgets the blocks that it has left, so the directory can have any size.
 func ForEachEntry(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node, f func(*ipld.Link) error) error {
 	return forEachEntry(ctx, dag, dir, 0, f)
 }

@@ -62,7 +62,7 @@ func (*listed) Seek(int64, int) (int64, error)       { return 0, errors.ErrUnsup
 func (*listed) Write([]byte) (int, error)            { return 0, fs.ErrPermission }
 func (*listed) Close() error                         { return nil }
 
-// DeadProps returns the size of a folder, which package webdav reports only for files.
+// DeadProps returns the size of a folder, which package webdav of x/net v0.65.0 reports only for files.
 func (f *listed) DeadProps() (map[xml.Name]webdav.Property, error) {
 	if f.info.kind != kindFolder || f.info.size == 0 {
 		return nil, nil

@@ -158,7 +158,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, owner string) error
 	defer f.Close()
 
 	ranges := r.Header.Get("Range")
-	if strings.Contains(ranges, ",") { // http.ServeContent would read several ranges in a goroutine that outlives it
+	if strings.Contains(ranges, ",") { // in Go 1.26, http.ServeContent would read several ranges in a goroutine that outlives it
 		r = r.Clone(r.Context())
 		r.Header.Del("Range")
 	}
@@ -195,7 +195,7 @@ func (s *Server) open(ctx context.Context, e entry) (content, error) {
 	return unixfs.NewFile(ctx, dag, root)
 }
 
-// propfind reads all that the answer needs before it begins. Package webdav would report a
+// propfind reads all that the answer needs before it begins. Package webdav of x/net v0.65.0 would report a
 // read error as a missing file, or as a folder with fewer entries.
 func (s *Server) propfind(w http.ResponseWriter, r *http.Request, owner string) error {
 	query, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxQuery))

@@ -103,7 +103,7 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 			ctx = browse.Mark(ctx, browse.Files)
 		}
 		next.ServeHTTP(v, r.WithContext(ctx))
-		if v.Header().Get("X-Stream-Error") != "" { // boxo sets this header after a CAR or tar file has failed, when it is too late to send it
+		if v.Header().Get("X-Stream-Error") != "" { // boxo v0.43.0 sets this header after a CAR or tar file has failed, when it is too late to send it
 			httpserver.BreakOff(w, r, nil)
 		}
 	})

@@ -76,7 +76,7 @@ func newBitswapServer(cfg NodeConfig, store *Blockstore, others func() []ma.Mult
 		h.SetStreamHandler(p, s.receive)
 	}
 
-	for _, a := range cfg.Listen { // libp2p would be content with one of the addresses
+	for _, a := range cfg.Listen { // go-libp2p v0.55.0 would be content with one of the addresses
 		if err := h.Network().Listen(a); err != nil {
 			s.close()
 			return nil, fmt.Errorf("listen on %s: %w", a, err)
@@ -129,7 +129,7 @@ func (s *bitswapServer) close() {
 	s.server.Close()
 }
 
-// receive replaces the stream handler of boxo, which decodes any number of 4 MiB messages at the
+// receive replaces the stream handler of boxo v0.43.0, which decodes any number of 4 MiB messages at the
 // same time. A server receives no blocks, so small messages are enough.
 func (s *bitswapServer) receive(stream network.Stream) {
 	messages := msgio.NewVarintReaderSize(stream, maxWantsSize)

@@ -132,7 +132,7 @@ func namesIn(path string) []string {
 	return slices.DeleteFunc(strings.Split(path, "/"), func(name string) bool { return name == "" || name == "." })
 }
 
-// requestFor returns a request for the result of locate, with a path below /ipfs/. boxo takes the
+// requestFor returns a request for the result of locate, with a path below /ipfs/. boxo v0.43.0 takes the
 // addresses in its listings and redirects from RequestURI, which stays.
 func (a *album) requestFor(original *http.Request, found pinset.Link) *http.Request {
 	r := original.Clone(original.Context())
@@ -151,7 +151,7 @@ func (a *album) requestFor(original *http.Request, found pinset.Link) *http.Requ
 		r.URL.RawQuery = query.Encode()
 	}
 
-	// boxo expects that a path never changes. But a newer file can have an older date, and a download
+	// boxo v0.43.0 expects that a path never changes. But a newer file can have an older date, and a download
 	// must not go on in the middle of another file.
 	r.Header.Del("If-Modified-Since")
 	sameFile := []string{"", `"` + found.CID.String() + `"`, found.ModTime.UTC().Format(http.TimeFormat)}

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// treeRoom is a request's share of the budget for decoded blocks. boxo decodes all values of a block
+// treeRoom is a request's share of the budget for decoded blocks. boxo v0.43.0 decodes all values of a block
 // to follow a path into it, to show it, or to put it into a CAR file.
 type treeRoom struct {
 	mu      sync.Mutex

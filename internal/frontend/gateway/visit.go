@@ -28,7 +28,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// boxo keeps all entries of a directory listing in memory, and the CIDs of all blocks in a CAR
+// boxo v0.43.0 keeps all entries of a directory listing in memory, and the CIDs of all blocks in a CAR
 // file. So a stranger's request may follow only so many links.
 const (
 	maxListed = 20_000  // before the response begins
@@ -93,13 +93,13 @@ func (v *visit) WriteHeader(status int) {
 	if v.access != forEveryone || status >= http.StatusBadRequest { // a cache must not serve a link that has ended
 		h.Set("Cache-Control", "private, no-cache")
 	}
-	if status == http.StatusInternalServerError && v.missed.Load() { // GetBlocks cannot tell boxo why it has failed
+	if status == http.StatusInternalServerError && v.missed.Load() { // GetBlocks cannot tell boxo v0.43.0 why it has failed
 		v.replaced.Store(true)
 		http.Error(v.ResponseWriter, errUnavailable.Error(), http.StatusGatewayTimeout)
 		return
 	}
 	if status == http.StatusOK && strings.HasSuffix(h.Get("Content-Type"), "; charset=utf-8") {
-		v.awaitsText.Store(true) // boxo has only guessed the encoding, so the first Write sends the header
+		v.awaitsText.Store(true) // boxo v0.43.0 has only guessed the encoding, so the first Write sends the header
 		return
 	}
 	v.ResponseWriter.WriteHeader(status)
@@ -182,7 +182,7 @@ func (g *Gateway) block(ctx context.Context, c cid.Cid, stranger bool) (blocks.B
 	return b, err
 }
 
-// exchange gives boxo the blocks of a visit. boxo reads a blockstore one block at a time, but
+// exchange gives boxo the blocks of a visit. boxo v0.43.0 reads a blockstore one block at a time, but
 // asks an exchange for several at once, which hides the delay between the members.
 type exchange struct{ g *Gateway }
 

@@ -413,7 +413,7 @@ func (s *Store) Inodes() (n inode.Inodes) {
 }
 
 // inlineData returns the data of blocks that are never stored: identity CIDs contain their
-// data, and the empty block has none. Bitswap never sends the empty block, so a pin could
+// data, and the empty block has none. The Bitswap of boxo v0.43.0 never sends the empty block, so a pin could
 // wait for it forever.
 func inlineData(c cid.Cid) ([]byte, bool) {
 	if c.Prefix().MhType != multihash.IDENTITY {

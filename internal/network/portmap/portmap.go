@@ -1,6 +1,6 @@
 // Package portmap maps the ports of a libp2p host on the local router, with UPnP or
 // NAT-PMP. It requests the port on which the host listens, so that the public address
-// stays the same after a restart. libp2p's own NATManager requests a random port.
+// stays the same after a restart. The NATManager of go-libp2p v0.55.0 requests a random port.
 package portmap
 
 import (
