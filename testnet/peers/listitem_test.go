@@ -72,6 +72,9 @@ func TestListIsOneItem(t *testing.T) {
 		if found := items(overview.ItemQuery{Search: "dunes", Limit: 10}).Items; len(found) != 1 || found[0].Pin.CID != two {
 			t.Errorf("a search for a row finds %+v", found)
 		}
+		if found := items(overview.ItemQuery{Rows: true, Limit: 10}).Items; len(found) != 4 {
+			t.Errorf("a query for rows finds %d items, want the list, its two rows and one other pin", len(found))
+		}
 
 		addRows(t, p, "", lists.Entry{Address: dead.String()}, lists.Entry{Address: deadCID + "/1.png"})
 		expect("rows wait", pinset.StatePartlyFound)
