@@ -77,6 +77,7 @@ func runDoubleClick(ctx context.Context, s Streams) int {
 
 // Run runs the command in args and returns its exit code.
 func Run(ctx context.Context, args []string, s Streams) int {
+	config.UseEnvironment()
 	a := app(s)
 	if len(args) > 1 && args[1] == completeRequest {
 		complete(ctx, s.Out, a, args[2:])

@@ -55,6 +55,7 @@ func TestZeroAndChosenPortsAreSaved(t *testing.T) {
 		t.Errorf("the file has %v: %v", file, err)
 	}
 
+	config.UseEnvironment()
 	t.Setenv("PINFOLD_GIVE", "1000PB")
 	if _, err := o.configure(t.Context()); err != nil {
 		t.Errorf("a variable with too much space stops the start: %v", err)

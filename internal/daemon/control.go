@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status"
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
 	"github.com/pinfold/pinfold/internal/tracker"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -39,7 +40,7 @@ type CutRequest struct {
 }
 
 func (d *Daemon) runControl(ctx context.Context) error {
-	path := os.Getenv(ControlEnv)
+	path := config.Getenv(ControlEnv)
 	if path == "" || d.opts.Dir != d.opts.Dir.Home() {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
@@ -63,6 +64,7 @@ func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 
 func TestSaveSettingsOfTerminal(t *testing.T) {
 	disktest.TempHome(t)
+	config.UseEnvironment()
 	t.Setenv("PINFOLD_GIVE", "2GB")
 	t.Setenv("PINFOLD_NETWORK_BOOTSTRAP", "") // differs from the default
 	dir := datadir.Dir(t.TempDir())

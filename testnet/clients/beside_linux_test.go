@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/ipfsclustertest"
@@ -25,6 +26,7 @@ import (
 func TestSameAnswersAsIPFSCluster(t *testing.T) {
 	ipfsClusterProgram(t)
 	tiertest.Program(t, "ipfs-cluster-ctl")
+	config.UseEnvironment()
 	t.Setenv("PINFOLD_API_PASSWORD", scriptPassword)
 	both := sides{t, ipfsClusterSide(t), pinfoldSide(t)}
 

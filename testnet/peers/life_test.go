@@ -102,6 +102,7 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 			}
 		}
 
+		config.UseEnvironment()
 		t.Setenv(config.EnvName("give"), "1TB")
 		if _, err := p.Set(t.Context(), map[string]string{"give": "2TB"}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a setting from the environment: %v, want a conflict", err)

@@ -51,7 +51,7 @@ func (c Config) LacksLocalIP() bool { return ContainerIP() != "" && c.LocalIP() 
 const containerVariable = "PINFOLD_CONTAINER"
 
 // HasOwnContainer reports whether pinfold runs in a container that ends and restarts with it.
-func HasOwnContainer() bool { return os.Getenv(containerVariable) == "true" }
+func HasOwnContainer() bool { return Getenv(containerVariable) == "true" }
 
 // containerNetworks are those in which Docker and Podman put containers. A container with another
 // address shares the computer's network, or has a place of its own in the local one.

@@ -27,6 +27,7 @@ func TestConfigPrecedence(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	UseEnvironment()
 	t.Setenv("PINFOLD_GIVE", "1TB")
 	t.Setenv("PINFOLD_IPFS_AUTH", "bearer:secret")
 	flags := map[string]string{"tracker.concurrency": "5"}

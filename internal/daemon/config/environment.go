@@ -13,7 +13,7 @@ func EnvName(key string) string {
 	return "PINFOLD_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
 }
 
-// FromEnvironment returns the settings in the environment variables of this process.
+// FromEnvironment returns the settings in the environment variables of this process; see UseEnvironment.
 func FromEnvironment() map[string]string {
 	out := map[string]string{}
 	for _, s := range Settings() {

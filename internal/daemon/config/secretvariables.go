@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -41,7 +42,9 @@ var takenSecrets map[string]takenSecret
 
 // TakeSecrets reads each secret from its variable NAME, or from the file in NAME_FILE. It removes both
 // variables, so that no child process inherits them. Call it before the program starts goroutines.
+// It implies UseEnvironment.
 func TakeSecrets() error {
+	UseEnvironment()
 	takenSecrets = map[string]takenSecret{}
 	for _, name := range secretVariables() {
 		value, isSet := os.LookupEnv(name)
@@ -86,13 +89,24 @@ func ReadSecret(path string) (string, error) {
 	return secret, nil
 }
 
-// Getenv is like os.Getenv, but also knows the secrets that TakeSecrets has taken.
+// usesEnvironment is true once UseEnvironment was called.
+var usesEnvironment atomic.Bool
+
+// UseEnvironment makes the PINFOLD_ variables apply to all peers of this process. The command line
+// calls it. Without it they count as unset, because the environment belongs to another program.
+func UseEnvironment() { usesEnvironment.Store(true) }
+
+// Getenv is like os.Getenv, but also knows the secrets that TakeSecrets has taken. It returns ""
+// until UseEnvironment was called. A peer reads no PINFOLD_ variable in any other way.
 func Getenv(name string) string {
 	value, _ := lookupEnv(name)
 	return value
 }
 
 func lookupEnv(name string) (string, bool) {
+	if !usesEnvironment.Load() {
+		return "", false
+	}
 	if secret, ok := takenSecrets[name]; ok {
 		return secret.value, true
 	}

@@ -247,7 +247,7 @@ func (d Dir) AwaitEnd(ctx context.Context) error {
 
 // DefaultDir returns the data directory that pinfold uses without --dir.
 func DefaultDir() (string, error) {
-	if dir := os.Getenv("PINFOLD_PATH"); dir != "" {
+	if dir := config.Getenv("PINFOLD_PATH"); dir != "" {
 		return dir, nil
 	}
 	home, err := os.UserHomeDir()
