@@ -32,7 +32,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/desktop"
 	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -361,7 +360,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 	log, err := events.New(ctx, ms, events.Config{
 		Self: d.self, Clock: d.clock, Log: d.clusterLog,
 		Store: d.store, Pin: d.state.Pin, PinsOf: d.state.PinsOf, Changes: d.cluster.Changes, Totals: d.overview.Totals, Space: d.cluster.Space, Notify: d.settings.notify,
-		Problems: d.overview, Desktop: desktop.Session{}, Program: d.opts.Dir.Program,
+		Problems: d.overview, Desktop: d.opts.Process.Desktop, Program: d.opts.Dir.Program,
 		Urgent: func() []health.Finding {
 			return slices.Concat(d.rights.Checker.Urgent(), replacer.Health(), d.history.LateHealth())
 		},
@@ -405,6 +404,8 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		Batches: d.tracker.Batches(), Work: &d.work, PublishSize: d.fetcher.PublishSize,
 		Removed: d.history.Removed, Predecessors: d.rights.NewComputers.Predecessors,
 		EndStaleLinks: func(ctx context.Context, key pinset.ItemKey) error { return d.gateway.EndStaleLinks(ctx, key) },
+
+		TightenCollector: d.opts.Process.TightenCollector,
 	})
 	if err != nil {
 		return err
@@ -428,7 +429,7 @@ func (d *Daemon) openFeatures(ctx context.Context) (err error) {
 		{name: "shared disk", run: d.disk.run, health: d.disk.health},
 		{name: "own pins", run: d.ownPins.run, health: d.ownPins.health},
 		{name: "other clusters", health: d.otherClusters},
-		{name: "program", health: thisProgram.health},
+		{name: "program", health: d.opts.Process.Health},
 		{name: "overview", run: d.overview.Run, routes: overview.Routes(d.overview), metrics: d.overview.Metrics()},
 		{name: "new computers", run: replacer.Run, routes: rights.ReplacerRoutes(replacer), health: replacer.Health},
 		{name: "old computers", run: replacer.Retire},

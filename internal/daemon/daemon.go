@@ -92,6 +92,7 @@ type Options struct {
 	daemon *Daemon // whose options these are, or were copied from; nil for a peer that does not run
 
 	Program Program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
+	Process Process
 
 	// Tests use these fields to replace the network and the listeners.
 	Network func(*gossip.Config)

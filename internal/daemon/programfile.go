@@ -13,6 +13,9 @@ var thisProgram = func() programFile {
 	return statProgram(path)
 }()
 
+// CheckProgramFile returns a finding if an upgrade has replaced the file from which this process has started.
+func CheckProgramFile() []health.Finding { return thisProgram.health() }
+
 // programFile is the file of a program, as it was at one time.
 type programFile struct {
 	path string

@@ -90,8 +90,8 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 		return content{}, err
 	}
 	defer p.last.close()
-	if p.needsMuchMemory() {
-		relax := tightenCollector()
+	if s.cfg.TightenCollector != nil && p.needsMuchMemory() {
+		relax := s.cfg.TightenCollector()
 		defer relax()
 	}
 

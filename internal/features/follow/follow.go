@@ -89,6 +89,8 @@ type Config struct {
 
 	// Predecessors returns the earlier computers of this peer's user; see rights.NewComputers.Predecessors.
 	Predecessors func() ([]peer.ID, error)
+	// TightenCollector makes Go collect garbage more often while a large folder is scanned. It can be nil.
+	TightenCollector func() (relax func())
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.

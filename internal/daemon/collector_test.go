@@ -1,4 +1,4 @@
-package follow
+package daemon
 
 import (
 	"runtime/debug"
@@ -13,21 +13,21 @@ func wantGCPercent(t *testing.T, when string, want int) {
 	}
 }
 
-func TestCollectorIsTightUntilTheLastPassEnds(t *testing.T) {
+func TestCollectorIsTightUntilTheLastScanEnds(t *testing.T) {
 	t.Setenv("GOGC", "")
 	defer debug.SetGCPercent(debug.SetGCPercent(150))
 
-	endFirst, endSecond := tightenCollector(), tightenCollector()
+	endFirst, endSecond := TightenCollector(), TightenCollector()
 	endFirst()
-	wantGCPercent(t, "during the second pass", tightPercent)
+	wantGCPercent(t, "during the second scan", tightPercent)
 	endSecond()
 	wantGCPercent(t, "after both", 150)
 }
 
-func TestPassKeepsTheUsersGOGC(t *testing.T) {
+func TestScanKeepsTheUsersGOGC(t *testing.T) {
 	t.Setenv("GOGC", "150")
 	defer debug.SetGCPercent(debug.SetGCPercent(150))
 
-	defer tightenCollector()()
-	wantGCPercent(t, "during a pass", 150)
+	defer TightenCollector()()
+	wantGCPercent(t, "during a scan", 150)
 }
