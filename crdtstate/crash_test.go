@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	logging "github.com/ipfs/go-log/v2"
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
@@ -34,6 +35,7 @@ const victimEnv = "PINFOLD_TEST_VICTIM"
 
 func TestMain(m *testing.M) {
 	if spec := os.Getenv(victimEnv); spec != "" {
+		_ = logging.SetLogLevel("badger", "fatal") // as in the program, because any output counts as an error
 		victim(spec)
 		return
 	}

@@ -31,6 +31,10 @@ func silenceLibraries() {
 	gologshim.SetDefaultHandler(slog.DiscardHandler)
 }
 
+// silenceBadger keeps badger's own messages off the terminal, because failed calls return their errors.
+// Call it after silenceLibraries, which resets all levels.
+func silenceBadger() { _ = logging.SetLogLevel("badger", "fatal") }
+
 // logger returns the log of a command that runs no peer.
 func logger(c *cli.Context) *slog.Logger {
 	out := c.App.ErrWriter

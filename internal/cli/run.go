@@ -52,6 +52,7 @@ func Main() int {
 	if !slices.Contains(os.Args, "--verbose") {
 		silenceLibraries()
 	}
+	silenceBadger()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

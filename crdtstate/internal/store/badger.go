@@ -16,7 +16,6 @@ import (
 	"github.com/dgraph-io/badger/table"
 	"github.com/dgraph-io/badger/y"
 	dsbadger "github.com/ipfs/go-ds-badger"
-	logging "github.com/ipfs/go-log/v2"
 
 	"github.com/pinfold/pinfold/internal/storage/disk"
 )
@@ -91,8 +90,6 @@ func (b *badgerDB) renewSnapshot() {
 }
 
 func openBadger(dir string) (DB, error) {
-	_ = logging.SetLogLevel("badger", "fatal") // failed calls return their errors, so keep badger's own messages off the terminal
-
 	if lacksMmap(dir) {
 		return nil, fmt.Errorf("open badger: mmap: %w", syscall.ENODEV)
 	}
