@@ -19,6 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -104,7 +105,7 @@ type request struct {
 
 func newApplicant(cfg Config) (_ *applicant, err error) {
 	newHost := func(key identity.Key, listen libp2p.Option) (host.Host, error) {
-		return cfg.NewHost(append(transportOptions(), libp2p.Identity(key.Private()), listen, libp2p.EnableRelay(), libp2p.DisableMetrics())...)
+		return cfg.NewHost(append(transportOptions(), libp2p.Identity(key.Private()), listen, libp2p.EnableRelay(), p2pmetrics.Off)...)
 	}
 
 	ap := &applicant{cfg: cfg, requests: map[request]time.Time{}, found: map[peer.ID]sighting{}}

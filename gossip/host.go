@@ -34,6 +34,7 @@ import (
 	"github.com/libp2p/go-libp2p/x/rate"
 	ma "github.com/multiformats/go-multiaddr"
 
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/network/portmap"
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
 )
@@ -53,7 +54,7 @@ func newHost(cfg Config, gater *gater, traffic metrics.Reporter, relays relaySou
 		libp2p.SwarmOpts(swarm.WithDialRanker(preferMembers(gater))),
 		libp2p.BandwidthReporter(traffic),
 		libp2p.UserAgent("pinfold"),
-		libp2p.DisableMetrics(),
+		p2pmetrics.Off,
 		// Turn off the black hole detector of go-libp2p v0.55.0. After a long network partition, it would refuse
 		// to dial.
 		libp2p.UDPBlackHoleSuccessCounter(nil),

@@ -19,6 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -203,7 +204,7 @@ func FetchFounding(ctx context.Context, cfg Config, invite identity.Invite, reco
 
 	var err error
 	j.host, err = cfg.NewHost(append(transportOptions(), libp2p.ConnectionGater(j.gater),
-		libp2p.Identity(cfg.Key.Private()), libp2p.NoListenAddrs, libp2p.EnableRelay(), libp2p.DisableMetrics())...)
+		libp2p.Identity(cfg.Key.Private()), libp2p.NoListenAddrs, libp2p.EnableRelay(), p2pmetrics.Off)...)
 	if err != nil {
 		return nil, fmt.Errorf("create host: %w", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -47,7 +48,7 @@ func OpenLink(cfg Config, invite identity.LinkInvite) (*Link, error) {
 
 	var err error
 	n.host, err = cfg.NewHost(append(transportOptions(), libp2p.Identity(cfg.Key.Private()), libp2p.ListenAddrs(cfg.Listen...), libp2p.ConnectionGater(n.gater),
-		libp2p.EnableRelay(), libp2p.EnableHolePunching(holepunch.WithTracer(&n.nat)), libp2p.UserAgent("pinfold"), libp2p.DisableMetrics(),
+		libp2p.EnableRelay(), libp2p.EnableHolePunching(holepunch.WithTracer(&n.nat)), libp2p.UserAgent("pinfold"), p2pmetrics.Off,
 		libp2p.UDPBlackHoleSuccessCounter(nil), libp2p.IPv6BlackHoleSuccessCounter(nil))...)
 	if err != nil {
 		return nil, fmt.Errorf("create host: %w", err)

@@ -15,6 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	ma "github.com/multiformats/go-multiaddr"
 
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 )
 
@@ -71,7 +72,7 @@ func (n *publicNetwork) relays(ctx context.Context) ([]peer.AddrInfo, error) {
 
 // answers reports whether at least one of the known nodes can be reached.
 func (n *publicNetwork) answers(ctx context.Context) bool {
-	h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.DisableRelay(), libp2p.DisableMetrics())
+	h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.DisableRelay(), p2pmetrics.Off)
 	if err != nil {
 		return false
 	}
@@ -96,7 +97,7 @@ func (n *publicNetwork) get(ctx context.Context, key string) (record []byte, err
 // use starts a DHT client, connects it to the network, calls f and stops the client. It remembers
 // nodes that have answered.
 func (n *publicNetwork) use(ctx context.Context, f func(host.Host, *dht.IpfsDHT) error) (err error) {
-	h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.DisableRelay(), libp2p.DisableMetrics())
+	h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.DisableRelay(), p2pmetrics.Off)
 	if err != nil {
 		return fmt.Errorf("start a client of the public IPFS network: %w", err)
 	}

@@ -18,6 +18,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/internal/wait"
 )
@@ -165,7 +166,7 @@ func (relayLimit) ReservationRequestHandled(pb.Status) {}
 // read their data. Once it runs, it passes its addresses to onStart.
 func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.Multiaddr, onStart func([]ma.Multiaddr)) (err error) {
 	h, err := newLibp2pHost(append(transportOptions(), libp2p.Identity(key.Private()), libp2p.ListenAddrs(listen...),
-		libp2p.UserAgent("pinfold"), libp2p.DisableMetrics())...)
+		libp2p.UserAgent("pinfold"), p2pmetrics.Off)...)
 	if err != nil {
 		return fmt.Errorf("start the relay: %w", err)
 	}

@@ -35,6 +35,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/network/portmap"
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/pinset"
@@ -141,7 +142,7 @@ func (s *swarm) newHost() (host.Host, error) {
 		libp2p.Transport(tcp.NewTCPTransport), libp2p.Security(noisesec.ID, noisesec.New),
 		libp2p.Transport(quic.NewTransport), libp2p.Transport(websocket.New),
 		libp2p.ConnectionManager(askedConns{conns, s.isAlwaysAsked}), libp2p.ConnectionGater(gater{s.gater, s.cfg}), libp2p.BandwidthReporter(s.bandwidth),
-		libp2p.DisableMetrics(), libp2p.SwarmOpts(p2pswarm.WithDialRanker(rankAddresses)),
+		p2pmetrics.Off, libp2p.SwarmOpts(p2pswarm.WithDialRanker(rankAddresses)),
 	}
 	if s.cfg.usesPublicNetwork() {
 		opts = append(opts, s.publicOptions()...)

@@ -28,6 +28,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -107,7 +108,7 @@ func newNodeHost(cfg NodeConfig, others func() []ma.Multiaddr) (host.Host, error
 		libp2p.Transport(tcp.NewTCPTransport, tcp.DisableReuseport()), libp2p.Transport(quic.NewTransport),
 		libp2p.ResourceManager(resources), libp2p.ConnectionManager(conns), libp2p.ConnectionGater(neverDial{}),
 		libp2p.AddrsFactory(func(found []ma.Multiaddr) []ma.Multiaddr { return slices.Concat(cfg.Announce, found, others()) }),
-		libp2p.DisableRelay(), libp2p.ForceReachabilityPublic(), libp2p.Ping(false), libp2p.DisableMetrics(),
+		libp2p.DisableRelay(), libp2p.ForceReachabilityPublic(), libp2p.Ping(false), p2pmetrics.Off,
 	)
 }
 
