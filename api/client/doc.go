@@ -10,8 +10,10 @@
 //
 // # Stability
 //
-// Other modules can use this package, with the types of packages api and pinset. New, Close, and
-// the methods that add, read, pin, unpin and list, or that report status, peers and health, are
-// meant to stay. So are the kinds of errors. The rest can change with any version;
-// docs/guide/go-client.md has the details.
+// Other modules can use this package. These are meant to stay: New, and the methods Close, Version, Self,
+// Peers, Invite, Health, Verdict, Add, Read, PinWith, PinOf, Pins, QueryPins, Unpin, Status and StatusAll.
+// So are the types of packages api and pinset that they take and return, and the kinds of errors.
+// The rest can change with any version; docs/guide/go-client.md has the details.
+//
+// Package inprocess runs a peer inside your program, and returns a Client for it.
 package client

@@ -70,6 +70,12 @@ func (c *Client) Verdict(ctx context.Context) (api.Health, error) {
 	return get[api.Health](ctx, c, "/health", nil)
 }
 
+// Invite creates an invite, whose Text is secret. By default, it works once and for 7 days. The options are
+// the query parameters of POST /cluster/invite in docs/openapi.json.
+func (c *Client) Invite(ctx context.Context, options url.Values) (pinset.Invite, error) {
+	return post[pinset.Invite](ctx, c, "/cluster/invite", options)
+}
+
 // Join makes the daemon join a cluster, and saves the given settings.
 func (c *Client) Join(ctx context.Context, invite string, settings map[string]string) (joined api.Joined, err error) {
 	return Call(ctx, c, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Settings: settings}))

@@ -94,6 +94,8 @@ type Options struct {
 	Program Program // runs this peer and those of the computer's other clusters; nil if the caller runs the peer
 	Process Process
 
+	IsLibrary bool // another program runs this one peer; see library.go
+
 	// Tests use these fields to replace the network and the listeners.
 	Network func(*gossip.Config)
 	API     interface {
@@ -279,6 +281,9 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 func (d *Daemon) choosePorts(locks *config.PortLocks) (changed map[string]string, err error) {
 	before := d.cfg
 	if !d.opts.Dir.Has(nodeFile) { // no start has succeeded yet
+		if err := d.opts.applyLibraryDefaults(&d.cfg); err != nil {
+			return nil, err
+		}
 		if d.movedPorts, err = d.opts.Dir.ChoosePorts(&d.cfg, locks); err != nil {
 			return nil, err
 		}

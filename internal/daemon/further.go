@@ -22,6 +22,9 @@ func NewCluster(ctx context.Context, o Options, name string) (api.Joined, error)
 	if !o.Dir.Has("clusters") && len(o.Dir.LocalClusters()) == 0 {
 		return Init(ctx, o, name)
 	}
+	if err := o.checkFurther(); err != nil {
+		return api.Joined{}, err
+	}
 
 	o, err := o.further(name, "")
 	var made api.Joined
@@ -44,9 +47,12 @@ func JoinFurther(ctx context.Context, o Options, text string) (api.Joined, error
 	if err != nil {
 		return o.join(ctx, text, nil, nil) // explains what is wrong with the invite
 	}
-	if c, err := o.Dir.Find(string(invite.Cluster)); err == nil {
+	if c, err := o.Dir.Find(string(invite.Cluster)); err == nil && (c.Dir == o.Dir || !o.IsLibrary) {
 		o.Dir = c.Dir
 		return o.joinAs(ctx, text, []datadir.Cluster{c.Cluster}, nil)
+	}
+	if err := o.checkFurther(); err != nil {
+		return api.Joined{}, err
 	}
 
 	restored := o.Dir.RestoredPeer()

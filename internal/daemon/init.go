@@ -171,7 +171,7 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (config.Opti
 // awaitKubo gives a Kubo that starts together with a new peer the time to open its API.
 func (o Options) awaitKubo(ctx context.Context, cfg config.Config) {
 	isOpen := cfg.IPFS.Node == "auto" && o.Node == nil && cfg.IPFS.Path == "" && cfg.IPFS.API == ""
-	if !isOpen || !ipfsclient.IsInstalled() {
+	if !isOpen || o.IsLibrary || !ipfsclient.IsInstalled() {
 		return
 	}
 
@@ -188,7 +188,7 @@ func (o Options) awaitKubo(ctx context.Context, cfg config.Config) {
 }
 
 // chooseNode selects Kubo if it runs or the user wants it, and otherwise the embedded
-// node.
+// node. A library uses only a Kubo that its settings name.
 func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 	cfg.IPFS.Node = "embedded"
 	if cfg.IPFS.Path != "" {
@@ -196,6 +196,9 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 	}
 	if cfg.IPFS.API != "" {
 		cfg.IPFS.Node = "kubo"
+		return
+	}
+	if o.IsLibrary {
 		return
 	}
 

@@ -46,10 +46,10 @@ func (s sharedDisk) left() uint64 { return s.room - min(s.room, s.others) }
 func sizeArgument(bytes uint64) string { return strings.ReplaceAll(pinset.FormatSize(bytes), " ", "") }
 
 // sharedDisk measures the disk of the peer with the given configuration. It returns the zero
-// value if the computer has no other cluster.
+// value if the program runs no other cluster.
 func (o Options) sharedDisk(ctx context.Context, cfg config.Config) (s sharedDisk) {
 	others := slices.DeleteFunc(o.Dir.LocalClusters(), func(c datadir.LocalCluster) bool { return c.Dir == o.Dir })
-	if len(others) == 0 || o.Node != nil {
+	if len(others) == 0 || o.Node != nil || o.IsLibrary {
 		return s
 	}
 

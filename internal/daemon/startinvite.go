@@ -19,24 +19,28 @@ const InviteEnv = "PINFOLD_INVITE"
 func JoinOnce(ctx context.Context, o Options, invite string) error {
 	if len(o.Dir.LocalClusters()) == 0 {
 		o.KeepTrying = true
-		return o.joinOnce(ctx, invite)
+		return JoinUnlessMember(ctx, o, invite, InviteEnv)
 	}
 	o.Flags = nil // the flags are for the peer in o.Dir, and Up applies them
 	o.KeepTrying = false
-	if err := o.joinOnce(ctx, invite); err != nil && ctx.Err() == nil {
+	if err := JoinUnlessMember(ctx, o, invite, InviteEnv); err != nil && ctx.Err() == nil {
 		o.Logger().Warn("pinfold starts without using the invite in "+InviteEnv, "err", err, "do", pinset.HintOf(err))
 	}
 	return ctx.Err()
 }
 
-func (o Options) joinOnce(ctx context.Context, text string) error {
+// JoinUnlessMember is like JoinOnce, but returns all errors, and waits only with o.KeepTrying.
+// variable tells the user where the invite comes from.
+func JoinUnlessMember(ctx context.Context, o Options, text, variable string) error {
 	if invite, err := identity.ParseInvite(text); err == nil { // Join explains a bad invite
 		c, err := o.Dir.Find(string(invite.Cluster))
 		switch {
+		case err == nil && o.IsLibrary && c.Dir != o.Dir:
+			return o.checkFurther()
 		case err == nil && !c.Has("joining"): // a peer that is still joining may need a newer invite
 			return nil
 		case err != nil && o.Dir.WasIn(invite.Cluster):
-			return pinset.Errorf(pinset.KindConflict, "this computer has left cluster %q, whose invite is in %s", invite.Name, InviteEnv).
+			return pinset.Errorf(pinset.KindConflict, "this computer has left cluster %q, whose invite is in %s", invite.Name, variable).
 				WithHint("remove that variable; to join again: %s", o.Dir.Do(pinset.DoJoin))
 		}
 	}

@@ -18,7 +18,7 @@ import (
 var layers = [][]string{
 	{".", "packaging", "internal/cli"},
 	{"testnet"},
-	{"internal/daemon"},
+	{"inprocess", "internal/daemon"},
 	{"internal/frontend", "httpproxy"},
 	{"internal/features"},
 	{"internal/cluster"},

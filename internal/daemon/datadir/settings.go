@@ -343,6 +343,23 @@ func (d Dir) ChoosePorts(cfg *config.Config, locks *config.PortLocks) ([]config.
 	return moved, err
 }
 
+// ApplyUnset applies those values to cfg whose keys have neither a saved value nor a variable. It saves
+// nothing. The flags must be saved already.
+func (d Dir) ApplyUnset(cfg *config.Config, values map[string]string) error {
+	set, err := d.Settings(*cfg)
+	if err != nil {
+		return err
+	}
+
+	unset := map[string]string{}
+	for _, s := range set {
+		if value, ok := values[s.Key]; ok && s.Source == "default" {
+			unset[s.Key] = value
+		}
+	}
+	return cfg.Apply(unset)
+}
+
 // Settings lists all settings, and says where each value comes from.
 func (d Dir) Settings(cfg config.Config) ([]api.Setting, error) {
 	file, all, err := d.readSettings()
