@@ -35,7 +35,7 @@ func (a apiDaemon) JoinAgain(ctx context.Context, invite string) (api.Joined, er
 	if !a.d.replacing.TryLock() {
 		return api.Joined{}, errReplacing()
 	}
-	joined, err := a.d.opts.joinAgain(ctx, a.d.dir, invite)
+	joined, err := a.d.opts.joinAgain(ctx, a.d.clusterDir, invite)
 	if err != nil {
 		a.d.replacing.Unlock()
 		return joined, err

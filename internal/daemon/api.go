@@ -70,7 +70,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	pinning := d.newPinningAPI()
-	functions := apiDaemon{d.cluster, d.folders, d.status.LastKnown(), d.members, d}
+	functions := apiDaemon{d.cluster, d.folders, d.reporter.LastKnown(), d.members, d}
 	routes := httpapi.AdminRoutes(functions, d.web)
 	routes = append(routes, httpapi.ClusterRoutes(functions)...)
 	routes = append(routes, httpapi.ComputerRoutes(functions)...)
@@ -109,7 +109,7 @@ type apiDaemon struct {
 	d *Daemon
 }
 
-func (a apiDaemon) RecoverAll(ctx context.Context) error { return a.d.status.RecoverAll(ctx) }
+func (a apiDaemon) RecoverAll(ctx context.Context) error { return a.d.reporter.RecoverAll(ctx) }
 
 func (a apiDaemon) Remove(ctx context.Context, id peer.ID) error {
 	return a.d.rights.Departure.Remove(ctx, id)
@@ -118,8 +118,8 @@ func (a apiDaemon) Remove(ctx context.Context, id peer.ID) error {
 func (a apiDaemon) Faults() []health.Finding { return a.d.faults() }
 
 func (a apiDaemon) Health(ctx context.Context) (api.Health, error) {
-	a.d.status.FetchReports(ctx)
-	o, err := a.d.overview.Overview(ctx)
+	a.d.reporter.FetchReports(ctx)
+	o, err := a.d.aggregator.Overview(ctx)
 	return api.Health{OK: o.Verdict.Passes(), Ready: len(a.d.faults()) == 0, Verdict: o.Verdict, Entries: o.Findings}, err
 }
 
@@ -161,7 +161,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 		}
 		o.savedKey = []byte(in.Key)
 	}
-	if unreadable == nil && parsed.Cluster != d.dir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
+	if unreadable == nil && parsed.Cluster != d.clusterDir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)
 	}
 	if !d.replacing.TryLock() {
@@ -169,10 +169,10 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	}
 
 	joining := pinset.Errorf(pinset.KindUnavailable, "this computer is joining another cluster").WithHint("try again in a few seconds")
-	d.timed.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
-	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.dir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
+	d.timedState.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
+	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.clusterDir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
 	if err != nil {
-		d.timed.refuseCommits(nil)
+		d.timedState.refuseCommits(nil)
 		d.replacing.Unlock()
 		if errors.Is(err, errInUse) { // a pin has just arrived
 			return a.joinFurther(ctx, o, invite)
@@ -209,8 +209,8 @@ func checkAPISettings(changes map[string]string) error {
 func (a apiDaemon) Config(context.Context) ([]api.Setting, error) { return a.d.settings.list() }
 
 // stopWith stops the daemon, after a delay in which the API can still send its response.
-func (d *Daemon) stopWith(cause error) {
-	time.AfterFunc(200*time.Millisecond, func() { d.stop(cause) })
+func (b *base) stopWith(cause error) {
+	time.AfterFunc(200*time.Millisecond, func() { b.stop(cause) })
 }
 
 var errLeft = errors.New("this computer has left the cluster")
@@ -233,14 +233,14 @@ func (d *Daemon) authorise(_ context.Context, text string) (httpserver.Grant, er
 }
 
 // authorisePeer returns what a peer with a link may do with the IPFS proxy.
-func (d *Daemon) authorisePeer(_ context.Context, id peer.ID) (httpserver.Grant, error) {
-	l, ok := d.state.Authority().Link(id)
+func (l *featureLayer) authorisePeer(_ context.Context, id peer.ID) (httpserver.Grant, error) {
+	granted, ok := l.state.Authority().Link(id)
 	if !ok {
 		return httpserver.Grant{}, pinset.Errorf(pinset.KindUnauthorised, "computer %s has no link to this cluster", id)
 	}
 
-	d.links.NoteLink(id)
-	return linkGrant(l)
+	l.linker.NoteLink(id)
+	return linkGrant(granted)
 }
 
 func (a apiDaemon) Tokens(context.Context) ([]api.Token, error) {
@@ -275,7 +275,7 @@ func (a apiDaemon) RevokeToken(_ context.Context, id string) error {
 }
 
 func (d *Daemon) newWeb(api *client.Client) *web.Server {
-	id := d.key.ID().String()
+	id := d.self.String()
 	dir := sha256.Sum256([]byte(d.opts.Dir)) // the key changes when the user restores one, and the browser must stay logged in
 	return web.New(web.Config{
 		Key:      d.downloadKey,
@@ -312,4 +312,4 @@ func (d *Daemon) webAddrs() []string {
 	return out
 }
 
-func (a apiDaemon) Work() *progress.Board { return &a.d.work }
+func (a apiDaemon) Work() *progress.Board { return &a.d.progressBoard }

@@ -72,15 +72,15 @@ func (a apiDaemon) ChangeConfig(ctx context.Context, change api.ConfigChange) (a
 	}
 
 	d.confirmNewNode(ctx, &change, next)
-	d.change.Store(&change)
+	d.configChange.Store(&change)
 	d.stopWith(ErrRestart)
 	return api.ConfigChanged{Restarts: true}, nil
 }
 
 // checkOptionalPorts returns an error if a change moves a listener such as the gateway to a port
 // of another program. The peer would start without that listener, so no old value would return.
-func (d *Daemon) checkOptionalPorts(change api.ConfigChange, next config.Config) error {
-	now := d.settings.config()
+func (b *base) checkOptionalPorts(change api.ConfigChange, next config.Config) error {
+	now := b.settings.config()
 	for _, s := range config.Touched(change) {
 		_, stopsStart := config.OtherPorts[s.Key]
 		if !config.IsListenSetting(s) || stopsStart || maps.Equal(config.PortsIn(s.Text(&next)), config.PortsIn(s.Text(&now))) {
@@ -94,19 +94,19 @@ func (d *Daemon) checkOptionalPorts(change api.ConfigChange, next config.Config)
 }
 
 // needsRestart reports whether a change applies only when the peer starts.
-func (d *Daemon) needsRestart(change api.ConfigChange, next config.Config) bool {
-	now := d.settings.config() // differs from d.cfg after `pinfold share open`, or if the user has edited the file
+func (b *base) needsRestart(change api.ConfigChange, next config.Config) bool {
+	now := b.settings.config() // differs from b.cfg after `pinfold share open`, or if the user has edited the file
 	if now.Give.IsSet && !next.Give.IsSet && !next.NodeKind().Remote {
 		return true // the start chooses the size
 	}
 	return slices.ContainsFunc(config.Touched(change), func(s config.Setting) bool {
-		return !s.Has("live") && !(s.Same(&next, &d.cfg) && s.Same(&next, &now))
+		return !s.Has("live") && !(s.Same(&next, &b.cfg) && s.Same(&next, &now))
 	})
 }
 
 // LastChange returns an error if the peer could not start with the last change of its settings.
 func (a apiDaemon) LastChange(context.Context) (api.ConfigChanged, error) {
-	if a.d.change.Load() != nil {
+	if a.d.configChange.Load() != nil {
 		return api.ConfigChanged{Restarts: true}, nil
 	}
 	if err := a.d.opts.undone; err != nil {
@@ -149,4 +149,4 @@ func NewAfter(ctx context.Context, o Options, change *api.ConfigChange) (*Daemon
 }
 
 // PendingChange returns the settings for which the peer has stopped with ErrRestart, or nil.
-func (d *Daemon) PendingChange() *api.ConfigChange { return d.change.Load() }
+func (d *Daemon) PendingChange() *api.ConfigChange { return d.configChange.Load() }

@@ -105,7 +105,7 @@ func TestOwnChoicesLeaveTheFileAlone(t *testing.T) {
 	if err != nil || !cfg.Give.IsSet {
 		t.Fatalf("lends %+v: %v", cfg.Give, err)
 	}
-	d := Daemon{opts: o, cfg: cfg, log: o.Log}
+	d := base{opts: o, cfg: cfg, log: o.Log}
 	d.warnOfOverruled()
 	for _, key := range []string{"ipfs.node", "ipfs.public", "api.anonymous"} {
 		if !strings.Contains(log.String(), "ignores "+key+" in config.toml") {

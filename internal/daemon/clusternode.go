@@ -17,13 +17,13 @@ import (
 )
 
 // openClusterNode returns the component that offers the cluster as one IPFS node.
-func (d *Daemon) openClusterNode() (component, error) {
-	key, err := d.rendezvousKeys.First().NodeKey()
+func (l *coreLayer) openClusterNode() (component, error) {
+	key, err := l.rendezvousKeys.First().NodeKey()
 	if err != nil {
 		return component{}, err
 	}
-	n, err := gateway.NewNode(d.members, gateway.NodeConfig{
-		Key: key.Private(), Listen: config.AddrsIn(d.cfg.Node.Listen), Announce: config.AddrsIn(d.cfg.Node.Announce), Agent: "pinfold/" + d.opts.Version, Blocks: d.fetcher.Blocks(),
+	n, err := gateway.NewNode(l.members, gateway.NodeConfig{
+		Key: key.Private(), Listen: config.AddrsIn(l.cfg.Node.Listen), Announce: config.AddrsIn(l.cfg.Node.Announce), Agent: "pinfold/" + l.opts.Version, Blocks: l.fetcher.Blocks(),
 	})
 	if err != nil {
 		return component{}, err
@@ -33,33 +33,33 @@ func (d *Daemon) openClusterNode() (component, error) {
 
 // servesStrangers reports whether strangers may have blocks of this peer's IPFS node. They
 // get no more through the cluster than the node would give them itself.
-func (d *Daemon) servesStrangers(ctx context.Context) bool {
+func (l *stateLayer) servesStrangers(ctx context.Context) bool {
 	// Another cluster would search the public network for a missing block, and has data of its own.
-	if !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public || d.node.Remote {
+	if !l.cfg.IPFS.Public || !l.state.Authority().Policy().Public || l.node.Remote {
 		return false
 	}
-	kubo, isKubo := d.node.kubo()
-	return !isKubo || d.cfg.Node.PrivateKubo || d.node.exposure.isPublic(ctx, kubo)
+	kubo, isKubo := l.node.kubo()
+	return !isKubo || l.cfg.Node.PrivateKubo || l.node.exposure.isPublic(ctx, kubo)
 }
 
 // openAnnouncer returns cluster.Config.Announce, and the component that does its work. The embedded node
 // announces its pins by itself.
-func (d *Daemon) openAnnouncer() (func(cid.Cid), component) {
+func (l *nodeLayer) openAnnouncer() (func(cid.Cid), component) {
 	c := component{name: "announcements"}
-	kubo, isKubo := d.node.kubo()
+	kubo, isKubo := l.node.kubo()
 	if !isKubo {
 		return nil, c
 	}
 
-	announcer := ipfsclient.NewAnnouncer(kubo, d.log)
+	announcer := ipfsclient.NewAnnouncer(kubo, l.log)
 	c.run = announcer.Run
 	return announcer.Announce, c
 }
 
 // checkAnnouncements warns if strangers cannot find the files of a public cluster on this peer's Kubo.
-func (d *Daemon) checkAnnouncements() []health.Finding {
-	kubo, isKubo := d.node.kubo()
-	if !isKubo || !d.cfg.IPFS.Public || !d.state.Authority().Policy().Public {
+func (l *stateLayer) checkAnnouncements() []health.Finding {
+	kubo, isKubo := l.node.kubo()
+	if !isKubo || !l.cfg.IPFS.Public || !l.state.Authority().Policy().Public {
 		return nil
 	}
 
@@ -70,11 +70,6 @@ func (d *Daemon) checkAnnouncements() []health.Finding {
 		return nil
 	}
 	return []health.Finding{kindIPFSSilent.Found(health.Args{"key": exposure.SilencedBy})}
-}
-
-// isOffered reports whether a block on this peer's IPFS node belongs to a pin, and not only to the trash.
-func (d *Daemon) isOffered(ctx context.Context, k cid.Cid) bool {
-	return d.ready.Load() && d.pinned.Has(ctx, k)
 }
 
 // kuboExposure remembers for a moment whether Kubo is in the public network.

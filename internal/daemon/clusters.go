@@ -39,9 +39,9 @@ func (o Options) peer(dir datadir.Dir) PeerState {
 
 // otherClusters returns a finding if another cluster of this computer has failed. Tokens
 // with few rights can read findings, so it says nothing about the cluster.
-func (d *Daemon) otherClusters() (out []health.Finding) {
-	for _, dir := range d.opts.Dir.PeerDirs() {
-		if r := d.opts.peer(dir); r.Err != nil || r.Daemon == nil && r.HasFailed {
+func (b *base) otherClusters() (out []health.Finding) {
+	for _, dir := range b.opts.Dir.PeerDirs() {
+		if r := b.opts.peer(dir); r.Err != nil || r.Daemon == nil && r.HasFailed {
 			return []health.Finding{kindOtherCluster.Found(nil)}
 		}
 	}
@@ -62,7 +62,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 
 		switch d := r.Daemon; {
 		case d != nil:
-			o, err := d.overview.Overview(ctx)
+			o, err := d.aggregator.Overview(ctx)
 			if err != nil {
 				return nil, err
 			}
@@ -73,7 +73,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 			c.Members = len(d.state.Authority().Members())
 			c.Pins = uint64(d.state.Summary().Count)
 			c.Used = d.tracker.Stats().Used
-			c.Volunteer = d.follower.IsVolunteer()
+			c.Volunteer = d.volunteer.IsVolunteer()
 		case r.Err != nil:
 			c.State = "failed"
 			c.Error = pinset.Message(r.Err)
@@ -116,11 +116,11 @@ func (a apiDaemon) ClusterLogin(ctx context.Context, in api.ByCluster) ([]string
 }
 
 // clusterNames implements web.Config.Clusters.
-func (d *Daemon) clusterNames() ([]api.Cluster, string) {
-	all := d.opts.Dir.Clusters()
+func (l *featureLayer) clusterNames() ([]api.Cluster, string) {
+	all := l.opts.Dir.Clusters()
 	for i := range all {
-		all[i].Current = datadir.Dir(all[i].Directory) == d.opts.Dir
-		all[i].FirstStart = all[i].Current && d.isFirstStart(context.Background())
+		all[i].Current = datadir.Dir(all[i].Directory) == l.opts.Dir
+		all[i].FirstStart = all[i].Current && l.isFirstStart(context.Background())
 	}
-	return all, d.opts.Dir.Program()
+	return all, l.opts.Dir.Program()
 }

@@ -39,9 +39,9 @@ type CutRequest struct {
 	Profiles string `json:"profiles,omitempty"`
 }
 
-func (d *Daemon) runControl(ctx context.Context) error {
+func (l *networkLayer) runControl(ctx context.Context) error {
 	path := config.Getenv(ControlEnv)
-	if path == "" || d.opts.Dir != d.opts.Dir.Home() {
+	if path == "" || l.opts.Dir != l.opts.Dir.Home() {
 		return nil
 	}
 
@@ -56,7 +56,7 @@ func (d *Daemon) runControl(ctx context.Context) error {
 			return err
 		}
 		if req.Profiles == "" {
-			d.cutOff(req)
+			l.cutOff(req)
 		} else if err := writeProfiles(req.Profiles); err != nil {
 			return err
 		}
@@ -67,10 +67,10 @@ func (d *Daemon) runControl(ctx context.Context) error {
 	return nil
 }
 
-func (d *Daemon) cutOff(req CutRequest) {
-	d.network.Heal()
-	d.network.Cut(req.Members...)
-	if ipfs, ok := d.node.Node.(*ipfsnode.Node); ok {
+func (l *networkLayer) cutOff(req CutRequest) {
+	l.network.Heal()
+	l.network.Cut(req.Members...)
+	if ipfs, ok := l.node.Node.(*ipfsnode.Node); ok {
 		ipfs.Heal()
 		ipfs.Cut(req.IPFS...)
 	}
@@ -111,7 +111,7 @@ func (d *Daemon) Members() *members.Members { return d.members }
 func (d *Daemon) Rights() *rights.Rights { return d.rights }
 
 // Reporter returns the component that counts copies.
-func (d *Daemon) Reporter() *status.Reporter { return d.status }
+func (d *Daemon) Reporter() *status.Reporter { return d.reporter }
 
 // Fetcher returns the component that copies blocks from other members.
 func (d *Daemon) Fetcher() *fetch.Fetcher { return d.fetcher }

@@ -10,49 +10,19 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	ds "github.com/ipfs/go-datastore"
-	"github.com/libp2p/go-libp2p/core/peer"
 	manet "github.com/multiformats/go-multiaddr/net"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
-	"github.com/pinfold/pinfold/httpproxy"
-	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/cluster/paths"
-	"github.com/pinfold/pinfold/internal/cluster/pinner"
-	"github.com/pinfold/pinfold/internal/cluster/remnants"
-	"github.com/pinfold/pinfold/internal/cluster/repair"
-	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/cluster/split"
-	"github.com/pinfold/pinfold/internal/cluster/status"
-	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/features/link"
-	"github.com/pinfold/pinfold/internal/features/publish"
-	"github.com/pinfold/pinfold/internal/features/volunteer"
-	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/frontend/httpapi"
 	"github.com/pinfold/pinfold/internal/frontend/web"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/network/publicnodes"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/tracker"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
-	"github.com/pinfold/pinfold/metrics"
 )
 
 // Options says which peer to run, and what differs from its saved configuration.
@@ -134,79 +104,9 @@ type StartInfo struct {
 	Notes       []string `json:"notes,omitempty"`
 }
 
-// Daemon contains all components of a peer, such as its network and its IPFS node.
-type Daemon struct {
-	work       progress.Board
-	opts       Options
-	cfg        config.Config
-	settings   *liveSettings
-	log        *slog.Logger
-	closers    []func() error // functions that close the open components, in the order in which the components were opened
-	key        identity.Key
-	self       peer.ID
-	clock      wait.Clock
-	clusterLog *slog.Logger
-	node       *ipfsNode
-
-	publicNodes *publicnodes.List  // nil if this peer stays out of the public IPFS network
-	movedPorts  []config.MovedPort // by this start
-	ownPins     *ownPins
-
-	dir            datadir.Cluster
-	founding       *identity.Founding
-	rendezvousKeys *identity.RendezvousKeys
-	state          *crdtstate.State
-	stewards       *identity.Stewards
-	timed          *timedState // same as state, but also measures how long commits take; only the packages below cluster use it
-	record         *members.Record
-	store          ds.Batching // stores status reports, offline times, events and the history
-	network        *gossip.Network
-	members        *members.Members
-	rights         *rights.Rights
-	fetcher        *fetch.Fetcher
-	repair         *repair.Node
-	tracker        *tracker.Tracker
-	pinned         *gateway.PinnedBlocks
-	ready          atomic.Bool // true once the core is complete; the IPFS node and the network already run before that
-
-	paths *paths.Controller
-
-	status     *status.Reporter
-	remnants   *remnants.Controller
-	cluster    *cluster.Cluster
-	splitter   *split.Splitter
-	folders    *cluster.Folders
-	pinner     *pinner.Pinner
-	overview   *overview.Aggregator
-	history    *history.History
-	links      *link.Linker
-	sources    *follow.Follower
-	follower   *volunteer.Follower
-	publisher  *publish.Publisher
-	gateway    *gateway.Gateway
-	disk       *diskWatch
-	components []component
-
-	metrics  *metrics.Metrics
-	password apiPassword
-	guesses  guesses
-	tokens   *identity.TokenStore
-	api      *httpapi.Server
-	web      *web.Server
-	proxy    *httpproxy.Server // nil if the IPFS proxy is off
-	stop     context.CancelCauseFunc
-
-	certificate *datadir.Certificate // of all listeners with TLS
-
-	phone     sync.Mutex // held while web.listen changes
-	replacing sync.Mutex // held while another cluster replaces this one, and for good once it has, or once a restart is due
-
-	change atomic.Pointer[api.ConfigChange] // the settings for which the peer restarts, or nil
-}
-
-func (d *Daemon) closeAll() error {
+func (b *base) closeAll() error {
 	var errs []error
-	for _, closeComponent := range slices.Backward(d.closers) {
+	for _, closeComponent := range slices.Backward(b.closers) {
 		errs = append(errs, closeComponent())
 	}
 	return errors.Join(errs...)
@@ -214,14 +114,15 @@ func (d *Daemon) closeAll() error {
 
 // New opens all components of a peer. The caller must then call Run, which also closes them.
 func New(ctx context.Context, o Options) (_ *Daemon, err error) {
-	d := &Daemon{opts: o, log: o.Logger()}
+	b := newBase(o)
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, d.closeAll())
+			err = errors.Join(err, b.closeAll())
 		}
 	}()
 
-	if d.password, err = readPassword(o.Dir); err != nil {
+	password, err := readPassword(o.Dir)
+	if err != nil {
 		return nil, err
 	}
 	lock, err := o.lock()
@@ -229,39 +130,36 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 		return nil, err
 	}
 
-	d.closers = append(d.closers, lock.Unlock)
+	b.closers = append(b.closers, lock.Unlock)
 	defer o.Dir.BeginStart()()
-	if d.cfg, err = o.configure(ctx); err != nil {
+	if b.cfg, err = o.configure(ctx); err != nil {
 		return nil, err
 	}
-	if err := o.checkNodeChange(ctx, d.cfg); err != nil {
+	if err := o.checkNodeChange(ctx, b.cfg); err != nil {
 		return nil, err
 	}
 
 	var ports config.PortLocks
 	defer ports.Release()
-	if o.unsaved, err = d.choosePorts(&ports); err != nil {
+	if o.unsaved, err = b.choosePorts(&ports); err != nil {
 		return nil, err
 	}
-	if err := o.findClusterBySecret(ctx, &d.cfg); err != nil {
+	if err := o.findClusterBySecret(ctx, &b.cfg); err != nil {
 		return nil, err
 	}
 
-	d.settings = newLiveSettings(o.Dir, d.cfg)
-	if d.settings.ignoresCommand {
+	b.settings = newLiveSettings(o.Dir, b.cfg)
+	if b.settings.ignoresCommand {
 		o.Logger().Warn(kindCommandIgnored.Title, "file", o.Dir.Config())
 	}
-	if d.key, err = o.loadKey(d.cfg); err != nil {
+	if b.key, err = o.loadKey(b.cfg); err != nil {
 		return nil, err
 	}
-	d.self = d.key.ID()
-	d.clock = o.Clock
-	d.clusterLog = d.log.With("component", "cluster")
+	b.self = b.key.ID()
 
-	for _, step := range []func(context.Context) error{d.openNode, d.openCluster, d.openNetwork, d.openCore, d.openFeatures, d.openGateway, d.openMetrics, d.openAPI, d.openProxy} {
-		if err := step(ctx); err != nil {
-			return nil, err
-		}
+	d, err := openLayers(ctx, b, password)
+	if err != nil {
+		return nil, err
 	}
 
 	if len(o.unsaved) > 0 {
@@ -278,17 +176,17 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 
 // choosePorts locks the peer's ports, and returns an error if some are in use. The first start replaces
 // those that the user has not chosen, and returns the settings that this has changed.
-func (d *Daemon) choosePorts(locks *config.PortLocks) (changed map[string]string, err error) {
-	before := d.cfg
-	if !d.opts.Dir.Has(nodeFile) { // no start has succeeded yet
-		if err := d.opts.applyLibraryDefaults(&d.cfg); err != nil {
+func (b *base) choosePorts(locks *config.PortLocks) (changed map[string]string, err error) {
+	before := b.cfg
+	if !b.opts.Dir.Has(nodeFile) { // no start has succeeded yet
+		if err := b.opts.applyLibraryDefaults(&b.cfg); err != nil {
 			return nil, err
 		}
-		if d.movedPorts, err = d.opts.Dir.ChoosePorts(&d.cfg, locks); err != nil {
+		if b.movedPorts, err = b.opts.Dir.ChoosePorts(&b.cfg, locks); err != nil {
 			return nil, err
 		}
 	}
-	return config.Diff(before, d.cfg), d.cfg.CheckPorts(d.opts.Dir.Program(), locks)
+	return config.Diff(before, b.cfg), b.cfg.CheckPorts(b.opts.Dir.Program(), locks)
 }
 
 func movedPortsNote(moved []config.MovedPort) string {
@@ -304,7 +202,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	g := StartInfo{
-		Name: d.cfg.Name, Peer: d.key.ID().String(), Cluster: string(d.founding.ID()), ClusterName: d.dir.LocalName(), Directory: string(d.opts.Dir),
+		Name: d.cfg.Name, Peer: d.self.String(), Cluster: string(d.founding.ID()), ClusterName: d.clusterDir.LocalName(), Directory: string(d.opts.Dir),
 		Node: d.node.description, Readers: d.node.readers(d.cfg, d.state.Authority().Policy()), Give: d.settings.lent(), API: d.api.Addrs(), Notes: d.node.notes,
 	}
 	if d.proxy != nil {
@@ -408,18 +306,18 @@ func (d *Daemon) Serve(ctx context.Context) error {
 
 // leave waits until this peer has left its cluster, and then stops the daemon. The file
 // "leaving" exists if the peer had already left when the daemon started.
-func (d *Daemon) leave(ctx context.Context) error {
-	if !d.dir.Has("leaving") {
+func (l *networkLayer) leave(ctx context.Context) error {
+	if !l.clusterDir.Has("leaving") {
 		select {
-		case <-d.rights.Departure.Left():
+		case <-l.rights.Departure.Left():
 		case <-ctx.Done():
 			return nil
 		}
-		if err := disk.WriteFile(d.dir.Path("leaving"), nil); err != nil { // stopping the daemon can take long, so first record that the peer has left
+		if err := disk.WriteFile(l.clusterDir.Path("leaving"), nil); err != nil { // stopping the daemon can take long, so first record that the peer has left
 			return err
 		}
 	}
-	d.stopWith(errLeft)
+	l.stopWith(errLeft)
 	return nil
 }
 

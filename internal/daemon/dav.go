@@ -10,7 +10,7 @@ import (
 
 // newDAV creates the WebDAV server, which the listeners of the REST API serve.
 func (d *Daemon) newDAV() *dav.Server {
-	return dav.New(dav.Config{State: d.state, Store: d.store, Reader: d.fetcher.Reader, Copies: d.status.ReportedCopies, NoteRead: d.cluster.NoteRead, Authorise: d.authorise, Log: d.log})
+	return dav.New(dav.Config{State: d.state, Store: d.store, Reader: d.fetcher.Reader, Copies: d.reporter.ReportedCopies, NoteRead: d.cluster.NoteRead, Authorise: d.authorise, Log: d.log})
 }
 
 // davEndpoint returns the URL of WebDAV for a token with the scope dav. It returns "" for other

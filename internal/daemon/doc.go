@@ -5,6 +5,8 @@
 // them. The packages below it have the settings (config), the files (datadir), and the
 // process that runs one peer for each cluster (program).
 //
+// A peer is built in layers, each on the one below it (layers.go).
+//
 // New opens everything, so it reports mistakes in the configuration before anything runs.
 // Run blocks until its context ends or a component fails, and closes everything in reverse
 // order.

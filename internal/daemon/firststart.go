@@ -23,18 +23,18 @@ func (o Options) isUnasked() bool {
 }
 
 // isFirstStart reports whether the cluster has a firstStartFile, and nothing would be lost with it.
-func (d *Daemon) isFirstStart(ctx context.Context) bool {
-	if !d.dir.Has(firstStartFile) {
+func (l *featureLayer) isFirstStart(ctx context.Context) bool {
+	if !l.clusterDir.Has(firstStartFile) {
 		return false
 	}
-	sources, err := d.allSources().Sources(ctx)
+	sources, err := l.allSources().Sources(ctx)
 	if err != nil {
 		return false
 	}
 
-	a := d.state.Authority()
-	if checkEmpty(d.state) != nil || d.tracker.Stats().Used > 0 || len(sources)+len(a.Invites())+len(a.Links()) > 0 {
-		_ = os.Remove(d.dir.Path(firstStartFile)) // after an error, the next call tries again
+	a := l.state.Authority()
+	if checkEmpty(l.state) != nil || l.tracker.Stats().Used > 0 || len(sources)+len(a.Invites())+len(a.Links()) > 0 {
+		_ = os.Remove(l.clusterDir.Path(firstStartFile)) // after an error, the next call tries again
 		return false
 	}
 	return true
@@ -84,23 +84,23 @@ func (o Options) forNewCluster(in api.NewCluster) (Options, error) {
 
 // replaceFirstCluster creates a cluster in place of the current one, and stops the daemon with
 // ErrRestart. A new name is not enough, because name and kind are part of the founding record.
-func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Joined, err error) {
+func (l *featureLayer) replaceFirstCluster(ctx context.Context, o Options) (_ api.Joined, err error) {
 	if err := o.Dir.CheckName(o.ClusterName, o.Dir); err != nil {
 		return api.Joined{}, err
 	}
-	if !d.replacing.TryLock() {
+	if !l.replacing.TryLock() {
 		return api.Joined{}, errReplacing()
 	}
 
-	d.timed.refuseCommits(errReplacing())
+	l.timedState.refuseCommits(errReplacing())
 	defer func() {
 		if err != nil {
-			d.timed.refuseCommits(nil)
-			d.replacing.Unlock()
+			l.timedState.refuseCommits(nil)
+			l.replacing.Unlock()
 		}
 	}()
 
-	if !d.isFirstStart(ctx) { // a pin has just arrived
+	if !l.isFirstStart(ctx) { // a pin has just arrived
 		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "%w", errInUse).WithHint("try again, to create a further cluster")
 	}
 	cfg, err := o.configure(ctx)
@@ -108,12 +108,12 @@ func (d *Daemon) replaceFirstCluster(ctx context.Context, o Options) (_ api.Join
 		return api.Joined{}, err
 	}
 
-	c, err := o.createCluster(ctx, o.ClusterName, cfg, map[string][]byte{"replaces": []byte(d.dir.ID + "\n")})
+	c, err := o.createCluster(ctx, o.ClusterName, cfg, map[string][]byte{"replaces": []byte(l.clusterDir.ID + "\n")})
 	if err != nil {
 		return api.Joined{}, err
 	}
 
-	d.stopWith(ErrRestart)
+	l.stopWith(ErrRestart)
 	return api.Joined{Cluster: string(c.ID), Name: o.ClusterName, Directory: string(o.Dir), Restarts: true}, nil
 }
 

@@ -151,20 +151,20 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 
 // endCluster lets the last member leave a cluster without pins. The user cannot just remove
 // the data directory, because that of the first peer contains all the others.
-func (d *Daemon) endCluster() error {
-	d.timed.refuseCommits(pinset.Errorf(pinset.KindUnavailable, "%w", errLeft))
-	err := checkEmpty(d.state)
+func (l *stateLayer) endCluster() error {
+	l.timedState.refuseCommits(pinset.Errorf(pinset.KindUnavailable, "%w", errLeft))
+	err := checkEmpty(l.state)
 	if err != nil {
 		err = pinset.Errorf(pinset.KindConflict, "this computer is the last member, so leaving would end the cluster and lose its items").
-			WithHint("if you no longer need them, remove them first: %s", d.opts.Dir.Do(pinset.DoPinRm))
+			WithHint("if you no longer need them, remove them first: %s", l.opts.Dir.Do(pinset.DoPinRm))
 	} else {
-		err = disk.WriteFile(d.dir.Path("leaving"), nil)
+		err = disk.WriteFile(l.clusterDir.Path("leaving"), nil)
 	}
 	if err != nil {
-		d.timed.refuseCommits(nil)
+		l.timedState.refuseCommits(nil)
 		return err
 	}
 
-	d.stopWith(errLeft)
+	l.stopWith(errLeft)
 	return nil
 }

@@ -25,7 +25,7 @@ type gatewayState struct {
 	reporter *status.Reporter
 }
 
-func (d *Daemon) gatewayState() gatewayState { return gatewayState{d.timed, d.status} }
+func (l *coreLayer) gatewayState() gatewayState { return gatewayState{l.timedState, l.reporter} }
 
 func (s gatewayState) isHidden(ctx context.Context, p pinset.Pin) bool {
 	if p.IsRemnant() {
@@ -64,13 +64,15 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 		Listen: d.cfg.Gateway.Listen, URL: strings.TrimSuffix(d.cfg.Gateway.URL, "/"), Public: d.cfg.IPFS.Public, HasProxy: d.cfg.API.URL != "",
 		Self: d.self, Clock: d.clock, State: d.gatewayState(), Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
 		IsLeaf:   d.node.IsLeaf,
-		IsPublic: func(ctx context.Context, k cid.Cid) bool { return d.servesStrangers(ctx) && d.pinned.Has(ctx, k) },
+		IsPublic: func(ctx context.Context, k cid.Cid) bool { return d.servesStrangers(ctx) && d.pinnedBlocks.Has(ctx, k) },
 		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: d.cfg.LocalIP, InContainer: d.cfg.LacksLocalIP(), SharePort: d.sharePortConfig(),
 		HiddenPorts: config.HasOwnContainer() && config.ContainerIP() != "", Local: d.opts.Gateway,
 	})
 	if err != nil {
 		return err
 	}
+
+	d.late.gateway = d.gateway
 	d.closers = append(d.closers, d.gateway.Close)
 	d.components = append(d.components, component{name: "gateway", run: d.gateway.Run, routes: gateway.Routes(d.gateway), health: d.gateway.Health})
 	d.components = append(d.components, component{name: "share port", run: d.gateway.RunSharePort, health: d.gateway.SharePortHealth})
@@ -80,10 +82,10 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 // firstSharePort is the first port to try for share.listen.
 const firstSharePort = 8082
 
-func (d *Daemon) sharePortConfig() gateway.SharePortConfig {
-	cfg := gateway.SharePortConfig{Listen: d.cfg.Share.Listen, Save: d.settings.setShareListen}
-	cfg.FreeAddress = func() string { return d.opts.Dir.FreeAddress(firstSharePort) }
-	if d.cfg.Network.PortMap {
+func (b *base) sharePortConfig() gateway.SharePortConfig {
+	cfg := gateway.SharePortConfig{Listen: b.cfg.Share.Listen, Save: b.settings.setShareListen}
+	cfg.FreeAddress = func() string { return b.opts.Dir.FreeAddress(firstSharePort) }
+	if b.cfg.Network.PortMap {
 		cfg.Forward = portmap.Forward
 	}
 	return cfg
@@ -93,12 +95,12 @@ func (d *Daemon) sharePortConfig() gateway.SharePortConfig {
 func (o *liveSettings) setShareListen(addr string) error { return o.saveOption("share.listen", addr) }
 
 // newestVersion returns the newest version of a followed IPNS name or of the published list, or cid.Undef.
-func (d *Daemon) newestVersion(ctx context.Context, name string) (cid.Cid, error) {
-	if list, err := d.publisher.Newest(ctx, name); err != nil || list.Defined() {
+func (l *featureLayer) newestVersion(ctx context.Context, name string) (cid.Cid, error) {
+	if list, err := l.publisher.Newest(ctx, name); err != nil || list.Defined() {
 		return list, err
 	}
 
-	sources, err := d.sources.Sources(ctx)
+	sources, err := l.follower.Sources(ctx)
 	for _, s := range sources {
 		if s.Kind == follow.KindName && s.Source == name && len(s.Versions) > 0 {
 			return s.Versions[0].CID, nil

@@ -81,9 +81,9 @@ func (o Options) keepIsolatedData() error {
 }
 
 // warnOfOverruled names the settings in config.toml that do not apply.
-func (d *Daemon) warnOfOverruled() {
-	for key, data := range d.opts.Dir.Overruled(d.cfg) {
-		d.log.Warn("pinfold ignores "+key+" in config.toml, to protect "+data,
-			"do", "remove it there, or confirm it: "+d.opts.Dir.Do(pinset.DoConfigSet, key, "VALUE").String())
+func (b *base) warnOfOverruled() {
+	for key, data := range b.opts.Dir.Overruled(b.cfg) {
+		b.log.Warn("pinfold ignores "+key+" in config.toml, to protect "+data,
+			"do", "remove it there, or confirm it: "+b.opts.Dir.Do(pinset.DoConfigSet, key, "VALUE").String())
 	}
 }

@@ -309,10 +309,10 @@ func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 		return d.endCluster()
 	}
 	if !d.fetcher.MayAsk() {
-		if err := disk.WriteFile(d.dir.Path(datadir.EvictedFile), nil); err != nil {
+		if err := disk.WriteFile(d.clusterDir.Path(datadir.EvictedFile), nil); err != nil {
 			return err
 		}
-	} else if err := os.Remove(d.dir.Path(datadir.EvictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	} else if err := os.Remove(d.clusterDir.Path(datadir.EvictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	} else if _, err := d.tracker.PreviewLeave(ctx); err != nil {
 		return err
@@ -321,10 +321,10 @@ func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
 }
 
 // leavingEndsCluster reports whether this peer is the last member of one of several clusters of this computer.
-func (d *Daemon) leavingEndsCluster() bool {
-	members := d.state.Authority().Members()
-	isLast := len(members) == 1 && members[0].Peer == d.key.ID()
-	return isLast && !d.joining() && d.opts.Dir.Selector() != ""
+func (l *stateLayer) leavingEndsCluster() bool {
+	members := l.state.Authority().Members()
+	isLast := len(members) == 1 && members[0].Peer == l.self
+	return isLast && !l.joining() && l.opts.Dir.Selector() != ""
 }
 
 func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
@@ -332,7 +332,7 @@ func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 	if w.Needed.Copies > 0 {
 		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
 	}
-	w.ClosesSecret = a.d.state.Authority().ClosesSecretByLeaving(a.d.key.ID())
+	w.ClosesSecret = a.d.state.Authority().ClosesSecretByLeaving(a.d.self)
 	if refusal := a.d.rights.Departure.CheckLeave(); refusal != nil && !a.d.leavingEndsCluster() {
 		w.Refusal = pinset.Message(refusal) + "; " + pinset.TodoOf(refusal).Advice
 	}
@@ -341,38 +341,38 @@ func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 
 // unpinAfterLeave unpins the data of a cluster that this peer has left, if enough other
 // members hold it. If this is interrupted, the next start continues.
-func (d *Daemon) unpinAfterLeave() error {
-	if !d.dir.Has("leaving") {
+func (l *coreLayer) unpinAfterLeave() error {
+	if !l.clusterDir.Has("leaving") {
 		return nil
 	}
-	if err := d.keepPrivate(); err != nil {
+	if err := l.keepPrivate(); err != nil {
 		return err
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	w, err := d.tracker.Leave(ctx, d.dir.Has(datadir.EvictedFile))
+	w, err := l.tracker.Leave(ctx, l.clusterDir.Has(datadir.EvictedFile))
 	if err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
 			WithHint("%s. When you start pinfold again, it continues to leave the cluster", pinset.TodoOf(err).Or("make sure that the IPFS node runs"))
 	}
-	if err := disk.WriteFile(d.dir.Path("left"), nil); err != nil {
+	if err := disk.WriteFile(l.clusterDir.Path("left"), nil); err != nil {
 		return err
 	}
 
-	d.log.Info("removed pins from the IPFS node, because enough other members have the data", "items", w.Unpinned.Copies)
+	l.log.Info("removed pins from the IPFS node, because enough other members have the data", "items", w.Unpinned.Copies)
 	if w.Needed.Copies > 0 {
-		d.log.Warn("some pins stay on the IPFS node, because too few other members hold them", "items", w.Needed.Copies,
-			"bytes", pinset.FormatSize(w.Needed.Bytes), "do", d.node.cleanupAdvice(d.opts.Dir, d.cfg).Advice)
+		l.log.Warn("some pins stay on the IPFS node, because too few other members hold them", "items", w.Needed.Copies,
+			"bytes", pinset.FormatSize(w.Needed.Bytes), "do", l.node.cleanupAdvice(l.opts.Dir, l.cfg).Advice)
 	}
 	return nil
 }
 
 // keepPrivate sets ipfs.public to false if the peer has left a private cluster, so that
 // strangers cannot fetch the cluster's files.
-func (d *Daemon) keepPrivate() error {
-	if d.node.IgnoresPolicy || d.state.Authority().Policy().Public {
+func (l *stateLayer) keepPrivate() error {
+	if l.node.IgnoresPolicy || l.state.Authority().Policy().Public {
 		return nil
 	}
-	return d.opts.Dir.KeepPrivate()
+	return l.opts.Dir.KeepPrivate()
 }

@@ -52,8 +52,8 @@ func (o Options) keyOutlivesDisk(cfg config.Config, key identity.Key) bool {
 }
 
 // checkKeySeed reports a seed that would not bring this member back.
-func (d *Daemon) checkKeySeed() []health.Finding {
-	if cfg := d.settings.config(); cfg.KeySeed == "" || d.opts.keyOutlivesDisk(cfg, d.key) {
+func (b *base) checkKeySeed() []health.Finding {
+	if cfg := b.settings.config(); cfg.KeySeed == "" || b.opts.keyOutlivesDisk(cfg, b.key) {
 		return nil
 	}
 	return []health.Finding{kindKeyNotFromSeed.Found(nil)}

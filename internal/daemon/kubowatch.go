@@ -14,21 +14,20 @@ import (
 
 // kuboWatch completes the settings whose defaults depend on Kubo: ipfs.api and give. Kubo can start
 // after pinfold, so the start cannot always do that.
-type kuboWatch struct{ d *Daemon }
+type kuboWatch struct{ *networkLayer }
 
 const kuboWatchInterval = 5 * time.Second
 
 func (w kuboWatch) run(ctx context.Context) error {
-	d := w.d
-	if d.node.address == "" {
+	if w.node.address == "" {
 		return nil
 	}
 
-	loop := wait.Loop{Report: logs.Retrying(d.log, "choose how much disk space to lend")}
+	loop := wait.Loop{Report: logs.Retrying(w.log, "choose how much disk space to lend")}
 	return loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
-		if w.hasMoved(ctx) && d.replacing.TryLock() {
-			d.log.Info("restarting, because Kubo listens at another address now")
-			d.stopWith(ErrRestart)
+		if w.hasMoved(ctx) && w.replacing.TryLock() {
+			w.log.Info("restarting, because Kubo listens at another address now")
+			w.stopWith(ErrRestart)
 		} else if err := w.chooseGive(ctx); err != nil {
 			return kuboCheckInterval, err
 		}
@@ -38,23 +37,22 @@ func (w kuboWatch) run(ctx context.Context) error {
 
 // hasMoved reports whether a restart would find this peer's Kubo, which cannot be reached now.
 func (w kuboWatch) hasMoved(ctx context.Context) bool {
-	d := w.d
-	if d.cfg.IPFS.API != "" || d.opts.Program == nil {
+	if w.cfg.IPFS.API != "" || w.opts.Program == nil {
 		return false
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if _, err := d.node.Identity(ctx); !errors.Is(err, ipfsclient.ErrNotRunning) && !errors.Is(err, ipfsclient.ErrNotIPFS) {
+	if _, err := w.node.Identity(ctx); !errors.Is(err, ipfsclient.ErrNotRunning) && !errors.Is(err, ipfsclient.ErrNotIPFS) {
 		return false
 	}
-	found, err := ipfsclient.Detect(ctx, d.cfg.IPFS.Auth)
-	if err != nil || found.API == d.node.address {
+	found, err := ipfsclient.Detect(ctx, w.cfg.IPFS.Auth)
+	if err != nil || found.API == w.node.address {
 		return false
 	}
 
-	own, _ := d.state.Authority().Member(d.key.ID())
-	return own.IPFSPeer == "" || own.IPFSPeer == d.opts.nodeID(ctx, d.cfg)
+	own, _ := w.state.Authority().Member(w.self)
+	return own.IPFSPeer == "" || own.IPFSPeer == w.opts.nodeID(ctx, w.cfg)
 }
 
 func (w kuboWatch) chooseGive(ctx context.Context) error {
@@ -62,27 +60,27 @@ func (w kuboWatch) chooseGive(ctx context.Context) error {
 		return nil
 	}
 
-	cfg := w.d.settings.config()
-	cfg.IPFS.API = w.d.node.address // a search could find another Kubo
-	give, err := w.d.opts.defaultGive(ctx, cfg)
+	cfg := w.settings.config()
+	cfg.IPFS.API = w.node.address // a search could find another Kubo
+	give, err := w.opts.defaultGive(ctx, cfg)
 	if err != nil || !give.IsSet || !w.lacksGive() { // the user may have chosen meanwhile
 		return err
 	}
-	if err := w.d.settings.choose(map[string]string{"give": strconv.FormatUint(give.Bytes, 10)}); err != nil {
+	if err := w.settings.choose(map[string]string{"give": strconv.FormatUint(give.Bytes, 10)}); err != nil {
 		return err
 	}
-	return w.d.record.Sync(ctx, w.d.network.Peers())
+	return w.record.Sync(ctx, w.network.Peers())
 }
 
-func (w kuboWatch) lacksGive() bool {
-	return w.d.node.address != "" && !w.d.settings.config().Give.IsSet
+func (l *nodeLayer) lacksGive() bool {
+	return l.node.address != "" && !l.settings.config().Give.IsSet
 }
 
 // keepLent makes the peer lend what it has lent before, until give is chosen. Its copies would
 // otherwise move to other members.
-func (w kuboWatch) keepLent() {
-	if own, ok := w.d.state.Authority().Member(w.d.key.ID()); ok && w.lacksGive() {
-		w.d.settings.setNodeSpace(own.Lent)
+func (l *stateLayer) keepLent() {
+	if own, ok := l.state.Authority().Member(l.self); ok && l.lacksGive() {
+		l.settings.setNodeSpace(own.Lent)
 	}
 }
 

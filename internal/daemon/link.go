@@ -38,11 +38,11 @@ func linkGrant(l identity.Link) (httpserver.Grant, error) {
 }
 
 // linkQuotas returns the quota of each link that has one, in bytes, by the owner of its pins.
-func (d *Daemon) linkQuotas() map[string]uint64 {
+func (l *stateLayer) linkQuotas() map[string]uint64 {
 	quotas := map[string]uint64{}
-	for _, l := range d.state.Authority().Links() {
-		if l.Quota > 0 {
-			quotas[l.Name] = l.Quota
+	for _, granted := range l.state.Authority().Links() {
+		if granted.Quota > 0 {
+			quotas[granted.Name] = granted.Quota
 		}
 	}
 	return quotas
@@ -80,8 +80,8 @@ func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, prefix 
 	return l, nil
 }
 
-func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error) {
-	dir := d.opts.Dir
+func (l *nodeLayer) openLink(ctx context.Context, prefix string) (*ipfsNode, error) {
+	dir := l.opts.Dir
 	invite, lent, err := dir.ReadLink()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, pinset.Invalid("ipfs.node is \"link\", but this computer has no link to another cluster").
@@ -91,15 +91,15 @@ func (d *Daemon) openLink(ctx context.Context, prefix string) (*ipfsNode, error)
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the link")
 	}
 
-	d.settings.setNodeSpace(lent)
-	l, err := d.opts.dialLink(d.cfg, invite, prefix, d.publicNodes)
+	l.settings.setNodeSpace(lent)
+	linked, err := l.opts.dialLink(l.cfg, invite, prefix, l.publicNodes)
 	if err != nil {
 		return nil, err
 	}
 
-	d.closers = append(d.closers, l.close)
-	n := &ipfsNode{Node: l.client, NodeKind: config.NodeKinds["link"], link: l, description: fmt.Sprintf("cluster %q", invite.Name),
-		run: func(ctx context.Context) error { return l.follow(ctx, dir, d.settings) }}
+	l.closers = append(l.closers, linked.close)
+	n := &ipfsNode{Node: linked.client, NodeKind: config.NodeKinds["link"], link: linked, description: fmt.Sprintf("cluster %q", invite.Name),
+		run: func(ctx context.Context) error { return linked.follow(ctx, dir, l.settings) }}
 	n.noteUnavailable(ctx)
 	return n, nil
 }

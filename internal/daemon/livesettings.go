@@ -167,7 +167,7 @@ func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warni
 	give := d.settings.lent()
 	if used := d.tracker.Stats().Used; used > give {
 		when := "once other members hold it"
-		if d.follower.IsVolunteer() {
+		if d.volunteer.IsVolunteer() {
 			when = "soon, even if no other volunteer has it"
 		}
 		warnings = append(warnings, fmt.Sprintf("this computer holds %s, but lends only %s. It deletes the rest %s", pinset.FormatSize(used), pinset.FormatSize(give), when))

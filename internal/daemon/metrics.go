@@ -11,55 +11,55 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func (d *Daemon) metricList() []metrics.Metric {
+func (l *coreLayer) metricList() []metrics.Metric {
 	return []metrics.Metric{
 		{Name: "build_info", Help: "Constant 1, labeled with the version of pinfold.", Labels: []string{"version"},
-			Read: func(add metrics.Add) { add(1, d.opts.Version) }},
+			Read: func(add metrics.Add) { add(1, l.opts.Version) }},
 		{Name: "ipfs_up", Help: "Whether this computer's IPFS node works (1), or fails or does not answer within a second (0). Each scrape asks it.",
 			Read: func(add metrics.Add) {
-				if d.isNodeUp() {
+				if l.isNodeUp() {
 					add(1)
 				} else {
 					add(0)
 				}
 			}},
 		{Name: "pins", Help: "Items in the cluster, of all owners.",
-			Read: func(add metrics.Add) { add(d.state.Summary().Count) }},
+			Read: func(add metrics.Add) { add(l.state.Summary().Count) }},
 		{Name: "items", Help: "CIDs on this computer by status.", Labels: []string{"status"},
 			Read: func(add metrics.Add) {
-				items := d.tracker.Stats().Items
+				items := l.tracker.Stats().Items
 				for s := pinset.StatusPinned; s <= pinset.StatusClusterError; s++ {
 					add(items[s], s.String())
 				}
 			}},
 		{Name: "queue", Help: "CIDs to fetch, by state: ready, waiting for a retry, or being fetched.", Labels: []string{"queue"},
 			Read: func(add metrics.Add) {
-				s := d.tracker.Stats()
+				s := l.tracker.Stats()
 				add(uint64(s.Queued), "ready")
 				add(uint64(s.Postponed), "retry")
 				add(uint64(s.Fetching), "fetching")
 			}},
 		{Name: "fetches_total", Help: "Attempts of this computer to fetch a CID, by result.", Counter: true, Labels: []string{"result"},
 			Read: func(add metrics.Add) {
-				s := d.tracker.Stats()
+				s := l.tracker.Stats()
 				add(s.Fetched, metrics.FetchPinned)
 				add(s.Failed, metrics.FetchFailed)
 			}},
 		{Name: "lent_bytes", Help: "Disk space that this computer lends.",
-			Read: func(add metrics.Add) { add(d.tracker.Stats().Lent) }},
+			Read: func(add metrics.Add) { add(l.tracker.Stats().Lent) }},
 		{Name: "used_bytes", Help: "Disk space that this computer uses for items of the cluster.",
-			Read: func(add metrics.Add) { add(d.tracker.Stats().Used) }},
+			Read: func(add metrics.Add) { add(l.tracker.Stats().Used) }},
 		{Name: "reserved_bytes", Help: "Disk space reserved for fetches that are running.",
-			Read: func(add metrics.Add) { add(d.tracker.Stats().Reserved) }},
+			Read: func(add metrics.Add) { add(l.tracker.Stats().Reserved) }},
 		{Name: "network_bytes_total", Help: "Bytes sent to and received from other members. Pinned data does not count.", Counter: true, Labels: []string{"direction"},
 			Read: func(add metrics.Add) {
-				in, out := d.network.Traffic()
+				in, out := l.network.Traffic()
 				add(in, "in")
 				add(out, "out")
 			}},
 		{Name: "blocks_bytes_total", Help: "Bytes that the embedded IPFS node exchanged with members and others. Missing with Kubo.", Counter: true, Labels: []string{"with", "direction"},
 			Read: func(add metrics.Add) {
-				if x := d.node.exchanged(); x != nil {
+				if x := l.node.exchanged(); x != nil {
 					add(x.FromMembers, "members", "in")
 					add(x.FromOthers, "others", "in")
 					add(x.ToMembers, "members", "out")
@@ -71,8 +71,8 @@ func (d *Daemon) metricList() []metrics.Metric {
 
 // isNodeUp asks the IPFS node, because the tracker notices an outage only after some seconds. The tracker
 // in turn knows of a node that tells its ID, but fails the requests about pins.
-func (d *Daemon) isNodeUp() bool {
-	return len(d.fetcher.CheckNode(context.Background())) == 0 && !d.tracker.NodeIsOffline()
+func (l *coreLayer) isNodeUp() bool {
+	return len(l.fetcher.CheckNode(context.Background())) == 0 && !l.tracker.NodeIsOffline()
 }
 
 func (d *Daemon) openMetrics(context.Context) error {
@@ -81,7 +81,7 @@ func (d *Daemon) openMetrics(context.Context) error {
 		list = append(list, p.metrics...)
 	}
 	d.metrics = metrics.New(list)
-	d.timed.measure = d.metrics.Committed
+	d.late.metrics = d.metrics
 	return nil
 }
 
@@ -89,7 +89,7 @@ func (d *Daemon) openMetrics(context.Context) error {
 type timedState struct {
 	*crdtstate.State
 	returning *rights.Return
-	measure   func(time.Duration) // called with the duration of each commit; set before the daemon runs
+	measure   func(time.Duration) // called with the duration of each commit
 
 	mu      sync.RWMutex // each commit holds a read lock, so that refuseCommits waits for running commits
 	refused error        // if set, every commit fails with this error
@@ -115,7 +115,7 @@ func (t *timedState) Commit(ctx context.Context, ops ...pinset.Op) (pinset.Chang
 
 	start := time.Now()
 	receipt, err := t.State.Commit(ctx, ops...)
-	if err == nil && t.measure != nil {
+	if err == nil {
 		t.measure(time.Since(start))
 	}
 	return receipt, err

@@ -33,19 +33,19 @@ type nodeSettings struct {
 	AuthFile string `json:"auth_file,omitempty"` // in place of Auth, because a secret from a file is never copied
 }
 
-func (d *Daemon) recordNode() {
-	c := d.cfg.IPFS
-	now := nodeSettings{Node: c.Node, API: c.API, Path: c.Path, AuthFile: d.opts.Dir.SecretFile("ipfs.auth")}
+func (b *base) recordNode() {
+	c := b.cfg.IPFS
+	now := nodeSettings{Node: c.Node, API: c.API, Path: c.Path, AuthFile: b.opts.Dir.SecretFile("ipfs.auth")}
 	if now.AuthFile == "" {
 		now.Auth = c.Auth
 	}
 
 	raw, _ := json.Marshal(now) // cannot fail for strings
-	if old, _ := os.ReadFile(d.opts.Dir.Path(nodeFile)); bytes.Equal(old, raw) {
+	if old, _ := os.ReadFile(b.opts.Dir.Path(nodeFile)); bytes.Equal(old, raw) {
 		return
 	}
-	if err := disk.WriteFile(d.opts.Dir.Path(nodeFile), raw); err != nil { // a peer must also start on a full disk
-		d.log.Warn("cannot save which IPFS node this computer uses", "err", err)
+	if err := disk.WriteFile(b.opts.Dir.Path(nodeFile), raw); err != nil { // a peer must also start on a full disk
+		b.log.Warn("cannot save which IPFS node this computer uses", "err", err)
 	}
 }
 
@@ -113,14 +113,14 @@ func (o Options) checkLeavingNode(ctx context.Context, last config.Config, next 
 
 // confirmNewNode adds ipfs.id to a change that leads away from the embedded node, if the others have
 // confirmed all that they need of it. It may still have copies, but nothing deletes them.
-func (d *Daemon) confirmNewNode(ctx context.Context, change *api.ConfigChange, next config.Config) {
-	own, _ := d.state.Authority().Member(d.key.ID())
-	if !d.node.BuiltIn || change.Set["ipfs.node"] != "kubo" || own.State != identity.Draining {
+func (l *coreLayer) confirmNewNode(ctx context.Context, change *api.ConfigChange, next config.Config) {
+	own, _ := l.state.Authority().Member(l.self)
+	if !l.node.BuiltIn || change.Set["ipfs.node"] != "kubo" || own.State != identity.Draining {
 		return
 	}
 
-	preview, err := d.tracker.PreviewLeave(ctx)
-	if id := d.opts.nodeID(ctx, next); err == nil && preview.Needed.Copies == 0 && id != "" {
+	preview, err := l.tracker.PreviewLeave(ctx)
+	if id := l.opts.nodeID(ctx, next); err == nil && preview.Needed.Copies == 0 && id != "" {
 		change.Set["ipfs.id"] = id.String()
 	}
 }

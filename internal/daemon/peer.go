@@ -19,64 +19,65 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// openCluster opens the state of this peer's cluster. If the peer has no cluster yet,
-// openCluster first creates one.
-func (d *Daemon) openCluster(ctx context.Context) error {
-	have, err := d.opts.Dir.CurrentClusters()
+// openState opens the state of this peer's cluster. If the peer has no cluster yet,
+// openState first creates one.
+func openState(ctx context.Context, below *nodeLayer) (_ *stateLayer, err error) {
+	l := &stateLayer{nodeLayer: below}
+	have, err := l.opts.Dir.CurrentClusters()
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	switch len(have) {
 	case 0:
-		if disk.Exists(d.opts.Dir.JoinFailedFile()) {
-			return pinset.Errorf(pinset.KindConflict, "this computer has no cluster yet, because the last attempt to join failed").
-				WithHint("try again: %s. Or create your own cluster: %s", d.opts.Dir.Do(pinset.DoJoin), d.opts.Dir.Do(pinset.DoInit))
+		if disk.Exists(l.opts.Dir.JoinFailedFile()) {
+			return nil, pinset.Errorf(pinset.KindConflict, "this computer has no cluster yet, because the last attempt to join failed").
+				WithHint("try again: %s. Or create your own cluster: %s", l.opts.Dir.Do(pinset.DoJoin), l.opts.Dir.Do(pinset.DoInit))
 		}
 		files := map[string][]byte{}
-		if d.opts.isUnasked() {
+		if l.opts.isUnasked() {
 			files[firstStartFile] = nil
 		}
-		if d.dir, err = d.opts.createCluster(ctx, d.opts.ClusterName, d.cfg, files); err != nil {
-			return err
+		if l.clusterDir, err = l.opts.createCluster(ctx, l.opts.ClusterName, l.cfg, files); err != nil {
+			return nil, err
 		}
 	case 1:
-		d.dir = have[0]
+		l.clusterDir = have[0]
 	default:
-		return pinset.Errorf(pinset.KindConflict, "%s contains %d clusters, but pinfold runs one at a time", d.opts.Dir.Path("clusters"), len(have)).
+		return nil, pinset.Errorf(pinset.KindConflict, "%s contains %d clusters, but pinfold runs one at a time", l.opts.Dir.Path("clusters"), len(have)).
 			WithHint("keep one of these directories, and add .old to the names of the others. If %q then shows the wrong cluster, choose another one", pinset.DoStatus)
 	}
 
-	if d.founding, d.rendezvousKeys, err = d.dir.Load(); err != nil {
-		return err
+	if l.founding, l.rendezvousKeys, err = l.clusterDir.Load(); err != nil {
+		return nil, err
 	}
-	if client, ok := d.node.Node.(*ipfsclient.Client); ok {
-		client.SetCluster(string(d.dir.ID))
+	if client, ok := l.node.Node.(*ipfsclient.Client); ok {
+		client.SetCluster(string(l.clusterDir.ID))
 	}
-	if err := d.dir.BeginAgain(d.founding, d.key); err != nil {
-		return pinset.Wrap(pinset.KindUnavailable, err, "join again")
+	if err := l.clusterDir.BeginAgain(l.founding, l.key); err != nil {
+		return nil, pinset.Wrap(pinset.KindUnavailable, err, "join again")
 	}
-	if d.stewards, err = d.dir.LoadStewards(d.founding); err != nil {
-		return err
+	if l.stewards, err = l.clusterDir.LoadStewards(l.founding); err != nil {
+		return nil, err
 	}
 
-	d.state, err = crdtstate.Open(ctx, crdtstate.Config{
-		Dir: d.dir.Path("state"), Store: d.cfg.State.Store, Founding: d.founding, Key: d.key, Log: d.log,
-		PauseSigning: d.dir.MayHaveSigned(d.key.ID(), d.founding), Compact: d.cfg.State.Compact,
-		Stewards: d.stewards, Invite: d.dir.Invited(), Earlier: d.dir.EarlierStates(),
+	l.state, err = crdtstate.Open(ctx, crdtstate.Config{
+		Dir: l.clusterDir.Path("state"), Store: l.cfg.State.Store, Founding: l.founding, Key: l.key, Log: l.log,
+		PauseSigning: l.clusterDir.MayHaveSigned(l.self, l.founding), Compact: l.cfg.State.Compact,
+		Stewards: l.stewards, Invite: l.clusterDir.Invited(), Earlier: l.clusterDir.EarlierStates(),
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	d.closers = append(d.closers, d.state.Close)
-	d.timed = &timedState{State: d.state, returning: rights.OpenReturn(d.opts.Dir.Path(returningFile), d.key.ID(), d.state)}
-	kuboWatch{d}.keepLent()
-	d.record = members.NewRecord(members.RecordConfig{Key: d.key, State: d.timed, Node: d.node, Peer: ownRecord{d}, Log: d.log})
-	if err := d.record.Sync(ctx, nil); err != nil && d.state.SigningPaused() == nil { // while signing is paused, Record.Run writes the record later
-		return err
+	l.closers = append(l.closers, l.state.Close)
+	l.timedState = &timedState{State: l.state, measure: l.late.committed, returning: rights.OpenReturn(l.opts.Dir.Path(returningFile), l.self, l.state)}
+	l.keepLent()
+	l.record = members.NewRecord(members.RecordConfig{Key: l.key, State: l.timedState, Node: l.node, Peer: ownRecord{l}, Log: l.log})
+	if err := l.record.Sync(ctx, nil); err != nil && l.state.SigningPaused() == nil { // while signing is paused, Record.Run writes the record later
+		return nil, err
 	}
-	return nil
+	return l, nil
 }
 
 // pinPrefix is part of the names of all pins that this daemon makes on its IPFS node. So
@@ -86,26 +87,26 @@ func pinPrefix(id peer.ID) string {
 	return text[len(text)-16:]
 }
 
-func (d *Daemon) announce(ctx context.Context) error {
+func (l *networkLayer) announce(ctx context.Context) error {
 	for {
 		select {
-		case a, ok := <-d.state.Announcements():
+		case a, ok := <-l.state.Announcements():
 			if !ok {
 				return nil
 			}
-			d.network.Announce(a.Head, a.Block)
-		case raw := <-d.state.NewCompactionRecords():
-			d.network.ShareCompactionRecord(raw)
+			l.network.Announce(a.Head, a.Block)
+		case raw := <-l.state.NewCompactionRecords():
+			l.network.ShareCompactionRecord(raw)
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-func (d *Daemon) saveAddresses(ctx context.Context) error {
+func (l *networkLayer) saveAddresses(ctx context.Context) error {
 	var saved []byte
 	for {
-		saved = d.dir.SavePeers(d.network.KnownAddrs(), saved)
+		saved = l.clusterDir.SavePeers(l.network.KnownAddrs(), saved)
 		if wait.Sleep(ctx, 2*time.Second) != nil {
 			return nil
 		}

@@ -11,7 +11,7 @@ import (
 // newPinningAPI creates the Pinning Service API, which the listener of the REST API serves.
 func (d *Daemon) newPinningAPI() *pinningapi.Service {
 	service := pinningapi.New(pinningapi.Config{
-		Self: d.key.ID(), State: d.timed, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Pinner: d.pinner, Status: d.status, Members: d.members,
+		Self: d.self, State: d.timedState, Feed: d.state.SubscribeRecords(), Pins: d.cluster, Pinner: d.pinner, Status: d.reporter, Members: d.members,
 		Authorise: d.authorise, NodeAddresses: d.fetcher.NodeAddresses, Log: d.log,
 	})
 	d.components = append(d.components, component{name: "Pinning Service API", run: service.Run})

@@ -63,7 +63,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	cfg := httpproxy.Config{
 		Config: httpserver.Config{Name: "proxy", AllowRemote: at.AllowRemote, Origins: at.Origins, Hosts: at.Hosts, TLS: secure, Public: d.cfg.PublicURL()},
 		Socket: at.Socket, Version: d.opts.Version,
-		Self: d.key.ID(), Cluster: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log,
+		Self: d.self, Cluster: string(d.founding.ID()), ClusterName: d.founding.Name(), Log: d.log,
 		NodeKey: nodeKey.Private(), Member: func() string { return d.settings.config().Name },
 	}
 	if at.Listen != "" {
@@ -74,7 +74,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
 	deps := httpproxy.Deps{
-		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.status, d.members, d.overview, d.links, d.tracker}, Node: d.node, Authorise: d.authorise,
+		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.reporter, d.members, d.aggregator, d.linker, d.tracker}, Node: d.node, Authorise: d.authorise,
 		Pinner: d.pinner,
 	}
 	switch n := d.node.Node.(type) {

@@ -25,16 +25,16 @@ func (o Options) publicNodesWith(cfg config.Config, invite identity.Invite) *pub
 }
 
 // askKuboForNodes takes Kubo's connections as hints while no known public node answers.
-func (d *Daemon) askKuboForNodes(ctx context.Context) error {
-	kubo, ok := d.node.Node.(*ipfsclient.Client)
-	if !ok || d.node.link != nil || d.publicNodes == nil {
+func (l *nodeLayer) askKuboForNodes(ctx context.Context) error {
+	kubo, ok := l.node.Node.(*ipfsclient.Client)
+	if !ok || l.node.link != nil || l.publicNodes == nil {
 		return nil
 	}
 
 	wait.Every(ctx, 10*time.Second, func() {
-		if d.publicNodes.NeedsHints() {
+		if l.publicNodes.NeedsHints() {
 			addrs, _ := kubo.DialedPeers(ctx) // health reports a Kubo that does not answer
-			d.publicNodes.Hint(publicnodes.FromKubo, addrs)
+			l.publicNodes.Hint(publicnodes.FromKubo, addrs)
 		}
 	})
 	return nil

@@ -65,24 +65,24 @@ func (o Options) joinKey(cfg config.Config) (identity.Key, error) {
 }
 
 // downloadKey returns the contents of the key file, and notes that the user has a copy.
-func (d *Daemon) downloadKey() ([]byte, error) {
+func (l *stateLayer) downloadKey() ([]byte, error) {
 	var text bytes.Buffer
-	err := d.dir.WriteKey(&text)
+	err := l.clusterDir.WriteKey(&text)
 	return text.Bytes(), err
 }
 
 // checkSteward tells the steward how its role can survive this computer. A founder without
 // other members has nobody to appoint, and nobody to rejoin with the key.
-func (d *Daemon) checkSteward() (found []health.Finding) {
-	a := d.state.Authority()
-	if a.Steward() != d.key.ID() || len(a.Members()) < 2 {
+func (l *networkLayer) checkSteward() (found []health.Finding) {
+	a := l.state.Authority()
+	if a.Steward() != l.self || len(a.Members()) < 2 {
 		return nil
 	}
 
-	if !d.opts.keyOutlivesDisk(d.settings.config(), d.key) {
+	if !l.opts.keyOutlivesDisk(l.settings.config(), l.key) {
 		found = append(found, kindKeyNotSaved.Found(nil))
 	}
-	if len(a.AllAdmins()) == 1 && !slices.ContainsFunc(d.members.IDs(), d.rights.KeySeed.SharesSeed) {
+	if len(a.AllAdmins()) == 1 && !slices.ContainsFunc(l.members.IDs(), l.rights.KeySeed.SharesSeed) {
 		found = append(found, kindOnlyAdmin.Found(nil))
 	}
 	return found
@@ -94,34 +94,34 @@ const placeTaken = "place-taken"
 // recallSettings gives a new computer the name, place and tags of the one that has died. A peer
 // that joins with a restored key finds them in its own last record. A peer with a new key finds
 // them in the record of the member whose place it asks for, and also takes the mirrors into have.
-func (d *Daemon) recallSettings(have *identity.Record) error {
-	a := d.state.Authority()
-	if own, ok := a.LastRecord(d.key.ID()); ok && d.joining() {
-		return d.fillSettings(own)
+func (l *stateLayer) recallSettings(have *identity.Record) error {
+	a := l.state.Authority()
+	if own, ok := a.LastRecord(l.self); ok && l.joining() {
+		return l.fillSettings(own)
 	}
 
-	if old, ok := a.LastRecord(d.replaced()); ok {
+	if old, ok := a.LastRecord(l.replaced()); ok {
 		have.Mirrors = old.Mirrors
-		return d.fillSettings(old)
+		return l.fillSettings(old)
 	}
 
 	// An admin can also give it the place later. Under another name, it gets only the data.
-	old, ok := a.LastRecord(membership.Predecessor(a, d.key.ID()))
-	if !ok || old.Name != have.Name || d.dir.Has(placeTaken) {
+	old, ok := a.LastRecord(membership.Predecessor(a, l.self))
+	if !ok || old.Name != have.Name || l.clusterDir.Has(placeTaken) {
 		return nil
 	}
 	if len(have.Mirrors) == 0 {
 		have.Mirrors = old.Mirrors
 	}
-	if err := d.fillSettings(old); err != nil {
+	if err := l.fillSettings(old); err != nil {
 		return err
 	}
-	return disk.WriteFile(d.dir.Path(placeTaken), nil)
+	return disk.WriteFile(l.clusterDir.Path(placeTaken), nil)
 }
 
 // fillSettings copies the settings that the user has not chosen from an earlier record.
-func (d *Daemon) fillSettings(old identity.Record) error {
-	cfg := d.settings.config()
+func (b *base) fillSettings(old identity.Record) error {
+	cfg := b.settings.config()
 	changes := map[string]string{}
 	if cfg.Name == config.Defaults().Name && cfg.Name != old.Name {
 		changes["name"] = old.Name
@@ -136,19 +136,16 @@ func (d *Daemon) fillSettings(old identity.Record) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return d.settings.choose(changes)
+	return b.settings.choose(changes)
 }
 
-// openReplacer needs d.overview and d.gateway only once the peer runs.
-func (d *Daemon) openReplacer(ctx context.Context) (*rights.Replacer, error) {
-	return rights.NewReplacer(ctx, d.rights, rights.ReplacerConfig{
-		Replaces:     d.replaced(),
-		PreviewLeave: func(ctx context.Context) (pinset.LeaveResult, error) { return d.tracker.PreviewLeave(ctx) },
-		Links: func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error) {
-			return d.gateway.Adopt(ctx, maker)
-		},
+func (l *featureLayer) openReplacer(ctx context.Context) (*rights.Replacer, error) {
+	return rights.NewReplacer(ctx, l.rights, rights.ReplacerConfig{
+		Replaces:     l.replaced(),
+		PreviewLeave: l.tracker.PreviewLeave,
+		Links:        l.late.adoptLinks,
 		OnlyCopies: func(ctx context.Context, holders []peer.ID) (names []string, total int, err error) {
-			page, err := d.overview.Items(ctx, overview.ItemQuery{Holder: holders[0], With: holders[1:], Only: true, Limit: 5})
+			page, err := l.aggregator.Items(ctx, overview.ItemQuery{Holder: holders[0], With: holders[1:], Only: true, Limit: 5})
 			for _, item := range page.Items {
 				names = append(names, cmp.Or(item.Pin.Title(), item.Pin.CID.String()))
 			}

@@ -166,7 +166,7 @@ func sizeOfFiles(dir string) (size uint64) {
 
 // diskWatch warns if the clusters of this computer together are lent more than their disk has.
 type diskWatch struct {
-	d    *Daemon
+	*base
 	last atomic.Pointer[sharedDisk]
 }
 
@@ -176,13 +176,13 @@ func (w *diskWatch) run(ctx context.Context) error {
 }
 
 func (w *diskWatch) measure(ctx context.Context) {
-	s := w.d.opts.sharedDisk(ctx, w.d.settings.config())
+	s := w.opts.sharedDisk(ctx, w.settings.config())
 	w.last.Store(&s)
 }
 
 func (w *diskWatch) health() []health.Finding {
 	s := w.last.Load()
-	give := w.d.settings.lent()
+	give := w.settings.lent()
 	if s == nil || s.check(give) == nil {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (w *diskWatch) health() []health.Finding {
 func (o Options) measureDisks(ctx context.Context) {
 	for _, dir := range o.Dir.PeerDirs() {
 		if r := o.peer(dir); r.Daemon != nil {
-			r.Daemon.disk.measure(ctx)
+			r.Daemon.diskWatch.measure(ctx)
 		}
 	}
 }

@@ -6,14 +6,14 @@ import (
 )
 
 // openUnlisted returns the component that looks after data without a pin.
-func (d *Daemon) openUnlisted() component {
+func (l *coreLayer) openUnlisted() component {
 	cfg := unlisted.Config{
-		State: d.timed, Feed: d.state.SubscribeBatches(batchPause), Tracker: d.tracker, Node: d.node, Dir: string(d.opts.Dir), Log: d.log,
-		SplitPins: d.status.SplitPins, ChangePins: d.cluster.ChangePins, AsAdder: d.members.AsAdder, GC: d.cluster.GC,
+		State: l.timedState, Feed: l.state.SubscribeBatches(batchPause), Tracker: l.tracker, Node: l.node, Dir: string(l.opts.Dir), Log: l.log,
+		SplitPins: l.reporter.SplitPins, ChangePins: l.cluster.ChangePins, AsAdder: l.members.AsAdder, GC: l.cluster.GC,
 	}
-	if node, ok := d.node.Node.(*ipfsnode.Node); ok {
+	if node, ok := l.node.Node.(*ipfsnode.Node); ok {
 		cfg.Folder = node
-		cfg.Dir = d.opts.Dir.Blocks(d.cfg)
+		cfg.Dir = l.opts.Dir.Blocks(l.cfg)
 	}
 	finder := unlisted.New(cfg)
 	return component{name: "unlisted", run: finder.Run, routes: unlisted.Routes(finder), health: finder.Health}
