@@ -22,5 +22,6 @@
 // conditional Poisson sampling and Pareto πps sampling designs, Methodology and
 // Computing in Applied Probability 1 (1999).
 //
-// Other modules must not rely on this package. It can change with any version.
+// Other modules can use this package, and it is meant to stay, with the types of package pinset that it
+// takes and returns. Structs can get new fields. To run a whole peer, use package inprocess.
 package allocation

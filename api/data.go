@@ -197,6 +197,14 @@ const (
 	SeverityError   = health.Error
 )
 
+// The values of ProblemState.
+const (
+	ProblemPending = health.Pending
+	ProblemFiring  = health.Firing
+	ProblemHidden  = health.Hidden
+	ProblemMuted   = health.Muted
+)
+
 // Health is the response of GET /health.
 type Health struct {
 	OK      bool           `json:"ok"`      // whether the verdict is ok, noted or busy

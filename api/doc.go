@@ -6,4 +6,5 @@
 //
 // Other modules may rely on the types that the stable methods of package client take and return.
 // Structs can get new fields. The rest can change with any version.
+// To run a peer in your program, use package inprocess.
 package api

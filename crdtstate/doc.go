@@ -36,4 +36,5 @@
 // DAG from what the members have published (sizes.go).
 //
 // Other modules must not rely on this package. It can change with any version.
+// To run a peer in your program, use package inprocess.
 package crdtstate

@@ -29,4 +29,5 @@
 // package members the status reports.
 //
 // Other modules must not rely on this package. It can change with any version.
+// To run a peer in your program, use package inprocess.
 package gossip

@@ -23,4 +23,5 @@
 // Without a token, requests from this machine have the scopes of Config.Anonymous.
 //
 // Other modules must not rely on this package. It can change with any version.
+// To run a peer in your program, use package inprocess.
 package httpproxy

@@ -17,4 +17,5 @@
 // RendezvousKeys do not appear in logs, and files with rendezvous keys have mode 0600.
 //
 // Other modules must not rely on this package. It can change with any version.
+// To run a peer in your program, use package inprocess.
 package identity

@@ -6,4 +6,5 @@
 // that the node's owner has made, callers must therefore call PinOf before Pin.
 //
 // Other modules must not rely on this package. It can change with any version.
+// To run a peer in your program, use package inprocess.
 package ipfsclient

@@ -5,4 +5,5 @@
 // because Prometheus stores a time series for each of them.
 //
 // Other modules must not rely on this package. It can change with any version.
+// To run a peer in your program, use package inprocess.
 package metrics

@@ -7,4 +7,5 @@
 // Story is what `pinfold testnet` shows: a partition, its healing, and the replacement of a lost copy.
 //
 // Other modules must not rely on this package. It can change with any version.
+// To run a peer in your program, use package inprocess.
 package testnet
