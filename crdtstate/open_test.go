@@ -1,6 +1,7 @@
 package crdtstate_test
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
+	"github.com/pinfold/pinfold/crdtstate/crdtstatetest/storetest"
+	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -58,5 +61,27 @@ func TestFounderIsToldToCommitItsRecordFirst(t *testing.T) {
 	_, err = s.Commit(t.Context(), pinset.Op{Key: pin.Key(), Value: orExit(pin.Encode())})
 	if pinset.KindOf(err) != pinset.KindForbidden || !strings.Contains(err.Error(), "first commit its own member record") {
 		t.Errorf("error = %v, want one that asks for the member record", err)
+	}
+}
+
+func TestCloseAfterTheStoreCouldNotBeOpenedAgain(t *testing.T) {
+	c := crdtstatetest.New(t, 1)
+	var failure error
+	s, err := crdtstate.OpenOver(c.Config(0), func() (store.DB, error) {
+		db, _ := new(storetest.MemoryDir).Open(0)
+		return db, failure
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Enter(s, 0)
+
+	failure = errors.New("input/output error")
+	s.FailWrite(failure)
+	if _, err := s.Commit(t.Context(), crdtstatetest.PinOp(crdtstatetest.Pin(1))); pinset.KindOf(err) != pinset.KindUnavailable {
+		t.Fatalf("Commit: error = %v, want KindUnavailable", err)
+	}
+	if err := s.Close(); err != nil {
+		t.Errorf("Close: %v", err)
 	}
 }
