@@ -25,9 +25,11 @@ import (
 func followCommand() *cli.Command {
 	force := &cli.BoolFlag{Name: "force", Usage: "accept what the source has lost, or an IPNS record with a lower number"}
 	renews := &cli.IntFlag{Name: "renews", Usage: "expect the source to replace up to `N` files a day, as with nightly dumps", DefaultText: "2"}
-	options := slices.DeleteFunc(pinFlags(), func(f cli.Flag) bool {
-		return slices.Contains([]string{"name", "owner", "expire-in"}, f.Names()[0])
-	})
+
+	// A new option of a pin is not one of a source, because older versions would refuse to scan that source.
+	ofSources := []string{"replication", "replication-min", "replication-max", "tags", "on", "meta", "priority", "split", "raid"}
+	options := slices.DeleteFunc(pinFlags(), func(f cli.Flag) bool { return !slices.Contains(ofSources, f.Names()[0]) })
+
 	return &cli.Command{
 		Name: "follow", Usage: "keep a folder, an IPNS name or a node while it changes",
 		Subcommands: []*cli.Command{{
