@@ -168,3 +168,25 @@ func TestReplacementCanBeCalledOff(t *testing.T) {
 		})
 	}
 }
+
+// A steward cannot evict itself, so it asks its new computer. If that one dies, only the old one can say so.
+func TestStewardRemembersItsReplacementIfTheNewComputerDies(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 2, nil)
+		old := r.Peers[0]
+		oldID := old.ID(t)
+		r.PinAt(old, 1, oldID)
+		time.Sleep(time.Minute)
+
+		next := r.Join(map[string]string{"name": "p1"})
+		daemontest.Must(client.Call(t.Context(), old, rights.Replace, rights.Replacement{ID: oldID, By: next.ID(t), Step: rights.StepDrain}))
+		time.Sleep(900 * time.Millisecond) // the new computer has been asked, and asks again after a second
+		r.End(next)
+		time.Sleep(10 * time.Minute)
+
+		if f := daemontest.Finding(t, old, "old-computer"); f == nil || !strings.Contains(f.Title, "the new one is offline") {
+			t.Fatalf("the problem is %+v, want one that says that the new computer is offline", f)
+		}
+	})
+}
