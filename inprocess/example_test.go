@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/inprocess"
 )
@@ -45,16 +46,16 @@ func Example() {
 
 	// Alice adds a file, and waits until both have a copy.
 	note := files.NewMapDirectory(map[string]files.Node{"note.txt": files.NewBytesFile([]byte("buy milk\n"))})
-	var cid string
+	var root cid.Cid
 	for added, err := range alice.Client().Add(ctx, note, nil) {
 		if err != nil {
 			log.Fatal(err)
 		}
 		if added.CID != nil { // the other lines report progress
-			cid = *added.CID
+			root = cid.MustParse(*added.CID)
 		}
 	}
-	if _, err := alice.Client().PinWith(ctx, cid, url.Values{"wait": {"pinned:2"}}); err != nil {
+	if _, err := alice.Client().StatusWith(ctx, root, url.Values{"wait": {"pinned:2"}}); err != nil {
 		log.Fatal(err)
 	}
 
@@ -62,7 +63,7 @@ func Example() {
 	if err := alice.Close(); err != nil {
 		log.Fatal(err)
 	}
-	body, _, err := bob.Client().Read(ctx, cid)
+	body, _, err := bob.Client().Read(ctx, root.String())
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -33,13 +33,16 @@ type Config struct {
 	// you leave out later keeps its value.
 	//
 	// Without "give", a new peer lends half of the free disk space. Without "name", it has the name of
-	// the computer. With "secret" and "peers", it forms one cluster with those hosts. They must be able
+	// the computer. With "secret" and "peers", a new peer forms one cluster with those hosts. They must be able
 	// to find it, so it then listens on port 9096, or on its port in "peers" if all are on localhost.
+	// The hosts found their cluster only once all of them run, so start them concurrently the first time.
 	Settings map[string]string
 
 	// Invite is the text of an invite; see client.Client.Invite. The peer joins that cluster. Once it is a
 	// member, Start ignores the invite, so you can pass it each time. A new peer with neither an invite nor
 	// a secret founds a cluster.
+	//
+	// If Dir has another cluster without pins and without other members, the peer gives that up, with its trash.
 	Invite string
 
 	// Log gets the peer's log, whatever the settings log.level and log.format say. If it is nil, nothing is logged.
@@ -59,14 +62,15 @@ type Peer struct {
 }
 
 // Start starts a peer, and returns once it is a member of its cluster and answers its client.
-// The caller must then call Close.
+// The caller must then call Close. A peer that the others have removed starts, too, so that you can still read
+// its files. Its Client().Self then has the State "left".
 //
 // ctx limits only the start. Give it a deadline if the peer joins, because Start waits for as long as
 // nobody is online who can let the peer in. If ctx ends first, the error wraps ctx.Err().
 //
 // For other errors, use pinset.KindOf and pinset.HintOf. An unknown or invalid setting has KindInvalid.
-// The kind is KindConflict if a peer runs in Dir already, or if the invite is for another cluster than
-// the one in Dir, and that one has pins or other members.
+// The kind is KindConflict if a peer runs in Dir already, if the peer has left the cluster of the invite, or if
+// the invite is for another cluster than the one in Dir, and that one has pins or other members.
 func Start(ctx context.Context, cfg Config) (*Peer, error) {
 	if cfg.Dir == "" {
 		return nil, pinset.Invalid("start a peer: Config.Dir is empty").WithHint("name a directory for the peer's key and data")
@@ -107,6 +111,10 @@ func Start(ctx context.Context, cfg Config) (*Peer, error) {
 	}
 	if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
 		err = fmt.Errorf("%w: %w", ended, err)
+	}
+	if err == ctx.Err() { // which says nothing about the peer
+		err = pinset.Errorf(pinset.KindUnavailable, "the peer in %s has not become a member in time: %w", dir, err).
+			WithHint("a peer that joins waits for a member who is online, and one with a secret for the hosts in the setting peers. Its log says what is missing")
 	}
 	return nil, err
 }
@@ -171,7 +179,7 @@ func (p *Peer) errStopped() error {
 }
 
 // Done returns a channel that is closed once the peer has stopped for good. Without Close, that happens if
-// it fails, leaves its cluster, or is stopped with `pinfold down`.
+// it fails, leaves its cluster, or is stopped with `pinfold down`. An eviction does not stop it.
 func (p *Peer) Done() <-chan struct{} { return p.done }
 
 // Close stops the peer, and waits until it has closed its files and ports, and unlocked its directory. The

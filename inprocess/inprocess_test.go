@@ -26,7 +26,9 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/inprocess"
+	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -193,8 +195,8 @@ func TestSharedSecretFormsOneCluster(t *testing.T) {
 	// Bob waits for the first host until his context ends, and can start again afterwards.
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	if _, err := inprocess.Start(ctx, second); !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("without the first host: %v, want the end of the context", err)
+	if _, err := inprocess.Start(ctx, second); !errors.Is(err, context.DeadlineExceeded) || pinset.HintOf(err) == "" {
+		t.Fatalf("without the first host: %v, want the end of the context, and a hint", err)
 	}
 
 	alice := start(t, first)
@@ -256,6 +258,10 @@ func TestPeerInUseJoinsNoOtherCluster(t *testing.T) {
 	_, err := bob.Client().Join(t.Context(), other, nil)
 	wantError(t, err, pinset.KindConflict, "runs only that peer")
 	_, err = client.Call(t.Context(), bob.Client(), api.CreateCluster, api.BodyOf(api.NewCluster{Name: "second"}))
+	wantError(t, err, pinset.KindConflict, "runs only that peer")
+
+	// The command line creates further peers in its own process.
+	_, err = daemon.JoinFurther(t.Context(), daemon.Options{Dir: datadir.Dir(cfg.Dir)}, other)
 	wantError(t, err, pinset.KindConflict, "runs only that peer")
 
 	// This is what `pinfold down` does.

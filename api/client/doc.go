@@ -11,7 +11,8 @@
 // # Stability
 //
 // Other modules can use this package. These are meant to stay: New, and the methods Close, Version, Self,
-// Peers, Invite, Health, Verdict, Add, Read, PinWith, PinOf, Pins, QueryPins, Unpin, Status and StatusAll.
+// Peers, Invite, Health, Verdict, Add, Read, List, Stat, PinWith, PinOf, Pins, QueryPins, Unpin, Status,
+// StatusWith and StatusAll.
 // So are the types of packages api and pinset that they take and return, and the kinds of errors.
 // The rest can change with any version; docs/guide/go-client.md has the details.
 //

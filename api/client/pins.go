@@ -18,6 +18,9 @@ import (
 
 // PinWith pins a path of the form CID/name/name, or the URL ipfs:CID/name. The options are the query parameters of POST
 // /pins/{path} in docs/openapi.json.
+//
+// If the CID is pinned already, these options replace all but the name, unless you pass merge=true. To
+// only wait for its copies, use StatusWith.
 func (c *Client) PinWith(ctx context.Context, path string, options url.Values) (api.Pin, error) {
 	path = escapePath(path)
 	if strings.Contains(path, "/") && !strings.HasPrefix(path, "ipfs:") {

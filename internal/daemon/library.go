@@ -1,7 +1,10 @@
 package daemon
 
 import (
+	"os"
+
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,10 +27,27 @@ func (o Options) applyLibraryDefaults(cfg *config.Config) error {
 	return o.Dir.ApplyUnset(cfg, values)
 }
 
+// libraryFile is in the home directory if a library has run there last. The command line reads it, because it
+// creates further peers in its own process.
+const libraryFile = "library"
+
+// NoteRunner records in the home directory whether a library or `pinfold up` runs it from now on. The
+// caller must hold the lock of that directory.
+func (o Options) NoteRunner() error {
+	home := o.Dir.Home()
+	switch {
+	case o.IsLibrary == home.Has(libraryFile):
+		return nil
+	case o.IsLibrary:
+		return disk.WriteFile(home.Path(libraryFile), nil)
+	}
+	return os.Remove(home.Path(libraryFile))
+}
+
 // checkFurther returns an error if nothing would run a further peer.
 func (o Options) checkFurther() error {
-	if o.IsLibrary {
-		return pinset.Errorf(pinset.KindConflict, "the peer in %s cannot give up cluster %q, and this program runs only that peer", o.Dir, o.Dir.ClusterName()).
+	if o.Dir.Home().Has(libraryFile) {
+		return pinset.Errorf(pinset.KindConflict, "the peer in %s cannot give up cluster %q, and its program runs only that peer", o.Dir, o.Dir.ClusterName()).
 			WithHint("for another cluster, start a peer in another directory")
 	}
 	return nil

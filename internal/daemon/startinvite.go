@@ -41,7 +41,7 @@ func JoinUnlessMember(ctx context.Context, o Options, text, variable string) err
 			return nil
 		case err != nil && o.Dir.WasIn(invite.Cluster):
 			return pinset.Errorf(pinset.KindConflict, "this computer has left cluster %q, whose invite is in %s", invite.Name, variable).
-				WithHint("remove that variable; to join again: %s", o.Dir.Do(pinset.DoJoin))
+				WithHint("to join again: %s. To found a new cluster instead, leave out %s", o.Dir.Do(pinset.DoJoin), variable)
 		}
 	}
 	_, err := Join(ctx, o, text)
