@@ -176,8 +176,9 @@ func (lb *lateBindings) removed(ctx context.Context, f history.RemovedFilter) it
 
 func (lb *lateBindings) lateChanges() []health.Finding { return lb.history.LateHealth() }
 
-// Sources and replacements end and renew share links, which the gateway keeps. The gateway asks the
-// sources for their newest version. They stand on the history, whose events include the replacements.
+// The follower and the replacer end and renew share links, which the gateway keeps. The gateway asks the
+// follower for the newest version of a source. The follower reads the history, which writes events, and
+// those include the problems of the replacer.
 
 func (lb *lateBindings) endStaleLinks(ctx context.Context, key pinset.ItemKey) error {
 	return lb.gateway.EndStaleLinks(ctx, key)

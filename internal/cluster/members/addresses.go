@@ -67,7 +67,7 @@ func (ms *Members) ReachablePeers(own []ma.Multiaddr) (reachable []peer.AddrInfo
 	return reachable, out
 }
 
-// WithoutIP returns a copy of addrs without those that begin with an IPv4 address.
+// WithoutIP returns a copy of addrs without those that begin with the given IPv4 address.
 func WithoutIP(addrs []ma.Multiaddr, ip string) []ma.Multiaddr {
 	return slices.DeleteFunc(slices.Clone(addrs), func(a ma.Multiaddr) bool { return strings.HasPrefix(a.String(), "/ip4/"+ip+"/") })
 }
@@ -85,24 +85,24 @@ func AddrsForInvite(addrs []ma.Multiaddr) []ma.Multiaddr { return chooseAddrs(ad
 // these kinds can be the only one that works. It returns loopback addresses only if there
 // are no others.
 func chooseAddrs(addrs []ma.Multiaddr, limit int) []ma.Multiaddr {
-	var kinds [4][]ma.Multiaddr
+	var public, relayedIP4, relayedIP6, local []ma.Multiaddr // a newcomer may have only one version of IP
 	for _, a := range addrs {
 		_, err := a.ValueForProtocol(ma.P_CIRCUIT)
 		switch relayed := err == nil; {
 		case relayed && a[0].Code() != ma.P_IP6:
-			kinds[1] = append(kinds[1], a)
+			relayedIP4 = append(relayedIP4, a)
 		case relayed:
-			kinds[2] = append(kinds[2], a)
+			relayedIP6 = append(relayedIP6, a)
 		case isPublicOrNamed(a):
-			kinds[0] = append(kinds[0], a)
+			public = append(public, a)
 		case !manet.IsIPLoopback(a) && !manet.IsIP6LinkLocal(a) && !manet.IsIPUnspecified(a):
-			kinds[3] = append(kinds[3], a)
+			local = append(local, a)
 		}
 	}
 
 	var out []ma.Multiaddr
 	for i := range addrs {
-		for _, kind := range kinds {
+		for _, kind := range [][]ma.Multiaddr{public, relayedIP4, relayedIP6, local} {
 			if i < len(kind) {
 				out = append(out, kind[i])
 			}

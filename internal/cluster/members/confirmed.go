@@ -9,7 +9,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 )
 
-// confirmedTime is how long a change may take from its confirmation to the history.
+// confirmedTime is how long a confirmation stays valid. Package history must see the change within that time.
 const confirmedTime = 10 * time.Minute
 
 // Confirmations remembers the changes that the person at this computer has just confirmed, so that they

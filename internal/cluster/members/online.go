@@ -108,7 +108,7 @@ func (ms *Members) LastSeen(id peer.ID) time.Time {
 }
 
 // isOnline reports whether a member is online, even if it is not connected to this peer
-// directly.
+// directly. A message from before that connection was lost does not show that the member is still online.
 func (ms *Members) isOnline(s pinset.PeerState, anyConnected bool) bool {
 	return !s.LastSeen.IsZero() && ms.since(s.LastSeen) <= ms.cfg.OnlineTimeout &&
 		(s.Connected || anyConnected && s.LastSeen.After(ms.presence.of(s.ID).unlinked) && !ms.PresumedReplaced()[s.ID])

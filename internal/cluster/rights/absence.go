@@ -20,7 +20,8 @@ type absenceVoter struct {
 }
 
 // voteOnAbsence votes to evict members that have been offline for longer than the policy
-// allows. When a majority has voted, an admin, or a member with the open secret, makes that last.
+// allows. When a majority has voted, an admin, or a member with the open secret, confirms the removal.
+// The absent peer then no longer counts among the voters.
 func (av *absenceVoter) voteOnAbsence(ctx context.Context) error {
 	a := av.state.Authority()
 	limit := a.Policy().Absent
@@ -36,7 +37,7 @@ func (av *absenceVoter) voteOnAbsence(ctx context.Context) error {
 		if id == av.self || av.members.Presence(id).Offline < limit {
 			continue
 		}
-		if err := errors.Join(av.voteAbsent(ctx, id), av.makeAbsenceLast(ctx, id, listedPeers)); err != nil {
+		if err := errors.Join(av.voteAbsent(ctx, id), av.confirmAbsence(ctx, id, listedPeers)); err != nil {
 			return err
 		}
 	}
@@ -56,7 +57,7 @@ func (av *absenceVoter) voteAbsent(ctx context.Context, id peer.ID) error {
 	return av.commit(ctx, e)
 }
 
-func (av *absenceVoter) makeAbsenceLast(ctx context.Context, id peer.ID, listedPeers func() []peer.ID) error {
+func (av *absenceVoter) confirmAbsence(ctx context.Context, id peer.ID, listedPeers func() []peer.ID) error {
 	a := av.state.Authority()
 	if !a.IsAdmin(av.self) && !a.HasSecret(av.self) {
 		return nil

@@ -114,6 +114,9 @@ type changer struct {
 
 // lock keeps the other jobs from computing a change of rights until unlock is called. Two changes that were
 // computed from the same state could undo each other, for example with two lists of admins.
+//
+// Votes on absence, a departure, closed invites and the renewal of the rendezvous key are written without it.
+// They only add entries, and name no admins.
 func (ch *changer) lock() (unlock func()) {
 	ch.mu.Lock()
 	return ch.mu.Unlock
@@ -312,6 +315,9 @@ func (p *plan) checkTarget(ch *changer, c Change) error {
 
 // takeRights adds an eviction or a role below admin. An admin also needs a new charter, and so
 // does a former one whose kept changes are undone.
+//
+// An admin may be entitled only through the charter, as the founder is. So it is also confirmed, with the role
+// stays, and the new charter alone does not end its membership. An eviction in e overrules that.
 func (p *plan) takeRights(ch *changer, c Change, stays identity.Role, e identity.Element) error {
 	a := p.now
 	id := c.Member

@@ -2,12 +2,15 @@
 // secret, replacements and leaving. It stands on package members, which knows who is online. Package identity
 // decides what the changes mean.
 //
+// A block here is one delta of the replicated state, whose entries take effect together. A peer is entitled
+// if it has the right to be a member, also while it is absent or has left.
+//
 // Each job has its own type, and New builds them from the bottom up (rights.go).
 //
 // A change that a user asks for goes through Roles.Change. It first computes the result, so that the user can be
 // asked about the guests who would drop out. One lock is held from that computation to the commit (change.go).
 //
-// What a peer does without its user is in duties.go: it votes on absent members, confirms its own newcomers,
+// What a peer does without its user is in duties.go: it votes on absent members, confirms its own guests,
 // becomes the steward when the old one hands over, and keeps the rendezvous key up to date.
 //
 // A member's new computer asks to replace the old one (newcomputers.go). A user's approval, called a

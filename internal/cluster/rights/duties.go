@@ -27,7 +27,7 @@ type Duties struct {
 // Run does the duties until ctx ends: after each update of presence, and as soon as the members change.
 // The next update also repeats what has failed.
 func (du *Duties) Run(ctx context.Context, feed members.Feed) error {
-	// A Round can wait seconds for a silent member, and a newcomer should not be a guest for so long.
+	// A Round can wait seconds for a silent member, and a guest should not wait so long for its confirmation.
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { du.followChanges(ctx, feed) })
@@ -103,7 +103,7 @@ func (du *Duties) writeDueLevel(ctx context.Context) error {
 	return du.commit(ctx, identity.LevelChange(level))
 }
 
-// confirmOwnGuests confirms the newcomers that this admin has invited. It leaves those of other
+// confirmOwnGuests confirms the guests that this admin has invited. It leaves those of other
 // admins, whose role may have ended without this peer knowing.
 func (du *Duties) confirmOwnGuests(ctx context.Context) error {
 	unlock := du.changer.lock()

@@ -52,9 +52,12 @@ func (iv *Inviter) checkInviter(gives identity.Role) error {
 	return nil
 }
 
+// defaultRole returns the role that the policy gives to a peer for whom nobody has chosen one.
+func defaultRole(a *identity.Authority) identity.Role { return a.Role("") }
+
 // roleGiven returns the role of those who join with an invite now.
 func roleGiven(a *identity.Authority, t identity.Terms) string {
-	return cmp.Or(t.Role, a.Role("")).String()
+	return cmp.Or(t.Role, defaultRole(a)).String()
 }
 
 // waitForWriter waits up to five seconds until another writer has the given delta of this peer.
@@ -152,7 +155,7 @@ func (iv *Inviter) Invites(context.Context) (InviteList, error) {
 		}
 	}
 
-	for _, role := range []identity.Role{a.Role(""), identity.RoleWriter, identity.RoleKeeper, identity.RoleObserver} {
+	for _, role := range []identity.Role{defaultRole(a), identity.RoleWriter, identity.RoleKeeper, identity.RoleObserver} {
 		if member && a.CheckInviter(iv.self, role) == nil && !slices.Contains(out.Roles, role.String()) {
 			out.Roles = append(out.Roles, role.String())
 		}

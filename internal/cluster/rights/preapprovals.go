@@ -170,7 +170,7 @@ var theftGuide = pinset.Document("guide/computer-has-died.md#if-a-key-was-stolen
 // termsFor returns the options of an invite that gives no more than the role of the old computer.
 func termsFor(a *identity.Authority, old peer.ID) InviteOptions {
 	o := InviteOptions{Uses: 1, Note: "new computer of " + membership.LastName(a, old)}
-	if a.Role(old) < a.Role("") {
+	if a.Role(old) < defaultRole(a) {
 		o.Role = a.Role(old).String()
 	}
 	return o
@@ -250,7 +250,8 @@ func (r *Replacer) keep(ctx context.Context, p preapproval) (isOver bool, err er
 		return false, nil
 	}
 	if step, _ := r.computers.stepFor(a, p.Old, by); step != p.Step {
-		return p.Step != StepAccept, nil // the claim is still to come
+		// A claim that this peer waits to accept may still come. Any other change of the step ends the preapproval.
+		return p.Step != StepAccept, nil
 	}
 
 	// The others may know of a demotion. If so, the next round sees it.

@@ -89,7 +89,7 @@ func (rs *retirements) note(ctx context.Context, t retirement, isOver bool, obst
 	rs.open[t] = obstacle
 	if isOver {
 		delete(rs.open, t)
-		_ = rs.stored.SaveAndSync(ctx, slices.Collect(maps.Keys(rs.open))) // otherwise the next start finds that it is over
+		_ = rs.stored.SaveAndSync(ctx, slices.Collect(maps.Keys(rs.open))) // if this fails, the next start finds that it is over
 	}
 }
 

@@ -20,9 +20,12 @@ import (
 
 // Return guards a peer that has joined by the shared secret, with an empty disk and a key that may have
 // rights. It has forgotten its evictions, and an evicted host can give it the history from before. So it
-// changes no rights until it has the heads of more than half of the other confirmed members. The
-// evicted host can have several of their keys, so the same must hold for the listed hosts. While the
-// secret is open, she can make confirmed members at will, so a host that is no admin waits only for the listed ones.
+// changes no rights until it has the heads of more than half of the other confirmed members.
+//
+// An evicted host may have the keys of several members, so more than half of the listed hosts must be heard, too.
+// While the secret is open, an evicted host could make any number of confirmed members. So a host that is no
+// admin then waits only for the listed ones.
+//
 // It is safe for concurrent use.
 type Return struct {
 	file   string

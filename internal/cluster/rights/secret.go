@@ -162,7 +162,7 @@ func openSecretNote(before, after *identity.Authority) []string {
 	if !after.HasOpenSecret() || !slices.ContainsFunc(after.Members(), isLowered) {
 		return nil
 	}
-	return []string{pinset.Advise("whoever knows the shared secret can still join again, with the role %s. To close it: %s", after.Role(""), pinset.DoSecretRotate).Advice}
+	return []string{pinset.Advise("whoever knows the shared secret can still join again, with the role %s. To close it: %s", defaultRole(after), pinset.DoSecretRotate).Advice}
 }
 
 // checkLateGuests asks the admins to decide about each member who came with a closed secret.

@@ -190,7 +190,7 @@ func (st *Stewardship) yetToAccept(a *identity.Authority) (ids []peer.ID) {
 	return ids
 }
 
-// statesWithClaimers is like States, and adds the absent members that obey a steward whom this peer does not.
+// statesWithClaimers is like members.Members.States, and adds the absent members that obey a steward whom this peer does not.
 func (st *Stewardship) statesWithClaimers() map[peer.ID]pinset.PeerState {
 	states := st.members.States()
 	own := st.state.Authority().Succession()

@@ -191,8 +191,8 @@ func (s source) passByKind(ctx context.Context, force bool) (err error) {
 	return err
 }
 
-// settle lets expire what the source no longer needs, as far as its new data has arrived. If it must
-// wait for copies, it plans the next attempt.
+// settle lets the pins expire that the source no longer needs. It does so only once the data that
+// replaces them has its copies. If it must wait for those, it plans the next attempt.
 func (s source) settle(ctx context.Context) error {
 	s.settleAt = time.Time{}
 	if s.def.hasVersions() {

@@ -141,6 +141,7 @@ var parameterDocs = map[string]string{
 	"wrap-with-directory": "boolean: put the files into a directory",
 
 	"GET /allocations filter":          "types of pins in ipfs-cluster, separated by commas; pinfold has only the type pin",
+	"POST /add wait":                   "must be empty, because the response always waits until this computer has pinned the data. To wait for more copies, use GET /pins/{path}",
 	"POST /add merge":                  "boolean: if the data is already pinned, keep the options of that pin",
 	"GET /data/{path} path":            "CID, or CID/name/name",
 	"GET /data/{path} format":          "raw for the bytes of a file, tar for a tar file, car for a CAR file of any data, list for the entries of a directory, links for the links in any block, or stat for the entry of the path itself",

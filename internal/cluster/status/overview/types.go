@@ -15,7 +15,7 @@ import (
 
 // Item is a pinned CID or a list of addresses, with its state in the cluster.
 type Item struct {
-	Pin pinset.Pin `json:"pin,omitzero"` // missing for a list; if several owners have pinned the CID, the pin of the first owner in alphabetical order
+	Pin pinset.Pin `json:"pin,omitzero"` // missing for a list; if several owners have pinned the CID, one of their pins
 	judge.Answer
 
 	List *ListItem `json:"list,omitempty"` // set if the item is a list of addresses; it then has no pin, no holders and no copies of its own
