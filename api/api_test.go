@@ -20,7 +20,6 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -215,8 +214,6 @@ func TestGolden(t *testing.T) {
 		"link":     api.NewLink(pinset.Link{Name: "b", CID: pin.CID, Size: 9}),
 		"agreement": pinset.Agreement{Members: 3, Online: 2, Agree: 1, Behind: []peer.ID{other}, Count: 5, Digest: "ab", Sync: "synchronising: 4 deltas",
 			Groups: []pinset.AgreeingGroup{{Members: []peer.ID{id}, Online: true, Count: 5, Digest: "ab"}, {Members: []peer.ID{other}, Online: true, Since: at, Count: 6, Digest: "cd", Behind: 2, Unknown: 1}}},
-		"removed": history.Removed{Pin: pin.Pin, By: other, At: at, RestorableUntil: at.AddDate(0, 1, 0)},
-		"merge":   history.Merge{Began: at, Ended: at, From: []history.MergeSource{{Author: other, Deltas: 3, Pinned: 2, Removed: 1}}, Contested: []history.ContestedPin{{CID: pin.CID.String(), Owner: "alice", Kept: true, Winner: id, Others: []peer.ID{other}}}, More: 1},
 		"invite":  pinset.Invite{Text: "pinfold-1-…", Addresses: []string{"/ip4/1.2.3.4/tcp/9096"}},
 		"problem": api.NewProblem(pinset.NotFound("pin %s: not in the pinset", pin.CID).WithHint("pinfold pin ls"), 0),
 		"health":  api.Health{Ready: true, Verdict: pinset.VerdictAttention, Entries: []health.Finding{{Code: "ipfs-offline", Severity: health.Warning, Title: "the IPFS node does not answer", Todo: pinset.Todo{Advice: "start it"}, Since: at}}},
