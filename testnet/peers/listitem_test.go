@@ -72,8 +72,11 @@ func TestListIsOneItem(t *testing.T) {
 		if found := items(overview.ItemQuery{Search: "dunes", Limit: 10}).Items; len(found) != 1 || found[0].Pin.CID != two {
 			t.Errorf("a search for a row finds %+v", found)
 		}
-		if found := items(overview.ItemQuery{Rows: true, Limit: 10}).Items; len(found) != 4 {
-			t.Errorf("a query for rows finds %d items, want the list, its two rows and one other pin", len(found))
+
+		// A CID is one item, so the pin "own" stands for the row with the same CID.
+		withRows := items(overview.ItemQuery{Rows: true, Order: overview.ItemsByName, Limit: 10}).Items
+		if len(withRows) != 3 || withRows[0].List == nil || withRows[1].Pin.CID != two || withRows[2].Pin.Name != "own" {
+			t.Errorf("a query for rows finds %+v, want the list, the row Dunes and the other pin", withRows)
 		}
 
 		addRows(t, p, "", lists.Entry{Address: dead.String()}, lists.Entry{Address: deadCID + "/1.png"})
