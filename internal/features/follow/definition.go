@@ -17,6 +17,7 @@ import (
 	"unicode"
 
 	"github.com/ipfs/boxo/ipns"
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
@@ -45,6 +46,10 @@ type Definition struct {
 	Renews uint32 `cbor:"renews,omitempty"`
 
 	Format Format `cbor:"format,omitzero"`
+
+	// Fetched is a version that was brought back into a folder which had some of its files with other content.
+	// Its retention lock looks like that of a high-water mark, so the other members need this to raise no alarm.
+	Fetched cid.Cid `cbor:"fetched,omitzero"`
 }
 
 // Format contains the FolderOptions that decide the CIDs. Without them, a new computer would store all data again.

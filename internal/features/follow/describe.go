@@ -269,9 +269,11 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 		seen.delay = Delay{}
 	}
 	surplus := s.currentSurplus(ctx)
-	if note, differs := s.differingNote(ctx); differs {
-		add(note)
+	if v, differs := s.fetchedVersion(ctx); differs {
 		surplus.differing = 1
+		if s.at.Fetched.Root.Defined() {
+			add(s.differingNote(v))
+		}
 	}
 	for _, f := range surplus.Findings(s.acceptance(), seen.delay, s.cfg.Clock.Now()) {
 		add(f)

@@ -275,6 +275,7 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	}
 	if err == nil && len(differing) > 0 {
 		next.at.Fetched = fetched{root, listFiles(differing)}
+		next.def.Fetched = root
 		err = s.lockFetched(ctx, version)
 	}
 	if err != nil {
@@ -318,14 +319,19 @@ func (s source) lockFetched(ctx context.Context, v pinset.Pin) error {
 	})
 }
 
-// differingNote names the files that were not brought back, as long as their version is locked.
-func (s source) differingNote(ctx context.Context) (_ health.Finding, ok bool) {
-	if !s.at.Fetched.Root.Defined() {
-		return health.Finding{}, false
+// fetchedVersion returns the version in Definition.Fetched, as long as it is locked.
+func (s source) fetchedVersion(ctx context.Context) (_ pinset.Pin, ok bool) {
+	if !s.def.Fetched.Defined() {
+		return pinset.Pin{}, false
 	}
-	v, err := s.cfg.State.Pin(ctx, s.at.Fetched.Root, s.owner())
+	v, err := s.cfg.State.Pin(ctx, s.def.Fetched, s.owner())
+	return v, err == nil && isLocked(v)
+}
+
+// differingNote names the files that were not brought back from a version. Only the watcher knows their names.
+func (s source) differingNote(v pinset.Pin) health.Finding {
 	args := health.Args{"source": s.name, "files": s.at.Fetched.Files, "date": v.Created.Local().Format(DateLayout), "cid": v.CID.String()}
-	return kindDiffering.Found(args), err == nil && isLocked(v)
+	return kindDiffering.Found(args)
 }
 
 // choose returns the version to fetch from. asked can be undefined.

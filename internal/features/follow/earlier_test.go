@@ -199,6 +199,14 @@ func TestVersionWithDifferingFilesStaysUntilAccepted(t *testing.T) {
 	if found := d.Health(); len(found) != 1 || found[0].Kind != kindDiffering || !isLocked(d.versions()[0]) {
 		t.Errorf("want a retention lock and one note, got %+v", found)
 	}
+
+	friend := newMember(t, d.rig.Peers[0])
+	seen := friend.source("Photos", memberstest.Value(friend.definitions(d.ctx))["Photos"])
+	seen.noteSurplus(d.ctx)
+	if found := seen.findings(d.ctx); len(found) > 0 || seen.observed().surplus.shrunk.Files != 1 {
+		t.Errorf("another member must see the lock, and no problem; got %+v", found)
+	}
+
 	memberstest.Value(d.SyncSource(d.ctx, SyncQuery{Name: "Photos", Force: true}))
 	if found := d.Health(); len(found) > 0 || isLocked(d.versions()[0]) {
 		t.Errorf("the retention lock has not ended: %+v", found)

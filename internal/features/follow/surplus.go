@@ -51,7 +51,7 @@ type Surplus struct {
 	ending  Extent  // before their end
 	example cid.Cid // one of those that a high-water mark locks
 
-	differing    int  // how many of those in shrunk have the note kindDiffering instead
+	differing    int  // how many of those in shrunk are locked as Definition.Fetched, which is no alarm
 	isUpperBound bool // whether some versions count with their whole size
 }
 
