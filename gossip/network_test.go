@@ -152,6 +152,23 @@ func TestMembersLearnAddressesFromEachOther(t *testing.T) {
 	})
 }
 
+func TestPeersSaysWhoIsHeardThroughOthers(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		_, ps := startThree(t)
+		isForwarded := func() bool { return ps[1].state(ps[2].ID()).Forwarded }
+		if isForwarded() {
+			t.Error("a connected member counts as forwarded")
+		}
+
+		ps[1].Cut(ps[2].ID())
+		time.Sleep(forwardTime / 2)
+		if isForwarded() {
+			t.Error("a heartbeat from before the cut counts as forwarded")
+		}
+		eventually(t, "the first member forwards a heartbeat", isForwarded)
+	})
+}
+
 func TestMembersAgreeAfterAPartition(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		_, ps := startThree(t)

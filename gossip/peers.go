@@ -260,6 +260,7 @@ func (n *Network) state(p peer.ID) (s pinset.PeerState) {
 			info.Error = ""
 		}
 		s = info.PeerState
+		s.Forwarded = !isConnected && info.LastSeen.Sub(info.disconnected) > forwardTime
 		if s.Sync != nil {
 			progress := *s.Sync
 			s.Sync = &progress

@@ -122,6 +122,7 @@ type Rival struct {
 type PeerState struct {
 	ID           peer.ID
 	Connected    bool
+	Forwarded    bool // whether the member is not connected, and has been heard through others since it last was, if ever
 	Connection   Connection
 	Relay        peer.ID       // relay through which the connection goes, or ""
 	LastSeen     time.Time     // when the member's last message arrived; zero if none has arrived since this peer started

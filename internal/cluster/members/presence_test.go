@@ -75,6 +75,23 @@ func TestSleepingMachineSeesNobodyOffline(t *testing.T) {
 	})
 }
 
+// Other members would otherwise fetch the new pins of a member that has just joined, or is behind a router.
+func TestMemberThatIsHeardThroughOthersStaysOnline(t *testing.T) {
+	for _, isForwarded := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			p := memberstest.New(t, 3).Peers[0]
+			time.Sleep(time.Minute)
+			p.Net.Hears(2, &pinset.PeerState{LastSeen: time.Now(), Forwarded: isForwarded})
+			time.Sleep(time.Second)
+			memberstest.Must(t, 0, p.Monitor(t.Context(), 0))
+
+			if isOnline := len(p.Offline())+len(p.Asleep()) == 0; isOnline != isForwarded {
+				t.Errorf("forwarded: %t, but offline: %v, asleep: %v", isForwarded, p.Offline(), p.Asleep())
+			}
+		})
+	}
+}
+
 // A long outage is reported, but does not change who should hold what.
 func TestLongOutageIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
