@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/identity"
 )
 
 // startThree starts three members. The second and third know only the address of the first.
@@ -148,6 +149,40 @@ func TestMembersLearnAddressesFromEachOther(t *testing.T) {
 		_, ps := startThree(t) // the second and third do not know each other's address
 		if ps[1].host.Network().Connectedness(ps[2].ID()) != network.Connected {
 			t.Error("the second and third are not connected")
+		}
+	})
+}
+
+// Each of the two ignores the addresses of the other, because it does not know it as a member yet.
+func TestMembersThatJoinTogetherConnectSoon(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		founder := c.start(c.keys[0], nil)
+		founding := c.Authority()
+
+		var hasHeard atomic.Bool
+		var joiners []*testPeer
+		for range 2 {
+			k := c.key()
+			c.addMember(k)
+			own := founding.With(identity.Entry{Author: k.ID(), Priority: 100, Key: identity.MemberKey(k.ID()), Value: c.record(k)})
+			own = own.After(founder.ID(), identity.Confirmation(k.ID(), identity.RoleDefault))
+			joiners = append(joiners, c.start(k, func(cfg *Config, deps *Deps) {
+				cfg.Bootstrap = []peer.AddrInfo{founder.info()}
+				deps.Authority = func() *identity.Authority {
+					if hasHeard.Load() {
+						return c.Authority()
+					}
+					return own
+				}
+			}))
+		}
+
+		time.Sleep(5 * time.Second)
+		hasHeard.Store(true)
+		time.Sleep(exchangeInterval / 3)
+		if !joiners[0].state(joiners[1].ID()).Connected {
+			t.Error("the two wait for a regular exchange to learn each other's address")
 		}
 	})
 }

@@ -343,7 +343,10 @@ func (n *Network) onHeartbeat(author, sender peer.ID, m *wire.Message) {
 
 	newRecords := !bytes.Equal(h.CompactionDigest, n.deps.Epochs.CompactionDigest()) && n.gater.Status(author) == memberPeer
 	newStatusReport := m.StatusReport == nil && h.Seq > n.deps.StatusReports.Seqs()[author] && n.deps.Authority().IsMember(author)
-	if !newRecords && !newStatusReport {
+
+	// Two members that join at the same time ignore each other's addresses, because each is still unknown to the other.
+	lacksAddress := author != sender && len(n.addrsOf(author)) == 0
+	if !newRecords && !newStatusReport && !lacksAddress {
 		return
 	}
 
