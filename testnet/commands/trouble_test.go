@@ -55,12 +55,7 @@ func TestHealthSaysWhyKuboCannotBeUsed(t *testing.T) {
 			}
 
 			p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL, "ipfs.auth": tc.auth})
-			kubotest.Eventually(t, testnettest.Timeout, "health", func() error {
-				if _, out, _ := p.Run("health"); !strings.Contains(out, "ipfs-offline") {
-					return fmt.Errorf("want ipfs-offline in:\n%s", out)
-				}
-				return nil
-			})
+			awaitProblem(t, p, "ipfs-offline")
 
 			p.Expect(
 				testnettest.Command{Args: "health", Code: 0, Text: []string{"pending: ", tc.why, tc.do}},
@@ -154,7 +149,9 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 	defer srv.Close()
 
 	p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL})
+	awaitProblem(t, p, "ipfs-offline")
 	p.Expect(testnettest.Command{Args: "pin add bafkqabtimvwgy3yk", Code: 0, Text: []string{"accepted"}}) // the CID itself contains the data
+
 	open.Store(true)
 	kubotest.Eventually(t, testnettest.Timeout, "it is pinned", func() error {
 		if _, out, _ := p.Run("status", "bafkqabtimvwgy3yk"); !strings.Contains(out, "  pinned  ") {
@@ -162,7 +159,21 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 		}
 		return nil
 	})
+
+	// The status of a CID asks the holders. The health counts by their reports, which come a moment later.
+	awaitProblem(t, p, "only-member")
 	p.Expect(testnettest.Command{Args: "health", Code: 7, Text: []string{"warning: you are the only member", "no other member has a copy"}}) // and no other problem
+}
+
+// awaitProblem waits until `pinfold health` shows the problem with a code.
+func awaitProblem(t *testing.T, p testnettest.Peer, code string) {
+	t.Helper()
+	kubotest.Eventually(t, testnettest.Timeout, "health", func() error {
+		if _, out, _ := p.Run("health"); !strings.Contains(out, code) {
+			return fmt.Errorf("want %s in:\n%s", code, out)
+		}
+		return nil
+	})
 }
 
 func TestJoinWithoutOnlineMembers(t *testing.T) {
