@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -51,6 +52,10 @@ type pinScene struct {
 	item, old cid.Cid
 	file      *merkledag.RawNode // real data; see useFile
 	address   string             // under which the client asks for the item; "" for its CID
+
+	// meanwhile runs what happens during a request. A client can hear of a change before the one who
+	// made it has an answer, so ask waits for both.
+	meanwhile sync.WaitGroup
 }
 
 type pinMember struct {
@@ -186,12 +191,12 @@ func (s *pinScene) awaitExpiry() {
 
 func (s *pinScene) removeSoon() {
 	removal := pinset.Removal{CID: s.item, Force: true}
-	timer := time.AfterFunc(5*time.Second, func() {
+	s.meanwhile.Go(func() {
+		time.Sleep(5 * time.Second)
 		if _, err := s.p1.Unpin(s.t.Context(), removal); err != nil {
 			s.t.Error(err)
 		}
 	})
-	s.t.Cleanup(func() { timer.Stop() })
 }
 
 func (s *pinScene) evictHolderOfOld() {
@@ -320,6 +325,7 @@ func (s *pinScene) ask(via frontEnd, request string) string {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*pinPatience)
 	defer cancel()
+	defer s.meanwhile.Wait()
 
 	var err error
 	switch via {
