@@ -81,6 +81,12 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	}
 
 	b.must("pin", "rm", root)
+	kubotest.Eventually(t, testTimeout, "the admin has heard of the removal", func() error {
+		if out := a.must("pin", "ls", "--removed"); !strings.Contains(out, "films") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	if out := a.must("trash", "empty", "--yes", "films"); strings.Count(out, "has deleted its data of 1 item") != 1 || strings.Count(out, "keeps 1 item") < 2 {
 		t.Errorf("trash empty: %s", out)
 	}
