@@ -40,6 +40,7 @@ func TestSecretIsOpenedAfterACrashAndBringsOnlyNewcomers(t *testing.T) {
 		t.Errorf("the friend has the role %s", role)
 	}
 
+	daemontest.AwaitMembers(t, founder, 2) // the friend's own record can arrive after its confirmation
 	daemontest.NoError(t, founder.RemovePeer(t.Context(), id))
 	kubotest.Eventually(t, daemontest.Timeout, "the evicted peer says that the secret is closed", func() error {
 		if state, _, err := friend.Daemon.Rights().Secret.SecretInvite("", nil); state != identity.SecretClosed {
