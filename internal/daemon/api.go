@@ -87,7 +87,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 	}
 
 	d.closers = append(d.closers, d.api.Close)
-	d.components = append(d.components, component{name: "clients of ipfs-cluster", health: d.api.Health})
+	d.components = append(d.components, component{name: "API", run: d.api.Run, health: d.api.Health})
 	d.components = append(d.components, component{name: "wrong passwords", health: d.guesses.check})
 	d.components = append(d.components, component{name: "certificate", health: d.checkCertificate})
 	return nil

@@ -45,7 +45,7 @@ func (l *stateLayer) servesStrangers(ctx context.Context) bool {
 // openAnnouncer returns cluster.Config.Announce, and the component that does its work. The embedded node
 // announces its pins by itself.
 func (l *nodeLayer) openAnnouncer() (func(cid.Cid), component) {
-	c := component{name: "announcements"}
+	c := component{name: "provider records"}
 	kubo, isKubo := l.node.kubo()
 	if !isKubo {
 		return nil, c

@@ -51,7 +51,7 @@ import (
 const batchPause = 100 * time.Millisecond
 
 // component is a part of the peer, with what it adds to the daemon. All fields but the name are
-// optional.
+// optional. A peer has no loop that is not the run of a component.
 type component struct {
 	name    string
 	run     func(context.Context) error
@@ -59,6 +59,18 @@ type component struct {
 	health  func() []health.Finding
 	metrics []metrics.Metric
 	isVital bool // whether the peer cannot work while health returns an error of its own
+}
+
+// checkNames returns an error if two components have the same name.
+func checkNames(components []component) error {
+	seen := map[string]bool{}
+	for _, c := range components {
+		if seen[c.name] {
+			return pinset.Errorf(pinset.KindInternal, "two components are called %q", c.name)
+		}
+		seen[c.name] = true
+	}
+	return nil
 }
 
 // openNetwork connects this peer to the other members.
@@ -193,6 +205,11 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	l.components = []component{
 		{name: "state", health: l.state.Health, isVital: true},
 		{name: "network", run: l.network.Run, health: l.network.Health, isVital: true},
+		{name: "announcements", run: l.announce},
+		{name: "address book", run: l.saveAddresses},
+		{name: "public nodes", run: l.askKuboForNodes},
+		{name: "leaving", run: l.leave},
+		{name: "testnet", run: l.runControl},
 		{name: "tracker", run: l.tracker.Run, health: l.tracker.Health, isVital: true},
 		{name: "IPFS node", run: l.node.run, health: l.node.health},
 		{name: "blocks for strangers", run: func(ctx context.Context) error { return l.pinnedBlocks.Run(ctx, l.tracker) }, health: l.checkAnnouncements},

@@ -275,23 +275,13 @@ func (d *Daemon) Serve(ctx context.Context) error {
 	ctx, d.stop = context.WithCancelCause(ctx)
 	defer d.stop(nil)
 	g, ctx := errgroup.WithContext(ctx)
-	components := map[string]func(context.Context) error{
-		"API": d.api.Run, "leaving": d.leave, "testnet": d.runControl,
-		"announcements": d.announce, "address book": d.saveAddresses, "public nodes": d.askKuboForNodes,
-	}
-	for _, p := range d.components {
-		if p.run != nil {
-			components[p.name] = p.run
+	for _, c := range d.components {
+		if c.run == nil {
+			continue
 		}
-	}
-
-	if d.proxy != nil {
-		components["proxy"] = d.proxy.Run
-	}
-	for name, run := range components {
 		g.Go(func() error {
-			if err := run(ctx); err != nil && ctx.Err() == nil {
-				return fmt.Errorf("%s: %w", name, err)
+			if err := c.run(ctx); err != nil && ctx.Err() == nil {
+				return fmt.Errorf("%s: %w", c.name, err)
 			}
 			return nil
 		})

@@ -179,5 +179,5 @@ func openLayers(ctx context.Context, b *base, password apiPassword) (*Daemon, er
 			return nil, err
 		}
 	}
-	return d, nil
+	return d, checkNames(d.components)
 }

@@ -103,5 +103,6 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	}
 
 	d.closers = append(d.closers, d.proxy.Close)
+	d.components = append(d.components, component{name: "proxy", run: d.proxy.Run})
 	return nil
 }
