@@ -12,6 +12,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -168,6 +169,8 @@ type Deps struct {
 	Answerer      Answerer
 	Epochs        Epochs
 	NodeAddrs     func(context.Context) ([]ma.Multiaddr, error) // returns the addresses of this peer's IPFS node
+
+	CatchUps *catchup.Counter // may be nil
 
 	// Commit writes the admission of a newcomer to the replicated state.
 	Commit func(context.Context, ...pinset.Op) (pinset.ChangeID, error)

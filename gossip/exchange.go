@@ -106,9 +106,11 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 	download := ctx // context without exchangeTimeout, because downloading a snapshot can take longer
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
+	began := time.Now()
+	seqs := n.deps.StatusReports.Seqs()
 	needsHints := n.cfg.Public.NeedsHints()
 	a, _, end, err := n.request(ctx, p, wire.Request{
-		Heartbeat: n.heartbeat(true), Exchange: true, Addresses: withAddresses, Seqs: wire.SeqsOf(n.deps.StatusReports.Seqs()),
+		Heartbeat: n.heartbeat(true), Exchange: true, Addresses: withAddresses, Seqs: wire.SeqsOf(seqs),
 		OwnReport: n.reportHash(n.ID()), Nodes: needsHints,
 	})
 	if err != nil {
@@ -121,6 +123,7 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 	// Process status reports before heads. A former member that joins again must continue
 	// from its last report, so it needs that report first.
 	err = n.acceptStatusReports(ctx, a.StatusReports)
+	n.noteReports(began, seqs)
 	n.peers.update(p, func(info *peerInfo) { info.lastExchange = time.Now() })
 	n.follow(p, &a.Heartbeat, p)
 	n.storeAddrs(false, a.Addresses...)
@@ -144,6 +147,7 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 func (n *Network) follow(p peer.ID, h *wire.Heartbeat, from ...peer.ID) bool {
 	heads, ok := n.peers.onHeartbeat(p, h)
 	if ok {
+		n.arrivals.onHeartbeat(p, heads, 3*n.scaled(n.cfg.Heartbeat))
 		n.storeAddrs(false, h.Addrs)
 		n.fetchHeads(heads, from...)
 	}

@@ -95,6 +95,7 @@ func (n *Network) process(ctx context.Context, b *batch) {
 	}
 	n.addCompactionRecords(ctx, b.author, b.CompactionRecords)
 	heads, err := wire.ParseCIDs(b.Heads, wire.MaxHeads)
+	n.arrivals.onBatch(b, heads)
 	if err != nil || len(heads) == 0 {
 		return
 	}

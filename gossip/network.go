@@ -37,16 +37,17 @@ type Network struct {
 	deps Deps
 	log  *slog.Logger
 
-	host    host.Host
-	hasHost atomic.Bool
-	traffic trafficCounter
-	relayed atomic.Uint64 // bytes that this peer has relayed for other members
-	gater   *gater
-	peers   *peerTable
-	public  *publicNetwork // nil if this peer does not use the public IPFS network
-	outbox  outbox
-	inbox   inbox
-	packer  *wire.Packer
+	host     host.Host
+	hasHost  atomic.Bool
+	traffic  trafficCounter
+	relayed  atomic.Uint64 // bytes that this peer has relayed for other members
+	gater    *gater
+	peers    *peerTable
+	public   *publicNetwork // nil if this peer does not use the public IPFS network
+	outbox   outbox
+	inbox    inbox
+	arrivals arrivals
+	packer   *wire.Packer
 
 	asks sync.Map // maps each member to a channel that limits how many requests this peer sends to it at a time
 
@@ -291,9 +292,11 @@ func (n *Network) watchConnections(ctx context.Context, events event.Subscriptio
 				switch {
 				case n.gater.Status(e.Peer) != memberPeer:
 				case e.Connectedness == network.Connected:
+					n.arrivals.onConnection()
 					n.peers.dialed(e.Peer, nil)
 					n.peers.retryWithin(3 * time.Second) // the other members may be reachable again, too
 				case e.Connectedness == network.NotConnected:
+					n.arrivals.onConnection()
 					n.peers.onDisconnect(e.Peer)
 				}
 			}

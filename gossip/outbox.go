@@ -107,7 +107,7 @@ func (n *Network) Announce(head cid.Cid, block []byte) { n.outbox.announce(head,
 // ShareStatusReport sends this peer's latest status report to the other members. It never
 // waits for the network.
 func (n *Network) ShareStatusReport(raw []byte) {
-	if len(raw) > wire.MaxMessage/2 { // members fetch a large status report when they see its sequence number in a heartbeat
+	if !fitsTopic(raw) {
 		wait.Signal(n.heartbeatSoon)
 		return
 	}
@@ -116,6 +116,10 @@ func (n *Network) ShareStatusReport(raw []byte) {
 	n.outbox.mu.Unlock()
 	wait.Signal(n.outbox.wake)
 }
+
+// fitsTopic reports whether a status report is sent on the topic. Members fetch a larger one when
+// they see its sequence number in a heartbeat.
+func fitsTopic(statusReport []byte) bool { return len(statusReport) <= wire.MaxMessage/2 }
 
 // ShareCompactionRecord sends a compaction record of this peer to the other members. It
 // never waits for the network.

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
+	"github.com/pinfold/pinfold/internal/catchup"
 )
 
 const syncProtocol protocol.ID = "/pinfold/sync/1"
@@ -79,7 +80,10 @@ func (n *Network) request(ctx context.Context, p peer.ID, req wire.Request) (a *
 		return nil, nil, nil, fmt.Errorf("request changes from %s: %w", p, err)
 	}
 
-	n.addCompactionRecords(ctx, p, a.CompactionRecords)
+	answered := time.Now()
+	if n.addCompactionRecords(ctx, p, a.CompactionRecords) {
+		n.deps.CatchUps.Found(catchup.CompactionRecord, func() bool { return n.arrivals.hasRecords(answered) })
+	}
 	return a, data, end, nil
 }
 

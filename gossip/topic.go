@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -169,7 +170,7 @@ func (n *Network) restoreSubscriptions(ctx context.Context, topic *pubsub.Topic)
 		}
 		connected := n.host.Network().Connectedness(e.Peer) == network.Connected
 		if e.Type == pubsub.PeerLeave && connected && wait.Sleep(ctx, resubscribeTime) == nil && !slices.Contains(topic.ListPeers(), e.Peer) {
-			_ = n.host.Network().ClosePeer(e.Peer)
+			n.reconnect(e.Peer)
 		}
 	}
 }
@@ -188,10 +189,18 @@ func (n *Network) awaitSubscriptions(ctx context.Context, topic *pubsub.Topic) {
 			if !slices.Contains(late, p) {
 				return false
 			}
-			_ = n.host.Network().ClosePeer(p)
+			n.reconnect(p)
 			return true
 		})
 	}
+}
+
+// reconnect ends the connections to a peer that has no subscription. dialMembers makes a new one.
+func (n *Network) reconnect(p peer.ID) {
+	if slices.Contains(n.Connected(), p) { // otherwise it has stopped, or was removed
+		n.deps.CatchUps.Add(catchup.Subscription)
+	}
+	_ = n.host.Network().ClosePeer(p)
 }
 
 // publisher records what this peer has sent on the topic, to decide what it must send

@@ -65,6 +65,7 @@ func (n *Network) fetchWanted(ctx context.Context, p peer.ID) error {
 		n.failedTransfers.Add(1)
 	} else {
 		n.failedTransfers.Store(0)
+		n.noteFetched(ctx, missing)
 	}
 
 	pauseAfter(ctx, time.Since(begin))
@@ -203,13 +204,17 @@ func (n *Network) compactionRecords() [][]byte {
 	return records
 }
 
-func (n *Network) addCompactionRecords(ctx context.Context, from peer.ID, records [][]byte) {
+// addCompactionRecords stores compaction records, and reports whether one of them was new.
+func (n *Network) addCompactionRecords(ctx context.Context, from peer.ID, records [][]byte) (anyNew bool) {
 	for _, raw := range records {
-		if _, err := n.deps.Epochs.AddCompactionRecord(ctx, raw); err != nil && ctx.Err() == nil {
+		isNew, err := n.deps.Epochs.AddCompactionRecord(ctx, raw)
+		if err != nil && ctx.Err() == nil {
 			n.blame(from, fmt.Errorf("%w: compaction record: %w", wire.ErrForm, err))
-			return
+			break
 		}
+		anyNew = anyNew || isNew
 	}
+	return anyNew
 }
 
 // fetchSnapshot installs the snapshot with which a member's current epoch began, if this

@@ -108,6 +108,7 @@ func openNetwork(ctx context.Context, below *stateLayer) (_ *networkLayer, err e
 		Refused:      isSendersFault,
 		CannotWrite:  l.late.cannotWrite,
 		SecretInvite: l.late.secretInvite,
+		CatchUps:     l.catchUps,
 	}); err != nil {
 		return nil, err
 	}
@@ -206,6 +207,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "state", health: l.state.Health, isVital: true},
 		{name: "network", run: l.network.Run, health: l.network.Health, isVital: true},
 		{name: "announcements", run: l.announce},
+		{name: "catch-ups", run: l.catchUps.Run},
 		{name: "address book", run: l.saveAddresses},
 		{name: "public nodes", run: l.askKuboForNodes},
 		{name: "leaving", run: l.leave},
@@ -308,6 +310,7 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		Stale:          stale,
 		LacksNetwork:   l.networkCheck(),
 		FetchEnded:     l.late.fetchEnded,
+		CatchUps:       l.catchUps,
 		ResyncInterval: time.Minute, RecheckInterval: min(cmp.Or(l.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: l.cfg.IPFS.ID,
 		KeepCopies: l.fetcher.KeepCopies, IsSpooled: spool.HasOwnPart, SawBatches: sawBatches,
 		KeepsUnpinned: l.node.KeepsUnpinned, CollectGarbage: l.collectGarbage(), ExplainShortage: l.members.ExplainShortage,
@@ -355,7 +358,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	l.aggregator = overview.New(ms, overview.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
 		State: l.timedState, Feed: l.state.SubscribeUpTo(overview.MaxChanges), Tracker: l.tracker, Status: l.reporter, Counter: l.reporter.LastKnown(), Sizes: l.fetcher, Store: l.store,
-		Checks: l.findings, Probe: l.probeNode, Observe: l.observe, IsVolunteer: l.volunteer.IsVolunteer,
+		Checks: l.findings, Probe: l.probeNode, Observe: l.observe, IsVolunteer: l.volunteer.IsVolunteer, CatchUps: l.catchUps,
 	})
 	replacer, err := l.openReplacer(ctx)
 	if err != nil {

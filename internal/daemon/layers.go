@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -60,6 +61,7 @@ type base struct {
 	log           *slog.Logger
 	clusterLog    *slog.Logger // for the packages below cluster, and the features that use them
 	progressBoard progress.Board
+	catchUps      *catchup.Counter
 
 	components []component
 	closers    []func() error // functions that close the open components, in the order in which the components were opened
@@ -71,7 +73,7 @@ type base struct {
 
 func newBase(o Options) *base {
 	log := o.Logger()
-	return &base{opts: o, clock: o.Clock, log: log, clusterLog: log.With("component", "cluster"), late: new(lateBindings)}
+	return &base{opts: o, clock: o.Clock, log: log, clusterLog: log.With("component", "cluster"), catchUps: catchup.NewCounter(), late: new(lateBindings)}
 }
 
 // nodeLayer has the IPFS node, which stores the data.

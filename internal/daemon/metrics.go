@@ -45,6 +45,8 @@ func (l *coreLayer) metricList() []metrics.Metric {
 				add(s.Fetched, metrics.FetchPinned)
 				add(s.Failed, metrics.FetchFailed)
 			}},
+		{Name: "catch_ups_total", Help: "Times that a periodic check has found something which the usual way did not bring within ten seconds either.", Counter: true, Labels: []string{"kind"},
+			Read: l.catchUps.Read},
 		{Name: "lent_bytes", Help: "Disk space that this computer lends.",
 			Read: func(add metrics.Add) { add(l.tracker.Stats().Lent) }},
 		{Name: "used_bytes", Help: "Disk space that this computer uses for items of the cluster.",

@@ -10,6 +10,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
@@ -70,7 +71,8 @@ type Config struct {
 	TrashPeriod func() time.Duration // returns how long the data of a removed pin stays in the trash
 	Keep        time.Duration        // how long it stays there at least, counted only while this peer runs
 
-	Log *slog.Logger
+	CatchUps *catchup.Counter // can be nil
+	Log      *slog.Logger
 }
 
 // Checks reads this peer's copies; see package repair.

@@ -1,12 +1,10 @@
 package peers_test
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -58,14 +56,10 @@ func TestMonitoringPage(t *testing.T) {
 	}
 
 	resp.Body.Close()
-	api := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", p.Dir.Socket())
-	}}}
-	defer api.CloseIdleConnections()
 
 	var metrics string
 	kubotest.Eventually(t, daemontest.Timeout, "the metrics that begin late are there", func() error {
-		resp, err := api.Get("http://pinfold/metrics")
+		resp, err := p.HTTP().Get("http://pinfold/metrics")
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -381,9 +382,14 @@ func NoError(t *testing.T, err error) {
 }
 
 // HTTP returns a client that sends all requests to the peer's API, whatever their host is.
-// The peer must run in virtual time.
 func (p *Peer) HTTP() *http.Client {
-	return &http.Client{Transport: &http.Transport{DialContext: p.api.dial, DisableKeepAlives: true}}
+	dial := p.api.dial
+	if p.Host == nil {
+		dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", p.Dir.Socket())
+		}
+	}
+	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 }
 
 // Proxy is like HTTP for the peer's IPFS proxy; see HasProxy. It also works in real time.

@@ -103,7 +103,9 @@ const readCost = 8
 func (u *update[V]) run(ctx context.Context, changed []cid.Cid) (*Snapshot[V], error) {
 	if u.events.all {
 		err := u.scan(ctx, func(cid.Cid) bool { return true })
-		return new(Snapshot[V]).with(&u.fresh, nil, u.inputs), err
+		next := new(Snapshot[V]).with(&u.fresh, nil, u.inputs)
+		next.isWholeCount = true
+		return next, err
 	}
 
 	due := map[cid.Cid]bool{}
@@ -221,7 +223,12 @@ func (u *update[V]) add(ctx context.Context, pins []pinset.Pin) error {
 type Snapshot[V any] struct {
 	pages  [256][]entry[V] // each sorted by key; snapshots share the pages that have not changed
 	inputs inputs          // no entry is older than these
+
+	isWholeCount bool
 }
+
+// IsWholeCount reports whether all entries were looked up for this snapshot.
+func (s *Snapshot[V]) IsWholeCount() bool { return s.isWholeCount }
 
 func (k Key) page() uint8 { return uint8(k >> 56) }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -52,6 +53,8 @@ type Config struct {
 
 	// IsVolunteer reports whether the peer keeps a part of another cluster's list. It may be nil.
 	IsVolunteer func() bool
+
+	CatchUps *catchup.Counter // may be nil
 }
 
 // Aggregator counts the copies of all items. It is safe for concurrent use.
@@ -72,8 +75,10 @@ type Aggregator struct {
 	probe        func(context.Context) []health.Finding
 	observe      func(context.Context) string
 	tasks        *wait.Tasks
+	catchUps     *catchup.Counter
 
-	reading   sync.Mutex   // held by readFeed
+	reading   sync.Mutex // held by readFeed
+	fed       catchup.Feed
 	changed   changedItems // changes that the catalog does not contain yet
 	rounds    rounds
 	counter   counter
@@ -90,7 +95,7 @@ type Aggregator struct {
 func New(ms *members.Members, cfg Config) *Aggregator {
 	ag := &Aggregator{
 		members: ms, helpsArchive: cfg.IsVolunteer, reports: ms.Reports(), self: cfg.Self, clock: cfg.Clock, log: cfg.Log, state: cfg.State, feed: cfg.Feed, tracker: cfg.Tracker, status: cfg.Status, lastKnown: cfg.Counter, sizes: cfg.Sizes,
-		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(),
+		checks: cfg.Checks, probe: cfg.Probe, observe: cfg.Observe, tasks: wait.NewTasks(), catchUps: cfg.CatchUps,
 	}
 	ag.changed.limit = MaxChanges
 	ag.problems = openProblems(ag.tasks.Context(), cfg.Store)

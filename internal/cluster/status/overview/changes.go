@@ -20,7 +20,11 @@ const MaxChanges = 1 << 18
 func (ag *Aggregator) readFeed() {
 	ag.reading.Lock()
 	defer ag.reading.Unlock()
-	if changes := ag.feed.Pending(); changes.Rescan || len(changes.CIDs)+len(changes.Sized) > 0 {
+	changes := ag.feed.Pending()
+	if changes.Vector != nil {
+		ag.fed.Observe(changes.Vector)
+	}
+	if changes.Rescan || len(changes.CIDs)+len(changes.Sized) > 0 {
 		ag.changed.add(changes)
 		ag.index.changed.add(changes)
 	}

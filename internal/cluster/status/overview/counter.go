@@ -10,6 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/logs"
@@ -188,6 +189,7 @@ func (ag *Aggregator) update(ctx context.Context, c *counter) error {
 	c.queues.update(ag.members, ag.clock.Now(), c.fetches, fetches)
 	c.noteEvents(ag.status.CircumstancesNow(), fetches, ag.status.LateManifests())
 
+	vector := ag.state.Vector() // read first, so that the feed has all of it
 	ag.readFeed()
 	changed, all, batch := ag.changed.list()
 	changes := pinset.Changes{CIDs: slices.Collect(maps.Keys(changed)), Rescan: all || last == nil}
@@ -214,6 +216,10 @@ func (ag *Aggregator) update(ctx context.Context, c *counter) error {
 	}
 	if err := c.versions.update(ctx, ag.state, changes.CIDs); err != nil {
 		return err
+	}
+
+	if entries.IsWholeCount() && (last == nil || entries != last.entries) && !ag.fed.Covers(vector) {
+		ag.catchUps.Add(catchup.Overview)
 	}
 
 	current := situation{now: ag.clock.Now(), unheard: ag.members.Offline(), queues: c.queues.moved, refusing: ag.reports.Declined}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
@@ -51,6 +52,8 @@ type Config struct {
 	Views   holders.Views
 	Absence holders.Absence
 	Sizes   Sizes
+
+	CatchUps *catchup.Counter // can be nil
 }
 
 // Planner turns changes of the cluster into jobs.
@@ -58,6 +61,7 @@ type Planner struct {
 	cfg       Config
 	holders   *holders.Holders
 	scheduler *scheduler.Scheduler
+	fed       catchup.Feed
 
 	mu      sync.Mutex
 	problem node.Problem
@@ -112,6 +116,7 @@ func (pl *Planner) listen(ctx context.Context, out chan<- pinset.Changes) error 
 		if err != nil {
 			return pinset.Wrap(pinset.KindInternal, err, "read changes of the list of items")
 		}
+		pl.fed.Observe(c.Vector)
 		if c.Rescan {
 			pl.cfg.Trash.NoteRescan()
 		}
@@ -258,6 +263,7 @@ func (pl *Planner) EvaluateAll(ctx context.Context, isNew bool) (*allocation.Vie
 	}
 
 	pl.scheduler.EndEvaluation(vector)
+	pl.cfg.CatchUps.Found(catchup.Tracker, func() bool { return pl.fed.Covers(vector) })
 	return view, nil
 }
 
