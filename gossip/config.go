@@ -170,7 +170,8 @@ type Deps struct {
 	Epochs        Epochs
 	NodeAddrs     func(context.Context) ([]ma.Multiaddr, error) // returns the addresses of this peer's IPFS node
 
-	CatchUps *catchup.Counter // may be nil
+	CatchUps   *catchup.Counter     // may be nil
+	StoredMark func(peer.ID) uint64 // returns a member's pinset.PeerState.HighWaterMark from before this start; may be nil
 
 	// Commit writes the admission of a newcomer to the replicated state.
 	Commit func(context.Context, ...pinset.Op) (pinset.ChangeID, error)

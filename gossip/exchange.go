@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -145,7 +146,8 @@ func (n *Network) exchange(ctx context.Context, p peer.ID, withAddresses bool) e
 // the peers in from: p itself, and the peer that has forwarded the heartbeat, if any. It returns false
 // if the heartbeat is invalid.
 func (n *Network) follow(p peer.ID, h *wire.Heartbeat, from ...peer.ID) bool {
-	heads, ok := n.peers.onHeartbeat(p, h)
+	isForwarded := slices.ContainsFunc(from, func(sender peer.ID) bool { return sender != p })
+	heads, ok := n.peers.onHeartbeat(p, h, isForwarded)
 	if ok {
 		n.arrivals.onHeartbeat(p, heads, 3*n.scaled(n.cfg.Heartbeat))
 		n.storeAddrs(false, h.Addrs)

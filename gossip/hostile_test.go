@@ -11,6 +11,7 @@ import (
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	manet "github.com/multiformats/go-multiaddr/net"
@@ -63,6 +64,12 @@ func TestGarbageOnEveryProtocol(t *testing.T) {
 // joinTopicAsMember returns the topic as seen by a member that can publish anything.
 func (c *testCluster) joinTopicAsMember(t *testing.T, i int, to *testPeer) *pubsub.Topic {
 	t.Helper()
+	_, topic := c.hostOnTopic(t, i, to)
+	return topic
+}
+
+func (c *testCluster) hostOnTopic(t *testing.T, i int, to *testPeer) (host.Host, *pubsub.Topic) {
+	t.Helper()
 	h := c.fakePeer(t, i, func(network.Stream, *wire.Request) {})
 	ps, err := pubsub.NewGossipSub(t.Context(), h, pubsub.WithFloodPublish(true), pubsub.WithMaxMessageSize(1<<20),
 		pubsub.WithMessageSignaturePolicy(signaturePolicy), pubsub.WithNoAuthor(), pubsub.WithMessageIdFn(messageID))
@@ -79,7 +86,7 @@ func (c *testCluster) joinTopicAsMember(t *testing.T, i int, to *testPeer) *pubs
 	}
 
 	eventually(t, "subscribed to the topic", func() bool { return len(topic.ListPeers()) > 0 })
-	return topic
+	return h, topic
 }
 
 func TestGarbageOnTheTopic(t *testing.T) {

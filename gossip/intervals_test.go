@@ -164,7 +164,7 @@ func TestReachesAll(t *testing.T) {
 		c := newTestCluster(t, 3)
 		n := c.start(c.keys[0], nil)
 		heard := c.keys[1].ID()
-		n.peers.onHeartbeat(heard, &wire.Heartbeat{Digest: make([]byte, 32)})
+		n.peers.onHeartbeat(heard, &wire.Heartbeat{Digest: make([]byte, 32)}, false)
 		heartbeat := &wire.Message{Heartbeat: &wire.Heartbeat{}}
 		pin := &wire.Message{Heads: [][]byte{{1}}}
 		for _, tc := range []struct {

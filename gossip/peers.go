@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bytes"
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -68,13 +69,16 @@ func (t *peerTable) update(p peer.ID, f func(*peerInfo)) {
 
 // onHeartbeat stores a heartbeat of p and returns its heads. The result ok is false if the
 // heartbeat is invalid.
-func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, ok bool) {
+func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat, isForwarded bool) (heads []cid.Cid, ok bool) {
 	heads, err := wire.ParseCIDs(h.Heads, wire.MaxHeads)
 	if err != nil || len(h.Digest) != 32 || !t.setStewards(p, h.Stewards, h.StewardName, h.StewardSignature) {
 		return nil, false
 	}
 	t.update(p, func(info *peerInfo) {
 		info.LastSeen = time.Now()
+		if !isForwarded || h.Number > info.HighWaterMark {
+			info.HighWaterMark = h.Number
+		}
 		info.StatusReport = h.Seq
 		info.Epoch = h.Epoch
 		info.CannotWrite = writeFault(h.CannotWrite)
@@ -88,6 +92,28 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat) (heads []cid.Cid, 
 		}
 	})
 	return heads, true
+}
+
+// freshTime is how far the time of a forwarded heartbeat may be from this peer's clock, unless it is the newest.
+const freshTime = 5 * time.Minute
+
+// isFresh reports whether a forwarded heartbeat counts. Any member can have recorded one, and could otherwise
+// keep a dead member online. The second condition is for an author whose clock was set back.
+func isFresh(h *wire.Heartbeat, highWaterMark uint64, now time.Time) bool {
+	return h.Number > highWaterMark || now.Sub(time.UnixMicro(int64(h.Number))).Abs() <= freshTime
+}
+
+// markOf returns pinset.PeerState.HighWaterMark, which survives a restart.
+func (n *Network) markOf(p peer.ID) (mark uint64) {
+	var stored uint64
+	if n.deps.StoredMark != nil {
+		stored = n.deps.StoredMark(p)
+	}
+	n.peers.update(p, func(info *peerInfo) {
+		info.HighWaterMark = cmp.Or(info.HighWaterMark, stored)
+		mark = info.HighWaterMark
+	})
+	return mark
 }
 
 // forwardTime is how long others may still forward the heartbeats of a member that has become unreachable.

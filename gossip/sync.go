@@ -100,7 +100,7 @@ func (n *Network) serveSync(ctx context.Context, s wire.TimedStream) error {
 	if req.Exchange {
 		n.follow(p, &req.Heartbeat, p)
 	} else {
-		n.peers.onHeartbeat(p, &req.Heartbeat)
+		n.peers.onHeartbeat(p, &req.Heartbeat, false)
 	}
 	if err := wire.WriteMessage(s, n.answer(p, req)); err != nil {
 		return fmt.Errorf("send answer: %w", err)

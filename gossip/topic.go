@@ -346,6 +346,9 @@ func (n *Network) send(ctx context.Context, topic *pubsub.Topic, p *publisher, m
 // missing data.
 func (n *Network) onHeartbeat(author, sender peer.ID, m *wire.Message) {
 	h := m.Heartbeat
+	if author != sender && !isFresh(h, n.markOf(author), n.cfg.Clock()) {
+		return
+	}
 	if !n.follow(author, h, author, sender) {
 		return
 	}

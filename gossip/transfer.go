@@ -124,7 +124,7 @@ func (n *Network) fetch(ctx context.Context, p peer.ID, heads []cid.Cid) error {
 	}
 	defer end()
 
-	n.peers.onHeartbeat(p, &a.Heartbeat)
+	n.peers.onHeartbeat(p, &a.Heartbeat, false)
 	if n.deps.Epochs.NeedsSnapshot(a.Heartbeat.Epoch) {
 		return errLaterEpoch // the next exchange calls fetchSnapshot
 	}

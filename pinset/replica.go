@@ -140,6 +140,10 @@ type PeerState struct {
 
 	CannotWrite Reason // why the member can store nothing new, or NoReason
 
+	// HighWaterMark is the time in the member's last direct heartbeat, or in a later forwarded one, in
+	// Unix microseconds by the member's clock. It is 0 if there was none.
+	HighWaterMark uint64
+
 	Stewards       []peer.ID // stewards that the member has accepted, beginning with the founder; nil if not known
 	StewardsSigned bool      // whether the member has shown that the last of them has signed this succession
 }

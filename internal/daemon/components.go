@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
@@ -109,6 +111,7 @@ func openNetwork(ctx context.Context, below *stateLayer) (_ *networkLayer, err e
 		CannotWrite:  l.late.cannotWrite,
 		SecretInvite: l.late.secretInvite,
 		CatchUps:     l.catchUps,
+		StoredMark:   func(id peer.ID) uint64 { return l.members.HighWaterMark(id) }, // nothing is heard before Run
 	}); err != nil {
 		return nil, err
 	}
