@@ -120,6 +120,7 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoAdd:             {"-r": false},
 	DoAuditReport:     {"--html": false},
 	DoStewardClaim:    {"--old": true},
+	DoPeersEvict:      {"--force": false},
 	DoClusterNew:      {"--isolated": false},
 	DoFollowAdd:       {"--name": true},
 	DoFollowSyncForce: {"--renews": true},

@@ -217,7 +217,6 @@ type SplitShare struct {
 	Reason  Reason  `json:"reason,omitempty"` // why the member lacks parts
 	Awaited bool    `json:"-"`                // whether the member is a named or drawn holder of a missing part
 	Offline bool    `json:"offline,omitempty"`
-	Sole    bool    `json:"sole,omitempty"` // whether some data would be lost without the member
 
 	DiskAway bool `json:"disk_away,omitempty"` // whether the member reports that its IPFS node or its disk does not work
 }

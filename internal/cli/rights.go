@@ -43,8 +43,11 @@ func changeRights(c *cli.Context, running *client.Client, change rights.Change) 
 	if err != nil {
 		return changed{}, err
 	}
-	if err := checkOnlyCopies(c, running, plan.Leaving); err != nil {
-		return changed{}, err
+	if plan.Loss != "" && !change.Force {
+		return changed{}, plan.Refusal()
+	}
+	if plan.Loss != "" {
+		printProblem(c.App.ErrWriter, "warning", plan.Loss)
 	}
 
 	if asker(c) != nil {
@@ -81,6 +84,7 @@ func withAnswers(c *cli.Context, change rights.Change) rights.Change {
 	change.Since = c.Duration("since")
 	change.Guests = c.String("guests")
 	change.Revive = c.Bool("yes")
+	change.Force = c.Bool("force")
 	return change
 }
 

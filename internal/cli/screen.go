@@ -134,8 +134,8 @@ func (s *screen) verdict() string {
 	if o.Items > 0 && !s.titleHasCounts() {
 		lines = append(lines, s.counts())
 	}
-	if o.Coming > 0 {
-		lines = append(lines, o.ComingText()+".")
+	if work := o.ComingText(); work != "" {
+		lines = append(lines, work+".")
 	}
 	if o.Left > 0 {
 		lines = append(lines, "About "+pinset.FormatRoughly(o.Left)+" left.")
@@ -284,7 +284,7 @@ func (s *screen) causes() (entries []string) {
 		}
 
 		cure := reason.Cure(helper)
-		if reason == pinset.ReasonOffline && !o.IsAboutAlarm() { // they may just be asleep
+		if reason == pinset.ReasonOffline && !o.IsAboutAlarm() && o.Moving.Items == 0 { // they may just be asleep
 			cure = pinset.Todo{}
 		}
 		entries = append(entries, s.entry(o.Reasons[reason].String()+": "+reason.Text(subject), cure))

@@ -128,7 +128,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 			return err
 		}
 	} else if plan, err := dryRun(c, running, change); err == nil { // otherwise the claim fails, and says why
-		printCosts(c, running, plan)
+		printCosts(c, plan)
 	}
 
 	guests := ownGuests(c, running)
@@ -223,7 +223,7 @@ func printPlanned(c *cli.Context, running *client.Client, plan rights.Outcome) {
 	out := c.App.ErrWriter
 	printList(out, "This would change:", plan.Changes)
 	printNotes(out, plan.Notes)
-	printCosts(c, running, plan)
+	printCosts(c, plan)
 }
 
 func acceptSteward(c *cli.Context, running *client.Client, id peer.ID) error {

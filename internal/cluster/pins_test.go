@@ -118,6 +118,7 @@ func TestPinningAgainKeepsDateAndSize(t *testing.T) {
 func TestPinMayNameFormerMemberAgain(t *testing.T) {
 	r := clustertest.New(t, 3)
 	p := r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(1), Include: []peer.ID{r.IDs.ID(2)}})
+	r.Peers[0].Says()
 	memberstest.Must(t, 0, r.Peers[0].Rights.Departure.Remove(t.Context(), r.IDs.ID(2)))
 	p.Name = "new"
 	got, _, err := r.Peers[0].Pin(t.Context(), p)

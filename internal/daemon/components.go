@@ -135,7 +135,7 @@ func openNetwork(ctx context.Context, below *stateLayer) (_ *networkLayer, err e
 		Key: l.key, Clock: l.clock, Log: l.clusterLog,
 		RendezvousKeys: l.rendezvousKeys, State: l.timedState, Network: l.network, Record: l.record, Store: l.store,
 		Secret: cfg.Secret, FoundedBySecret: l.clusterDir.Has(foundedBySecretFile), KeySeed: l.cfg.Seed(), Keep: l.cfg.Tracker.Keep,
-		ListedPeers: l.network.ListedPeers, PublicNodes: l.network.InviteNodes,
+		ListedPeers: l.network.ListedPeers, PublicNodes: l.network.InviteNodes, OnlyOn: l.late.onlyOn,
 	})
 	if err != nil {
 		return nil, err

@@ -333,7 +333,7 @@ func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
 		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
 	}
 	w.ClosesSecret = a.d.state.Authority().ClosesSecretByLeaving(a.d.self)
-	if refusal := a.d.rights.Departure.CheckLeave(); refusal != nil && !a.d.leavingEndsCluster() {
+	if refusal := a.d.rights.Departure.CheckTime(); refusal != nil && !a.d.leavingEndsCluster() {
 		w.Refusal = pinset.Message(refusal) + "; " + pinset.TodoOf(refusal).Advice
 	}
 	return w, err

@@ -167,6 +167,13 @@ func (lb *lateBindings) secretInvite(asker peer.ID, own []ma.Multiaddr) (identit
 	return lb.secret.SecretInvite(asker, own)
 }
 
+// Package rights asks the reporter what an eviction would lose. The reporter needs the fetcher, which asks
+// that package for the newcomers.
+
+func (lb *lateBindings) onlyOn(ctx context.Context, leavers []peer.ID) (pinset.OnlyCopies, error) {
+	return lb.core.Load().reporter.OnlyOn(ctx, leavers)
+}
+
 // The volunteer and the events ask the history for removed pins and late changes. The history writes
 // events, and needs the totals of the overview, which asks whether this peer is a volunteer.
 

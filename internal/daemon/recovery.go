@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
@@ -144,12 +142,5 @@ func (l *featureLayer) openReplacer(ctx context.Context) (*rights.Replacer, erro
 		Replaces:     l.replaced(),
 		PreviewLeave: l.tracker.PreviewLeave,
 		Links:        l.late.adoptLinks,
-		OnlyCopies: func(ctx context.Context, holders []peer.ID) (names []string, total int, err error) {
-			page, err := l.aggregator.Items(ctx, overview.ItemQuery{Holder: holders[0], With: holders[1:], Only: true, Limit: 5})
-			for _, item := range page.Items {
-				names = append(names, cmp.Or(item.Pin.Title(), item.Pin.CID.String()))
-			}
-			return names, page.Total, err
-		},
 	})
 }

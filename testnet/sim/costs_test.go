@@ -24,7 +24,7 @@ func TestEvictionSaysWhatItCosts(t *testing.T) {
 		for answer, want := range map[string]int{"": 1, rights.KeepGuests: 1, rights.DropGuests: 2} {
 			plan, err := admin.tries(rights.Change{Action: rights.Evict, Member: writer.id, Guests: answer, DryRun: true})
 			w.must(err)
-			if len(plan.Leaving) != want || len(plan.LeavingWithGuests()) != 2 || len(plan.Costs) != 2 {
+			if len(plan.Leaving) != want || len(plan.Costs) != 2 {
 				w.t.Errorf("with the answer %q: %+v", answer, plan)
 			}
 		}

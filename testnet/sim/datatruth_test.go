@@ -71,13 +71,20 @@ func (w *world) stripes() []stripe {
 }
 
 // trueCopies returns, for each file that was added, how many members must be lost to lose a block of it.
-func (w *world) trueCopies(stripes []stripe) map[cid.Cid]int {
+func (w *world) trueCopies(stripes []stripe) map[cid.Cid]int { return w.countCopies(stripes, nil) }
+
+// copiesWithout is like trueCopies, if some members are gone already.
+func (w *world) copiesWithout(gone map[*member]bool) map[cid.Cid]int {
+	return w.countCopies(w.stripes(), gone)
+}
+
+func (w *world) countCopies(stripes []stripe, gone map[*member]bool) map[cid.Cid]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	holders := map[*file]uint{} // one bit for each member
 	for _, f := range w.order {
 		for i, m := range w.members {
-			if w.serves(m, f) {
+			if w.serves(m, f) && !gone[m] {
 				holders[f] |= 1 << i
 			}
 		}

@@ -170,6 +170,9 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	log := slog.New(slog.DiscardHandler)
 	p.Rights = memberstest.Value(rights.New(ctx, p.Members, rights.Config{
 		Key: key, Clock: clock, Log: log, RendezvousKeys: p.RendezvousKeys, State: state, Network: net, Record: p.Record, Store: p.Store,
+		OnlyOn: func(ctx context.Context, ids []peer.ID) (pinset.OnlyCopies, error) {
+			return p.Reporter.OnlyOn(ctx, ids)
+		},
 	}))
 	p.Fetcher = fetch.New(p.Members, fetch.Config{
 		Self: key.ID(), Clock: clock, Log: log,

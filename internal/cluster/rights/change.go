@@ -57,6 +57,7 @@ type Change struct {
 	Guests string `json:"guests,omitempty"`  // keep or drop; needed if Outcome.Guests is not empty
 	Revive bool   `json:"revive,omitempty"`  // needed if Outcome.Revived is not empty
 	Alone  bool   `json:"alone,omitempty"`   // needed if Outcome.Unreached is not empty
+	Force  bool   `json:"force,omitempty"`   // needed if Outcome.Loss is set, except for a change of the steward
 	DryRun bool   `json:"dry_run,omitempty"` // only compute the Outcome
 }
 
@@ -66,7 +67,9 @@ type Outcome struct {
 	Guests  []Guest        `json:"guests,omitempty"`  // guests who lose their entitlement, unless they are kept
 	Revived []string       `json:"revived,omitempty"` // a former admin's changes that count again, as commands
 	Undone  []peer.ID      `json:"undone,omitempty"`  // keys whose changes `since` undoes; the client should restore the pins that they have removed in that time
-	Leaving []Leaver       `json:"leaving,omitempty"` // who loses its entitlement, with the guests only if they are dropped; the client should name the items that only these members have
+	Leaving []Leaver       `json:"leaving,omitempty"` // who loses its entitlement, with the guests only if they are dropped
+	Loss    string         `json:"loss,omitempty"`    // only in a dry run: which items can be lost with these members
+	Instead pinset.Todo    `json:"instead,omitzero"`  // what to do about Loss
 	Costs   []string       `json:"costs,omitempty"`   // what stops working, such as share links
 	Notes   []string       `json:"notes,omitempty"`   // what else the user should know
 	Invite  *pinset.Invite `json:"invite,omitempty"`  // after a claim: for `pinfold join --again` on peers that were cut off
@@ -74,6 +77,11 @@ type Outcome struct {
 	Unreached    []string `json:"unreached,omitempty"`     // for a claim: the other members, if this peer has reached none of them
 	NewComputer  string   `json:"new_computer,omitempty"`  // set if `since` hits a computer that has replaced another: what the client should ask first
 	ClosesSecret bool     `json:"closes_secret,omitempty"` // whether a shared secret is closed for good
+}
+
+// Refusal returns the error with which a change that has a Loss is refused.
+func (o Outcome) Refusal() error {
+	return pinset.Errorf(pinset.KindRefused, "%s", o.Loss).WithHint("%s", o.Instead)
 }
 
 // WhyNotAlone says what a claim risks if it has reached nobody.

@@ -1,13 +1,17 @@
 package rights
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Leaver is a member that loses its entitlement through a Change.
@@ -42,13 +46,61 @@ func (o *Outcome) addCosts(before, after *identity.Authority, undecided []Guest)
 	}
 }
 
-// LeavingWithGuests returns who loses its entitlement if the user drops the guests.
-func (o Outcome) LeavingWithGuests() []Leaver {
-	all := slices.Clone(o.Leaving)
-	for _, g := range o.Guests {
-		if l := (Leaver{g.ID, g.Name}); !slices.Contains(all, l) {
-			all = append(all, l)
+// lossOf says what is known about the items that can be lost with some members, or returns "" if there are
+// none. It also returns those of the members who may have these items.
+func (ro *Roles) lossOf(ctx context.Context, leaving []Leaver) (text string, holders []peer.ID) {
+	if len(leaving) == 0 {
+		return "", nil
+	}
+	var ids []peer.ID
+	for _, m := range leaving {
+		ids = append(ids, m.ID)
+	}
+
+	only, err := ro.onlyOn(ctx, ids)
+	if err != nil {
+		return "pinfold cannot check whether an item would lose its only copy: " + pinset.Message(err), nil
+	}
+	if len(only.CIDs) == 0 {
+		return "", nil
+	}
+
+	have := english.PluralWord(len(only.Holders), "has the only copy", "have the only copies")
+	if !only.IsCertain {
+		have = english.PluralWord(len(only.Holders), "may have the only copy", "may have the only copies")
+	}
+	text = fmt.Sprintf("%s %s of %s: %s", ro.lastNames(only.Holders), have, english.Plural(len(only.CIDs), "item", ""), listOf(only.Names, len(only.CIDs)))
+	if n := len(only.Unconfirmed); n > 0 {
+		text += fmt.Sprintf(". %s %s not confirmed a copy", ro.lastNames(only.Unconfirmed), english.PluralWord(n, "has", "have"))
+	}
+	return text, only.Holders
+}
+
+func (ro *Roles) lastNames(ids []peer.ID) string {
+	var names []string
+	for _, id := range ids {
+		names = append(names, membership.LastName(ro.state.Authority(), id))
+	}
+	slices.Sort(names)
+	return english.WordSeries(names, "and")
+}
+
+// adviseOnLoss says what to do about the holders in a result of lossOf.
+func (ro *Roles) adviseOnLoss(c Change, holders []peer.ID) pinset.Todo {
+	var first pinset.Todo
+	for _, id := range holders {
+		name := ro.members.NameOf(id)
+		switch record, _ := ro.state.Authority().LastRecord(id); {
+		case !ro.isRunning(id):
+			first = pinset.Advise("%sask %s to switch their computer on\n", first, name)
+		case record.State != identity.Draining:
+			first = pinset.Advise("%srun: %s\n", first, pinset.DoDrain.With(name))
 		}
 	}
-	return all
+
+	force := pinset.Advise("repeat the command with --force")
+	if c.Action == Evict {
+		force = pinset.Advise("run: %s", pinset.DoPeersEvict.With("--force", ro.members.NameOf(c.Member)))
+	}
+	return pinset.Advise("%swait until the others have confirmed their copies, and try again. To risk the loss instead, %s", first, force)
 }

@@ -2,10 +2,12 @@ package rights
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -44,6 +46,25 @@ func (dp *Departure) CheckLeave() error {
 			WithHint("stop pinfold, and remove its directory if you no longer need the items")
 	case a.Steward() == dp.self:
 		return dp.handOverFirstError()
+	}
+	return nil
+}
+
+// CheckTime is like CheckLeave, and also returns an error if the user should wait: nobody would hear that
+// this peer has left, or its new computer is offline.
+func (dp *Departure) CheckTime() error {
+	a := dp.state.Authority()
+	if err := dp.CheckLeave(); err != nil || !a.IsMember(dp.self) || len(a.Members()) < 2 {
+		return err
+	}
+	if len(dp.members.Connected()) == 0 {
+		return pinset.Errorf(pinset.KindUnavailable, "no other member is online, so nobody would know").WithHint("try again later")
+	}
+
+	isNew := func(id peer.ID) bool { return a.IsMember(id) && a.JoinHeight(id) > a.JoinHeight(dp.self) }
+	computers := slices.DeleteFunc(membership.Computers(a, dp.self), func(id peer.ID) bool { return !isNew(id) })
+	if len(computers) > 0 && !slices.ContainsFunc(computers, dp.isRunning) {
+		return pinset.Errorf(pinset.KindUnavailable, "your new computer is offline").WithHint("switch it on")
 	}
 	return nil
 }
@@ -89,7 +110,7 @@ func (dp *Departure) waitSynced(ctx context.Context) {
 }
 
 // Remove evicts a member from the cluster, and changes the rendezvous key. Only an admin can evict members.
-// A former member can be evicted too, so that it cannot return.
+// A former member can be evicted too, so that it cannot return. Remove refuses if items can be lost.
 func (dp *Departure) Remove(ctx context.Context, id peer.ID) error {
 	if id == dp.self {
 		return dp.Leave(ctx)

@@ -88,8 +88,6 @@ func (p ReplacementPlan) belongings() string {
 type ReplacerConfig struct {
 	// Links returns the names of a member's share links, and the changes that sign them as this peer.
 	Links func(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error)
-	// OnlyCopies returns the names of the first items that only some members have, and the number of all.
-	OnlyCopies func(ctx context.Context, holders []peer.ID) ([]string, int, error)
 	// PreviewLeave says which of this peer's copies the cluster still needs.
 	PreviewLeave func(context.Context) (pinset.LeaveResult, error)
 
@@ -246,12 +244,11 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 		say("%s", closedSecretCost)
 	}
 
-	items, total, err := r.cfg.OnlyCopies(ctx, append([]peer.ID{old}, p.rivals...))
-	if err != nil {
-		p.Loss = "pinfold cannot check whether the old computer has the only copy of an item: " + pinset.Message(err)
-	} else if total > 0 {
-		p.Loss = "only the old computer has a copy of: " + listOf(items, total)
+	leaving := []Leaver{{ID: old}}
+	for _, id := range p.rivals {
+		leaving = append(leaving, Leaver{ID: id})
 	}
+	p.Loss, _ = r.roles.lossOf(ctx, leaving)
 	return p, nil
 }
 

@@ -141,7 +141,8 @@ func (r *Replacer) retire(ctx context.Context, t retirement) (isOver bool, err e
 	}
 
 	// The yes has confirmed the guests of that time. If there are others now, this fails.
-	_, err = r.roles.Change(ctx, Change{Action: Evict, Member: t.Old})
+	// isDrained has looked for a loss already.
+	_, err = r.roles.Change(ctx, Change{Action: Evict, Member: t.Old, Force: true})
 	if err == nil {
 		r.log.Info("evicted a replaced computer, which has handed over its copies", "peer", t.Old)
 	}
@@ -179,8 +180,8 @@ func (r *Replacer) isDrained(ctx context.Context, a *identity.Authority, old pee
 	if !r.catchUp(ctx) {
 		return false, nil
 	}
-	_, only, err := r.cfg.OnlyCopies(ctx, []peer.ID{old})
-	return err == nil && only == 0, err
+	only, err := r.roles.onlyOn(ctx, []peer.ID{old})
+	return err == nil && len(only.CIDs) == 0, err
 }
 
 func (r *Replacer) answerDrained(ctx context.Context, from peer.ID, _ ask.None) (bool, error) {

@@ -6,9 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // rig is a memberstest.Rig whose peers also have the jobs of this package.
@@ -34,7 +37,8 @@ func newRigWith(t *testing.T, n int, policy identity.Policy, change func(i int, 
 
 func withRights(p *memberstest.Peer) *member {
 	return &member{p, memberstest.Value(rights.New(context.Background(), p.Members, rights.Config{
-		Key: p.Rig().IDs.Keys[p.Index], Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler),
+		OnlyOn: func(context.Context, []peer.ID) (none pinset.OnlyCopies, _ error) { return none, nil },
+		Key:    p.Rig().IDs.Keys[p.Index], Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler),
 		RendezvousKeys: p.RendezvousKeys, State: p.State, Network: p.Net, Record: p.Record, Store: p.Store,
 	}))}
 }

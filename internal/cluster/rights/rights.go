@@ -37,6 +37,9 @@ type Config struct {
 	Clock wait.Clock
 	Log   *slog.Logger
 
+	// OnlyOn returns the items that can be lost without some members.
+	OnlyOn func(context.Context, []peer.ID) (pinset.OnlyCopies, error)
+
 	// ListedPeers returns who listens at the listed hosts, with "" for each silent address. It can be nil
 	// unless members.Config.ListsHosts is set.
 	ListedPeers func(context.Context) []peer.ID
@@ -90,7 +93,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*Rights, error) 
 		changer: r.changer, rendezvous: rendezvous, inviter: r.Inviter,
 	}
 	r.Stewardship = &Stewardship{thisPeer: this, key: cfg.Key, changer: r.changer, inviter: r.Inviter}
-	r.Roles = &Roles{thisPeer: this, changer: r.changer, stewardship: r.Stewardship}
+	r.Roles = &Roles{thisPeer: this, changer: r.changer, stewardship: r.Stewardship, onlyOn: cfg.OnlyOn}
 	r.Departure = newDeparture(this, r.Roles)
 	r.NewComputers = &NewComputers{thisPeer: this, stewardship: r.Stewardship}
 

@@ -15,9 +15,11 @@ type Roles struct {
 	thisPeer
 	changer     *changer
 	stewardship *Stewardship
+	onlyOn      func(context.Context, []peer.ID) (pinset.OnlyCopies, error)
 }
 
-// Change makes a change of rights. The error has KindConflict if an answer is missing.
+// Change makes a change of rights. The error has KindConflict if an answer is missing, and
+// KindRefused if items can be lost.
 func (ro *Roles) Change(ctx context.Context, c Change) (Outcome, error) {
 	if c.Guests != "" && c.Guests != KeepGuests && c.Guests != DropGuests {
 		return Outcome{}, pinset.Invalid("guests is %q: want keep or drop", c.Guests)
@@ -26,6 +28,32 @@ func (ro *Roles) Change(ctx context.Context, c Change) (Outcome, error) {
 		return Outcome{}, pinset.Invalid("since needs a time such as 2d, and works only with evict, role and claim")
 	}
 
+	// A change of the steward may be urgent, so only its dry run looks for a loss.
+	mayLose := c.Force || c.Action == AcceptSteward || c.Action == ClaimSteward
+	if mayLose && !c.DryRun {
+		return ro.apply(ctx, c)
+	}
+
+	preview := c
+	preview.DryRun = true
+	out, err := ro.apply(ctx, preview)
+	if err != nil {
+		return out, err
+	}
+	if loss, holders := ro.lossOf(ctx, out.Leaving); loss != "" {
+		out.Loss = loss
+		out.Instead = ro.adviseOnLoss(c, holders)
+	}
+	switch {
+	case c.DryRun:
+		return out, nil
+	case out.Loss != "":
+		return out, out.Refusal()
+	}
+	return ro.apply(ctx, c)
+}
+
+func (ro *Roles) apply(ctx context.Context, c Change) (Outcome, error) {
 	switch c.Action {
 	case AcceptSteward:
 		return ro.stewardship.accept(ctx, c)

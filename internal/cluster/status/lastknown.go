@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/pinset"
@@ -20,12 +21,13 @@ type reading uint8
 const (
 	upToDate  reading = iota // a report proves a copy only if its author knew the present pins and policy
 	lastKnown                // see copies.LastKnown
+	lasting                  // like lastKnown, without the copies that are to go
 	numReadings
 )
 
 // LastKnown counts copies for the views that people see: a copy counts until its holder takes it back. Its
 // methods are those of Reporter and Answers. Nothing that deletes, or lets others delete, may use it.
-type LastKnown struct{ rp *Reporter }
+type LastKnown struct{ rp, lasting *Reporter }
 
 // LastKnown returns the counter for people.
 func (rp *Reporter) LastKnown() LastKnown { return rp.forPeople }
@@ -55,6 +57,23 @@ func (l LastKnown) Facts(ctx context.Context, s pinset.Summary, offline map[peer
 	return l.rp.Facts(ctx, s, offline)
 }
 
+// LastingFacts is like Copies and Facts without the copies that are to go; see IsLasting. It returns nil if
+// the CID is not pinned.
+func (l LastKnown) LastingFacts(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error) {
+	s, err := l.lasting.ReportedCopies(ctx, k)
+	if err != nil || len(s.Pins) == 0 {
+		return nil, err
+	}
+	return l.lasting.Facts(ctx, s, offline)
+}
+
+// IsLasting reports whether a member's copy is to stay: it is assigned to the member, or stands in for an
+// assigned one. The others are surplus, as are all copies of a member that drains.
+func (l LastKnown) IsLasting(a copies.Assignment, id peer.ID) bool {
+	record, _ := l.rp.state.Authority().Member(id)
+	return a.Includes(id) || record.State != identity.Draining && slices.Contains(l.rp.reports.Temporary(a.Pins[0].CID), id)
+}
+
 // Judge returns the answer for a result of Status.
 func (l LastKnown) Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error) {
 	return l.rp.Judge(ctx, s, c)
@@ -63,9 +82,11 @@ func (l LastKnown) Judge(ctx context.Context, s pinset.Summary, c judge.Circumst
 // proofs returns the copies of a CID that the reports show. Those of members that no longer count are left out.
 func (rp *Reporter) proofs(ctx context.Context, a copies.Assignment) (found copies.Proofs) {
 	away, uncounted, _ := rp.members.Away()
-	if rp.reading == lastKnown {
+	if rp.reading != upToDate {
 		found = rp.reports.LastKnown(ctx).Proofs(ctx, a)
-		found.Copies = slices.DeleteFunc(found.Copies, func(c copies.Proof) bool { return uncounted[c.Member] })
+		found.Copies = slices.DeleteFunc(found.Copies, func(c copies.Proof) bool {
+			return uncounted[c.Member] || rp.reading == lasting && !rp.forPeople.IsLasting(a, c.Member)
+		})
 		return found
 	}
 

@@ -48,7 +48,7 @@ type unitCount struct {
 type unitShare struct {
 	held, missing, refused uint64
 	member                 int32 // index in partCounts.members
-	awaited, sole          bool
+	awaited                bool
 	reason                 pinset.Reason
 }
 
@@ -266,7 +266,7 @@ func (rp *Reporter) countUnit(ctx context.Context, parent pinset.Pin, unit []*pa
 		if !slices.Contains(c.members, m.Peer) {
 			c.members = append(c.members, m.Peer)
 		}
-		u.shares = append(u.shares, unitShare{m.Held, m.Missing, m.Refused, int32(slices.Index(c.members, m.Peer)), m.Awaited, m.Sole, m.Reason})
+		u.shares = append(u.shares, unitShare{m.Held, m.Missing, m.Refused, int32(slices.Index(c.members, m.Peer)), m.Awaited, m.Reason})
 	}
 
 	isMeasured := kept.parts == len(unit) && len(kept.gaps) == 0
@@ -326,6 +326,5 @@ func (u *unitCount) addTo(a *pinset.SplitStatus, members []peer.ID) {
 		m.Refused += share.refused
 		m.Reason = graver(m.Reason, share.reason)
 		m.Awaited = m.Awaited || share.awaited
-		m.Sole = m.Sole || share.sole
 	}
 }

@@ -64,7 +64,7 @@ type Reporter struct {
 	blocking blockingFolders
 }
 
-// common is what the Reporters of both readings share.
+// common is what the Reporters of all readings share.
 type common struct {
 	forPeople LastKnown
 	members   *members.Members
@@ -103,7 +103,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	}
 
 	rp := newReporter(both, upToDate)
-	both.forPeople = LastKnown{newReporter(both, lastKnown)}
+	both.forPeople = LastKnown{newReporter(both, lastKnown), newReporter(both, lasting)}
 
 	cfg.Tracker.Subscribe(rp.statusChanged)
 	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
@@ -122,7 +122,7 @@ func New(ms *members.Members, cfg Config) *Reporter {
 func newReporter(both *common, r reading) *Reporter {
 	rp := &Reporter{common: both, reading: r}
 	newWatcher := catalog.NewWatcher
-	if r == lastKnown {
+	if r != upToDate {
 		newWatcher = catalog.NewLastKnownWatcher
 	}
 	rp.blocking.watcher = newWatcher(both.members, both.state.Vector, rp.NodeOf)
@@ -150,6 +150,7 @@ func (rp *Reporter) recoverHere(ctx context.Context, k cid.Cid) error {
 // State is the replicated state. Its errors have a pinset.Kind.
 type State interface {
 	pinset.RecordReader
+	Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	// SizedPins is like Pins, but the pins also contain the sizes that members have published.
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]

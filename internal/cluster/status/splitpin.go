@@ -163,12 +163,6 @@ func (rp *Reporter) countKept(parent pinset.Pin, kept keptParts, offline map[pee
 	a.Gaps = len(kept.gaps)
 	a.Lacking = kept.gaps
 	a.OneHousehold = copies.RestsOnOneHousehold(view, all, parent.Raid)
-	for id := range copies.SoleHolders(all, parent.Raid) {
-		m := shares[id]
-		m.Sole = true
-		shares[id] = m
-	}
-
 	a.Members = slices.Collect(maps.Values(shares))
 	return a
 }

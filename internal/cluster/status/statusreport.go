@@ -75,6 +75,7 @@ func (rp *Reporter) newStatusReport(r pinset.HoldingReport, last *copies.StatusR
 	s := copies.StatusReport{At: rp.clock.Now(), View: r.View, Vector: r.Vector, Items: r.Items, Bytes: r.Bytes, Trash: r.Trash, Shared: r.Shared, Overhead: r.Overhead, Refused: r.RefusedItems, DiskAway: r.DiskAway}
 	s.Missing = uint64(len(r.Missing))
 	s.Except = exceptionsOf(r)
+	s.ListsSurplus = true
 	if rp.repairs != nil {
 		if count, latest, at := rp.repairs(); count > 0 {
 			s.Repairs = count

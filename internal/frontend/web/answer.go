@@ -93,8 +93,8 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 		}
 	}
 
-	if o.Coming > 0 && len(o.About) == 0 && !isUrgent(o) { // otherwise the title says what is missing
-		a.Text = strings.TrimSpace(a.Text + " " + o.ComingText() + ".")
+	if work := o.ComingText(); work != "" && len(o.About) == 0 && !isUrgent(o) { // otherwise the title says what is missing
+		a.Text = strings.TrimSpace(a.Text + " " + work + ".")
 	}
 	if o.Counting && o.Age > 0 {
 		a.Text = strings.TrimSpace(a.Text + " Still counting: these figures are from " + pinset.FormatRoughly(o.Age) + " ago.")
@@ -196,6 +196,10 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	case o.IsAboutAlarm():
 		a.Icon = "triangle-alert"
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
+	case o.Moving.Items > 0 && o.Verdict == pinset.VerdictBusy && counted == 0:
+		a.Icon = "circle-arrow-down"
+		a.Short = "Copies move"
+		a.Text = howBusy(o, 0)
 	case o.Verdict == pinset.VerdictAttention:
 		a.Icon = "triangle-alert"
 		a.Short = "Needs attention"
@@ -269,7 +273,7 @@ func firstProblem(o *overview.Overview) string {
 
 // howBusy says how far the members are with some items.
 func howBusy(o *overview.Overview, busy int) (text string) {
-	if safe := o.Counts[pinset.StateSafe]; safe > 0 && safe+busy == o.Items {
+	if safe := o.Counts[pinset.StateSafe]; busy > 0 && safe > 0 && safe+busy == o.Items {
 		text = "The other " + count(safe) + english.PluralWord(safe, " item is", " are") + " safe. "
 	}
 	if o.Left > 0 {

@@ -53,9 +53,10 @@ type archive struct {
 
 	onlyAdminsInvite bool
 
-	steward rights.Steward
-	outcome rights.Outcome // answer to each change of rights
-	made    rights.Change  // the last change of rights that was no dry run
+	steward        rights.Steward
+	lossWithGuests string
+	outcome        rights.Outcome // answer to each change of rights
+	made           rights.Change  // the last change of rights that was no dry run
 
 	former    []rights.FormerMember
 	clusters  []api.Cluster
@@ -273,10 +274,6 @@ func (a *archive) page(r *http.Request) overview.ItemPage {
 		if ask := (overview.ItemQuery{Search: q.Get("search")}); !ask.Finds(&it.Pin) || it.Older {
 			continue
 		}
-		stays := func(id peer.ID) bool { return !strings.Contains(q.Get("holder")+q.Get("with"), id.String()) }
-		if q.Get("only") == "true" && (len(it.Holders) == 0 || slices.ContainsFunc(it.Holders, stays)) {
-			continue
-		}
 
 		here := slices.Contains(it.Holders, a.members[0].ID)
 		page.All++
@@ -460,7 +457,11 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if !change.DryRun {
 			a.changeRights(change)
 		}
-		lines = append(lines, a.outcome)
+		outcome := a.outcome
+		if change.Guests == rights.DropGuests {
+			outcome.Loss = cmp.Or(a.lossWithGuests, outcome.Loss)
+		}
+		lines = append(lines, outcome)
 	case "GET /invites":
 		list := rights.InviteList{Invites: a.invites, Former: a.former}
 		if role := a.members[0].Role; role == "admin" || role == "writer" && !a.onlyAdminsInvite {

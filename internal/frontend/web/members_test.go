@@ -139,8 +139,8 @@ func TestMembersKeepTheirPlaces(t *testing.T) {
 
 func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
 	a := harbourStreet()
-	a.items[0].Holders = append(a.items[0].Holders[:0:0], testPeer("attic"))
 	a.outcome = rights.Outcome{Leaving: []rights.Leaver{{ID: testPeer("attic"), Name: "attic"}}, Costs: []string{"any share links made by attic end"}}
+	a.outcome.Loss = "attic has the only copy of 1 item: Harbour"
 	b := open(t, a, "/web/members?do=remove&member="+testPeer("attic").String(), desktop)
 	b.sees("attic has the only copy of 1 item")
 	b.sees("Any share links made by attic end.")
@@ -155,7 +155,7 @@ func TestRemovingTheOnlyHolderNeedsConfirmation(t *testing.T) {
 
 func TestRemovalNamesWhatOnlyGuestsHave(t *testing.T) {
 	a := harbourStreet()
-	a.items[0].Holders = append(a.items[0].Holders[:0:0], testPeer("attic"), testPeer("dora"))
+	a.lossWithGuests = "attic and dora have the only copies of 1 item: Harbour"
 	a.outcome = rights.Outcome{
 		Leaving: []rights.Leaver{{ID: testPeer("attic"), Name: "attic"}},
 		Guests:  []rights.Guest{{ID: testPeer("dora"), Name: "dora", InvitedBy: "attic"}},

@@ -128,7 +128,7 @@ func (d *overviewData) addProblems(o *overview.Overview) {
 }
 
 func reasons(o *overview.Overview, now time.Time) (out []reason) {
-	if !o.IsAboutAlarm() {
+	if !o.IsAboutAlarm() && o.Moving.Items == 0 {
 		return nil
 	}
 	for _, b := range o.Obstacles {

@@ -11,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -25,57 +24,24 @@ func (s *Server) dryRun(r *http.Request, c rights.Change) (rights.Outcome, error
 	return client.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
 }
 
-// rightsPlan is what a change of rights would do, with the items that it would lose.
+// rightsPlan is what a change of rights would do.
 type rightsPlan struct {
 	rights.Outcome
-	Loss           loss // through those who lose their entitlement in any case
-	LossWithGuests loss // if the user also drops the guests; zero unless that loses more
-}
-
-// loss contains the first of the items that would be lost without some members.
-type loss struct {
-	overview.ItemPage
-	Holders []rights.Leaver
+	LossWithGuests string // if the user also drops the guests; "" unless that loses more
 }
 
 // planRights returns what a change would do and cost.
 func (s *Server) planRights(r *http.Request, c rights.Change) (p rightsPlan, err error) {
-	if p.Outcome, err = s.dryRun(r, c); err != nil {
+	if p.Outcome, err = s.dryRun(r, c); err != nil || len(p.Guests) == 0 {
 		return p, err
 	}
 
-	p.Loss, _ = s.lossOf(r, p.Leaving) // changeRights checks this again, and a claim must work without it
-	if len(p.Guests) > 0 {
-		if more, _ := s.lossOf(r, p.LeavingWithGuests()); more.Total > p.Loss.Total {
-			p.LossWithGuests = more
-		}
+	c.Guests = rights.DropGuests
+	dropped, err := s.dryRun(r, c)
+	if dropped.Loss != p.Loss {
+		p.LossWithGuests = dropped.Loss
 	}
-	return p, nil
-}
-
-func (s *Server) lossOf(r *http.Request, leaving []rights.Leaver) (loss, error) {
-	if len(leaving) == 0 {
-		return loss{}, nil
-	}
-	q := overview.ItemQuery{Holder: leaving[0].ID, Only: true, Limit: 5}
-	for _, m := range leaving[1:] {
-		q.With = append(q.With, m.ID)
-	}
-	page, err := client.Call(r.Context(), s.API, overview.ListItems, q)
-	return loss{page, leaving}, err
-}
-
-// checkLoss refuses a change that would lose items, unless the user has ticked the box. A change
-// of the steward may be urgent, so it only shows them.
-func (s *Server) checkLoss(r *http.Request, c rights.Change, leaving []rights.Leaver) error {
-	if r.PostForm.Has("lose") || c.Action == rights.ClaimSteward || c.Action == rights.AcceptSteward {
-		return nil
-	}
-	lost, err := s.lossOf(r, leaving)
-	if err != nil || lost.Total == 0 {
-		return err
-	}
-	return pinset.Errorf(pinset.KindRefused, "nothing was changed, because items would be lost").WithHint("drain the member first, or tick the box")
+	return p, err
 }
 
 // changeRights makes a change with the answers from the template "questions". If one is missing,
@@ -84,6 +50,7 @@ func (s *Server) changeRights(r *http.Request, c rights.Change) (rights.Outcome,
 	c.Guests = r.PostForm.Get("guests")
 	c.Revive = r.PostForm.Has("revive") || c.Action == rights.ClaimSteward
 	c.Alone = r.PostForm.Has("alone")
+	c.Force = r.PostForm.Has("lose") || c.Action == rights.ClaimSteward || c.Action == rights.AcceptSteward
 	plan, err := s.dryRun(r, c)
 	if err != nil {
 		return plan, err
@@ -93,8 +60,8 @@ func (s *Server) changeRights(r *http.Request, c rights.Change) (rights.Outcome,
 	if lacksGuests || lacksRevive {
 		return plan, pinset.Errorf(pinset.KindConflict, "nothing has changed yet").WithHint("answer the question above first")
 	}
-	if err := s.checkLoss(r, c, plan.Leaving); err != nil {
-		return plan, err
+	if plan.Loss != "" && !c.Force {
+		return plan, pinset.Errorf(pinset.KindRefused, "nothing was changed, because items could be lost").WithHint("drain the member and wait, or tick the box")
 	}
 	return client.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
 }

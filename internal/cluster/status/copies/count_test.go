@@ -203,17 +203,25 @@ func TestSplitPinMatchesBruteForce(t *testing.T) {
 	}
 }
 
-func TestSoleHoldersMatchBruteForce(t *testing.T) {
+func TestLostPartsMatchBruteForce(t *testing.T) {
 	for seed := range tiertest.Seeds(0, uint64(500)) {
 		tr := newTrial(seed, false)
 		parent, parts, data := tr.splitPin([]pinset.Raid{0, tr.raid()}[seed%2])
-		sole := SoleHolders(parts, parent.Raid)
+		for i := range parts {
+			parts[i].Pin.Name = fmt.Sprint(i)
+		}
+
 		for m := range trialMembers {
-			isNeeded := func(p pieces) bool {
-				return slices.Contains(slices.Concat(p.holders...), m) && !p.isReadable(func(other int) bool { return other != m })
+			stays := func(other int) bool { return other != m && other != (m+int(seed))%trialMembers }
+			isKept := func(pin pinset.Pin) bool {
+				p := parts[slices.IndexFunc(parts, func(p Part) bool { return p.Pin.Name == pin.Name })]
+				return slices.ContainsFunc(p.Holders, func(h Holder) bool {
+					return h.Member != memberID(m) && h.Member != memberID((m+int(seed))%trialMembers)
+				})
 			}
-			if want := slices.ContainsFunc(data, isNeeded); sole[memberID(m)] != want {
-				t.Fatalf("seed %d: data is lost without member %d: got %v, want %v", seed, m, !want, want)
+			want := slices.ContainsFunc(data, func(p pieces) bool { return !p.isReadable(stays) })
+			if got := len(LostParts(parts, parent.Raid, isKept)) > 0; got != want {
+				t.Fatalf("seed %d: data is lost without member %d and another: got %v, want %v", seed, m, got, want)
 			}
 		}
 	}

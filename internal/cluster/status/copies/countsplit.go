@@ -135,35 +135,18 @@ func addPart(a *pinset.SplitStatus, p Part, n Count, needed int) {
 	}
 }
 
-// SoleHolders returns the members without which the blocks of some part would be lost.
-func SoleHolders(parts []Part, raid pinset.Raid) map[peer.ID]bool {
-	sole := map[peer.ID]bool{}
+// LostParts returns the pins of the parts that are not kept, and cannot be rebuilt from those that are.
+func LostParts(parts []Part, raid pinset.Raid, isKept func(pinset.Pin) bool) (lost []pinset.Pin) {
 	for _, u := range unitsOf(parts) {
+		var missing []pinset.Pin
 		for _, p := range u {
-			ids := slices.Clone(p.Awaited)
-			for _, h := range p.Holders {
-				ids = append(ids, h.Member)
-			}
-			for _, id := range ids {
-				if !p.existsWithout(id) && !u.canBeRebuiltWithout(id, raid) {
-					sole[id] = true
-				}
+			if !isKept(p.Pin) {
+				missing = append(missing, p.Pin)
 			}
 		}
-	}
-	return sole
-}
-
-func (p Part) existsWithout(id peer.ID) bool {
-	return slices.ContainsFunc(p.Holders, func(h Holder) bool { return h.Member != id })
-}
-
-func (u unit) canBeRebuiltWithout(id peer.ID, raid pinset.Raid) bool {
-	left := 0
-	for _, p := range u {
-		if p.existsWithout(id) {
-			left++
+		if !u.isStripe() || len(u)-len(missing) < shardsNeeded(len(u), raid) {
+			lost = append(lost, missing...)
 		}
 	}
-	return u.isStripe() && left >= shardsNeeded(len(u), raid)
+	return lost
 }

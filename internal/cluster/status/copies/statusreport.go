@@ -62,6 +62,8 @@ type StatusReport struct {
 	Digest        []byte        `cbor:"digest,omitempty"`   // digest of the author's pinset at the time of the report, 32 bytes, or nil
 	PrevHash      []byte        `cbor:"prev,omitempty"`     // hash of the author's previous status report, 32 bytes, or nil
 
+	ListsSurplus bool `cbor:"surplus,omitempty"` // whether Except has all surplus copies, which older builds leave out
+
 	// If Except does not fit into the report, it can be described by its difference to an earlier set.
 	base [32]byte // digest of that set, or zero
 	diff []byte
@@ -107,7 +109,7 @@ func (s *StatusReport) Used() uint64 {
 func (s *StatusReport) SameContent(o *StatusReport) bool {
 	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
 		s.Shared == o.Shared && s.Overhead == o.Overhead && s.Missing == o.Missing && s.Refused == o.Refused && bytes.Equal(s.Digest, o.Digest) &&
-		s.Except.Equal(o.Except) && s.DiskAway == o.DiskAway &&
+		s.Except.Equal(o.Except) && s.DiskAway == o.DiskAway && s.ListsSurplus == o.ListsSurplus &&
 		s.Repairs == o.Repairs && bytes.Equal(s.Repaired, o.Repaired)
 }
 

@@ -38,7 +38,27 @@ type Answer struct {
 
 	MembersNeeded int `json:"members_needed"` // number of members that the item needs for its minimum of copies, or for its shards
 
-	IsStalled bool `json:"stalled,omitempty"` // whether it waits, and no copy is expected
+	IsStalled bool `json:"stalled,omitempty"` // whether it waits or moves, and no copy is expected
+	IsMoving  bool `json:"moving,omitempty"`  // only in the overview: whether it has its minimum only with surplus copies
+}
+
+// AddLasting takes the answer that the item gets without its surplus copies. The state stays, but the
+// work is not finished while that answer lacks copies.
+func (a *Answer) AddLasting(lasting Answer, now time.Time) {
+	isKept := func(s pinset.State) bool { return s == pinset.StateSafe || s == pinset.StatePartlyFound }
+	isOnlyOffline := lasting.State == pinset.StateNoCopyOnline &&
+		(lasting.Copies >= lasting.Want || lasting.Remnant != nil && lasting.Remnant.Short == 0)
+	if !isKept(a.State) || isKept(lasting.State) || isOnlyOffline {
+		return
+	}
+
+	a.IsMoving = true
+	a.Missing = slices.DeleteFunc(lasting.Missing, func(m MissingCopy) bool { return m.HasData && lasting.Split == nil })
+	isComing := lasting.State == pinset.StateWaiting || lasting.State == pinset.StateFetching
+	if lasting.State == pinset.StateNoCopyOnline {
+		isComing = !slices.ContainsFunc(a.Missing, func(m MissingCopy) bool { return !comesLater(m, now) })
+	}
+	a.IsStalled = len(a.Missing) > 0 && (lasting.IsStalled || !isComing)
 }
 
 // IsCoded reports whether the item is kept with an erasure code. Copies then says how many whole

@@ -13,6 +13,7 @@ type Counts struct {
 	States  map[pinset.State]int // number of items in each state
 	Stalled int                  // number of CIDs for which waiting has become an alarm; see Answer.StallsAt
 	Coming  int                  // see Answer.Coming
+	Moving  int                  // number of CIDs; see Answer.IsMoving
 
 	NeverShared bool // whether the cluster has never had a second member
 }
@@ -130,7 +131,7 @@ func Cluster(c Counts, findings []health.Finding, p Proofs) pinset.Verdict {
 		return pinset.VerdictAttention
 	case found(health.Unknown) || slices.Contains(gaps, health.Unknown):
 		return pinset.VerdictUnknown
-	case isPending || c.Coming > 0 || has(pinset.StateFetching, pinset.StateWaiting, pinset.StateUnknown) || slices.Contains(gaps, health.Note):
+	case isPending || c.Coming+c.Moving > 0 || has(pinset.StateFetching, pinset.StateWaiting, pinset.StateUnknown) || slices.Contains(gaps, health.Note):
 		return pinset.VerdictBusy
 	case has(pinset.StateNotFound, pinset.StatePartlyFound) || found(health.Note):
 		return pinset.VerdictNoted

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -220,13 +221,13 @@ type Counter interface {
 	Status(ctx context.Context, c cid.Cid, local bool) (pinset.Summary, error)
 	Facts(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (*judge.Facts, error)
 	Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error)
+	LastingFacts(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error)
+	IsLasting(a copies.Assignment, id peer.ID) bool
 }
 
-// Status knows the members and their reports; see package status. Only the search for only copies counts
-// with it, because an eviction relies on that.
+// Status knows the members and their reports; see package status.
 type Status interface {
-	ReportedCopies(ctx context.Context, c cid.Cid) (pinset.Summary, error)
-	AddEachPart(ctx context.Context, s pinset.Summary) error
+	OnlyOn(ctx context.Context, leavers []peer.ID) (pinset.OnlyCopies, error)
 	ExplainCopies(s *pinset.Summary, offline []peer.ID)
 	FetchReports(ctx context.Context)
 	NodeOf(id peer.ID) peer.ID
@@ -235,7 +236,6 @@ type Status interface {
 	// What the judge needs
 	IsCutOff() bool
 	CircumstancesNow() judge.Circumstances
-	Facts(ctx context.Context, s pinset.Summary, offline map[peer.ID]time.Time) (*judge.Facts, error)
 	Spares(s pinset.Summary, size uint64, offline map[peer.ID]time.Time) int
 	Fetches(ctx context.Context, maxAge time.Duration) judge.Fetches
 	KnownFetches() judge.Fetches

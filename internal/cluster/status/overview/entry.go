@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
+	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -39,6 +40,7 @@ type class struct {
 	hasMinimum    bool // see judge.Answer.HasMinimum
 	isSought      bool // see judge.Answer.IsSought
 	isStalled     bool // see judge.Answer.IsStalled
+	isMoving      bool // see judge.Answer.IsMoving
 	isShort       bool // whether it has too few copies, although it was added completely, and more can be had
 	isPlaceholder bool
 	want          int
@@ -143,7 +145,7 @@ func (e *entry) item(k cid.Cid) Item {
 
 	it := Item{Pin: pinset.Pin{CID: k, Owner: e.firstOwner}}
 	it.Answer = judge.Answer{
-		State: e.state, IsStalled: e.isStalled, Omitted: e.remarks().omitted, Size: d.size, Holders: d.holders, Had: e.had,
+		State: e.state, IsStalled: e.isStalled, IsMoving: e.isMoving, Omitted: e.remarks().omitted, Size: d.size, Holders: d.holders, Had: e.had,
 		Copies: e.worst.count.Copies, Online: e.worst.count.Online, Want: e.want, MembersNeeded: e.worst.members,
 		Missing: make([]judge.MissingCopy, len(d.missing)),
 	}
@@ -153,9 +155,9 @@ func (e *entry) item(k cid.Cid) Item {
 	return it
 }
 
-// waitsFor reports whether a CID is not safe, and lacks a member's copy. e can be nil.
+// waitsFor reports whether a CID is not safe or has to move, and lacks a member's copy. e can be nil.
 func (e *entry) waitsFor(id peer.ID) bool {
-	return e != nil && e.lacksCopy && !e.hasMinimum && slices.ContainsFunc(e.details.missing, func(m *judge.MissingCopy) bool { return m.Peer == id })
+	return e != nil && e.lacksCopy && (!e.hasMinimum || e.isMoving) && slices.ContainsFunc(e.details.missing, func(m *judge.MissingCopy) bool { return m.Peer == id })
 }
 
 // shared gives equal values the same address.
@@ -226,7 +228,10 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 		complete.Holders = found.Have
 		e.details = l.withAllCopies(&c, pins, &complete)
 	default:
-		e.details = l.judged(&c, it, old)
+		answer := itemOf(it.Pins, judge.Item(it, l.scan.now, l.fetches))
+		err = l.addLasting(ctx, &answer, plain, isPlain)
+		found.IsShort = found.IsShort || answer.IsMoving
+		e.details = l.judged(&c, it, answer, old)
 	}
 	e.class = l.classes.of(c)
 	return e, found, err
@@ -259,11 +264,34 @@ func (l *lookups) withAllCopies(c *class, pins []pinset.Pin, it *Item) *details 
 	return nil
 }
 
+// addLasting lets the judge look at an item again without its surplus copies, if it can depend on them.
+func (l *lookups) addLasting(ctx context.Context, it *Item, plain plainPin, isPlain bool) (err error) {
+	if !it.HasMinimum() && it.State != pinset.StatePartlyFound {
+		return nil
+	}
+
+	var lasting *judge.Facts
+	if isPlain && it.Remnant == nil {
+		all := plain.proofs.Copies
+		plain.proofs.Copies = slices.DeleteFunc(slices.Clone(all), func(c copies.Proof) bool { return !l.ag.lastKnown.IsLasting(plain.Assignment, c.Member) })
+		if len(plain.proofs.Copies) == len(all) {
+			return nil
+		}
+		lasting = l.ag.inspectQuickly(ctx, l.scan, plain)
+	}
+	if lasting == nil {
+		lasting, err = l.ag.lastKnown.LastingFacts(ctx, it.Pin.CID, l.scan.now.Offline)
+	}
+	if lasting != nil && err == nil {
+		it.AddLasting(judge.Item(lasting, l.scan.now, l.fetches), l.scan.now.Now)
+	}
+	return err
+}
+
 // judged writes the judge's answer for a CID into its class, and returns the details.
-func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
-	it := itemOf(f.Pins, judge.Item(f, l.scan.now, l.fetches))
+func (l *lookups) judged(c *class, f *judge.Facts, it Item, old *entry) *details {
 	c.worst = worstOf(&it)
-	if it.HasMinimum() && len(it.Missing) == 0 {
+	if it.HasMinimum() && len(it.Missing) == 0 && !it.IsMoving {
 		return l.withAllCopies(c, f.Pins, &it)
 	}
 
@@ -271,6 +299,7 @@ func (l *lookups) judged(c *class, f *judge.Facts, old *entry) *details {
 	c.state = it.State
 	c.hasMinimum = it.HasMinimum()
 	c.isSought, c.isStalled = it.IsSought(), it.IsStalled
+	c.isMoving = it.IsMoving
 	c.isPlaceholder = f.IsPlaceholder()
 	lacksData := it.State == pinset.StatePartlyFound || c.isSought && c.isOnlyInLists()
 	c.isShort = f.Short > 0 && !c.isPlaceholder && !lacksData

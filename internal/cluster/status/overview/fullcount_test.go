@@ -80,8 +80,14 @@ func (ag *Aggregator) FullCount(ctx context.Context) (Figures, error) {
 		}
 
 		it := itemOf(facts.Pins, judge.Item(facts, now, nil))
+		lasting, err := ag.lastKnown.LastingFacts(ctx, facts.CID, now.Offline)
+		if err != nil {
+			return f, err
+		}
+		it.AddLasting(judge.Item(lasting, now, nil), now.Now)
+
 		isSought := it.IsSought() && AreRows(pins)
-		if !it.HasMinimum() || len(it.Missing) > 0 {
+		if !it.HasMinimum() || len(it.Missing) > 0 || it.IsMoving {
 			f.addLacking(facts.CID, it)
 		}
 		lacksData := isSought || it.State == pinset.StatePartlyFound || it.State == pinset.StateNotFound
@@ -97,7 +103,7 @@ func (ag *Aggregator) FullCount(ctx context.Context) (Figures, error) {
 		}
 		t.addFetches(it)
 		t.Coming += it.Coming()
-		if !isSought {
+		if !isSought || it.IsMoving {
 			t.addCopies(it)
 		}
 		if it.HasMinimum() {

@@ -88,6 +88,16 @@ type itemKey struct {
 	list    *Item  // set in place of the others for a list of addresses
 }
 
+// itemsOnlyOn returns the hashes of the items that can be lost without some members.
+func (ag *Aggregator) itemsOnlyOn(ctx context.Context, ids []peer.ID) (map[uint64]bool, error) {
+	found, err := ag.status.OnlyOn(ctx, ids)
+	hashes := map[uint64]bool{}
+	for _, k := range found.CIDs {
+		hashes[hashOf(k)] = true
+	}
+	return hashes, err
+}
+
 // findItems returns the items on one page, and counts all items that match the query.
 // isCurrent is false if this peer is cut off.
 func (ag *Aggregator) findItems(ctx context.Context, q ItemQuery, s *snapshot, isCurrent bool) (page ItemPage, keys []itemKey, err error) {

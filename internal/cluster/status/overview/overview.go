@@ -215,7 +215,7 @@ func (o *Overview) Conclude(p judge.Proofs) {
 }
 
 func (o *Overview) counts() judge.Counts {
-	return judge.Counts{States: o.Counts, Stalled: o.Stalled, Coming: o.Coming, NeverShared: o.New}
+	return judge.Counts{States: o.Counts, Stalled: o.Stalled, Coming: o.Coming, Moving: o.Moving.Items, NeverShared: o.New}
 }
 
 // mayStillFindOthers reports whether this peer hears nobody only because it has just started.
@@ -295,6 +295,10 @@ func (t *tally) addHoles(it Item) {
 }
 
 func (t *tally) addFetches(it Item) {
+	if it.IsMoving {
+		t.Moving = t.Moving.with(isRow(it.Pin))
+	}
+
 	isFetching := false
 	for _, m := range it.Missing {
 		switch m.Cause {
@@ -313,7 +317,7 @@ func (t *tally) addFetches(it Item) {
 
 func (t *tally) addCopies(it Item) {
 	t.worst.add(worstOf(&it))
-	if it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound {
+	if it.IsMoving || it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound {
 		t.addObstacles(it)
 	}
 }

@@ -66,6 +66,7 @@ func (s *shortages) add(it Item, e *entry) {
 	case e.state == pinset.StateNoCopyOnline:
 		key.kind = kindNoCopyOnline
 		since = missing.Since
+	case e.isMoving && e.isStalled:
 	case !e.isShort || e.state == pinset.StateNotFound:
 		return
 	case e.state == pinset.StateShortOfCopies && s.lone != nil:
@@ -158,7 +159,11 @@ func (g *shortage) finding(kind *health.Kind, self peer.ID) health.Finding {
 	var clauses []string
 	count := 0
 	for _, state := range slices.Backward(slices.Sorted(maps.Keys(g.states))) {
-		clauses = append(clauses, describe(state, g.states[state]))
+		clause := describe(state, g.states[state])
+		if state == pinset.StateSafe || state == pinset.StatePartlyFound {
+			clause = describeMoving(g.states[state])
+		}
+		clauses = append(clauses, clause)
 		count += g.states[state].Items
 	}
 
@@ -186,7 +191,10 @@ func (g *shortage) finding(kind *health.Kind, self peer.ID) health.Finding {
 	if missing.Peer == self {
 		helper = ""
 	}
-	if cure := missing.Reason.Cure(helper); kind == kindCopiesMissing && cure.Advice != "" {
+	cure := missing.Reason.Cure(helper)
+	if it.IsMoving { // the list of short items does not have it
+		f.Todo = cure.Or("to see the members: %s", pinset.DoPeers)
+	} else if kind == kindCopiesMissing && cure.Advice != "" {
 		f.Todo = pinset.Advise("%s\nTo see which: %s", cure, pinset.DoStatusFilterShort)
 	}
 	return f

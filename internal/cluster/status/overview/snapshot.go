@@ -209,7 +209,7 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry) {
 	s.sum.addFetches(it)
 	s.sum.addHoles(it)
 	s.sum.Coming += it.Coming()
-	if !e.isOnlyInLists() || !e.isSought {
+	if !e.isOnlyInLists() || !e.isSought || e.isMoving {
 		s.sum.addCopies(it)
 	}
 	if !e.hasMinimum {

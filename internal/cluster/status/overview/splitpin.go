@@ -52,31 +52,3 @@ func (it *Item) lacking() (bytes uint64) {
 	}
 	return bytes
 }
-
-// isSplitOnlyOn reports whether some data of a split pin would be lost without some members.
-// With several members and an erasure code, it can also report true if their shards belong to
-// different stripes.
-func isSplitOnlyOn(it Item, ids []peer.ID) bool {
-	a := it.Split
-	if !areAmong(a.Whole, ids) {
-		return false
-	}
-	if len(a.Whole) > 0 && a.Copies == 0 {
-		return true
-	}
-
-	holders := 0
-	for _, id := range ids {
-		share := it.Share(id)
-		if share.Sole {
-			return true
-		}
-		if share.Held > 0 {
-			holders++
-		}
-	}
-
-	return holders > 1 && slices.ContainsFunc(a.Each, func(p pinset.PartCopies) bool {
-		return len(p.Holders) > 0 && areAmong(p.Holders, ids) && p.Copies <= holders
-	})
-}

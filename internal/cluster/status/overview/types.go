@@ -104,6 +104,8 @@ type Overview struct {
 
 	Coming int `json:"coming,omitempty"` // number of assigned copies that members who are online still have to make; the items can be safe meanwhile
 
+	Moving Affected `json:"moving,omitzero"` // CIDs that have their minimum only with surplus copies, such as those of a member that drains
+
 	Short   int `json:"short,omitempty"`   // number of CIDs with fewer copies than their minimum
 	Stalled int `json:"stalled,omitempty"` // number of those that wait, and have made no progress for a day or expect no copy
 

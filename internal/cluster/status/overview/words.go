@@ -33,6 +33,10 @@ func describe(s pinset.State, a Affected) string {
 	return a.String() + " " + many + " " + s.Words()
 }
 
+func describeMoving(a Affected) string {
+	return a.String() + " still " + english.PluralWord(a.Items, "depends", "depend") + " on copies that have to move"
+}
+
 // show is the action that lists the items in some states.
 func show(states ...pinset.State) pinset.Action {
 	var slugs []string
@@ -161,12 +165,14 @@ func (o *Overview) counting(states ...pinset.State) (title string, about []pinse
 	return title, about
 }
 
-// ComingText returns a sentence such as "3 copies are still on their way", without a period. It is "" if there are none.
+// ComingText returns a sentence such as "3 copies are still on their way", without a period. It is "" if no work is left.
 func (o *Overview) ComingText() string {
-	switch o.Coming {
-	case 0:
+	switch {
+	case o.Moving.Items > 0:
+		return describeMoving(o.Moving)
+	case o.Coming == 0:
 		return ""
-	case 1:
+	case o.Coming == 1:
 		return "1 copy is still on its way"
 	}
 	return humanize.Comma(int64(o.Coming)) + " copies are still on their way"
