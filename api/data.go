@@ -208,7 +208,7 @@ const (
 // Health is the response of GET /health.
 type Health struct {
 	OK      bool           `json:"ok"`      // whether the verdict is ok, noted or busy
-	Ready   bool           `json:"ready"`   // whether this peer itself can work
+	Ready   bool           `json:"ready"`   // whether this peer itself can work, and has got the pinset
 	Verdict pinset.Verdict `json:"verdict"` // danger, alone, attention, unknown, busy, noted or ok
 	Entries []Finding      `json:"entries"`
 }

@@ -395,6 +395,9 @@ func TestSinglePeerReportsLostChanges(t *testing.T) {
 			if h := s.Health(); len(h) != 1 || h[0].Code != "state-incomplete" || !strings.Contains(h[0].Detail, "has only 1 of the 2 changes") {
 				t.Errorf("health %+v", h)
 			}
+			if err := s.CheckPinset(); err != nil {
+				t.Errorf("a damaged state may be the last one, but does not answer: %v", err)
+			}
 			if err := errors.Join(s.Close(), os.Remove(filepath.Join(cfg.Dir, "mark"))); err != nil {
 				t.Fatal(err)
 			}

@@ -120,6 +120,37 @@ func TestRemovedFirstEpoch(t *testing.T) {
 	}
 }
 
+func TestRestartDoesNotEndTheFirstSync(t *testing.T) {
+	p := newPair(t, "pebble", false)
+	p.cfg.Dir = t.TempDir()
+	p.cfg.PauseSigning = true
+	s := p.open(t)
+	p.Pull(s, p.other) // the peer cannot know that this is all
+	p.cfg.PauseSigning = false
+	restart := func() {
+		t.Helper()
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		s = p.open(t)
+	}
+
+	restart()
+	defer func() { s.Close() }()
+	if err := s.CheckPinset(); pinset.KindOf(err) != pinset.KindUnavailable {
+		t.Errorf("before the first sync: CheckPinset() = %v, want not available", err)
+	}
+
+	p.recovers(t, s)
+	if err := s.CheckPinset(); err != nil {
+		t.Errorf("after the first sync: %v", err)
+	}
+	restart()
+	if err := s.CheckPinset(); err != nil {
+		t.Errorf("after the next restart: %v", err)
+	}
+}
+
 // If PauseSigning is set, a peer signs nothing until it has received all deltas of
 // another member.
 func TestPauseSigning(t *testing.T) {

@@ -30,6 +30,8 @@ type rollback struct {
 	reason string // reason why signing is paused; empty if signing is allowed
 	since  time.Time
 	signed uint64 // highest sequence number in the SeqFile
+
+	lacksPinset bool // whether the state began new or empty, and has not had its first sync
 }
 
 // checkRollback pauses signing if this peer's state may lack some of its own changes.
@@ -38,6 +40,16 @@ func (s *State) checkRollback() (err error) {
 	var moved bool
 	if s.cfg.Dir != "" {
 		if s.seqFile, signed, moved, err = epoch.OpenSeqFile(s.cfg.Dir); err != nil {
+			return err
+		}
+		s.cfg.PauseSigning = s.cfg.PauseSigning || s.seqFile.Unsynced
+	}
+
+	// After a restart, a part of the first sync would look like a whole state.
+	isEmpty := s.epoch.Blocks() == 0
+	lacksPinset := s.cfg.PauseSigning || signed > s.epoch.Seq(s.self) && isEmpty
+	if lacksPinset && isEmpty && s.seqFile != nil {
+		if err := s.seqFile.SetUnsynced(signed); err != nil {
 			return err
 		}
 	}
@@ -54,7 +66,7 @@ func (s *State) checkRollback() (err error) {
 	case s.cfg.PauseSigning:
 		level = slog.LevelInfo // every peer pauses at its first start after joining
 		reason = "this computer must first download the cluster's items from another member"
-	case signed > own && s.epoch.Blocks() == 0:
+	case lacksPinset:
 		reason = fmt.Sprintf("the state is empty, but this computer has made %d changes", signed)
 	case signed > own:
 		reason = fmt.Sprintf("the state is damaged or from an old backup: it has only %d of the %d changes that this computer has made", own, signed)
@@ -65,6 +77,7 @@ func (s *State) checkRollback() (err error) {
 	s.rollback.mu.Lock()
 	s.rollback.reason = reason
 	s.rollback.signed = signed
+	s.rollback.lacksPinset = lacksPinset
 	s.rollback.since = time.Now()
 	s.rollback.mu.Unlock()
 	if reason != "" {
@@ -92,6 +105,7 @@ func (s *State) allowSigning() error {
 	s.rollback.mu.Lock()
 	defer s.rollback.mu.Unlock()
 	s.rollback.reason = ""
+	s.rollback.lacksPinset = false
 	if s.seqFile == nil {
 		return nil
 	}
@@ -107,6 +121,20 @@ func (s *State) SigningPaused() error {
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "no changes are possible until this computer reaches another member: %s", s.rollback.reason).
 		WithHint("wait until another member is online. %s", s.lastMemberHint())
+}
+
+// CheckPinset returns an error of KindUnavailable while a new or empty state waits for its first
+// sync. Until then, nothing may tell a client that a pin is absent. Once the result is nil, it stays nil.
+//
+// A state that was restored, moved or damaged passes, because it may be the last one.
+func (s *State) CheckPinset() error {
+	s.rollback.mu.Lock()
+	defer s.rollback.mu.Unlock()
+	if !s.rollback.lacksPinset {
+		return nil
+	}
+	return pinset.Errorf(pinset.KindUnavailable, "the list of items is not available until this computer has downloaded it from another member").
+		WithHint("try again when another member is online. If that does not help: %s", pinset.DoHealth)
 }
 
 func (s *State) lastMemberHint() string {

@@ -435,3 +435,5 @@ func TestPinLsEndsWhenClientDisconnects(t *testing.T) {
 		})
 	}
 }
+
+func (*pipeServer) CheckPinset() error { return nil }

@@ -42,3 +42,5 @@ func TestFirstRemovalNamesSizeOfWholeRequest(t *testing.T) {
 }
 
 func (removals) PinsOf(context.Context, cid.Cid) ([]pinset.Pin, error) { return nil, nil }
+
+func (removals) CheckPinset() error { return nil }

@@ -18,7 +18,9 @@ type Export struct {
 	Name    string    `json:"name"`        // name of the cluster
 	By      peer.ID   `json:"exported_by"` // peer that signs the export
 	At      time.Time `json:"exported_at"` // time of the export, in whole seconds and UTC
-	// Records contains sources, rules and the links between rows, by their keys; see RecordKind.
+	// Warning says why items can be missing, or is empty. It is not signed.
+	Warning string `json:"warning,omitempty"`
+	// Records contains sources, rules, the links between rows and the policy, by their keys; see RecordKind.
 	Records map[string][]byte `json:"records,omitempty"`
 	Pins    uint64            `json:"-"`
 	Digest  [32]byte          `json:"-"` // digest of the exported pins, computed by ExportDigest
@@ -145,6 +147,23 @@ type Import struct {
 	PolicyReplication string `json:"policy_replication,omitempty"` // that of the policy
 
 	Move *Move `json:"move,omitempty"` // only for pins from ipfs-cluster
+
+	Policy *ImportedPolicy `json:"policy,omitempty"` // only if the export has another policy than this cluster
+}
+
+// ImportedPolicy compares the policy in an export with that of the cluster. An import changes no policy.
+type ImportedPolicy struct {
+	Differences    []PolicyDifference `json:"differences,omitempty"`
+	Restore        []string           `json:"restore,omitempty"`         // the arguments of "policy set" that restore the exported policy; never public=true
+	LosesIsolation bool               `json:"loses_isolation,omitempty"` // whether only the exported cluster was isolated
+	Error          string             `json:"error,omitempty"`           // why the exported policy cannot be read
+}
+
+// PolicyDifference is a key of the policy that has another value in an export.
+type PolicyDifference struct {
+	Key      string `json:"key"`
+	Exported string `json:"exported"`
+	Here     string `json:"here"`
 }
 
 // BadLine is an invalid line of an import, which was skipped.

@@ -269,6 +269,9 @@ func findPath(c *cli.Context, running *client.Client, arg string) (string, error
 	}
 
 	pins, err := pinsAt(c, running, arg)
+	if pinset.KindOf(err) == pinset.KindUnavailable { // reading by CID needs no pinset
+		err = nil
+	}
 	isStored := func(p pinset.Pin) bool { return p.At().V1() == at.V1() }
 	at.IsURL = at.IsURL || slices.ContainsFunc(pins, isStored)
 	at = at.Existing(func(path string) error {

@@ -97,6 +97,7 @@ func stateExport(c *cli.Context) error {
 		return err
 	}
 
+	lines = withExportWarning(c, lines)
 	file := c.Args().First()
 	if file == "" || file == "-" {
 		if c.Bool("car") {
@@ -125,6 +126,19 @@ func stateExport(c *cli.Context) error {
 		return errors.Join(exportError(file, err), os.Remove(file))
 	}
 	return printResult(c, map[string]any{"file": file}, done)
+}
+
+// withExportWarning prints the warning in the first line of an export, if there is one.
+func withExportWarning(c *cli.Context, lines iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
+	isFirst := true
+	return api.Filter(lines, func(line *[]byte) bool {
+		var head api.ExportHead
+		if isFirst && json.Unmarshal(*line, &head) == nil && head.Warning != "" {
+			printProblem(c.App.ErrWriter, "warning", head.Warning)
+		}
+		isFirst = false
+		return true
+	})
 }
 
 func exportError(path string, err error) error {
@@ -178,6 +192,11 @@ func stateImport(c *cli.Context) error {
 	dryRun := o
 	dryRun.DryRun = true
 	check, err := importFile(c, running, f, dryRun)
+	if check.Policy != nil && check.Policy.LosesIsolation {
+		printProblem(c.App.ErrWriter, "warning", "the export is from an isolated cluster, but this one is not isolated. Here, strangers can learn the CIDs of its items")
+		printProblem(c.App.ErrWriter, "hint", advise(c, "to keep them among the members, import them into a new cluster: %s", pinset.DoClusterNew.With("NAME", "--isolated")))
+	}
+
 	skipsBadLines := c.Bool("partial") || source == "-"
 	if err != nil || o.DryRun || check.Bad > 0 && !skipsBadLines || check.Move != nil && check.Move.Check() != nil {
 		return reportImport(c, check, err)
@@ -316,6 +335,7 @@ func reportImport(c *cli.Context, i pinset.Import, err error) error {
 			printImported(c.App.Writer, i)
 			printMove(c, i.Move)
 			printUsualReplication(c, i)
+			printImportedPolicy(c, i.Policy)
 		})
 	}
 	if err == nil && i.Move != nil {
@@ -428,6 +448,29 @@ func printUsualReplication(c *cli.Context, i pinset.Import) {
 	}
 	text := fmt.Sprintf("The old items keep their number of copies, which is mostly %q. But new ones get %q. To keep the old behaviour, type:", i.UsualReplication, i.PolicyReplication)
 	fmt.Fprintf(c.App.Writer, "\n%s\n  %s\n", wrap(text, 0), advise(c, "%s", pinset.DoPolicySetReplication.With(i.UsualReplication)))
+}
+
+func printImportedPolicy(c *cli.Context, p *pinset.ImportedPolicy) {
+	if p == nil {
+		return
+	}
+	if p.Error != "" {
+		printProblem(c.App.ErrWriter, "warning", "cannot compare the policy in the export with this cluster's: "+p.Error)
+		return
+	}
+
+	fmt.Fprintln(c.App.Writer, "\nThe export has another policy. An import does not change this cluster's.")
+	for _, d := range p.Differences {
+		fmt.Fprintf(c.App.Writer, "  %s: %s in the export, %s here\n", d.Key, d.Exported, d.Here)
+	}
+
+	var args []any
+	for _, arg := range p.Restore {
+		args = append(args, arg)
+	}
+	if len(args) > 0 {
+		fmt.Fprintf(c.App.Writer, "To restore it, an admin types:\n  %s\n", advise(c, "%s", pinset.DoPolicySet.With(args...)))
+	}
 }
 
 func printImported(out io.Writer, i pinset.Import) {

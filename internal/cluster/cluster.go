@@ -116,6 +116,10 @@ type State interface {
 	Vector() pinset.Vector
 	Authority() *identity.Authority // members, roles and policy
 	Summary() pinset.StateSummary
+	// CheckPinset returns an error until this peer has got the pinset.
+	CheckPinset() error
+	// SigningPaused returns an error while this peer may lack some of its own changes.
+	SigningPaused() error
 }
 
 // Network connects this peer to the other members.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -25,12 +26,28 @@ func (c *Cluster) Export(ctx context.Context, writeHeader func(e pinset.Export, 
 
 // ExportState is like Cluster.Export, for a peer that is not running.
 func ExportState(ctx context.Context, state State, key identity.Key, now time.Time, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	records, err := exportedRecords(ctx, state)
-	if err != nil {
+	if e, err = beginExport(ctx, state, key, now); err != nil {
 		return e, nil, err
 	}
+	if e.Records[identity.PolicyKey], err = state.Authority().Policy().Encode(); err != nil {
+		return e, nil, err
+	}
+	if state.SigningPaused() != nil {
+		e.Warning = "the export can lack items: this computer's state was restored, moved or damaged, and has not caught up with another member"
+	}
+
 	pins := asExported(ctx, state, api.Filter(state.Pins(ctx, ""), isExported))
-	return export(state, key, now, records, pins, writeHeader, writePin)
+	return export(e, key, pins, writeHeader, writePin)
+}
+
+// beginExport returns the head of an export, with the records that an import adds.
+func beginExport(ctx context.Context, state State, key identity.Key, now time.Time) (pinset.Export, error) {
+	if err := state.CheckPinset(); err != nil {
+		return pinset.Export{}, err
+	}
+	records, err := exportedRecords(ctx, state)
+	founding := state.Authority().Founding()
+	return pinset.Export{Cluster: string(founding.ID()), Name: founding.Name(), By: key.ID(), At: now.UTC().Truncate(time.Second), Records: records}, err
 }
 
 // asExported sets Pin.Had and Pin.Resolution. It adds no sizes, because an import would make a guest's
@@ -60,9 +77,9 @@ type PublicView interface {
 // ExportPublished is like Export, but for the published list. Its pins contain the sizes that members
 // have measured.
 func (c *Cluster) ExportPublished(ctx context.Context, public PublicView, writeHeader func(e pinset.Export, signature []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	records, err := exportedRecords(ctx, c.state)
+	e, err = beginExport(ctx, c.state, c.cfg.Key, c.cfg.Clock.Now())
 	if err == nil {
-		records, err = public.Records(ctx, records)
+		e.Records, err = public.Records(ctx, e.Records)
 	}
 	if err != nil {
 		return e, nil, err
@@ -75,7 +92,7 @@ func (c *Cluster) ExportPublished(ctx context.Context, public PublicView, writeH
 			}
 		}
 	}
-	return export(c.state, c.cfg.Key, c.cfg.Clock.Now(), records, pins, writeHeader, writePin)
+	return export(e, c.cfg.Key, pins, writeHeader, writePin)
 }
 
 // MeasuredSize returns the size of a DAG that a member has published, or 0.
@@ -105,9 +122,7 @@ func exportedRecords(ctx context.Context, state State) (map[string][]byte, error
 	return all, nil
 }
 
-func export(state State, key identity.Key, now time.Time, records map[string][]byte, pins iter.Seq2[pinset.Pin, error], writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (e pinset.Export, signature []byte, err error) {
-	e = pinset.Export{Cluster: string(state.Authority().Founding().ID()), Name: state.Authority().Founding().Name(), By: key.ID(), At: now.UTC().Truncate(time.Second)}
-	e.Records = records
+func export(e pinset.Export, key identity.Key, pins iter.Seq2[pinset.Pin, error], writeHeader func(pinset.Export, []byte) error, writePin func(pinset.Pin) error) (_ pinset.Export, signature []byte, err error) {
 	if signature, err = key.Private().Sign(e.Head()); err == nil {
 		err = writeHeader(e, signature)
 	}
@@ -206,6 +221,9 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			out.UsualReplication = moved.usual.value.String()
 			out.PolicyReplication = policy.String()
 		}
+	}
+	if exported := records[identity.PolicyKey]; exported != nil {
+		out.Policy = membership.ComparePolicy(exported, c.state.Authority().Policy())
 	}
 	err := importRecords(ctx, c.state, records, o, &out)
 	return out, err

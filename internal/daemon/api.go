@@ -120,7 +120,8 @@ func (a apiDaemon) Faults() []health.Finding { return a.d.faults() }
 func (a apiDaemon) Health(ctx context.Context) (api.Health, error) {
 	a.d.reporter.FetchReports(ctx)
 	o, err := a.d.aggregator.Overview(ctx)
-	return api.Health{OK: o.Verdict.Passes(), Ready: len(a.d.faults()) == 0, Verdict: o.Verdict, Entries: o.Findings}, err
+	isReady := len(a.d.faults()) == 0 && a.CheckPinset() == nil
+	return api.Health{OK: o.Verdict.Passes(), Ready: isReady, Verdict: o.Verdict, Entries: o.Findings}, err
 }
 
 func (a apiDaemon) ResolveName(ctx context.Context, path string) (string, error) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -14,8 +15,12 @@ import (
 // changes.
 //
 // The file also contains the inode numbers of itself and its directory. If they differ
-// from the real ones, the directory was moved or restored from a backup.
+// from the real ones, the directory was moved or restored from a backup. Until the first
+// sync, both are unsyncedInode.
 type SeqFile struct {
+	// Unsynced reports whether the file says that the first sync has not ended. Read it before the first Set.
+	Unsynced bool
+
 	path     string
 	dirInode uint64
 
@@ -27,6 +32,8 @@ type SeqFile struct {
 const (
 	seqFileFormat = "pinfold mark 1 %020d %020d %020d\n"
 	seqFileSize   = len("pinfold mark 1 \n") + 3*20 + 2
+
+	unsyncedInode uint64 = math.MaxUint64 // older versions take such a directory for a moved one
 )
 
 // OpenSeqFile returns the stored sequence number, or 0. The result moved is true if the
@@ -63,7 +70,19 @@ func OpenSeqFile(dir string) (f *SeqFile, seq uint64, moved bool, err error) {
 	if inode == 0 && dirInode == 0 { // earlier versions stored no numbers on Windows
 		return f, seq, false, nil
 	}
+	f.Unsynced = inode == unsyncedInode && dirInode == unsyncedInode
 	return f, seq, inode != actual || dirInode != f.dirInode, nil
+}
+
+// SetUnsynced records that the state waits for its first sync, until the next call of Set.
+func (f *SeqFile) SetUnsynced(seq uint64) error {
+	file, err := os.OpenFile(f.path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	f.Unsynced = true
+	_, err = fmt.Fprintf(file, seqFileFormat, unsyncedInode, unsyncedInode, seq)
+	return errors.Join(err, file.Sync(), file.Close())
 }
 
 // Set writes the sequence number to the file without syncing it. A crash does no harm,
@@ -85,6 +104,10 @@ func (f *SeqFile) Set(seq uint64) error {
 	}
 
 	_, err := f.file.WriteAt(fmt.Appendf(nil, seqFileFormat, f.inode, f.dirInode, seq), 0)
+	if err == nil && f.Unsynced { // the store does not know that the first sync has ended
+		f.Unsynced = false
+		err = f.file.Sync()
+	}
 	return err
 }
 

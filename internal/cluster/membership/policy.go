@@ -25,6 +25,34 @@ func ListPolicy(p identity.Policy) []pinset.Rule {
 	return out
 }
 
+// ComparePolicy returns how the encoded policy of an export differs from the one here, or nil.
+func ComparePolicy(encoded []byte, here identity.Policy) *pinset.ImportedPolicy {
+	exported, err := identity.DecodePolicy(encoded)
+	if err != nil { // the items can be imported all the same
+		return &pinset.ImportedPolicy{Error: err.Error()}
+	}
+
+	out := &pinset.ImportedPolicy{LosesIsolation: exported.Isolated && !here.Isolated}
+	for _, k := range policyKeys() {
+		d := pinset.PolicyDifference{Key: k.name, Exported: k.text(exported), Here: k.text(here)}
+		if d.Exported == d.Here {
+			continue
+		}
+		out.Differences = append(out.Differences, d)
+		if publishes := k.name == "public" && exported.Public; !publishes { // that cannot be undone, and concerns the other items, too
+			out.Restore = append(out.Restore, d.Key+"="+d.Exported)
+		}
+	}
+	if exported.Isolated != here.Isolated {
+		out.Differences = append(out.Differences, pinset.PolicyDifference{Key: "isolated", Exported: strconv.FormatBool(exported.Isolated), Here: strconv.FormatBool(here.Isolated)})
+	}
+
+	if len(out.Differences) == 0 {
+		return nil
+	}
+	return out
+}
+
 // ChangePolicy returns a copy of the policy with some keys changed.
 func ChangePolicy(p identity.Policy, changes map[string]string) (identity.Policy, error) {
 	if text, ok := changes["isolated"]; ok && text != strconv.FormatBool(p.Isolated) {

@@ -192,7 +192,7 @@ func (c Cluster) OpenState(ctx context.Context, log *slog.Logger) (*crdtstate.St
 	if err != nil {
 		return nil, err
 	}
-	return crdtstate.Open(ctx, crdtstate.Config{Dir: c.Path("state"), Store: cfg.State.Store, Founding: f, Key: key, Log: log})
+	return crdtstate.Open(ctx, crdtstate.Config{Dir: c.Path("state"), Store: cfg.State.Store, Founding: f, Key: key, Log: log, PauseSigning: c.MayHaveSigned(key.ID(), f)})
 }
 
 // AnyIsolated reports whether one of the clusters is isolated.

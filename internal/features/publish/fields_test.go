@@ -147,7 +147,7 @@ func TestOnlyThePublishedListLacksPrivateFields(t *testing.T) {
 		for line, err := range lines {
 			text += string(memberstest.Value(line, err))
 		}
-		for part, want := range map[string]bool{pair.Key: true, `"had":true`: true, "example.org": isPrivate} {
+		for part, want := range map[string]bool{pair.Key: true, `"had":true`: true, "example.org": isPrivate, "/c/policy": isPrivate} {
 			if strings.Contains(text, part) != want {
 				t.Errorf("private: %t; want %s: %t; got %s", isPrivate, part, want, text)
 			}

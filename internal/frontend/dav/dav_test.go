@@ -506,3 +506,5 @@ func TestSeekingInAFilmFetchesLittle(t *testing.T) {
 		t.Errorf("got %d bytes, and fetched %d", rec.Body.Len(), w.fetched)
 	}
 }
+
+func (*world) CheckPinset() error { return nil }

@@ -37,6 +37,7 @@ var tokenHint = pinset.Advise("enter a token as the password. To create one: %s"
 
 // State is the replicated state.
 type State interface {
+	CheckPinset() error
 	SizedPins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	Summary() pinset.StateSummary
 }
@@ -134,6 +135,9 @@ func pathOf(r *http.Request) string { return path.Clean("/" + strings.TrimPrefix
 
 // find returns the file or folder that a request names.
 func (s *Server) find(r *http.Request, owner string) (entry, error) {
+	if err := s.cfg.State.CheckPinset(); err != nil {
+		return entry{}, err
+	}
 	top, err := s.items.top(r.Context(), owner)
 	if err != nil {
 		return entry{}, err

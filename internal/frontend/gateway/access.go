@@ -65,7 +65,7 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 	cors := boxo.NewHeaders(nil).WithDeprecatedXIpfsPath().ApplyCors()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		maps.Copy(w.Header(), securityHeaders)
-		v := &visit{ResponseWriter: w, g: g, ctx: r.Context(), local: g.isLocal(rules, r)}
+		v := &visit{ResponseWriter: w, g: g, ctx: r.Context(), local: g.isLocal(rules, r), lacksPinset: g.cfg.State.CheckPinset()}
 		if r.ContentLength != 0 { // nobody reads the body, so do not wait for it
 			w.Header().Set("Connection", "close")
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(httpserver.HeaderTimeout))
@@ -172,9 +172,9 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	case err != nil:
 		return g.refuseUnread(err)
 	case v.access == refused && r.Header.Get("Cache-Control") == "only-if-cached":
-		return refuse(http.StatusPreconditionFailed, notServed)
+		return v.refuseUnknown(http.StatusPreconditionFailed)
 	case v.access == refused:
-		return refuse(http.StatusNotFound, notServed)
+		return v.refuseUnknown(http.StatusNotFound)
 	}
 
 	if redirect := v.routeWebsite(r, p.RootCid()); redirect != nil {
@@ -184,6 +184,14 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		g.cfg.NoteRead(p.String())
 	}
 	return g.routeAlbum(v, r, p)
+}
+
+// refuseUnknown returns the handler for an address that no pin or share allows.
+func (v *visit) refuseUnknown(status int) http.Handler {
+	if v.lacksPinset != nil {
+		return refuse(http.StatusServiceUnavailable, "Try again later: "+pinset.Message(v.lacksPinset)+".")
+	}
+	return refuse(status, notServed)
 }
 
 // refuseUnread returns the handler for an error of the state.
@@ -305,5 +313,5 @@ func (g *Gateway) routeName(v *visit, r *http.Request) http.Handler {
 			return http.RedirectHandler(to.String(), http.StatusFound)
 		}
 	}
-	return refuse(http.StatusNotFound, notServed)
+	return v.refuseUnknown(http.StatusNotFound)
 }

@@ -66,6 +66,7 @@ type Config struct {
 
 // State is the replicated state.
 type State interface {
+	CheckPinset() error
 	PinsOf(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Pins(ctx context.Context, after string) iter.Seq2[pinset.Pin, error]
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]

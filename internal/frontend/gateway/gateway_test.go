@@ -407,3 +407,5 @@ func TestReachSaysWhoCanOpenALink(t *testing.T) {
 		}
 	}
 }
+
+func (*site) CheckPinset() error { return nil }

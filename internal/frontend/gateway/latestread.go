@@ -38,7 +38,7 @@ func (g *Gateway) routeLatest(v *visit, r *http.Request) http.Handler {
 		return g.refuseUnread(err)
 	}
 	if !version.Defined() {
-		return refuse(http.StatusNotFound, notServed)
+		return v.refuseUnknown(http.StatusNotFound)
 	}
 
 	v.access = forLink

@@ -46,6 +46,8 @@ const (
 // It counts the bytes of the response, because a listing can be much larger than its blocks.
 type visit struct {
 	http.ResponseWriter
+	lacksPinset error // the result of State.CheckPinset before the first lookup
+
 	g     *Gateway
 	ctx   context.Context
 	local bool

@@ -810,3 +810,5 @@ func (f *fake) JoinAgain(context.Context, string) (api.Joined, error) {
 }
 
 func (f *fake) Work() *progress.Board { return new(progress.Board) }
+
+func (*fake) CheckPinset() error { return nil }

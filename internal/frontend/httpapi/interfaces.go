@@ -24,6 +24,7 @@ import (
 // client disconnects, the API stops reading a sequence.
 type Daemon interface {
 	// Pins
+	CheckPinset() error
 	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	// MeasuredSize returns the size of a DAG in bytes that a member has published, or 0.
 	MeasuredSize(ctx context.Context, c cid.Cid) (uint64, error)

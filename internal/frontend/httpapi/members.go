@@ -31,19 +31,22 @@ func (s *Server) metrics(c *call) error {
 }
 
 // healthOf gives the verdict, and lists the problems. Clients without a token see only their codes.
-// With ready=true, the HTTP status is 503 if this peer cannot work. With strict=true, it is 503
-// whenever `pinfold health` fails.
+// With ready=true, the HTTP status is 503 if this peer cannot work, or has not got the pinset. With
+// strict=true, it is 503 whenever `pinfold health` fails.
 func (s *Server) healthOf(c *call) error {
 	ready, strict := c.params.flag("ready"), c.params.flag("strict")
 	if ready {
 		if faults := c.daemon.Faults(); len(faults) > 0 {
 			return unhealthy("this computer has problems", faults)
 		}
+		if err := c.daemon.CheckPinset(); err != nil {
+			return err
+		}
 	}
 
 	wantsJSON := c.r.Header.Get("Accept") != "" && !c.onlyStatus
 	if !wantsJSON && !strict { // a probe must not wait for the count
-		return c.done(nil)
+		return c.passProbe()
 	}
 
 	h, err := c.daemon.Health(c.ctx())
@@ -53,11 +56,20 @@ func (s *Server) healthOf(c *call) error {
 	case strict && !h.OK:
 		return unhealthy("the verdict is "+h.Verdict.String(), h.Entries)
 	case !wantsJSON:
-		return c.done(nil)
+		return c.passProbe()
 	}
 
 	h.Entries = c.visibleFindings(h.Entries)
 	return c.json(h, nil)
+}
+
+// passProbe responds without a body. Some load balancers accept only status 200, so only the bare
+// /health has the 204 of ipfs-cluster.
+func (c *call) passProbe() error {
+	if c.r.URL.RawQuery == "" {
+		return c.done(nil)
+	}
+	return c.raw(http.StatusOK, nil)
 }
 
 // unhealthy returns an error that names only the codes of problems, because anybody may read it.

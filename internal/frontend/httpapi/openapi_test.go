@@ -37,7 +37,7 @@ type (
 )
 
 var endpointDocs = map[string]endpointDoc{
-	"GET /health":                 {"Return the verdict, and the current problems. Without a token, the response contains only their codes and severities. Without an Accept header, it is 204, as in ipfs-cluster.", api.Health{}, nil},
+	"GET /health":                 {"Return the verdict, and the current problems. Without a token, the response contains only their codes and severities. Without an Accept header, it has no body. It is then 204 if there are no parameters, as in ipfs-cluster.", api.Health{}, nil},
 	"GET /version":                {"Return the version of the daemon.", api.Version{}, nil},
 	"GET /metrics":                {"Return metrics for Prometheus.", file{}, nil},
 	"GET /id":                     {"Describe this peer and its cluster.", api.Peer{}, nil},

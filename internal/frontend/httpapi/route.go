@@ -75,6 +75,17 @@ func (s *Server) routes() []route {
 	}
 }
 
+// pinsetPaths are the beginnings of the paths whose answers could call a pin absent. They are not
+// available until this peer has got the pinset.
+var pinsetPaths = strings.Fields(`
+	/allocations /audit /balance /deficit /folders /items /lists /merges /mirrors /name-conflicts /pins /plan
+	/remnants /removed /rules /shares /sources /split-pins /trash /unlisted /versions
+	/state/export /state/import /state/lost-names /state/take-over`)
+
+func (r route) needsPinset() bool {
+	return slices.ContainsFunc(pinsetPaths, func(p string) bool { return strings.HasPrefix(r.path, p) })
+}
+
 type router struct {
 	mux    *http.ServeMux
 	routes map[string]route // the keys are the patterns in mux
@@ -227,6 +238,11 @@ func (c *call) serve() (err error) {
 	}
 	if err := c.readParams(); err != nil {
 		return err
+	}
+	if c.route.needsPinset() {
+		if err := c.daemon.CheckPinset(); err != nil {
+			return err
+		}
 	}
 	return c.route.handle(c)
 }

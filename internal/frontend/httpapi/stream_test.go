@@ -338,6 +338,8 @@ func TestHealthAnswers(t *testing.T) {
 		{"warned, but ready", []health.Finding{{Code: "clock", Severity: health.Warning}}, "GET", "?ready=true", nil, 200, `"attention"`},
 		{"warned, strictly", []health.Finding{{Code: "clock", Severity: health.Warning}}, "GET", "?strict=true", nil, 503, "clock"},
 		{"to ipfs-cluster's client", nil, "GET", "", []string{"Accept: "}, 204, ""},
+		{"to a load balancer", nil, "GET", "?ready=true", []string{"Accept: "}, 200, ""},
+		{"to an uptime monitor", nil, "GET", "?strict=true", []string{"Accept: "}, 200, ""},
 		{"watched", nil, "HEAD", "", nil, 200, ""},
 	} {
 		s.entries = row.entries

@@ -39,7 +39,7 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) int {
 
 func (s *Service) answer(w http.ResponseWriter, r *http.Request) (status int, body any, err error) {
 	g, err := s.authorise(r)
-	if err != nil {
+	if err = cmp.Or(err, s.cfg.State.CheckPinset()); err != nil {
 		return 0, nil, err
 	}
 

@@ -36,6 +36,7 @@ type Config struct {
 
 // State is the replicated state; see package crdtstate.
 type State interface {
+	CheckPinset() error
 	Records(ctx context.Context, prefix string) (map[string][]byte, error)
 	Size(ctx context.Context, c cid.Cid) (uint64, error)
 	Commit(ctx context.Context, ops ...pinset.Op) (pinset.ChangeID, error)

@@ -81,7 +81,8 @@ func isMuted(o *overview.Overview) bool {
 func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 	o := &v.Overview
 	a := answerTo(o, v.Now, v.DiskIsFull())
-	if o.Items == 0 && o.Verdict != pinset.VerdictUnknown && !o.CutOff {
+	isCounted := o.Verdict != pinset.VerdictUnknown && !o.CutOff && !o.Reading
+	if o.Items == 0 && isCounted {
 		for last, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
 			if err != nil {
 				return answer{}, err

@@ -74,7 +74,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	d.MoreFetches = max(0, o.Counts[pinset.StateFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
 	if !o.Reading {
 		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxNewest})
-		if err != nil {
+		if err != nil && pinset.KindOf(err) != pinset.KindUnavailable { // before the first sync, the problems say what is missing
 			return "", err
 		}
 		icons := s.icons(r)

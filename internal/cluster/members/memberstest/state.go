@@ -378,6 +378,8 @@ func (s *State) Known(context.Context, cid.Cid) (bool, error) { return true, nil
 
 func (s *State) SigningPaused() error { return s.Paused }
 
+func (s *State) CheckPinset() error { return nil }
+
 func (s *State) ResumeSigning(context.Context, []cid.Cid) error { return nil }
 
 // All peers share one state, so they all obey its steward.
