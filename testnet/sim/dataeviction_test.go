@@ -34,9 +34,15 @@ func TestYesIsTrueWhileMembersDrain(t *testing.T) {
 				}
 				time.Sleep(30 * time.Minute) // the surplus copies go
 
+				// Members that pause keep a drain from ending. They also keep the verdict busy, so half of the lives have none.
+				mayPause := seed%2 == 1
+				if mayPause {
+					w.must(admin.api.Pause(w.t.Context(), 24*time.Hour))
+				}
+
 				drains := map[*member]bool{}
 				for range 10 {
-					w.drainPauseOrSleep(pick(w.rand, w.computers), drains)
+					w.drainPauseOrSleep(pick(w.rand, w.computers), drains, mayPause)
 					time.Sleep(pick(w.rand, []time.Duration{time.Second, 20 * time.Second, 15 * time.Minute}))
 					for _, leaver := range w.computers[1:] {
 						admin.checkEviction(leaver)
@@ -54,20 +60,20 @@ func TestYesIsTrueWhileMembersDrain(t *testing.T) {
 	}
 }
 
-func (w *world) drainPauseOrSleep(c *computer, drains map[*member]bool) {
+func (w *world) drainPauseOrSleep(c *computer, drains map[*member]bool, mayPause bool) {
 	ctx := w.t.Context()
 	switch n := w.rand.IntN(10); {
 	case c.api == nil:
 		c.start()
-	case n < 4 && drains[c.member]:
+	case n < 2 && drains[c.member]:
 		w.note("%s stops draining", c)
 		w.must(client.Do(ctx, c.api, rights.Undrain, rights.ByID{ID: c.id}))
 		delete(drains, c.member)
-	case n < 4:
+	case n < 5:
 		w.note("%s drains", c)
 		w.must(client.Do(ctx, c.api, rights.Drain, rights.ByID{ID: c.id}))
 		drains[c.member] = true
-	case n < 7:
+	case n < 7 && mayPause:
 		w.note("%s pauses", c)
 		w.must(c.api.Pause(ctx, 24*time.Hour))
 	case n < 8 || c == w.computers[0]:

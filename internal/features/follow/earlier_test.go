@@ -94,7 +94,7 @@ func TestSuccessorGoesOnOnlyAfterTheYes(t *testing.T) {
 	_, waits := d.cfg.Predecessors()
 	d.expectRefusal(waits.Error())
 
-	memberstest.Value(d.rig.Peers[0].Rights.Roles.Change(d.ctx, rights.Change{Action: rights.Evict, Member: old.Peer}))
+	memberstest.Value(d.rig.Peers[0].Rights.Roles.Change(d.ctx, rights.Change{Action: rights.Evict, Member: old.Peer, Force: true}))
 	restarted := d.cfg
 	d.cfg.Node = slowImports{Node: d.cfg.Node}
 	if _, err := d.AddSource(d.ctx, SourceRequest{Source: d.path}); err == nil {
