@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -96,6 +97,9 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, q.method, address, q.body)
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "api address %q", c.address)
+	}
+	if r.Body != nil && r.GetBody == nil { // the body is not in memory, and net/http waits for its read even after ctx has ended
+		r.Body = io.NopCloser(wait.Reader(ctx, r.Body))
 	}
 
 	r.Header.Set("Accept", "application/json")

@@ -3,6 +3,7 @@ package client_test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -130,6 +132,48 @@ func TestNotifyWhenAnAnswerIsLate(t *testing.T) {
 			c.Notify = func() { calls++ }
 			if _, err := c.StateInfo(t.Context()); err != nil || calls != want {
 				t.Errorf("after %s: %d calls, want %d, error %v", delay, calls, want, err)
+			}
+		})
+	}
+}
+
+func TestSilentInputEndsWithTheContext(t *testing.T) {
+	for name, call := range map[string]func(context.Context, *client.Client, io.Reader) error{
+		"Add": func(ctx context.Context, c *client.Client, in io.Reader) (last error) {
+			for _, err := range c.Add(ctx, files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(in)}), nil) {
+				last = err
+			}
+			return last
+		},
+		"AddToFolder": func(ctx context.Context, c *client.Client, in io.Reader) error {
+			_, err := c.AddToFolder(ctx, api.FolderChange{}, files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(in)}))
+			return err
+		},
+		"Import": func(ctx context.Context, c *client.Client, in io.Reader) error {
+			_, err := c.Import(ctx, in, pinset.ImportOptions{})
+			return err
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := client.NewWithDialer("http://peer", func(context.Context, string, string) (net.Conn, error) {
+				near, far := net.Pipe()
+				go func() { _, _ = io.Copy(io.Discard, far) }()
+				return near, nil
+			})
+			silent, _ := io.Pipe()
+			defer silent.Close()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+
+			done := make(chan error, 1)
+			go func() { done <- call(ctx, c, silent) }()
+			select {
+			case err := <-done:
+				if !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("%s: error = %v, want the deadline", name, err)
+				}
+			case <-time.After(time.Minute):
+				t.Errorf("%s ignores its deadline", name)
 			}
 		})
 	}

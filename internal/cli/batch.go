@@ -22,7 +22,7 @@ func readsArguments(c *cli.Context) bool { return slices.Contains(c.Args().Slice
 
 // allArguments returns the arguments of a command, with the lines of standard input in place of "-".
 func allArguments(c *cli.Context) (args []string, err error) {
-	lines := bufio.NewScanner(c.App.Reader)
+	lines := bufio.NewScanner(stdin(c))
 	for _, arg := range c.Args().Slice() {
 		if arg != "-" {
 			args = append(args, arg)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -69,7 +70,7 @@ func nameFieldFlag() cli.Flag {
 func readList(c *cli.Context, name string) iter.Seq2[lists.Record, error] {
 	choice := lists.Choice{Fields: c.StringSlice("field"), NameField: c.String("name-field")}
 	if name == "-" {
-		return lists.Read(c.App.Reader, choice)
+		return lists.Read(stdin(c), choice)
 	}
 
 	return func(yield func(lists.Record, error) bool) {
@@ -79,7 +80,7 @@ func readList(c *cli.Context, name string) iter.Seq2[lists.Record, error] {
 			return
 		}
 		defer file.Close()
-		lists.Read(file, choice)(yield)
+		lists.Read(wait.Reader(c.Context, file), choice)(yield)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"fmt"
+	"io"
 	"iter"
 	"os"
 	"reflect"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -126,20 +128,15 @@ func textAsker(c *cli.Context) func(question, suggestion string) string {
 
 // readAnswer reads a line from the terminal. It returns false if the user presses Ctrl-C or Ctrl-D.
 func readAnswer(c *cli.Context) (string, bool) {
-	answer := make(chan string, 1)
-	go func() {
-		defer close(answer)
-		if line, err := bufio.NewReader(c.App.Reader).ReadString('\n'); err == nil {
-			answer <- strings.TrimSpace(line)
-		}
-	}()
-	select {
-	case text, ok := <-answer:
-		return text, ok
-	case <-c.Context.Done():
+	line, err := bufio.NewReader(stdin(c)).ReadString('\n')
+	if err != nil {
 		return "", false
 	}
+	return strings.TrimSpace(line), true
 }
+
+// stdin returns the standard input, whose reads end when the command is interrupted.
+func stdin(c *cli.Context) io.Reader { return wait.Reader(c.Context, c.App.Reader) }
 
 func onTerminal(stream any) bool {
 	if p, ok := stream.(plain); ok {

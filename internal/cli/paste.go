@@ -28,7 +28,7 @@ func readInvite[T any](c *cli.Context, parse func(string) (T, error)) (text stri
 		fmt.Fprintln(c.App.ErrWriter, "Paste the invite and press Enter:")
 	}
 
-	in := bufio.NewReader(io.LimitReader(c.App.Reader, maxMessage))
+	in := bufio.NewReader(io.LimitReader(stdin(c), maxMessage))
 	for lines := 0; err == nil && lines < maxMessageLines; lines++ {
 		_, problem := parse(text)
 		if !needsMoreText(problem) {
@@ -53,7 +53,7 @@ func needsMoreText(err error) bool {
 	return errors.Is(err, identity.ErrInviteIncomplete) || errors.Is(err, identity.ErrNotInvite) || errors.Is(err, identity.ErrNotLinkInvite)
 }
 
-// awaitLine reads a line unless the user presses Ctrl-C. If reminds is set, it explains a long wait.
+// awaitLine reads a line. If reminds is set, it explains a long wait.
 func awaitLine(c *cli.Context, in *bufio.Reader, reminds bool) (string, error) {
 	var line string
 	done := make(chan error, 1)
@@ -73,8 +73,6 @@ func awaitLine(c *cli.Context, in *bufio.Reader, reminds bool) (string, error) {
 			return line, err
 		case <-reminder:
 			fmt.Fprintln(c.App.ErrWriter, "\nNo whole invite so far. Paste what is missing and press Enter, or press Ctrl-C.")
-		case <-c.Context.Done():
-			return "", c.Context.Err()
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,7 +58,7 @@ func (b *pinBatch) pinAll() error {
 			continue
 		}
 		if info, missing := os.Stat(arg); pinset.KindOf(err) == pinset.KindNotFound && missing == nil && info.Mode().IsRegular() {
-			err = checkCAR(arg)
+			err = checkCAR(b.c.Context, arg)
 		}
 		if err != nil {
 			tasks = append(tasks, failedTask(arg, err))
@@ -98,15 +100,15 @@ func (b *pinBatch) printNext() {
 }
 
 // checkCAR returns an error unless a file begins like a CAR file.
-func checkCAR(name string) error {
+func checkCAR(ctx context.Context, name string) error {
 	f, err := openFile(name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 
-	if _, err := car.NewBlockReader(f); err != nil {
-		return pinset.Invalid("%s is not a CAR file: %v", name, err).WithHint("to keep it as a file: %s", pinset.DoAdd.With(shell.Quote(name)))
+	if _, err := car.NewBlockReader(wait.Reader(ctx, f)); err != nil {
+		return pinset.Invalid("%s is not a CAR file: %w", name, err).WithHint("to keep it as a file: %s", pinset.DoAdd.With(shell.Quote(name)))
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/audit"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -114,12 +115,12 @@ func readReceipt(c *cli.Context, name string) (doc audit.SignedReceipt, exact bo
 		in = f
 	}
 
-	file, err := io.ReadAll(in)
+	file, err := io.ReadAll(wait.Reader(c.Context, in))
 	if err == nil {
 		doc, exact, err = audit.Parse(file)
 	}
 	if err != nil {
-		return doc, false, pinset.Invalid("receipt %s: %v", name, err).WithHint("create one with: pinfold audit receipt CID > receipt.json")
+		return doc, false, pinset.Invalid("receipt %s: %w", name, err).WithHint("create one with: pinfold audit receipt CID > receipt.json")
 	}
 	return doc, exact, nil
 }

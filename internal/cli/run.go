@@ -31,6 +31,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,6 +57,7 @@ func Main() int {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	defer context.AfterFunc(ctx, exitAtNextSignal)()
 	if len(os.Args) == 1 && hasOwnConsole() && onTerminal(s.Out) {
 		return runDoubleClick(ctx, s)
 	}
@@ -65,13 +67,25 @@ func Main() int {
 	return Run(ctx, os.Args, s)
 }
 
+// exitInterrupted is the exit code of a command that a signal has ended.
+const exitInterrupted = 130
+
+// exitAtNextSignal ends the program at a second signal, whatever it still waits for.
+func exitAtNextSignal() {
+	time.Sleep(100 * time.Millisecond) // timeout and sudo can deliver one signal twice
+	next := make(chan os.Signal, 1)
+	signal.Notify(next, os.Interrupt, syscall.SIGTERM)
+	<-next
+	os.Exit(exitInterrupted)
+}
+
 // runDoubleClick opens the page. The window closes with the program, so it waits after an error.
 func runDoubleClick(ctx context.Context, s Streams) int {
 	fmt.Fprintln(s.Out, "Opening pinfold in your browser…")
 	code := Run(ctx, []string{"pinfold", "web"}, s)
 	if code != 0 {
 		fmt.Fprintln(s.Err, "\nPress Enter to close this window.")
-		_, _ = fmt.Fscanln(s.In) // any answer will do
+		_, _ = fmt.Fscanln(wait.Reader(ctx, s.In)) // any answer will do
 	}
 	return code
 }
@@ -102,7 +116,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		if !isLogged {
 			fmt.Fprintln(s.Err, "pinfold: interrupted")
 		}
-		return 130
+		return exitInterrupted
 	}
 	if isLogged {
 		return pinset.KindOf(err).Info().Exit

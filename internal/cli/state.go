@@ -232,7 +232,7 @@ func saveImport(c *cli.Context, source, file string) (*os.File, error) {
 	}
 
 	if source == "-" {
-		_, err = io.Copy(f, c.App.Reader)
+		_, err = io.Copy(f, stdin(c))
 	} else {
 		lines := json.NewEncoder(f)
 		_, err = forEach(client.Stream(c.Context, running, publish.Read, publish.Source{Path: source}), func(line json.RawMessage) error { return lines.Encode(line) })

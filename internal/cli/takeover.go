@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/takeover"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -112,7 +114,7 @@ func pinsToTakeOver(c *cli.Context, running *client.Client) (q takeover.Request,
 	if q.Peer, err = stoppedOldPeer(c); err != nil {
 		return q, nil, err
 	}
-	pins, err = readOldPins(c.Args().First(), q.Peer)
+	pins, err = readOldPins(c.Context, c.Args().First(), q.Peer)
 	return q, pins, err
 }
 
@@ -187,18 +189,20 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 
 // readOldPins reads the output of `ipfs-cluster-service state export` or `ipfs-cluster-ctl
 // --enc=json pin ls`. It keeps only what the peer needs, and of the allocations only the old peer.
-func readOldPins(path string, old peer.ID) (pins []pinset.PinObject, err error) {
+func readOldPins(ctx context.Context, path string, old peer.ID) (pins []pinset.PinObject, err error) {
 	f, err := openFile(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 
-	for in := json.NewDecoder(f); ; {
+	for in := json.NewDecoder(wait.Reader(ctx, f)); ; {
 		var p pinset.PinObject
 		switch err := in.Decode(&p); {
 		case err == io.EOF && len(pins) > 0:
 			return pins, nil
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
 		case err != nil, p.CID == "", p.Type == "": // pinfold's own export begins with a line without a CID
 			return nil, pinset.Invalid("%s is not a list of ipfs-cluster's pins: cannot read pin number %d", path, len(pins)+1).
 				WithHint("ipfs-cluster-service state export > cluster.json")
