@@ -235,11 +235,9 @@ func (n *Node) Close() error {
 }
 
 // Run does the node's background work until ctx ends: it checks the pins, and collects
-// garbage. It continues if the disk is full or read-only.
+// garbage. It retries what fails, because a full disk or a lack of file descriptors can pass.
 func (n *Node) Run(ctx context.Context) error {
-	if err := n.store.Recover(ctx); err != nil && ctx.Err() == nil && !store.IsDiskError(err) {
-		return err
-	}
+	recoverErr := n.store.Recover(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 
@@ -255,6 +253,7 @@ func (n *Node) Run(ctx context.Context) error {
 		wg.Go(func() { n.announcer.run(ctx) })
 	}
 
+	note := logs.Retrying(n.cfg.Log, "look after the data of the IPFS node")
 	for nextCheck := time.Now(); ; {
 		select {
 		case <-time.After(10 * time.Second):
@@ -269,13 +268,16 @@ func (n *Node) Run(ctx context.Context) error {
 
 		err := n.store.Checkpoint()
 		if start := time.Now(); err == nil && start.After(nextCheck) {
-			err = n.checkPins(ctx)
+			if recoverErr != nil {
+				recoverErr = n.store.Recover(ctx)
+			}
+			err = errors.Join(recoverErr, n.checkPins(ctx))
 			// If some pins cannot be checked, each call of checkPins checks all pins again. So call
 			// it only rarely.
 			nextCheck = time.Now().Add(20 * time.Since(start))
 		}
-		if err != nil && ctx.Err() == nil && !store.IsDiskError(err) {
-			return err
+		if !store.IsDiskError(err) { // a health check reports those
+			note(ctx, err)
 		}
 	}
 }
