@@ -351,3 +351,12 @@ func TestPeerLeavesTheProcessAlone(t *testing.T) {
 		t.Errorf("the peer has written %v into the home directory", written)
 	}
 }
+
+// The guide names what libraries register.
+func TestDefaultMuxShowsNoProfiles(t *testing.T) {
+	for path, want := range map[string]bool{"/debug/pprof/": false, "/debug/pprof/goroutine": false, "/metrics": false, "/debug/vars": true, "/debug/requests": true, "/debug/events": true} {
+		if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequest("GET", path, nil)); (pattern != "") != want {
+			t.Errorf("%s has the pattern %q; want one: %t", path, pattern, want)
+		}
+	}
+}
