@@ -130,6 +130,7 @@ type Join struct {
 	Again    bool              `json:"again,omitempty"`    // forget the state of the present cluster, and take the steward and the state from the maker of the invite
 	Key      string            `json:"key,omitempty"`      // contents of a saved key file, to join as the member that has saved it
 	Replaces bool              `json:"replaces,omitempty"` // refuse unless the key or the invite gives this computer the place of a member
+	Embedded bool              `json:"embedded,omitempty"` // if only members can read so far, use the embedded IPFS node instead of a Kubo that no setting names
 }
 
 // Joined is the response of POST /cluster/join.

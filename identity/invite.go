@@ -37,6 +37,7 @@ type Invite struct {
 	Peers         []peer.AddrInfo // members to connect to first
 	Nodes         []ma.Multiaddr  // nodes of the public IPFS network, in case the bootstrap nodes are gone
 	Replaces      peer.ID         // the member for whose new computer the invite is, or ""
+	MembersOnly   bool            // Readers.MembersOnly when the invite was made; only advice
 
 	// The newcomer trusts the maker of its invite, and so takes these from it.
 	Stewards Succession // the stewards after the founder
@@ -74,6 +75,8 @@ type inviteBody struct {
 	Stewards Succession     `cbor:"o,omitempty"`
 	Snapshot []byte         `cbor:"h,omitempty"`
 	Replaces peer.ID        `cbor:"r,omitempty"`
+
+	MembersOnly bool `cbor:"m,omitempty"`
 }
 
 type invitePeer struct {
@@ -83,7 +86,7 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces}
+	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces, MembersOnly: i.MembersOnly}
 	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
@@ -140,6 +143,7 @@ func ParseInvite(text string) (Invite, error) {
 	i.Stewards = body.Stewards
 	i.Snapshot = body.Snapshot
 	i.Replaces = body.Replaces
+	i.MembersOnly = body.MembersOnly
 	return i, nil
 }
 

@@ -211,16 +211,25 @@ func (r Record) HasValidIPFSProof(c ClusterID) bool {
 	return err == nil && ok
 }
 
-// ServingStrangers returns the members whose IPFS nodes give data to strangers although the
-// cluster is not public.
-func (a *Authority) ServingStrangers() (out []peer.ID) {
-	for _, m := range a.Members() {
-		if a.ServesStrangers(m) {
-			out = append(out, m.Peer)
-		}
-	}
-	return out
+// Readers says who can fetch the files of a cluster, apart from those who have a share link.
+type Readers struct {
+	Public  bool      // the policy lets everyone fetch them
+	Through []peer.ID // members whose IPFS nodes give them to strangers although the cluster is not public
 }
 
-// ServesStrangers reports whether ServingStrangers contains a member.
+// MembersOnly reports whether no stranger can fetch the files.
+func (r Readers) MembersOnly() bool { return !r.Public && len(r.Through) == 0 }
+
+// Readers returns who can fetch the cluster's files. Any member may get a copy, so all records count.
+func (a *Authority) Readers() Readers {
+	r := Readers{Public: a.Policy().Public}
+	for _, m := range a.Members() {
+		if a.ServesStrangers(m) {
+			r.Through = append(r.Through, m.Peer)
+		}
+	}
+	return r
+}
+
+// ServesStrangers reports whether Readers.Through contains a member.
 func (a *Authority) ServesStrangers(m Record) bool { return m.OpenNode && !a.Policy().Public }

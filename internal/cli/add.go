@@ -92,6 +92,7 @@ func add(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	printReaders(c, running)
 	if c.IsSet("to") {
 		return addToFolder(c, running, ins, copies)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -49,10 +50,25 @@ func (ins inputs) progressBar(c *cli.Context) *progressBar {
 	return bar
 }
 
+// explainsAdd reports whether `add` stores something, and may say more than CIDs and warnings.
+func explainsAdd(c *cli.Context) bool {
+	return !c.Bool("quiet") && !c.Bool("quieter") && !c.Bool("json") && !c.Bool("only-hash")
+}
+
+// printReaders tells a user at a terminal who can fetch what they are about to add.
+func printReaders(c *cli.Context, running *client.Client) {
+	if !explainsAdd(c) || !onTerminal(c.App.ErrWriter) {
+		return
+	}
+	if self, _ := running.Self(c.Context); self.Readers != "" { // the upload reports a peer that does not answer
+		fmt.Fprintln(c.App.ErrWriter, wrap("Readers: "+self.Readers+".", 2))
+	}
+}
+
 // printSummary writes to standard error what was stored and left out. Quiet output has only the
 // warnings. The result is an error if something could not be read.
 func (ins inputs) printSummary(c *cli.Context) error {
-	if !c.Bool("quiet") && !c.Bool("quieter") && !c.Bool("json") && !c.Bool("only-hash") {
+	if explainsAdd(c) {
 		var stored []string
 		if files, bytes := ins.count(); files > 0 || !ins.hasStdin() {
 			stored = append(stored, fmt.Sprintf("%s (%s)", count(files, "file"), pinset.FormatSize(uint64(bytes))))

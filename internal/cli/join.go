@@ -219,8 +219,9 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		}
 	}
 
+	request := api.Join{Invite: invite, Settings: options.Flags, Embedded: declinesKubo(c, running, invite)}
 	if err = options.RetryJoin(c.Context, func() (err error) {
-		joined, err = running.Join(c.Context, invite, options.Flags)
+		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(request))
 		return err
 	}); err != nil {
 		return joined, err
@@ -230,6 +231,19 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		err = options.Dir.Rename(joined.Cluster, options.ClusterName)
 	}
 	return joined, err
+}
+
+// declinesKubo asks the question that a running peer cannot ask itself. It ignores errors, because
+// the join reports them.
+func declinesKubo(c *cli.Context, running *client.Client, text string) bool {
+	invite, _ := identity.ParseInvite(text)
+	if !invite.MembersOnly || asker(c) == nil {
+		return false
+	}
+	settings, _ := running.Config(c.Context)
+	clusters, _ := client.Get(c.Context, running, api.ListClusters)
+	isMember := slices.ContainsFunc(clusters, func(k api.Cluster) bool { return k.ID == string(invite.Cluster) })
+	return !isMember && daemon.HasUnaskedKubo(settings) && !agrees(c, daemon.KuboQuestion)
 }
 
 func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, cluster string) string {

@@ -42,6 +42,9 @@ type Config struct {
 	// Status asks the members which of them have a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
 
+	// Readers says in words who can fetch the files. It may be nil.
+	Readers func() string
+
 	// OldPeer returns the ipfs-cluster peer that has used this peer's Kubo, or "". It may be nil.
 	OldPeer func(context.Context) peer.ID
 

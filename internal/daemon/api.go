@@ -150,6 +150,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	o.Ask = nil // do not ask questions here, because the user is at another terminal
 	o.AskText = nil
 	o.ClusterName = ""
+	o.declinesKubo = in.Embedded
 	parsed, unreadable := identity.ParseInvite(invite) // joinAs explains a bad invite
 	makesNewMember := unreadable == nil && parsed.Replaces == "" && in.Key == ""
 	if in.Replaces && makesNewMember {
@@ -165,6 +166,10 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	if unreadable == nil && parsed.Cluster != d.clusterDir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)
 	}
+	restoreSettings, err := o.Dir.BackUpSettings()
+	if err != nil {
+		return api.Joined{}, err
+	}
 	if !d.replacing.TryLock() {
 		return api.Joined{}, errReplacing()
 	}
@@ -172,6 +177,9 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	joining := pinset.Errorf(pinset.KindUnavailable, "this computer is joining another cluster").WithHint("try again in a few seconds")
 	d.timedState.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
 	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.clusterDir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
+	if err != nil && in.Embedded { // this peer goes on with its Kubo
+		err = cmp.Or(restoreSettings(), err)
+	}
 	if err != nil {
 		d.timedState.refuseCommits(nil)
 		d.replacing.Unlock()

@@ -54,6 +54,8 @@ type Options struct {
 	savedKey      []byte // contents of the key file with which the peer joins; nil for its own key
 	joinsBySecret bool   // whether the peer tries to join again and again, and logs why by itself
 	takesOldName  bool   // whether the peer joins as a new computer, so that it need not ask for a name
+	membersOnly   bool   // whether the peer joins a cluster whose files only members can read so far
+	declinesKubo  bool   // whether the user has answered KuboQuestion with no, at another terminal
 
 	unsaved map[string]string // what this start has chosen, and saves once it has succeeded
 
@@ -94,7 +96,7 @@ type StartInfo struct {
 	ClusterName string   `json:"cluster_name"`
 	Directory   string   `json:"directory"`
 	Node        string   `json:"ipfs_node"`
-	Readers     string   `json:"readers"` // describes who can fetch the data on this peer
+	Readers     string   `json:"readers"` // describes who can fetch the cluster's files
 	Give        uint64   `json:"give"`
 	Addresses   []string `json:"addresses"`
 	Web         string   `json:"web,omitempty"` // link that opens the web page; it works once
@@ -203,7 +205,7 @@ func (d *Daemon) StartInfo(ctx context.Context) StartInfo {
 	defer cancel()
 	g := StartInfo{
 		Name: d.cfg.Name, Peer: d.self.String(), Cluster: string(d.founding.ID()), ClusterName: d.clusterDir.LocalName(), Directory: string(d.opts.Dir),
-		Node: d.node.description, Readers: d.node.readers(d.cfg, d.state.Authority().Policy()), Give: d.settings.lent(), API: d.api.Addrs(), Notes: d.node.notes,
+		Node: d.node.description, Readers: d.readers(), Give: d.settings.lent(), API: d.api.Addrs(), Notes: d.node.notes,
 	}
 	if d.proxy != nil {
 		g.Proxy = d.proxy.Addrs()

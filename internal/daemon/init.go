@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -70,8 +71,14 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 	}
 
 	chosen := saved
-	if cfg.IPFS.Node == "auto" && o.Node == nil {
-		o.chooseNode(ctx, &cfg)
+	isOpen := cfg.IPFS.Node == "auto" && o.Node == nil
+	if isOpen || o.dropsKubo(cfg) {
+		if isOpen {
+			o.chooseNode(ctx, &cfg)
+		} else {
+			cfg.IPFS.Node = "embedded"
+			cfg.IPFS.API = ""
+		}
 		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
 			return cfg, err
 		}
@@ -188,7 +195,8 @@ func (o Options) awaitKubo(ctx context.Context, cfg config.Config) {
 }
 
 // chooseNode selects Kubo if it runs or the user wants it, and otherwise the embedded
-// node. A library uses only a Kubo that its settings name.
+// node. A library uses only a Kubo that its settings name. If only members can read so far, it
+// takes no Kubo unasked.
 func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 	cfg.IPFS.Node = "embedded"
 	if cfg.IPFS.Path != "" {
@@ -203,13 +211,24 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 	}
 
 	found, err := ipfsclient.Detect(ctx, cfg.IPFS.Auth)
+	isStopped := errors.Is(err, ipfsclient.ErrNotRunning) && ipfsclient.IsInstalled()
 	switch {
+	case o.membersOnly && o.Ask == nil && (err == nil || isStopped):
+		o.Logger().Warn("only members can fetch this cluster's files, so pinfold uses its embedded IPFS node. Your Kubo would give them to anybody who knows their CIDs. " +
+			"To use Kubo all the same, type: " + o.Dir.Do(pinset.DoConfigSet, "ipfs.node", "kubo").String())
+	case o.membersOnly && isStopped:
+		if o.Agrees(KuboQuestion) {
+			cfg.IPFS.Node = "kubo"
+		}
 	case err == nil:
+		if o.membersOnly && !o.Agrees(KuboQuestion) {
+			return
+		}
 		cfg.IPFS.Node = "kubo"
 		if os.Getenv("IPFS_PATH") != "" && found.API != ipfsclient.DefaultAPI {
 			cfg.IPFS.API = found.API // save the address, because the daemon can later be started without the variable IPFS_PATH
 		}
-	case errors.Is(err, ipfsclient.ErrNotRunning) && ipfsclient.IsInstalled():
+	case isStopped:
 		if o.Ask == nil {
 			o.Logger().Warn("Kubo is installed but not running, so pinfold uses its embedded IPFS node. To use Kubo, start it, and type: pinfold config set ipfs.node kubo")
 		} else if o.Ask("Kubo is installed on this computer, but it is not running.\nStore the data of the cluster in Kubo?\nOtherwise pinfold uses its own IPFS node.") {
@@ -218,6 +237,29 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 	case found.API != "" && !errors.Is(err, ipfsclient.ErrNotIPFS):
 		o.Logger().Warn("Kubo is running, but pinfold cannot use it, and uses its embedded IPFS node instead. To use Kubo, first solve this problem, then run: pinfold config set ipfs.node kubo", "err", err, "do", pinset.HintOf(err))
 	}
+}
+
+// KuboQuestion is for a user whose Kubo would be the first node of a cluster that serves strangers.
+const KuboQuestion = "So far, only members can fetch this cluster's files. Your Kubo would give them to anybody who knows their CIDs, " +
+	"also the files of the other members. pinfold can use its own IPFS node instead. Use Kubo all the same?"
+
+// HasUnaskedKubo reports whether a peer uses a Kubo that nobody has named for it. It then comes from
+// an earlier "auto", or from another cluster.
+func HasUnaskedKubo(settings []api.Setting) bool {
+	isKubo := func(s api.Setting) bool { return s.Key == "ipfs.node" && s.Value == "kubo" }
+	namesNode := func(s api.Setting) bool {
+		return (s.Key == "ipfs.node" || s.Key == "ipfs.api") && (s.Source == "file" || s.Source == "environment")
+	}
+	return slices.ContainsFunc(settings, isKubo) && !slices.ContainsFunc(settings, namesNode)
+}
+
+// dropsKubo reports whether the user gives up an unasked Kubo, so that only members can read.
+func (o Options) dropsKubo(cfg config.Config) bool {
+	if !o.membersOnly || o.Flags["ipfs.node"] != "" || o.Flags["ipfs.api"] != "" {
+		return false
+	}
+	settings, _ := o.Dir.Settings(cfg) // whoever has loaded cfg has reported all errors
+	return HasUnaskedKubo(settings) && (o.declinesKubo || o.Ask != nil && !o.Agrees(KuboQuestion))
 }
 
 // createCluster founds a cluster. If the name is "", it asks for one or uses the usual one. It

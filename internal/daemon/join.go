@@ -121,6 +121,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		return joined, err
 	}
 	o.takesOldName = invite.Replaces != ""
+	o.membersOnly = invite.MembersOnly
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return joined, err
@@ -169,6 +170,10 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	}
 
 	joined.ServesStrangers = cfg.NodeKind().IgnoresPolicy && !f.Founding.Isolated()
+	if joined.ServesStrangers && invite.MembersOnly && o.Ask == nil {
+		o.Logger().Warn("until now, only members could fetch this cluster's files", "detail", "this computer's IPFS node will give them to strangers")
+	}
+
 	files["joining"] = nil
 	files["peers"] = peers
 	files[datadir.TicketFile] = f.Ticket

@@ -5,9 +5,12 @@ package commands
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +18,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -96,5 +102,51 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 				t.Errorf("the IPFS node is %q, want %q; exit code %d", node, tc.node, code)
 			}
 		})
+	}
+}
+
+// A running peer cannot ask, so the command does. `add` then says who can read.
+func TestTerminalAsksAboutKuboAndNamesTheReaders(t *testing.T) {
+	requests := make(chan api.Join, 1)
+	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case api.GetConfig.Path:
+			fmt.Fprintln(w, `[{"key":"ipfs.node","value":"kubo","source":"state"}]`)
+		case api.JoinCluster.Path:
+			var in api.Join
+			_ = json.NewDecoder(r.Body).Decode(&in) // the test notices an empty request
+			requests <- in
+			fmt.Fprintln(w, `{}`)
+		default:
+			_, _ = io.Copy(io.Discard, r.Body)
+			fmt.Fprintln(w, `{"readers":"members of the cluster"}`)
+		}
+	}))
+	defer peer.Close()
+
+	run := func(args ...string) (user *os.File) {
+		program, user := openTerminal(t)
+		args = append([]string{"pinfold", "--dir", testnettest.NewDir(t), "--api", peer.URL}, args...)
+		go func() {
+			cli.Run(t.Context(), args, cli.Streams{In: program, Out: program, Err: program})
+			program.Close()
+		}()
+		return user
+	}
+
+	c := identitytest.New(t, 1)
+	invite := identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), RendezvousKey: c.RendezvousKey, MembersOnly: true}
+	for text, want := range map[string]bool{"": true, "yes": false} {
+		out, _ := io.ReadAll(answer(run("join", invite.String()), text)) // a closed terminal is an error
+		if len(requests) == 0 {
+			t.Fatalf("answer %q: no request to join: %s", text, out)
+		}
+		if got := (<-requests).Embedded; got != want {
+			t.Errorf("answer %q: Embedded = %t, want %t", text, got, want)
+		}
+	}
+
+	if out, _ := io.ReadAll(run("add", "doc.go")); !strings.Contains(string(out), "Readers: members of the cluster.") {
+		t.Errorf("add has printed %q, want the readers", out)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // is not public.
 func (ms *Members) checkStrangers() []health.Finding {
 	a := ms.state.Authority()
-	open := a.ServingStrangers()
+	open := a.Readers().Through
 	if len(open) == 0 {
 		return nil
 	}

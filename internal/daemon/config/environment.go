@@ -21,6 +21,9 @@ func FromEnvironment() map[string]string {
 			out[s.Key] = text
 		}
 	}
+	if out["ipfs.node"] == "auto" { // as in the file; otherwise each start would choose anew
+		delete(out, "ipfs.node")
+	}
 	return out
 }
 

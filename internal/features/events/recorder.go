@@ -223,7 +223,7 @@ func (r *Recorder) Update(ctx context.Context, now time.Time, s State) error {
 		r.last.Members = map[string]lastMember{}
 	}
 
-	hasNewRights := s.Rights != nil && !sameAdmins(r.last.Rights, s.Rights)
+	hasNewRights := s.Rights != nil && !sameRights(r.last.Rights, s.Rights)
 	found := slices.Concat(r.last.updateMembers(s.Members, s.NameOf), r.last.updateRights(s.Rights), s.Problems)
 	var errs error
 	for _, e := range found {

@@ -8,6 +8,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,12 +21,18 @@ const (
 	EventPolicy  health.EventCode = "policy-changed" // only for the keys trash and public
 )
 
+// EventReaders means that the first member whose IPFS node serves strangers has arrived. It is a warning, too.
+const EventReaders health.EventCode = "readers-changed"
+
 // Rights contains what every member should hear of at once when it changes.
 type Rights struct {
 	Steward string            `json:"steward"` // peer ID
 	Admins  map[string]string `json:"admins"`  // names by peer ID, with the steward
 	Trash   time.Duration     `json:"trash"`
 	Public  bool              `json:"public"`
+
+	MembersOnly bool   `json:"members_only,omitempty"` // see identity.Readers
+	OpenedBy    string `json:"-"`                      // names of the other members who serve strangers
 
 	NewComputer bool `json:"-"` // whether the steward is the new computer of the one before
 }
@@ -38,6 +45,11 @@ func rightsOf(ms *members.Members, self peer.ID) *Rights {
 	}
 	r := &Rights{Steward: a.Steward().String(), Admins: map[string]string{}, Trash: a.Policy().Trash, Public: a.Policy().Public}
 	r.NewComputer = a.StewardHasNewComputer()
+
+	readers := a.Readers()
+	r.MembersOnly = readers.MembersOnly()
+	r.OpenedBy = membership.Names(a, slices.DeleteFunc(readers.Through, func(id peer.ID) bool { return id == self }))
+
 	for _, id := range a.AllAdmins() {
 		r.Admins[id.String()] = id.String()
 		if record, ok := a.LastRecord(id); ok {
@@ -84,10 +96,17 @@ func (l *lastState) updateRights(now *Rights) (out []health.Event) {
 	} else if before.Public && !now.Public {
 		warn(EventPolicy, "", "the cluster is no longer public")
 	}
+
+	if before.MembersOnly && now.OpenedBy != "" {
+		out = append(out, health.Event{
+			Code: EventReaders, Severity: health.Warning, Text: "strangers who know a CID can now fetch the cluster's files from " + now.OpenedBy,
+			Todo: pinset.Advise("no action is needed if the files are not secret. Otherwise see %s", pinset.Document("guide/who-can-fetch.md")),
+		})
+	}
 	return out
 }
 
-// sameAdmins notices one admin less, which is no event. before may be nil.
-func sameAdmins(before, now *Rights) bool {
-	return before != nil && maps.Equal(before.Admins, now.Admins)
+// sameRights notices the changes that are no event, such as one admin less. before may be nil.
+func sameRights(before, now *Rights) bool {
+	return before != nil && maps.Equal(before.Admins, now.Admins) && before.MembersOnly == now.MembersOnly
 }

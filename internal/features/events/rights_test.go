@@ -36,3 +36,28 @@ func TestChangesOfRightsAreWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstMemberWhoServesStrangersIsOneWarning(t *testing.T) {
+	h := newHistory(t)
+	const text = "strangers who know a CID can now fetch the cluster's files from "
+	for _, step := range []struct {
+		name   string
+		rights Rights
+		want   []string
+	}{
+		{"the first state", Rights{MembersOnly: true}, nil},
+		{"the first member", Rights{OpenedBy: "bob"}, []string{text + "bob"}},
+		{"a second one", Rights{OpenedBy: "ann, bob"}, nil},
+		{"both have left", Rights{MembersOnly: true}, nil},
+		{"one returns", Rights{OpenedBy: "ann"}, []string{text + "ann"}},
+		{"and leaves", Rights{MembersOnly: true}, nil},
+		{"this computer is the first", Rights{}, nil},
+	} {
+		h.open()
+		h.state.Rights = &step.rights
+		h.want(step.name, h.after(0), step.want...)
+		if len(step.want) > 0 && h.Latest().Severity != health.Warning {
+			t.Errorf("%s has the severity %s", step.name, h.Latest().Severity)
+		}
+	}
+}

@@ -150,7 +150,7 @@ func TestOnlyASignedRecordOutdatesAnother(t *testing.T) {
 
 func TestWriterCannotChangeHowAFolderIsFollowed(t *testing.T) {
 	s, _ := sourceOn(t, nil, nil)
-	own := memberstest.Value(s.newSource(SourceRequest{Source: t.TempDir(), Name: "photos", Keep: 9, Every: 86400}))
+	own := memberstest.Value(s.newSource(t.Context(), SourceRequest{Source: t.TempDir(), Name: "photos", Keep: 9, Every: 86400}))
 	if err := own.define(t.Context()); err != nil {
 		t.Fatal(err)
 	}

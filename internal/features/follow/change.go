@@ -18,7 +18,7 @@ import (
 //
 // If the source exists already, AddSource replaces its options. For a folder of an earlier computer, see earlier.go.
 func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, error) {
-	s, err := f.newSource(r)
+	s, err := f.newSource(ctx, r)
 	if err != nil {
 		return Source{}, err
 	}
@@ -177,13 +177,16 @@ func (s source) endPasses() {
 	})
 }
 
-func (f *Follower) newSource(r SourceRequest) (source, error) {
+func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, error) {
 	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.cfg.Self))
 	name = cmp.Or(r.Name, shorten(name, maxName))
 	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule, Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
 	_, optionsErr := def.Template()
 	if err := cmp.Or(err, checkName(name), optionsErr, CheckRenews(r.Renews), f.members.CheckWriter()); err != nil {
 		return source{}, err
+	}
+	if at.Kind == KindNode && at.Path == "" && f.cfg.LocalKubo != nil {
+		at.Path = f.cfg.LocalKubo(ctx, r.Auth)
 	}
 	if f.members.Authority().Policy().Isolated && (def.kind() == KindName || def.kind() == KindNode && at.Path != "") {
 		return source{}, pinset.Isolated("follow a name or another IPFS node")

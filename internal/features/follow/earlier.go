@@ -256,7 +256,7 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	e = s.describeEarlier(ctx, versions)
 
 	old, _ := s.oldOptions(ctx)
-	if next, err = s.newSource(r.orOptionsOf(old)); err != nil {
+	if next, err = s.newSource(ctx, r.orOptionsOf(old)); err != nil {
 		return next, nil, err
 	}
 	e.showOptions(next.def)

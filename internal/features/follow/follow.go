@@ -40,6 +40,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -62,6 +63,9 @@ type Config struct {
 	Feed  members.Feed
 	Pins  Pins
 	Node  ipfsclient.Node
+
+	// LocalKubo returns the address that the source "node" stands for, or "" for Node. It may be nil.
+	LocalKubo func(ctx context.Context, auth string) string
 
 	Batches *batch.Registry
 	Work    *progress.Board
@@ -238,10 +242,15 @@ func (f *Follower) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	workers := map[string]worker{}
+	note := logs.Retrying(f.cfg.Log, "read the followed sources")
 	for {
 		defs, err := f.reload(ctx)
+		note(ctx, err)
 		if err != nil {
-			return err
+			if err := f.awaitRecords(ctx); err != nil {
+				return err
+			}
+			continue
 		}
 
 		for name, w := range workers {

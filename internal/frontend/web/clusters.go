@@ -86,7 +86,11 @@ func (s *Server) joinCluster(r *http.Request) (*notice, error) {
 	if joined.Known {
 		return &notice{Text: fmt.Sprintf("You are already in “%s”.", joined.Name)}, err
 	}
-	return &notice{Text: fmt.Sprintf("You have joined “%s”.", joined.Name)}, err
+	text := fmt.Sprintf("You have joined “%s”.", joined.Name)
+	if joined.ServesStrangers {
+		text += " This computer’s IPFS node gives its files to strangers who know their address."
+	}
+	return &notice{Text: text}, err
 }
 
 func (s *Server) newCluster(r *http.Request) (*notice, error) {

@@ -96,10 +96,12 @@ func TestPageShowsWhoCanFetch(t *testing.T) {
 	a := harbourStreet()
 	asVolunteer(a)
 	a.members[1].ServesStrangers = true
+	a.members[0].Readers = "members of the cluster"
 	a.policy = []pinset.Rule{{Key: "isolated", Value: "true"}}
 	for page, text := range map[string]string{
 		"/web/sources": "you keep 1,204 of the 12,408 items of Maps (49 GB)",
 		"/web/members": "Gives files to strangers",
+		"/web/add":     "Who can fetch the files: members of the cluster.",
 		"/web/items/" + a.items[0].Pin.CID.String(): "This cluster is isolated",
 	} {
 		t.Run(text, func(t *testing.T) { open(t, a, page, desktop).sees(text) })
