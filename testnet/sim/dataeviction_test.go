@@ -21,21 +21,28 @@ func TestYesIsTrueWhileMembersDrain(t *testing.T) {
 	tiertest.Second(t, "each life takes seconds")
 	for seed := range tiertest.Seeds(*dataFrom, seeds(tiertest.Pick[uint64](t, 2, 7))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			simulate(t, seed, slices.Repeat([]uint64{8 * mb}, 4), func(w *world) {
+			// A drain cannot end while members pause, or are full. A pause keeps the verdict busy anyway, so a life has only one of the two.
+			mayPause := seed%2 == 1
+			lent := []uint64{8 * mb, 8 * mb, mb}
+			if mayPause {
+				lent = slices.Repeat([]uint64{8 * mb}, 4)
+			}
+
+			simulate(t, seed, lent, func(w *world) {
 				admin := w.computers[0]
 				minimum := map[*file]int{}
-				for i := range 6 {
-					minimum[admin.add(20_000, 1+i%2, 1+i%2)] = 1 + i%2
+				for i := range 12 {
+					minimum[admin.add(250_000, 1+i%2, 1+i%2)] = 1 + i%2
 				}
 				for _, query := range []string{split, coded} {
-					f := w.newFolder()
-					w.must(admin.addFolder(f, query))
-					minimum[f] = 2
+					if mayPause {
+ f := w.newFolder()
+						w.must(admin.addFolder(f, query))
+						minimum[f] = 2
+					}
 				}
 				time.Sleep(30 * time.Minute) // the surplus copies go
 
-				// Members that pause keep a drain from ending. They also keep the verdict busy, so half of the lives have none.
-				mayPause := seed%2 == 1
 				if mayPause {
 					w.must(admin.api.Pause(w.t.Context(), 24*time.Hour))
 				}
@@ -129,6 +136,7 @@ func TestEvictionWaitsForTheDrain(t *testing.T) {
 		w.must(client.Do(w.t.Context(), bob.api, rights.Drain, rights.ByID{ID: bob.id}))
 		time.Sleep(time.Minute)
 
+		alice.checkEviction(bob)
 		err := alice.api.RemovePeer(w.t.Context(), bob.id)
 		if pinset.KindOf(err) != pinset.KindRefused || !strings.Contains(pinset.HintOf(err), "peers evict --force") {
 			w.t.Fatalf("DELETE /peers/ID: %v, with the hint %q", err, pinset.HintOf(err))
