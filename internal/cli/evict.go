@@ -48,7 +48,11 @@ func evict(c *cli.Context, running *client.Client, id peer.ID) error {
 	}
 
 	after, _ := client.Get(c.Context, running, rights.ListInvites) // the member is evicted even if this fails
-	text := fmt.Sprintf("%s is no longer a member. The others now make the copies that %[1]s had.\npinfold has changed the rendezvous key.", name)
+	copies := "The others now make the copies that " + name + " had."
+	if done.Loss != "" {
+		copies = "What only " + name + " has is still on that disk: add it again to save it."
+	}
+	text := fmt.Sprintf("%s is no longer a member. %s\npinfold has changed the rendezvous key.", name, copies)
 	return done.print(c, text+closedInvites(before, after, name)+sharesAfterEviction(c, running, shares, name)+stillLetIn(c, running, after, id, name))
 }
 

@@ -293,8 +293,12 @@ func leave(c *cli.Context, running *client.Client) error {
 			return err
 		}
 		if n := preview.Needed; n.Copies > 0 {
+			first := pinset.Advise("run %q and wait", pinset.DoDrain)
+			if self.State == "draining" {
+				first = pinset.Advise("run %q to see what they wait for", pinset.DoStatus)
+			}
 			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this computer%s", count(n.Copies, "item"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
-				WithHint("run %q and wait, or leave anyway: %s", pinset.DoDrain, pinset.DoLeaveForce)
+				WithHint("%s, or leave anyway: %s", first, pinset.DoLeaveForce)
 		}
 	}
 	if self.State == "left" && !c.Bool("force") {

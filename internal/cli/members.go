@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
@@ -260,7 +261,7 @@ func drainCommand() *cli.Command {
 
 			text := inCluster(c.App, "This computer hands over its data. `pinfold status` shows when you can leave.")
 			if preview, err := running.PreviewLeave(c.Context); err == nil && preview.Needed.Copies > 0 { // the drain has begun even if this fails
-				text += "\nNow " + inCluster(c.App, draining(preview, namesOf(c, running)))
+				text += "\nNow " + inCluster(c.App, draining(preview, overview.Affected{}, namesOf(c, running)))
 			}
 			return text, nil
 		}),

@@ -66,7 +66,10 @@ func changeRights(c *cli.Context, running *client.Client, change rights.Change) 
 			return changed{}, err
 		}
 	}
-	return commitChange(c, running, change)
+
+	done, err := commitChange(c, running, change)
+	done.Loss = plan.Loss
+	return done, err
 }
 
 // planWithGuests returns what a change would do. In a terminal, it first asks about the guests.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
@@ -497,7 +498,7 @@ func printImported(out io.Writer, i pinset.Import) {
 		n    uint64
 		text string
 	}{
-		{i.Records, "sources and rules " + would + "imported"},
+		{i.Records, english.PluralWord(int(i.Records), "source or rule ", "sources and rules ") + would + "imported"},
 		{i.Same, "already pinned, with the same options"},
 		{i.Kept, "already pinned with other options, which stay unchanged (see --replace)"},
 		{i.Expired, "skipped, because they have expired"},

@@ -203,7 +203,7 @@ func statusMerges(c *cli.Context, running *client.Client) error {
 	})
 }
 
-func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
+func draining(preview pinset.LeaveResult, moving overview.Affected, names func(peer.ID) string) string {
 	needed := preview.Needed
 	if needed.Copies == 0 && preview.Refusal != "" {
 		return "the others have all data of this computer, but it cannot leave yet: " + preview.Refusal
@@ -211,6 +211,9 @@ func draining(preview pinset.LeaveResult, names func(peer.ID) string) string {
 	if needed.Copies == 0 && preview.ClosesSecret {
 		return "the others have all data of this computer, but leaving now would close the shared secret. To keep it open, let the steward first run: " +
 			pinset.DoPeersRole.With("NAME", "writer").String()
+	}
+	if needed.Copies == 0 && moving.Items > 0 {
+		return "the others have all data of this computer, so leaving loses nothing (pinfold leave), but " + moving.String() + " would be short of copies"
 	}
 	if needed.Copies == 0 {
 		return "the others have all data of this computer, so you can leave now (pinfold leave)"

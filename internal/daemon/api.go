@@ -112,7 +112,13 @@ type apiDaemon struct {
 func (a apiDaemon) RecoverAll(ctx context.Context) error { return a.d.reporter.RecoverAll(ctx) }
 
 func (a apiDaemon) Remove(ctx context.Context, id peer.ID) error {
-	return a.d.rights.Departure.Remove(ctx, id)
+	if id != a.d.self {
+		return a.d.rights.Departure.Remove(ctx, id)
+	}
+	if err := a.d.rights.Departure.CheckLoss(ctx); err != nil {
+		return err
+	}
+	return a.Leave(ctx, api.CallerOf(ctx).Local)
 }
 
 func (a apiDaemon) Faults() []health.Finding { return a.d.faults() }

@@ -67,7 +67,7 @@ var (
 	kindJoining = health.Declare(health.Kind{
 		Code: "not-a-member", Severity: health.Unknown,
 		Title:  "this computer is not a member of the cluster yet",
-		Detail: "it can read the list of items, but not change it",
+		Detail: "it cannot change the list of items, and may not have that list yet",
 		Cure:   pinset.Advise("wait until the first sync is complete"),
 	})
 

@@ -2,9 +2,11 @@ package rights
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -57,7 +59,11 @@ func (ro *Roles) lossOf(ctx context.Context, leaving []Leaver) (text string, hol
 		ids = append(ids, m.ID)
 	}
 
-	only, err := ro.onlyOn(ctx, ids)
+	var only pinset.OnlyCopies
+	err := ro.awaitItems(ctx, ids)
+	if err == nil {
+		only, err = ro.onlyOn(ctx, ids)
+	}
 	if err != nil {
 		return "pinfold cannot check whether an item would lose its only copy: " + pinset.Message(err), nil
 	}
@@ -75,6 +81,36 @@ func (ro *Roles) lossOf(ctx context.Context, leaving []Leaver) (text string, hol
 	}
 	return text, only.Holders
 }
+
+// awaitItems fetches the changes of the others, and returns an error if this peer may still lack some. It cannot
+// miss the only copy of an item that it does not know. If the leavers are all the others, nobody can tell it more.
+func (ro *Roles) awaitItems(ctx context.Context, leavers []peer.ID) error {
+	others := slices.DeleteFunc(slices.Clone(ro.members.IDs()), func(id peer.ID) bool { return id == ro.self })
+	hasHeard := func() bool {
+		awake := ro.members.AwakeSince()
+		return slices.ContainsFunc(ro.network.Peers(), func(s pinset.PeerState) bool { return s.Connected || s.LastSeen.After(awake) })
+	}
+	if ro.members.Starting() && len(others) > 0 {
+		waitUntil(ctx, connectTime, hasHeard)
+	}
+
+	anyStays := slices.ContainsFunc(others, func(id peer.ID) bool { return !slices.Contains(leavers, id) })
+	if anyStays && !hasHeard() {
+		return errors.New("this computer has heard no other member since it started, and may not know the latest items")
+	}
+
+	// A member that hangs never answers, and must not keep an eviction from going on.
+	limited, cancel := context.WithTimeout(ctx, connectTime)
+	defer cancel()
+	isSending := func(s pinset.PeerState) bool { return s.Sync != nil }
+	if !ro.catchUp(limited) && slices.ContainsFunc(ro.network.Peers(), isSending) {
+		return errors.New("this computer is still fetching the latest items")
+	}
+	return nil
+}
+
+// connectTime is how long the check for a loss waits for another member, and then for its changes.
+const connectTime = 5 * time.Second
 
 func (ro *Roles) lastNames(ids []peer.ID) string {
 	var names []string
@@ -99,8 +135,10 @@ func (ro *Roles) adviseOnLoss(c Change, holders []peer.ID) pinset.Todo {
 	}
 
 	force := pinset.Advise("repeat the command with --force")
-	if c.Action == Evict {
+	if c.Action == Evict && c.Member == ro.self {
+		force = pinset.Advise("run on that computer: %s", pinset.DoLeaveForce.Elsewhere())
+	} else if c.Action == Evict {
 		force = pinset.Advise("run: %s", pinset.DoPeersEvict.With("--force", ro.members.NameOf(c.Member)))
 	}
-	return pinset.Advise("%swait until the others have confirmed their copies, and try again. To risk the loss instead, %s", first, force)
+	return pinset.Advise("%stry again when the others have confirmed their copies. To see what they wait for: %s\nTo risk the loss instead, %s", first, pinset.DoStatus, force)
 }

@@ -69,6 +69,18 @@ func (dp *Departure) CheckTime() error {
 	return nil
 }
 
+// CheckLoss returns an error if items can be lost when this peer leaves.
+func (dp *Departure) CheckLoss(ctx context.Context) error {
+	if err := dp.CheckLeave(); err != nil || !dp.members.IsMember(dp.self) || dp.members.IsEvicted() {
+		return nil // leaving is refused anyway, or changes nothing for the others
+	}
+	loss, holders := dp.roles.lossOf(ctx, []Leaver{{ID: dp.self}})
+	if loss == "" {
+		return nil
+	}
+	return Outcome{Loss: loss, Instead: dp.roles.adviseOnLoss(Change{Action: Evict, Member: dp.self}, holders)}.Refusal()
+}
+
 // Leave removes this peer from the cluster, unless CheckLeave returns an error.
 func (dp *Departure) Leave(ctx context.Context) error {
 	if err := dp.CheckLeave(); err != nil {

@@ -93,7 +93,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*Rights, error) 
 		changer: r.changer, rendezvous: rendezvous, inviter: r.Inviter,
 	}
 	r.Stewardship = &Stewardship{thisPeer: this, key: cfg.Key, changer: r.changer, inviter: r.Inviter}
-	r.Roles = &Roles{thisPeer: this, changer: r.changer, stewardship: r.Stewardship, onlyOn: cfg.OnlyOn}
+	r.Roles = &Roles{thisPeer: this, changer: r.changer, stewardship: r.Stewardship, onlyOn: cfg.OnlyOn, turn: make(chan struct{}, 1)}
 	r.Departure = newDeparture(this, r.Roles)
 	r.NewComputers = &NewComputers{thisPeer: this, stewardship: r.Stewardship}
 

@@ -16,6 +16,7 @@ type Roles struct {
 	changer     *changer
 	stewardship *Stewardship
 	onlyOn      func(context.Context, []peer.ID) (pinset.OnlyCopies, error)
+	turn        chan struct{} // held from the check for a loss until the change is made
 }
 
 // Change makes a change of rights. The error has KindConflict if an answer is missing, and
@@ -32,6 +33,16 @@ func (ro *Roles) Change(ctx context.Context, c Change) (Outcome, error) {
 	mayLose := c.Force || c.Action == AcceptSteward || c.Action == ClaimSteward
 	if mayLose && !c.DryRun {
 		return ro.apply(ctx, c)
+	}
+
+	// Two members that are evicted at the same time must not be each other's witness.
+	if !c.DryRun {
+		select {
+		case ro.turn <- struct{}{}:
+			defer func() { <-ro.turn }()
+		case <-ctx.Done():
+			return Outcome{}, ctx.Err()
+		}
 	}
 
 	preview := c

@@ -221,7 +221,7 @@ func (rp *Reporter) mayHold(ctx context.Context, a copies.Assignment, had bool, 
 	for _, p := range a.Pins {
 		knows := report != nil && rp.reports.Knows(ctx, report, p.Key())
 		isNews = isNews || !knows
-		hasAdded = hasAdded || !knows && had && p.By.Overlaps(pinset.AddersOf(id))
+		hasAdded = hasAdded || !knows && p.By.Overlaps(pinset.AddersOf(id))
 		isNewerThanReport = isNewerThanReport || !knows && report != nil && !p.Created.Before(report.At)
 		wasGoneBefore = wasGoneBefore && !knows && heard.Before(p.Created)
 	}

@@ -142,11 +142,7 @@ func (s *Server) peers(c *call) error {
 }
 
 func (s *Server) removePeer(c *call) error {
-	id := c.peerID()
-	if id == c.daemon.Self(c.ctx()).ID {
-		return c.done(c.daemon.Leave(c.ctx(), c.caller().Local))
-	}
-	return c.done(c.daemon.Remove(c.ctx(), id))
+	return c.done(c.daemon.Remove(c.ctx(), c.peerID()))
 }
 
 func (s *Server) graph(c *call) error {

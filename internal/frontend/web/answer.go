@@ -201,6 +201,10 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 		a.Icon = "circle-arrow-down"
 		a.Short = "Copies move"
 		a.Text = howBusy(o, 0)
+	case o.Moving.Items > 0 && o.Verdict == pinset.VerdictAttention && len(o.Findings) > 0 && o.Findings[0].Code == judge.CodeCopiesMissing:
+		a.Icon = "triangle-alert"
+		a.Short = "Needs attention"
+		a.Text = howBusy(o, 0)
 	case o.Verdict == pinset.VerdictAttention:
 		a.Icon = "triangle-alert"
 		a.Short = "Needs attention"

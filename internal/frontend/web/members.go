@@ -131,7 +131,7 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 	case p.CannotWrite != pinset.NoReason:
 		return &memberState{"hard-drive", "short", strings.TrimSuffix(sentence(p.CannotWrite.Words()), ".")}
 	case p.State == "draining":
-		return &memberState{"circle-arrow-down", "busy", "Draining: others copy the items"}
+		return &memberState{"circle-arrow-down", "busy", "Draining: hands the items over"}
 	case p.State == "joining":
 		return &memberState{"circle-arrow-down", "busy", "Joins now"}
 	case p.Error != "" && !p.Connected:

@@ -75,7 +75,7 @@ func TestChangeMembers(t *testing.T) {
 	b.sees("attic Kiel Online List of items: in sync 1.3 of 1.5 TB 6 Storage only")
 	ask("attic", "Drain this member", "The other members get their")
 	b.press("Start draining")
-	b.sees("Draining: others copy the items")
+	b.sees("Draining: hands the items over")
 	b.press("Undo")
 	b.sees("attic keeps their copies")
 	ask("attic", "Move their copies", "That member gets")

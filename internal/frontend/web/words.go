@@ -7,6 +7,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 )
 
@@ -25,10 +27,7 @@ func part(n, whole uint64) string {
 func count(n int) string { return fileview.Count(n) }
 
 func plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return count(n) + "\u00a0" + noun
+	return count(n) + "\u00a0" + english.PluralWord(n, noun, "")
 }
 
 func percent(part, whole uint64) float64 {

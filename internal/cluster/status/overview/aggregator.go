@@ -147,7 +147,7 @@ func (ag *Aggregator) Metrics() []metrics.Metric {
 					add(uint64(counts[s]), s.String())
 				}
 			}},
-		{Name: "cluster_copies_coming", Help: "Assigned copies that members who are online still have to make. The items can be safe meanwhile. Wait for 0 before the next host goes.",
+		{Name: "cluster_copies_coming", Help: "Assigned copies that members who are online still have to make, but at least one for each item that has to move. The items can be safe meanwhile. Wait for 0 before the next host goes.",
 			Read: func(add metrics.Add) { add(uint64(current().Coming)) }},
 		{Name: "cluster_items_next_expiry_timestamp_seconds", Help: "When the next item will go, in Unix seconds. Older versions do not count. Missing if no item has a date.",
 			Read: func(add metrics.Add) {

@@ -402,6 +402,7 @@ func (t *tally) addNeeds(it Item) {
 }
 
 func (t *tally) finish() {
+	t.Coming = max(t.Coming, t.Moving.Items) // scripts wait for 0 before the next host goes
 	t.Fewest = t.worst.count.Copies
 	t.FewestOnline = t.worst.count.Online
 	t.Coded = t.worst.coded

@@ -102,7 +102,7 @@ type Overview struct {
 
 	Holes bool `json:"holes,omitempty"` // whether some data was not found, also of an item or list that is in a worse state
 
-	Coming int `json:"coming,omitempty"` // number of assigned copies that members who are online still have to make; the items can be safe meanwhile
+	Coming int `json:"coming,omitempty"` // number of assigned copies that members who are online still have to make, but at least one for each CID that has to move; the items can be safe meanwhile
 
 	Moving Affected `json:"moving,omitzero"` // CIDs that have their minimum only with surplus copies, such as those of a member that drains
 
