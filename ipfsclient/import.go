@@ -23,7 +23,7 @@ import (
 type ImportOptions struct {
 	NotUpload bool                   // the caller accounts for the data itself
 	Pending   *pinset.PendingUploads // if set, the upload ends only with Pending.Done, and its blocks stay until then
-	Job       *batch.Job             // if set with Pending, the blocks arrive in its batches, which outlast a restart
+	Job       *batch.Job             // if set, the blocks arrive in its batches, which outlast a restart
 	AllowBig  bool                   // let Kubo store blocks that are too large for Bitswap
 }
 
@@ -45,7 +45,7 @@ func (c *Client) ImportBlocks(ctx context.Context, source batch.Source, opts Imp
 	} else {
 		defer im.endWith(opts.Pending)
 	}
-	if opts.Pending == nil || !c.takesBatches(ctx) {
+	if opts.Pending == nil && job == nil || !c.takesBatches(ctx) {
 		return batch.Feed(source, func(s *batch.Stream) error { return im.send(ctx, s.All, nil) })
 	}
 

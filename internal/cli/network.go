@@ -21,6 +21,7 @@ func printNetwork(a *cli.App, n pinset.Connectivity, now time.Time) {
 	if !n.Reachable {
 		facts.Row("Direct connections possible", directConnections(n))
 	}
+	facts.Row("Upload to other homes", n.Upload.String())
 	if n.RelayedBytes > 0 {
 		facts.Row("Relayed for other members", pinset.FormatSize(n.RelayedBytes)+" since the start")
 	}

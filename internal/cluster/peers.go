@@ -230,6 +230,7 @@ func (c *Cluster) askAbout(ctx context.Context, p pinset.Peer) pinset.Peer {
 // Connectivity describes how this peer is connected, and how to improve the connection.
 func (c *Cluster) Connectivity(ctx context.Context) (pinset.Connectivity, error) {
 	out := c.network.Connectivity()
+	out.Upload = c.fetcher.Upload()
 	for p, err := range c.Peers(ctx) {
 		if err != nil {
 			return out, err

@@ -166,7 +166,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		State: l.timedState, Node: l.node, Network: l.network, SendRate: l.cfg.IPFS.SendRate, FetchRate: l.cfg.IPFS.FetchRate,
 		Open: l.servesStrangers, Offers: l.late.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
 		Spool: spool.Get, InMemory: spool.InMemory, Repairs: l.late, Newcomers: l.rights.Newcomers.All,
-		Room: l.late.room,
+		Room: l.late.room, Holds: l.late.holds, Job: l.late.job, Yields: l.settings.yields,
 	})
 
 	if err := l.openRepair(ctx); err != nil {

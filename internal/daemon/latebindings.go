@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
@@ -86,6 +87,18 @@ func (lb *lateBindings) LacksRoom() (lacks bool) {
 func (lb *lateBindings) room() (bytes uint64) {
 	lb.withCore(func(c *coreLayer) { bytes = c.tracker.Room() })
 	return bytes
+}
+
+func (lb *lateBindings) holds(ctx context.Context, k cid.Cid) (is bool) {
+	lb.withCore(func(c *coreLayer) {
+		l, err := c.tracker.Local(ctx, k)
+		is = err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive
+	})
+	return is
+}
+
+func (lb *lateBindings) job(name string) *batch.Job {
+	return lb.core.Load().tracker.Batches().Job(name)
 }
 
 func (lb *lateBindings) CountsGarbage() (counts bool) {

@@ -67,6 +67,8 @@ func (o *liveSettings) updateLinkSpace(bytes uint64) (lent uint64) {
 	return o.nodeSpace
 }
 
+func (o *liveSettings) yields() bool { return o.config().Traffic.Yield }
+
 func (o *liveSettings) trafficLimits() tracker.TrafficLimits {
 	limits, _ := o.config().TrafficLimits() // there is no error, because the configuration was validated
 	return limits

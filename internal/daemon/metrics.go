@@ -47,6 +47,16 @@ func (l *coreLayer) metricList() []metrics.Metric {
 			}},
 		{Name: "catch_ups_total", Help: "Times that a periodic check has found something which the usual way did not bring within ten seconds either.", Counter: true, Labels: []string{"kind"},
 			Read: l.catchUps.Read},
+		{Name: "upload_bytes_per_second", Help: "Rate at which pinfold sends data to members in other homes. It is 0 while traffic.yield is off.",
+			Read: func(add metrics.Add) { add(l.fetcher.Upload().Rate) }},
+		{Name: "upload_holding_back", Help: "Whether pinfold holds data back (1), so that the uplink stays free of a queue.",
+			Read: func(add metrics.Add) {
+				if l.fetcher.Upload().IsHoldingBack {
+					add(1)
+				} else {
+					add(0)
+				}
+			}},
 		{Name: "lent_bytes", Help: "Disk space that this computer lends.",
 			Read: func(add metrics.Add) { add(l.tracker.Stats().Lent) }},
 		{Name: "used_bytes", Help: "Disk space that this computer uses for items of the cluster.",

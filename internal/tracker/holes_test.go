@@ -120,3 +120,7 @@ func TestBlocksOfAnEarlierAttemptArePinnedBeforeACollection(t *testing.T) {
 		r.wantPinned(kept, "recursive pinfold:"+testMark+" x")
 	})
 }
+
+func (*holeyDAG) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) {
+	return nil, ""
+}

@@ -561,3 +561,11 @@ func TestHealthTellsWhatIsWrongNow(t *testing.T) {
 		}
 	})
 }
+
+func (*stuckConnector) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) {
+	return nil, ""
+}
+
+func (copyingConnector) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) {
+	return nil, ""
+}

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -145,6 +147,17 @@ func (t *Tracker) watchOutages(ctx context.Context) error {
 
 // claimBatches gives this peer's batches to their jobs, and unpins those without one.
 func (t *Tracker) claimBatches(ctx context.Context, listed []pinset.NodePin) (failed error) {
+	if slices.ContainsFunc(listed, t.batches.IsOrphan) { // it can belong to a copy from before a restart
+		for it, err := range t.account.All(ctx) {
+			if err != nil {
+				return err
+			}
+			if it.Entry.WantsPartial() {
+				t.batches.Job(attempt.JobName(it.CID))
+			}
+		}
+	}
+
 	for _, l := range listed {
 		pin, err := t.node.PinOf(ctx, l.CID) // its job can have ended during the listing
 		if err == nil {

@@ -703,3 +703,5 @@ func (d *disk) failWith(err error) {
 	defer d.mu.Unlock()
 	d.strike = func(string) error { return err }
 }
+
+func (*sets) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) { return nil, "" }

@@ -233,3 +233,7 @@ func TestAttemptWaitsForAGatewayOnce(t *testing.T) {
 		}
 	})
 }
+
+func (*mixedList) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) {
+	return nil, ""
+}

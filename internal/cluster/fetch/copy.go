@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -52,13 +54,13 @@ func (ft *Fetcher) newCopier(root cid.Cid, opts pinset.CopyOptions, done pinset.
 	if opts.OnlyNew || opts.Mode == pinset.Direct { // the size of the whole DAG does not matter
 		opts.Announced = nil
 	}
-	return &copier{ft: ft, root: root, opts: opts, seen: dagwalk.Set{}, lackedBy: map[cid.Cid]int{}, meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
+	return &copier{ft: ft, root: root, opts: opts, seen: dagwalk.Set{}, meter: dagwalk.NewMeter(root, opts.PinOptions, done)}
 }
 
 func (c *copier) run(ctx context.Context, from []peer.ID) error {
 	ft := c.ft
 	root := c.root
-	c.sources = newSources(from)
+	c.job = c.jobFor(ctx, from)
 	c.changed.L = &c.mu
 	c.lastRoom = make(chan struct{}, 1)
 	c.importer = make(chan *importer, 1)
@@ -84,13 +86,13 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 		c.startNode(ctx, &workers)
 	}
 
-	for _, s := range c.sources {
-		for range copyRequests {
-			workers.Go(func() { c.fetchFrom(ctx, s) })
-		}
+	endRequests := func() {}
+	if len(from) > 0 {
+		endRequests = c.askMembers(ctx, from)
 	}
 
 	workers.Wait()
+	endRequests()
 	err := context.Cause(ctx)
 	if err == nil && c.incomplete {
 		err = errNoSource
@@ -99,6 +101,16 @@ func (c *copier) run(ctx context.Context, from []peer.ID) error {
 		err = errors.Join(err, failed)
 	}
 	return err
+}
+
+// jobFor returns the job whose batches keep the blocks from Kubo's collector, or nil. Only a copy between homes
+// takes long enough to need them.
+func (c *copier) jobFor(ctx context.Context, from []peer.ID) *batch.Job {
+	isFar := func(id peer.ID) bool { return id != c.ft.self && !c.ft.blocks.lines.isNearby(ctx, id) }
+	if c.opts.Job == "" || c.ft.job == nil || !slices.ContainsFunc(from, isFar) {
+		return nil
+	}
+	return c.ft.job(c.opts.Job)
 }
 
 // copier is the state of one call of Copy.
@@ -110,6 +122,7 @@ type copier struct {
 	keep func(cid.Cid) // protects a block from garbage collection while the copy runs
 
 	meter *dagwalk.Meter
+	job   *batch.Job // see jobFor
 
 	rebuilt map[cid.Cid][]byte // blocks that this peer has computed
 	gateway *gatewayCopy       // if set, the source of all missing blocks
@@ -123,10 +136,7 @@ type copier struct {
 	missing   []dagwalk.Ref // blocks that the node lacks, and that nobody was asked for yet
 	open      int           // number of blocks in a list or in the hands of a worker
 
-	// For a copy from members:
-	sources    []*source
-	lackedBy   map[cid.Cid]int // number of members that have not sent a block, while others remain to be asked
-	incomplete bool            // whether there is a block that no member has sent
+	incomplete bool // whether there is a block that no source has sent
 
 	// For a copy by the node or from gateways:
 	holes       []hole    // blocks that have not come in time, the oldest first
@@ -318,7 +328,7 @@ func (c *copier) newImporter(ctx context.Context) *importer {
 	im := &importer{blocks: make(chan blocks.Block, 8), result: make(chan error, 1)}
 	ctx, im.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	// A caller that sets Progress accounts for the disk space itself; see pinset.CopyOptions.
-	opts := ipfsclient.ImportOptions{NotUpload: c.opts.Progress != nil, Pending: c.opts.Pending}
+	opts := ipfsclient.ImportOptions{NotUpload: c.opts.Progress != nil, Pending: c.opts.Pending, Job: c.job}
 
 	source := func(put func(blocks.Block) error) error {
 		for b := range im.blocks {

@@ -135,7 +135,7 @@ func (b *Blocks) sendBatch(batch *readBatch) {
 		}
 	}
 
-	answer, end := b.ask(batch.ctx, batch.member, args, func() {})
+	answer, end := b.ask(batch.ctx, batch.member, args, func(int) {})
 	defer end()
 	for i, r := range reads {
 		data, _, err := readBlock(answer)

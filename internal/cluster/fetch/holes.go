@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
 	ipld "github.com/ipfs/go-ipld-format"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -25,60 +23,6 @@ const (
 )
 
 var errHole = errors.New("the block has not come in time")
-
-// source is a member from which a copy gets blocks. copier.mu guards its fields.
-type source struct {
-	id     peer.ID
-	next   *source       // the sources form a ring
-	passed []dagwalk.Ref // blocks that the previous source has not sent
-	failed bool
-}
-
-func newSources(from []peer.ID) []*source {
-	sources := make([]*source, len(from))
-	for i, id := range from {
-		sources[i] = &source{id: id}
-	}
-	for i, s := range sources {
-		s.next = sources[(i+1)%len(sources)]
-	}
-	return sources
-}
-
-// passOn hands the blocks that a member has not sent to the next one, so that each member is asked
-// for each block once. It returns the blocks for which no member is left.
-func (c *copier) passOn(s *source, lacking []dagwalk.Ref, failed bool) (holes []dagwalk.Ref) {
-	c.update(func() {
-		if failed {
-			lacking = append(lacking, s.passed...)
-			s.passed = nil
-			s.failed = true
-		}
-		if !slices.ContainsFunc(c.sources, func(s *source) bool { return !s.failed }) {
-			c.stop(errNoSource)
-			return
-		}
-
-		for _, l := range lacking {
-			next := s.next
-			asked := c.lackedBy[l.CID] + 1
-			for next.failed {
-				next = next.next
-				asked++
-			}
-			if asked < len(c.sources) {
-				c.lackedBy[l.CID] = asked
-				next.passed = append(next.passed, l)
-				continue
-			}
-
-			delete(c.lackedBy, l.CID)
-			c.incomplete = true
-			holes = append(holes, l)
-		}
-	})
-	return holes
-}
 
 // hole is a block that the node is to fetch, with the number of its requests that have timed out.
 type hole struct {

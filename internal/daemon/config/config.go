@@ -150,6 +150,7 @@ type Config struct {
 		Day      uint64 `key:"traffic.day" options:"live" doc:"maximum amount of data to fetch per day, such as '20GB'; '0' means no limit"`
 		Month    uint64 `key:"traffic.month" options:"live" doc:"maximum amount of data to fetch per month; '0' means no limit"`
 		Schedule string `key:"traffic.schedule" options:"live" doc:"hours in which large items may be fetched, such as '22:00-07:00,12:00-13:30'; empty means at any time"`
+		Yield    bool   `key:"traffic.yield" options:"live" doc:"send more slowly to other homes while that delays other traffic, such as a video call, but at least at half the speed of the line"`
 		Paused   string `key:"traffic.paused_until" options:"live" doc:"time until which no new items are fetched, such as '2027-01-31T12:00:00Z'; 'pinfold queue pause' and 'pinfold queue resume' change it"`
 	}
 }
@@ -194,6 +195,7 @@ func Defaults() Config {
 
 	c.State.Store = "badger"
 	c.State.Compact = true
+	c.Traffic.Yield = true
 	c.Notify.Desktop = true
 	c.Notify.Severity = string(health.Warning)
 	c.Log.Level = "info"

@@ -61,6 +61,24 @@ func (r *Registry) Job(name string) *Job {
 	return r.jobs[t]
 }
 
+// EndJob ends the job with a name, if there is one.
+func (r *Registry) EndJob(ctx context.Context, name string) {
+	r.mu.Lock()
+	j := r.jobs[tagOf(name)]
+	r.mu.Unlock()
+	if j != nil {
+		j.End(ctx)
+	}
+}
+
+// IsOrphan reports whether Found would unpin a pin of the node.
+func (r *Registry) IsOrphan(pin pinset.NodePin) bool {
+	content, _ := parseRoot(pin.CID)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.Owns(pin) && r.jobs[content.job] == nil
+}
+
 // Abandon makes all batches orphans, because the peer has left its cluster.
 func (r *Registry) Abandon() {
 	r.mu.Lock()

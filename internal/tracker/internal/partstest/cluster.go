@@ -118,3 +118,8 @@ func (c *Cluster) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) 
 }
 
 func (c *Cluster) Searched(cids []cid.Cid, _ map[peer.ID]bool) []bool { return make([]bool, len(cids)) }
+
+// Route lets the node fetch everything.
+func (*Cluster) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) {
+	return nil, ""
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/tracker/internal/partstest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
 	"github.com/pinfold/pinfold/internal/tracker/internal/retention"
@@ -30,6 +31,7 @@ func newReclaimer(t *testing.T, lent uint64) (*Reclaimer, *partstest.Parts) {
 
 	rc := reconciler.New(reconciler.Config{
 		Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, Trash: tr,
+		Batches:     batch.NewRegistry("pinfold:test", nil, p.Account),
 		GracePeriod: func() time.Duration { return time.Hour }, Log: p.Log,
 	})
 	return New(Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, Trash: tr, Reconciler: rc, Log: p.Log}), p

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/partstest"
@@ -43,6 +44,7 @@ func newOneCID(t *testing.T) oneCID {
 
 	rc := New(Config{
 		Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, Trash: tr,
+		Batches:     batch.NewRegistry("pinfold:test", nil, p.Account),
 		Planner:     planner.New(planner.Config{Holders: p.Holders, Sizes: p.Cluster}),
 		GracePeriod: func() time.Duration { return gracePeriod }, Log: p.Log,
 	})
