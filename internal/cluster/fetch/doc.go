@@ -3,10 +3,13 @@
 // DAGs. Package tracker decides what to fetch. For users who only read data, package fetch gets
 // the blocks from the members, and stores nothing.
 //
-// The IPFS node first fetches a pin itself. If it makes no progress, or if the blocks are small, the
-// tracker stops it, and copy.go takes over: it walks the DAG, asks members for the blocks that the node
-// lacks, and imports them. It goes past blocks that nobody sends (holes.go), and its last source is a
-// gateway that the pin names (gateway.go and gatewaycopy.go).
+// The IPFS node first fetches a pin itself, unless only members in other homes have it (route.go). Then, or if
+// the node makes no progress, or if the blocks are small, copy.go takes over: it walks the DAG, asks members for
+// the blocks that the node lacks (membercopy.go), and imports them. It goes past blocks that nobody sends
+// (holes.go), and its last source is a gateway that the pin names (gateway.go and gatewaycopy.go).
+//
+// A sender spares its uplink: it sends no block twice while it is busy (send.go), and yields to the household
+// (pace.go and pacer.go).
 //
 // A new version is copied beside its base, the latest version that the node has pinned. The walk stops
 // at each link that the base has, so it reads about the change.

@@ -56,7 +56,7 @@ type Config struct {
 		Path      string   `key:"ipfs.path" default:"pinfold's directory" doc:"directory on another disk where the embedded node keeps its data; the disk may be exFAT"`
 		Public    bool     `key:"ipfs.public" doc:"let the embedded node give data to everyone on the Internet if the cluster's policy 'public' allows it; false means only to members. With false, the cluster's IPFS node takes nothing from this computer, not even from Kubo"`
 		SendRate  uint64   `key:"ipfs.send_rate" options:"token" doc:"upload limit of the embedded node, and of the blocks that pinfold sends or relays, in bytes per second, such as '2MB'; strangers get at most half of it; '0' means no limit"`
-		FetchRate uint64   `key:"ipfs.fetch_rate" options:"token" doc:"download limit of the embedded node, and of relayed data, in bytes per second; '0' means no limit"`
+		FetchRate uint64   `key:"ipfs.fetch_rate" options:"token" doc:"download limit of the embedded node, and of the blocks that pinfold fetches or relays, in bytes per second; '0' means no limit"`
 	}
 
 	Network struct {
