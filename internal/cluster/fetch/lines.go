@@ -35,6 +35,7 @@ type line struct {
 	period        time.Time     // when this period began
 	rate          float64       // of one request, in bytes per second; 0 if not known
 	lateUntil     time.Time     // see noteLate
+	lateFor       time.Duration
 }
 
 func (ls *lines) of(id peer.ID) line {
@@ -105,11 +106,27 @@ func (ls *lines) noteAnswer(id peer.ID, bytes uint64, took time.Duration) {
 	ls.update(id, func(l *line) { l.rate = (cmp.Or(l.rate, rate) + rate) / 2 })
 }
 
-// lateTime is how long this peer takes no names of a member that has not passed blocks on in time.
-const lateTime = 20 * time.Second
+// For so long, this peer takes no names of a member that has not passed blocks on in time.
+const (
+	firstLateTime = 20 * time.Second
+	maxLateTime   = 10 * time.Minute
+)
 
+// noteLate records that a member was late. Each further try costs the sender some blocks, so one that is
+// late again as soon as it is tried is left out for longer.
 func (ls *lines) noteLate(id peer.ID) {
-	ls.update(id, func(l *line) { l.lateUntil = time.Now().Add(lateTime) })
+	ls.update(id, func(l *line) {
+		since := time.Since(l.lateUntil)
+		switch {
+		case since < 0:
+			return
+		case since < firstLateTime:
+			l.lateFor = min(4*l.lateFor, maxLateTime)
+		default:
+			l.lateFor = firstLateTime
+		}
+		l.lateUntil = time.Now().Add(l.lateFor)
+	})
 }
 
 // reach returns the members of which this peer takes names; see blocksArgs.Reach.
