@@ -1,7 +1,7 @@
 // Package fetch helps this peer's IPFS node to get data from the members. It connects the
 // IPFS nodes, copies the data itself if they cannot transfer it, and publishes the sizes of
 // DAGs. Package tracker decides what to fetch. For users who only read data, package fetch gets
-// the blocks from the members, and stores nothing.
+// the blocks from the members, spread by their speed (holders.go), and stores nothing.
 //
 // The IPFS node first fetches a pin itself, unless only members in other homes have it (route.go). Then, or if
 // the node makes no progress, or if the blocks are small, copy.go takes over: it walks the DAG, asks members for

@@ -75,7 +75,7 @@ func (b *Blocks) noteRefusal(id peer.ID, refused bool) {
 
 func (b *Blocks) isOpen(ctx context.Context) bool { return b.open != nil && b.open(ctx) }
 
-func (b *Blocks) answerPublic(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
+func (b *Blocks) answerPublic(ctx context.Context, asker peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
 	if !b.isOpen(ctx) {
 		return reply.Send([]byte{})
 	}
@@ -83,7 +83,7 @@ func (b *Blocks) answerPublic(ctx context.Context, _ peer.ID, r blockArgs, reply
 	if err == nil && !b.isOffered(ctx, r.CID) {
 		return nil // as if the block were missing
 	}
-	return sendStored(ctx, data, err, reply, b.WaitToSend)
+	return sendStored(data, err, b.paced(ctx, asker, reply, b.WaitToSend))
 }
 
 // isOffered reports whether strangers may have a block of an open node. Some blocks follow from their CID.

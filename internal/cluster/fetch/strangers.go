@@ -50,9 +50,9 @@ func (b *Blocks) GetShared(ctx context.Context, k cid.Cid) ([]byte, error) {
 	return b.remoteOrRebuilt(ctx, wanted{cid: k, kind: sharedBlockRequest})
 }
 
-func (b *Blocks) answerShared(ctx context.Context, _ peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
+func (b *Blocks) answerShared(ctx context.Context, asker peer.ID, r blockArgs, reply ask.Reply[[]byte]) error {
 	r.Root = cid.Undef // so that a stranger's request for a missing block starts no check of a copy; see Blocks.stored
-	return b.sendBlock(ctx, r, reply, b.WaitToSend)
+	return b.sendBlock(ctx, r, b.paced(ctx, asker, reply, b.WaitToSend))
 }
 
 func (b *Blocks) requestForStranger(ctx context.Context, id peer.ID, w wanted) ([]byte, error) {

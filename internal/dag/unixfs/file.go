@@ -281,15 +281,28 @@ func (f *File) fetchAhead(b *branch) {
 			return
 		}
 		if i == len(b.fetches) {
-			b.fetches = append(b.fetches, f.fetch(c.cid))
+			ctx := f.ctx
+			if i > 0 {
+				ctx = context.WithValue(ctx, aheadKey{}, c.size)
+			}
+			b.fetches = append(b.fetches, f.fetch(ctx, c.cid))
 		}
 	}
 }
 
-func (f *File) fetch(k cid.Cid) chan fetched {
+type aheadKey struct{}
+
+// SizeAhead returns how many bytes of a file are in or below the block that a File reads ahead with ctx.
+// It returns 0 for any other read, for which somebody may be waiting.
+func SizeAhead(ctx context.Context) uint64 {
+	size, _ := ctx.Value(aheadKey{}).(uint64)
+	return size
+}
+
+func (f *File) fetch(ctx context.Context, k cid.Cid) chan fetched {
 	result := make(chan fetched, 1)
 	f.fetching.Go(func() {
-		nd, err := f.dag.Get(f.ctx, k)
+		nd, err := f.dag.Get(ctx, k)
 		if err != nil {
 			result <- fetched{err: err}
 			return
