@@ -189,7 +189,8 @@ func (p *pacer) sample(now time.Time) paceSample {
 			delays = append(delays, reply.delay)
 		}
 	}
-	if last := p.replies[len(p.replies)-1]; bytes > 0 {
+	if bytes > 0 {
+		last := p.replies[len(p.replies)-1]
 		s.delivered = float64(bytes) / max(last.at.Sub(p.replies[0].at), rateTime/2).Seconds()
 	}
 
