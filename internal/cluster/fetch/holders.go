@@ -74,7 +74,7 @@ func (hs *holders) update(id peer.ID, change func(*holder)) {
 func (hs *holders) note(id peer.ID, has bool) { hs.update(id, func(h *holder) { h.has = has }) }
 
 // take returns the holder among some members that would send a block first, and adds the block to its load. It
-// returns "" if there is none, or if fits refuses that holder. A holder nearby gets all, because the others would only delay it.
+// returns "" if there is none, or if fits refuses that holder. Holders nearby get all at once, because the others would only delay them.
 func (hs *holders) take(among map[peer.ID]bool, size uint64, fits func(*holder) bool) (id peer.ID, isKnown bool) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
@@ -84,12 +84,14 @@ func (hs *holders) take(among map[peer.ID]bool, size uint64, fits func(*holder) 
 		if !h.has || !among[other] {
 			continue
 		}
-		if isNearby = hs.lines.of(other).isNearby(); isNearby {
-			id, best = other, h
-			break
+		near := hs.lines.of(other).isNearby()
+		isBetter := near
+		if best == nil || near == isNearby {
+			isBetter = best == nil || h.timeFor(h.load+size) < best.timeFor(best.load+size)
 		}
-		if best == nil || h.timeFor(h.load+size) < best.timeFor(best.load+size) {
+		if isBetter {
 			id, best = other, h
+			isNearby = near
 		}
 	}
 	if best == nil || !isNearby && !fits(best) {
@@ -205,7 +207,7 @@ func (hs *holders) survey(tasks *wait.Tasks, among map[peer.ID]bool, has func(co
 				}
 				hs.note(id, true)
 			}
-			hs.lines.isNearby(ctx, id) // measures the line, for take
+			_, _ = hs.lines.ping(ctx, id) // without an answer, the member does not count as nearby
 		})
 	}
 }

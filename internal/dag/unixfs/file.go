@@ -23,7 +23,7 @@ const (
 	maxAhead = 16 << 20 // in bytes
 
 	blocksWithoutSeek = 10 // so many blocks are always read ahead in a file that has had no seek
-	maxBlocksAhead    = 16
+	maxBlocksAhead    = 32
 	maxLevelsAhead    = 4 // what was read ahead further up is dropped, and read again later
 )
 
