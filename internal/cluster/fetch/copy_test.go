@@ -1,6 +1,8 @@
 package fetch_test
 
 import (
+	"context"
+	"iter"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -58,4 +60,28 @@ func TestCopyKeepsTheRateLimits(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An older member says yes to a copy as soon as it has the root, and then lacks most blocks.
+func TestBlocksThatOneHolderLacksDoNotWaitForAnotherThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 4)
+		to := r.Peers[0]
+		defer to.StopBackground()
+		content := make([]byte, 8_000_000)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(content) // never fails
+		r.Peers[1].add(t, content)
+		file := r.Peers[3].add(t, content)
+		to.Net.Set(1, memberstest.Hang)
+		to.Net.Set(3, func(_ context.Context, frames iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
+			time.Sleep(100 * time.Millisecond)
+			return frames
+		})
+
+		began := time.Now()
+		err := to.Copy(t.Context(), file, []peer.ID{r.IDs.ID(1), r.IDs.ID(2), r.IDs.ID(3)}, pinset.CopyOptions{})
+		if took := time.Since(began); err != nil || took > 15*time.Second {
+			t.Errorf("the copy took %s: %v", took, err)
+		}
+	})
 }

@@ -198,10 +198,9 @@ func (m *memberCopy) giveUp(ctx context.Context, blocks []dagwalk.Ref) {
 // It returns the blocks for which none is left. c.mu must be held.
 func (m *memberCopy) giveBack(blocks []dagwalk.Ref) (unsent []dagwalk.Ref) {
 	for _, l := range blocks {
-		lackedBy := m.trails[l.CID].lackedBy
-		next := slices.IndexFunc(m.sources, func(s *source) bool { return s.takesAny() && !slices.Contains(lackedBy, s.id) })
+		next := slices.IndexFunc(m.sources, func(s *source) bool { return s.takesAny() && !m.lacks(s, l) })
 		switch {
-		case len(lackedBy) == 0:
+		case len(m.trails[l.CID].lackedBy) == 0:
 			m.missing = append(m.missing, l)
 		case next >= 0:
 			m.sources[next].passed = append(m.sources[next].passed, l)
@@ -385,20 +384,21 @@ func (m *memberCopy) land(f *flight, lacking []dagwalk.Ref, err error) (unsent [
 	s := f.to
 	delete(m.flights, f)
 
-	// A block follows no further name after one has failed, or after a holder has lacked it.
-	refusesNames := lacking
+	// A block follows no further name after one has failed.
+	failed := lacking
 	if f.isNamed {
-		refusesNames = slices.Concat(lacking, f.blocks)
+		failed = slices.Concat(lacking, f.blocks)
 	}
-	for _, l := range refusesNames {
+	for _, l := range failed {
 		t := m.trails[l.CID]
-		t.names = maxNames
-		if !f.isNamed {
+		if f.isNamed {
+			t.names = maxNames
+		} else {
 			t.lackedBy = append(t.lackedBy, s.id)
 		}
 		m.trails[l.CID] = t
 	}
-	if f.isNamed && len(refusesNames) > 0 {
+	if f.isNamed && len(failed) > 0 {
 		m.ft.blocks.lines.noteLate(s.id)
 	}
 
@@ -444,19 +444,44 @@ func (m *memberCopy) review() {
 		if isBusy || !s.takesAny() || s.id == m.ft.self || len(m.missing)+len(s.named)+len(s.passed) > 0 {
 			continue
 		}
-		rate := cmp.Or(m.ft.blocks.lines.of(s.id).rate, usualBlock)
-		if i := slices.IndexFunc(flights, func(f *flight) bool { return m.isSlower(f, rate) }); i >= 0 {
+		if m.takeOver(s) {
+			continue
+		}
+		if i := slices.IndexFunc(flights, func(f *flight) bool { return m.isSlower(f, s) }); i >= 0 {
 			flights[i].heir = s
 			flights[i].cancel()
 		}
 	}
 }
 
-// isSlower reports whether a holder with the given rate would bring the rest of a request much sooner.
-func (m *memberCopy) isSlower(f *flight, rate float64) bool {
+// takeOver gives an idle holder half of the next blocks that wait for each other one, and reports whether it got any.
+func (m *memberCopy) takeOver(idle *source) bool {
+	const most = 1024 // the lists can be long, and an idle holder may lack all of them
+	var taken []dagwalk.Ref
+	for _, s := range m.sources {
+		from := len(s.passed) - min(most, (len(s.passed)+1)/2)
+		kept := slices.DeleteFunc(s.passed[from:], func(l dagwalk.Ref) bool {
+			if !m.lacks(idle, l) {
+				taken = append(taken, l)
+			}
+			return !m.lacks(idle, l)
+		})
+		s.passed = s.passed[:from+len(kept)]
+	}
+	idle.passed = taken
+	return len(taken) > 0
+}
+
+func (m *memberCopy) lacks(s *source, l dagwalk.Ref) bool {
+	return slices.Contains(m.trails[l.CID].lackedBy, s.id)
+}
+
+// isSlower reports whether an idle holder would bring the rest of a request much sooner.
+func (m *memberCopy) isSlower(f *flight, idle *source) bool {
+	rate := cmp.Or(m.ft.blocks.lines.of(idle.id).rate, usualBlock)
 	var left float64
 	for _, l := range f.blocks {
-		if len(m.trails[l.CID].lackedBy) > 0 { // the idle holder may be one of those
+		if m.lacks(idle, l) {
 			return false
 		}
 		left += float64(sizeOf(l))

@@ -29,8 +29,9 @@ const HasRequest ask.Kind[ask.Item, bool] = "has"
 // wholeRequest reports whether the member has all of a DAG. One that is still fetching it only has its root.
 const wholeRequest ask.Kind[ask.Item, bool] = "whole"
 
-// Route decides how a DAG of the given size first comes to this peer. It returns the members from which to
-// copy it, or none if the IPFS node should fetch it. why is for the log.
+// Route decides how a DAG of the given size comes to this peer. It returns the members from which to
+// copy it, or none if the IPFS node should fetch it. why is for the log. The answer changes as members
+// come and go.
 //
 // An IPFS node gets all from whoever answers first, and knows nothing of that member's uplink. But in a local
 // network, a copy would only cost processor time.
@@ -45,7 +46,7 @@ func (ft *Fetcher) Route(ctx context.Context, k cid.Cid, size uint64, holders []
 	asked := ft.sources(ctx, k, holders)
 	near := ft.which(ctx, asked, pingTimeout, func(ctx context.Context, id peer.ID) (bool, error) { return ft.blocks.lines.isNearby(ctx, id), nil })
 	if !slices.ContainsFunc(ft.network.Connected(), func(id peer.ID) bool { return slices.Contains(asked, id) && !slices.Contains(near, id) }) {
-		return nil, "all members are nearby"
+		return nil, "no member in another home is connected"
 	}
 
 	from = ft.whoHasWhole(ctx, k, asked)
