@@ -33,16 +33,17 @@ type MemoryNetwork struct {
 	latency time.Duration
 	carried atomic.Int64
 
-	mu     sync.Mutex
-	listen map[string]*memoryListener // listeners of all hosts, by their multiaddresses
-	slow   map[string]time.Duration   // latencies set by Slow, by the hosts' multiaddresses
-	apart  map[string]bool            // hosts that Divide has cut off, by their multiaddresses
-	healed chan struct{}              // closed at the next call of Divide
+	mu      sync.Mutex
+	listen  map[string]*memoryListener // listeners of all hosts, by their multiaddresses
+	slow    map[string]time.Duration   // latencies set by Slow, by the hosts' multiaddresses
+	apart   map[string]bool            // hosts that Divide has cut off, by their multiaddresses
+	uplinks map[string]*Uplink         // by the hosts' multiaddresses
+	healed  chan struct{}              // closed at the next call of Divide
 }
 
 // NewMemoryNetwork returns a network in which data takes the given time to arrive.
 func NewMemoryNetwork(latency time.Duration) *MemoryNetwork {
-	return &MemoryNetwork{latency: latency, listen: make(map[string]*memoryListener), slow: make(map[string]time.Duration), healed: make(chan struct{})}
+	return &MemoryNetwork{latency: latency, listen: make(map[string]*memoryListener), slow: make(map[string]time.Duration), uplinks: make(map[string]*Uplink), healed: make(chan struct{})}
 }
 
 // Carried returns the number of bytes that all hosts have sent so far.
@@ -53,6 +54,57 @@ func (w *MemoryNetwork) Slow(host int, latency time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.slow[w.HostConfig(host).Address.String()] = latency
+}
+
+// Uplink returns the line through which a host sends.
+func (w *MemoryNetwork) Uplink(h HostConfig) *Uplink { return w.uplink(h.Address.String()) }
+
+func (w *MemoryNetwork) uplink(address string) *Uplink {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.uplinks[address] == nil {
+		w.uplinks[address] = new(Uplink)
+	}
+	return w.uplinks[address]
+}
+
+// Uplink is one queue for all connections of a host, so a ping waits behind data. At first it has no limit.
+type Uplink struct {
+	mu   sync.Mutex
+	rate int
+	sent int
+	free time.Time // when all queued data has left
+}
+
+// uplinkBuffer is how long the queue of an uplink can be before a connection must wait.
+const uplinkBuffer = 200 * time.Millisecond
+
+// Limit sets the rate in bytes per second.
+func (u *Uplink) Limit(rate int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.rate = rate
+}
+
+// Sent returns the number of bytes that the host has sent so far.
+func (u *Uplink) Sent() int {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.sent
+}
+
+// queue returns how long it takes until some further bytes have left.
+func (u *Uplink) queue(bytes int) time.Duration {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.sent += bytes
+	if u.rate == 0 {
+		return 0
+	}
+
+	delay := max(0, time.Until(u.free)) + time.Duration(bytes)*time.Second/time.Duration(u.rate)
+	u.free = time.Now().Add(delay)
+	return delay
 }
 
 // Divide cuts the given hosts off from all others, and ends an earlier partition. Nobody notices
@@ -140,7 +192,7 @@ func (t *memoryTransport) Dial(ctx context.Context, to ma.Multiaddr, p peer.ID) 
 		return nil, errNoListener
 	}
 
-	here, there := delayedPipe(latency, func(bytes int) {
+	here, there := delayedPipe(latency, t.net.uplink(a), t.net.uplink(b), func(bytes int) {
 		t.net.carried.Add(int64(bytes))
 		t.net.awaitRoute(a, b)
 	})
@@ -199,16 +251,16 @@ type memoryConn struct {
 func (c *memoryConn) LocalMultiaddr() ma.Multiaddr  { return c.local }
 func (c *memoryConn) RemoteMultiaddr() ma.Multiaddr { return c.remote }
 
-func delayedPipe(latency time.Duration, awaitRoute func(bytes int)) (a, b net.Conn) {
+func delayedPipe(latency time.Duration, fromA, fromB *Uplink, awaitRoute func(bytes int)) (a, b net.Conn) {
 	a, a2 := net.Pipe()
 	b, b2 := net.Pipe()
-	go carry(b2, a2, latency, awaitRoute)
-	go carry(a2, b2, latency, awaitRoute)
+	go carry(b2, a2, latency, fromA, awaitRoute)
+	go carry(a2, b2, latency, fromB, awaitRoute)
 	return a, b
 }
 
 // carry copies data until one of the connections is closed, and then closes the other.
-func carry(to, from net.Conn, latency time.Duration, awaitRoute func(bytes int)) {
+func carry(to, from net.Conn, latency time.Duration, up *Uplink, awaitRoute func(bytes int)) {
 	type packet struct {
 		arrival time.Time
 		data    []byte
@@ -222,7 +274,9 @@ func carry(to, from net.Conn, latency time.Duration, awaitRoute func(bytes int))
 			if err != nil {
 				return
 			}
-			packets <- packet{time.Now().Add(latency), slices.Clone(buf[:n])}
+			queued := up.queue(n)
+			packets <- packet{time.Now().Add(queued + latency), slices.Clone(buf[:n])}
+			time.Sleep(queued - uplinkBuffer)
 		}
 	}()
 
