@@ -74,7 +74,9 @@ type flight struct {
 	began      time.Time
 	received   atomic.Uint64
 	cancel     context.CancelFunc
-	heir       *source // set if the request was cancelled because this holder is faster
+	heir       *source      // set if the request was cancelled because this holder is faster
+	heard      atomic.Int64 // how long after began the latest bytes came
+	isSilent   bool         // set if the request was cancelled because a named member sent nothing
 }
 
 // askMembers fetches the missing blocks from members, until end is called.
@@ -350,6 +352,7 @@ func (m *memberCopy) open(ctx context.Context, f *flight) (read func(cid.Cid) (d
 	}
 	answer, end := b.ask(ctx, f.to.id, args, func(bytes int) {
 		f.received.Add(uint64(bytes))
+		f.heard.Store(int64(time.Since(f.began)))
 		m.active()
 	})
 
@@ -406,7 +409,7 @@ func (m *memberCopy) land(f *flight, lacking []dagwalk.Ref, err error) (unsent [
 	switch {
 	case f.heir != nil && f.heir.takesAny():
 		f.heir.passed = append(f.heir.passed, f.blocks...)
-	case err != nil && f.heir == nil:
+	case err != nil && f.heir == nil && !f.isSilent:
 		back = slices.Concat(back, f.blocks, s.named, s.passed)
 		s.named = nil
 		s.passed = nil
@@ -437,8 +440,16 @@ func (m *memberCopy) review() {
 		}
 	}
 
-	// The last blocks do not wait for the slowest member.
+	// A named member that runs says after arrivalTime that it lacks a block.
 	flights := slices.Collect(maps.Keys(m.flights))
+	for _, f := range flights {
+		if silence := time.Since(f.began) - time.Duration(f.heard.Load()); f.isNamed && silence > arrivalTime+batchTime {
+			f.isSilent = true
+			f.cancel()
+		}
+	}
+
+	// The last blocks do not wait for the slowest member.
 	for _, s := range m.sources {
 		isBusy := slices.ContainsFunc(flights, func(f *flight) bool { return f.to == s || f.heir == s })
 		if isBusy || !s.takesAny() || s.id == m.ft.self || len(m.missing)+len(s.named)+len(s.passed) > 0 {
