@@ -23,8 +23,12 @@ type figure struct {
 	value       float64
 }
 
-// comparison collects the runs of BenchmarkRealNodes, and shows them as a table and a chart.
+// comparison collects the runs of a benchmark, and shows them as a table and a chart.
 type comparison struct {
+	benchmark string   // its name marks the place of the table in benchmarks.md
+	picture   string   // the name of the chart's file
+	notes     []string // lines below the chart
+
 	contenders []string
 	rows       []comparisonRow
 }
@@ -57,7 +61,7 @@ func median(values []float64) float64 {
 // cell returns a text such as "2.1 s (1.9–2.4)".
 func (r comparisonRow) cell(contender string) string {
 	number := func(v float64) string {
-		if r.unit == "s" {
+		if r.unit == "s" || r.unit == "×" {
 			return fmt.Sprintf("%.1f", v)
 		}
 		return humanize.Commaf(math.Round(v))
@@ -66,12 +70,18 @@ func (r comparisonRow) cell(contender string) string {
 	if len(runs) == 0 {
 		return "–"
 	}
+	if len(runs) == 1 {
+		return number(runs[0]) + " " + r.unit
+	}
 	return fmt.Sprintf("%s %s (%s–%s)", number(median(runs)), r.unit, number(slices.Min(runs)), number(slices.Max(runs)))
 }
 
 func caption() string {
-	return fmt.Sprintf("Less is better. Median and range of %d runs on %s, with all members on one machine with %d cores.",
-		*realRuns, time.Now().Format(time.DateOnly), runtime.NumCPU())
+	runs := fmt.Sprintf("Median and range of %d runs", *realRuns)
+	if *realRuns == 1 {
+		runs = "One run"
+	}
+	return fmt.Sprintf("Less is better. %s on %s, with all members on one machine with %d cores.", runs, time.Now().Format(time.DateOnly), runtime.NumCPU())
 }
 
 func (c *comparison) markdown() string {
@@ -89,11 +99,19 @@ func (c *comparison) markdown() string {
 	return text.String()
 }
 
+// publish prints the table, and writes the documents if -real.docs asks for that.
+func (c *comparison) publish(b *testing.B) {
+	fmt.Print("\n", c.markdown(), "\n")
+	if *realDocs != "" && !b.Failed() {
+		c.write(b, *realDocs)
+	}
+}
+
 // write replaces the chart and the table in the folder of the documents.
 func (c *comparison) write(b *testing.B, docs string) {
-	must(b, os.WriteFile(filepath.Join(docs, "pictures", "benchmarks.svg"), c.chart(b), 0o644))
+	must(b, os.WriteFile(filepath.Join(docs, "pictures", c.picture), c.chart(b), 0o644))
 
-	const begin, end = "<!-- BenchmarkRealNodes begins -->\n", "<!-- BenchmarkRealNodes ends -->\n"
+	begin, end := "<!-- "+c.benchmark+" begins -->\n", "<!-- "+c.benchmark+" ends -->\n"
 	file := filepath.Join(docs, "benchmarks.md")
 	old, err := os.ReadFile(file)
 	must(b, err)
@@ -109,7 +127,9 @@ func (c *comparison) write(b *testing.B, docs string) {
 
 // chart draws a panel for each row, as SVG. It has its own background, so that it can be read on dark pages.
 func (c *comparison) chart(b *testing.B) []byte {
-	const panelWidth, legend, footer = 440, 36, 74
+	const panelWidth, legend, lineHeight = 440, 36, 18
+	lines := append([]string{caption()}, c.notes...)
+	footer := 20 + lineHeight*len(lines)
 	panelHeight := 56 + 24*len(c.rows[0].runs)
 	bottom := legend + (len(c.rows)+1)/2*panelHeight
 	p := charts.NewPainter(charts.PainterOptions{OutputFormat: charts.ChartOutputSVG, Width: 2 * panelWidth, Height: bottom + footer})
@@ -128,9 +148,9 @@ func (c *comparison) chart(b *testing.B) []byte {
 		box := charts.NewBox(left, top, left+panelWidth, top+panelHeight)
 		must(b, p.Child(charts.PainterBoxOption(box)).BarChart(c.panel(row)))
 	}
-	p.Text(caption(), 16, bottom+22, 0, chartFont(9.5))
-	p.Text("ipfs-cluster uses batching, except for the single pin and add. Its newcomer waits up to 10 s for a broadcast.", 16, bottom+40, 0, chartFont(9.5))
-	p.Text("A backup with pinfold makes two copies, and counts both peers. rsync and restic make one local copy.", 16, bottom+58, 0, chartFont(9.5))
+	for i, line := range lines {
+		p.Text(line, 16, bottom+22+i*lineHeight, 0, chartFont(9.5))
+	}
 
 	svg, err := p.Bytes()
 	must(b, err)
@@ -157,7 +177,7 @@ func (c *comparison) panel(row comparisonRow) charts.BarChartOption {
 		Horizontal:   true,
 		Theme:        chartTheme.WithSeriesColors(colors),
 		Padding:      charts.NewBox(16, 16, 8, 0),
-		Title:        charts.TitleOption{Text: row.title, FontStyle: chartFont(12)},
+		Title:        charts.TitleOption{Text: strings.ReplaceAll(row.title, "`", ""), FontStyle: chartFont(12)},
 		CategoryAxis: charts.CategoryAxisOption{Show: new(false)},
 		ValueAxis:    []charts.ValueAxisOption{{Show: new(false), Min: new(0.0), Max: new(1.7 * longest)}}, // with room for a label
 	}

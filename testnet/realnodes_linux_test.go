@@ -30,11 +30,11 @@ import (
 )
 
 var (
-	realRuns    = flag.Int("real.runs", 3, "number of runs of each contender in BenchmarkRealNodes")
-	realItems   = flag.Int("real.items", 1000, "number of its small pins, and of its small adds")
+	realRuns    = flag.Int("real.runs", 3, "number of runs of each contender in BenchmarkRealNodes and BenchmarkBetweenHomes")
+	realItems   = flag.Int("real.items", 1000, "number of small pins, and of small adds, in BenchmarkRealNodes")
 	realSingles = flag.Int("real.singles", 5, "number of its single pins, and of its single adds")
 	realMB      = flag.Int("real.mb", 500, "size of its large file in MB")
-	realDocs    = flag.String("real.docs", "", "write its table and chart into this `folder`, such as ../docs")
+	realDocs    = flag.String("real.docs", "", "write the table and the chart of either benchmark into this `folder`, such as ../docs")
 )
 
 const (
@@ -45,7 +45,10 @@ const (
 // BenchmarkRealNodes measures what a user waits for, on real IPFS nodes, and prints a table.
 // The contenders take turns, because the speed of a machine drifts.
 func BenchmarkRealNodes(b *testing.B) {
-	var table comparison
+	table := comparison{benchmark: "BenchmarkRealNodes", picture: "benchmarks.svg", notes: []string{
+		"ipfs-cluster uses batching, except for the single pin and add. Its newcomer waits up to 10 s for a broadcast.",
+		"A backup with pinfold makes two copies, and counts both peers. rsync and restic make one local copy.",
+	}}
 	for run := range *realRuns {
 		for _, who := range contenders() {
 			b.Run(fmt.Sprintf("run=%d/%s", run+1, who.name), func(b *testing.B) {
@@ -55,11 +58,7 @@ func BenchmarkRealNodes(b *testing.B) {
 		}
 		b.Run(fmt.Sprintf("run=%d/folders", run+1), func(b *testing.B) { measureFolders(b, &table) })
 	}
-
-	fmt.Print("\n", table.markdown(), "\n")
-	if *realDocs != "" && !b.Failed() {
-		table.write(b, *realDocs)
-	}
+	table.publish(b)
 }
 
 // contender is a program with a kind of IPFS node.
@@ -301,16 +300,22 @@ func (c *realCluster) smallPins(member int) int {
 
 // askPeer returns what a pinfold peer answers on its socket, also if that is an error.
 func (c *realCluster) askPeer(member int, target string) []byte {
+	return askSocket(c.b, c.dirs[member].Socket(), http.MethodGet, target)
+}
+
+func askSocket(b *testing.B, path, method, target string) []byte {
 	dial := func(context.Context, string, string) (net.Conn, error) {
-		return disk.WithSocketPath(c.dirs[member].Socket(), func(at string) (net.Conn, error) { return net.Dial("unix", at) })
+		return disk.WithSocketPath(path, func(at string) (net.Conn, error) { return net.Dial("unix", at) })
 	}
 	socket := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true, DisableCompression: true}}
-	resp, err := socket.Get("http://localhost" + target)
-	must(c.b, err)
+	req, err := http.NewRequest(method, "http://localhost"+target, nil)
+	must(b, err)
+	resp, err := socket.Do(req)
+	must(b, err)
 	defer resp.Body.Close()
 
 	body, err := io.ReadAll(resp.Body)
-	must(c.b, err)
+	must(b, err)
 	return body
 }
 
