@@ -108,9 +108,12 @@ func (ls *lines) noteAnswer(id peer.ID, bytes uint64, took time.Duration) {
 
 // For so long, this peer takes no names of a member that has not passed blocks on in time.
 const (
-	firstLateTime = 20 * time.Second
+	firstLateTime = 4 * time.Second // short, because that member may itself have waited for a third one
 	maxLateTime   = 10 * time.Minute
 )
+
+// lateAgainTime is how soon after its return a member must be late again for that to count as a repeat.
+const lateAgainTime = 20 * time.Second
 
 // noteLate records that a member was late. Each further try costs the sender some blocks, so one that is
 // late again as soon as it is tried is left out for longer.
@@ -120,7 +123,7 @@ func (ls *lines) noteLate(id peer.ID) {
 		switch {
 		case since < 0:
 			return
-		case since < firstLateTime:
+		case since < lateAgainTime:
 			l.lateFor = min(4*l.lateFor, maxLateTime)
 		default:
 			l.lateFor = firstLateTime
