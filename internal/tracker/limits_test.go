@@ -569,3 +569,42 @@ func (*stuckConnector) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]pee
 func (copyingConnector) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) {
 	return nil, ""
 }
+
+// returningConnector is a copyingConnector whose member in another home connects after a minute.
+type returningConnector struct {
+	copyingConnector
+	began  time.Time
+	copies *atomic.Int32
+}
+
+func (c returningConnector) Route(context.Context, cid.Cid, uint64, []peer.ID) ([]peer.ID, string) {
+	if time.Since(c.began) < time.Minute {
+		return nil, "nobody is connected"
+	}
+	return []peer.ID{other}, ""
+}
+
+func (c returningConnector) Copy(ctx context.Context, k cid.Cid, from []peer.ID, opts pinset.CopyOptions) error {
+	c.copies.Add(1)
+	return c.copyingConnector.Copy(ctx, k, from, opts)
+}
+
+func TestCopyTakesOverFromAFastNodeWhenTheRouteChanges(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t, self, other)
+		r.world.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 10_000, Bytes: 10 * gb}, true }
+		r.node = r.world.NodeWith(ipfsclienttest.Config{Speed: 10 * mb, Block: mb})
+		var copies atomic.Int32
+		r.deps = func(d *Deps) { d.Connector = returningConnector{copyingConnector{r.node}, time.Now(), &copies} }
+		r.start()
+		defer r.stop()
+
+		r.sets.pin(pinAt(testCID(1), "x", self, other))
+		settle(50 * time.Second)
+		before := copies.Load()
+		settle(time.Minute)
+		if before != 0 || copies.Load() != 1 {
+			t.Errorf("%d copies before the member has connected and %d after, want 0 and 1", before, copies.Load())
+		}
+	})
+}
