@@ -129,8 +129,8 @@ func (s *street) measureAll() []figure {
 
 	return []figure{
 		{"Alice adds photos, and all keep them", "×", spread},
-		{"a new computer fetches from three", "×", gather},
-		{"`get` from three", "×", get},
+		{"a new computer fetches from three friends", "×", gather},
+		{"`get` from three friends", "×", get},
 	}
 }
 

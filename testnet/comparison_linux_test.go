@@ -172,6 +172,14 @@ func (c *comparison) panel(row comparisonRow) charts.BarChartOption {
 		bars = append(bars, charts.BarSeries{Values: []float64{value}, Label: label})
 	}
 
+	if row.unit == "×" { // multiples can be compared across the panels
+		for _, other := range c.rows {
+			for _, runs := range other.runs {
+				longest = max(longest, median(runs))
+			}
+		}
+	}
+
 	return charts.BarChartOption{
 		SeriesList:   bars,
 		Horizontal:   true,

@@ -86,7 +86,7 @@ func connection(p pinset.Peer, n *pinset.Connectivity, now time.Time) string {
 func networkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "network", Usage: "show how this computer and the members are connected",
-		Description: "Explains whether other members can reach this computer, and what would help.",
+		Description: "Explains whether other members can reach this computer, and what would help.\nAlso shows how fast it sends to other homes.",
 		Action: shows(cluster.GetNetwork, func(c *cli.Context, n pinset.Connectivity) {
 			printNetwork(c.App, n, time.Now())
 		}),

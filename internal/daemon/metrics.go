@@ -49,7 +49,7 @@ func (l *coreLayer) metricList() []metrics.Metric {
 			Read: l.catchUps.Read},
 		{Name: "upload_bytes_per_second", Help: "Rate at which pinfold sends data to members in other homes. It is 0 while traffic.yield is off.",
 			Read: func(add metrics.Add) { add(l.fetcher.Upload().Rate) }},
-		{Name: "upload_holding_back", Help: "Whether pinfold holds data back (1), so that the uplink stays free of a queue.",
+		{Name: "upload_holding_back", Help: "Whether pinfold holds data back (1), so that other traffic is not delayed.",
 			Read: func(add metrics.Add) {
 				if l.fetcher.Upload().IsHoldingBack {
 					add(1)
@@ -69,7 +69,7 @@ func (l *coreLayer) metricList() []metrics.Metric {
 				add(in, "in")
 				add(out, "out")
 			}},
-		{Name: "blocks_bytes_total", Help: "Bytes that the embedded IPFS node exchanged with members and others. Missing with Kubo.", Counter: true, Labels: []string{"with", "direction"},
+		{Name: "blocks_bytes_total", Help: "Bytes that the embedded IPFS node exchanged with members and others, without what pinfold copies itself. Missing with Kubo.", Counter: true, Labels: []string{"with", "direction"},
 			Read: func(add metrics.Add) {
 				if x := l.node.exchanged(); x != nil {
 					add(x.FromMembers, "members", "in")
