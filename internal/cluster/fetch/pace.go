@@ -7,7 +7,7 @@ import "time"
 // would stop a backup. So the pace has a floor: half of the rate without pacing, which is measured now and then.
 
 const (
-	targetDelay = 30 * time.Millisecond  // the queue that pinfold allows itself
+	targetDelay = 20 * time.Millisecond  // the queue that pinfold allows itself
 	fullDelay   = 100 * time.Millisecond // a queue that shows that the line is full
 
 	firstRate = 128 << 10 // in bytes per second
