@@ -36,7 +36,7 @@ func TestYesIsTrueWhileMembersDrain(t *testing.T) {
 				}
 				for _, query := range []string{split, coded} {
 					if mayPause {
- f := w.newFolder()
+						f := w.newFolder()
 						w.must(admin.addFolder(f, query))
 						minimum[f] = 2
 					}
