@@ -113,17 +113,3 @@ func printOmissions(c *cli.Context, omitted []folder.Omission) {
 		}
 	}
 }
-
-// firstNames lists the first three of total names.
-func firstNames(names []string, total int) string {
-	names = names[:min(len(names), 3)]
-	var quoted []string
-	for _, name := range names {
-		quoted = append(quoted, fmt.Sprintf("%q", name))
-	}
-	text := strings.Join(quoted, ", ")
-	if more := total - len(names); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
