@@ -53,6 +53,7 @@ const (
 	DoPeers                ActionKind = "peers"
 	DoPeersConfirm         ActionKind = "peers confirm"
 	DoPeersEvict           ActionKind = "peers evict"
+	DoPeersEvictForce      ActionKind = "peers evict --force"
 	DoPeersReplace         ActionKind = "peers replace"
 	DoPeersRole            ActionKind = "peers role"
 	DoPeersVouchAll        ActionKind = "peers vouch --all"
@@ -120,7 +121,6 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoAdd:             {"-r": false},
 	DoAuditReport:     {"--html": false},
 	DoStewardClaim:    {"--old": true},
-	DoPeersEvict:      {"--force": false},
 	DoClusterNew:      {"--isolated": false},
 	DoFollowAdd:       {"--name": true},
 	DoFollowSyncForce: {"--renews": true},

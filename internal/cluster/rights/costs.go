@@ -138,7 +138,7 @@ func (ro *Roles) adviseOnLoss(c Change, holders []peer.ID) pinset.Todo {
 	if c.Action == Evict && c.Member == ro.self {
 		force = pinset.Advise("run on that computer: %s", pinset.DoLeaveForce.Elsewhere())
 	} else if c.Action == Evict {
-		force = pinset.Advise("run: %s", pinset.DoPeersEvict.With("--force", ro.members.NameOf(c.Member)))
+		force = pinset.Advise("run: %s", pinset.DoPeersEvictForce.With(ro.members.NameOf(c.Member)))
 	}
 	return pinset.Advise("%stry again when the others have confirmed their copies. To see what they wait for: %s\nTo risk the loss instead, %s", first, pinset.DoStatus, force)
 }

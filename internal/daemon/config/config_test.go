@@ -194,7 +194,7 @@ func TestConfigurationPage(t *testing.T) {
 
 // The APIs can change the live settings. So none of them may run a program or name a file.
 func TestLiveSettingsAreHarmless(t *testing.T) {
-	harmless := strings.Fields("name give tags region household notify.webhook notify.desktop notify.severity traffic.day traffic.month traffic.schedule traffic.paused_until")
+	harmless := strings.Fields("name give tags region household notify.webhook notify.desktop notify.severity traffic.day traffic.month traffic.schedule traffic.yield traffic.paused_until")
 	for _, s := range Settings() {
 		if s.Has("live") && !slices.Contains(harmless, s.Key) {
 			t.Errorf("the APIs can change %s; if it neither runs a program nor names a file, add it to this test", s.Key)

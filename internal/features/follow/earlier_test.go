@@ -233,7 +233,7 @@ func TestSourceBelongsToTheNewComputer(t *testing.T) {
 	admin, writer := newMember(t, r.Peers[0]), newMember(t, r.Peers[3])
 	r.GiveRole(2, identity.RoleWriter)
 	r.Rewrite(2, func(record *identity.Record) { record.Replaces = r.IDs.ID(1) })
-	memberstest.Value(r.Peers[0].Rights.Roles.Change(admin.ctx, rights.Change{Action: rights.Evict, Member: r.IDs.ID(1)}))
+	memberstest.Value(r.Peers[0].Rights.Roles.Change(admin.ctx, rights.Change{Action: rights.Evict, Member: r.IDs.ID(1), Force: true}))
 
 	if f := admin.Health()[0]; !strings.Contains(f.Detail, "has not brought it back") || strings.Contains(f.Advice, "follow") {
 		t.Fatalf("detail %q, advice %q; want \"has not brought it back\", and no advice to follow", f.Detail, f.Advice)

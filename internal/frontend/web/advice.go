@@ -79,6 +79,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoFollowAdd:       inTerminal,
 	pinset.DoFollowRmUnpin:   inTerminal,
 	pinset.DoFollowSyncForce: inTerminal,
+	pinset.DoPeersEvictForce: inTerminal,
 	pinset.DoGC:              inTerminal,
 	pinset.DoGet:             inTerminal,
 	pinset.DoHealth:          inTerminal,
