@@ -127,20 +127,20 @@ func TestLossFailsHealthButNotReadiness(t *testing.T) {
 			}
 		}
 
-		check("at first", pinset.VerdictOK, http.StatusNoContent, http.StatusNoContent)
+		check("at first", pinset.VerdictOK, http.StatusOK, http.StatusOK)
 		node.Stop()
-		check("while the node restarts", pinset.VerdictBusy, http.StatusServiceUnavailable, http.StatusNoContent)
+		check("while the node restarts", pinset.VerdictBusy, http.StatusServiceUnavailable, http.StatusOK)
 		time.Sleep(10 * time.Minute)
 		check("without the node", pinset.VerdictAttention, http.StatusServiceUnavailable, http.StatusServiceUnavailable)
 		node.Start()
 		k := p.AddNamed(t, "letter", "Dear all")
-		check("with one copy", pinset.VerdictAlone, http.StatusNoContent, http.StatusServiceUnavailable)
+		check("with one copy", pinset.VerdictAlone, http.StatusOK, http.StatusServiceUnavailable)
 
 		node.Forget(k)
 		node.Lose(k)
 		daemontest.Must(p.Recover(t.Context(), k))
 		time.Sleep(10 * time.Minute)
-		check("after a loss", pinset.VerdictDanger, http.StatusNoContent, http.StatusServiceUnavailable)
+		check("after a loss", pinset.VerdictDanger, http.StatusOK, http.StatusServiceUnavailable)
 	})
 }
 

@@ -76,7 +76,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 	b.views("accept-steward")
 	b.press("Yes, accept")
 	b.sees("has a new steward")
-	a.hasMade(t, rights.Change{Action: rights.AcceptSteward, Member: testPeer("attic")})
+	a.hasMade(t, rights.Change{Action: rights.AcceptSteward, Member: testPeer("attic"), Force: true})
 
 	a.change(func() {
 		a.removed, a.items = a.items[:1], a.items[1:]
@@ -94,7 +94,7 @@ func TestMemberAcceptsAndClaims(t *testing.T) {
 	b.sees("pinfold1again")
 	b.sees("These computers have not accepted yet: attic")
 	b.views("claimed")
-	a.hasMade(t, rights.Change{Action: rights.ClaimSteward, Since: 48 * time.Hour, Revive: true})
+	a.hasMade(t, rights.Change{Action: rights.ClaimSteward, Since: 48 * time.Hour, Revive: true, Force: true})
 	a.change(func() {
 		if len(a.removed) > 0 {
 			t.Error("the item that the thief has removed is not back")
