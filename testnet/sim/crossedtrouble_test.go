@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
@@ -140,7 +141,8 @@ func (x *crossing) letHoldersDie() {
 	x.mirror = nil
 	for _, c := range holders {
 		if c != steward {
-			x.must(steward.api.RemovePeer(x.t.Context(), c.id))
+			_, err := steward.tries(rights.Change{Action: rights.Evict, Member: c.id, Force: true})
+			x.must(err)
 		}
 	}
 	x.isAlarming = true
