@@ -494,7 +494,10 @@ func (x *crossing) addAtFullMember() {
 func (x *crossing) evictHolder() {
 	c := x.fullestHolder()
 	x.stop(c)
-	x.must(x.steward().api.RemovePeer(x.t.Context(), c.id))
+
+	// Nobody can confirm a whole copy of data with holes, so the eviction of a holder can be refused.
+	_, err := x.steward().tries(rights.Change{Action: rights.Evict, Member: c.id, Force: x.lacks})
+	x.must(err)
 }
 
 // drainHolder removes a member once the others have all copies without it.
