@@ -22,6 +22,5 @@
 // conditional Poisson sampling and Pareto πps sampling designs, Methodology and
 // Computing in Applied Probability 1 (1999).
 //
-// Other modules can use this package, and it is meant to stay, with the types of package pinset that it
-// takes and returns. Structs can get new fields. To run a whole peer, use package inprocess.
+// Other modules must not rely on this package. Its results are frozen, but its Go names can change with any version.
 package allocation

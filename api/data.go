@@ -173,45 +173,12 @@ type Alert struct {
 	pinset.Todo
 }
 
-// These names let other modules use the types of the internal package health.
-type (
-	// Finding is a current problem, with a code for scripts, a title and advice.
-	Finding = health.Finding
-	// Severity tells how urgent a Finding or an Event is.
-	Severity = health.Severity
-	// ProblemState says whether a Finding is pending, firing, hidden or muted.
-	ProblemState = health.State
-	// Event is something that has happened.
-	Event = health.Event
-	// EventCode is the kind of an Event, such as "member-joined".
-	EventCode = health.EventCode
-	// EventItem is an item that an Event is about.
-	EventItem = health.EventItem
-)
-
-// The values of Severity.
-const (
-	SeverityInfo    = health.Info
-	SeverityNote    = health.Note
-	SeverityUnknown = health.Unknown
-	SeverityWarning = health.Warning
-	SeverityError   = health.Error
-)
-
-// The values of ProblemState.
-const (
-	ProblemPending = health.Pending
-	ProblemFiring  = health.Firing
-	ProblemHidden  = health.Hidden
-	ProblemMuted   = health.Muted
-)
-
 // Health is the response of GET /health.
 type Health struct {
-	OK      bool           `json:"ok"`      // whether the verdict is ok, noted or busy
-	Ready   bool           `json:"ready"`   // whether this peer itself can work, and has got the pinset
-	Verdict pinset.Verdict `json:"verdict"` // danger, alone, attention, unknown, busy, noted or ok
-	Entries []Finding      `json:"entries"`
+	OK      bool             `json:"ok"`      // whether the verdict is ok, noted or busy
+	Ready   bool             `json:"ready"`   // whether this peer itself can work, and has got the pinset
+	Verdict pinset.Verdict   `json:"verdict"` // danger, alone, attention, unknown, busy, noted or ok
+	Entries []health.Finding `json:"entries"`
 }
 
 // Setting is one key of the daemon's configuration, without the value of a secret.

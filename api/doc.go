@@ -4,7 +4,5 @@
 // some more, so that its clients can read them. The tags of pinset.Pin determine the names of
 // the fields of a pin.
 //
-// Other modules may rely on the types that the stable methods of package client take and return.
-// Structs can get new fields. The rest can change with any version.
-// To run a peer in your program, use package inprocess.
+// Other modules must not rely on this package. They use package api/client.
 package api

@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
-	"github.com/ipfs/boxo/files"
-	"github.com/ipfs/go-cid"
-
+	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/inprocess"
 )
 
@@ -33,7 +31,7 @@ func Example() {
 	}
 	defer alice.Close()
 
-	invite, err := alice.Client().Invite(ctx, nil)
+	invite, err := alice.Client().Invite(ctx, client.InviteOptions{})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -45,17 +43,11 @@ func Example() {
 	defer bob.Close()
 
 	// Alice adds a file, and waits until both have a copy.
-	note := files.NewMapDirectory(map[string]files.Node{"note.txt": files.NewBytesFile([]byte("buy milk\n"))})
-	var root cid.Cid
-	for added, err := range alice.Client().Add(ctx, note, nil) {
-		if err != nil {
-			log.Fatal(err)
-		}
-		if added.CID != nil { // the other lines report progress
-			root = cid.MustParse(*added.CID)
-		}
+	id, err := alice.Client().Add(ctx, strings.NewReader("buy milk\n"), client.Options{Name: "note", Copies: 2})
+	if err != nil {
+		log.Fatal(err)
 	}
-	if _, err := alice.Client().StatusWith(ctx, root, url.Values{"wait": {"pinned:2"}}); err != nil {
+	if err := alice.Client().Wait(ctx, id); err != nil {
 		log.Fatal(err)
 	}
 
@@ -63,7 +55,7 @@ func Example() {
 	if err := alice.Close(); err != nil {
 		log.Fatal(err)
 	}
-	body, _, err := bob.Client().Read(ctx, root.String())
+	body, err := bob.Client().Open(ctx, id)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/daemon/program"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -38,7 +39,7 @@ type Config struct {
 	// The hosts found their cluster only once all of them run, so start them concurrently the first time.
 	Settings map[string]string
 
-	// Invite is the text of an invite; see client.Client.Invite. The peer joins that cluster. Once it is a
+	// Invite is the text of an invite; see [client.Client.Invite]. The peer joins that cluster. Once it is a
 	// member, Start ignores the invite, so you can pass it each time. A new peer with neither an invite nor
 	// a secret founds a cluster.
 	//
@@ -63,15 +64,20 @@ type Peer struct {
 
 // Start starts a peer, and returns once it is a member of its cluster and answers its client.
 // The caller must then call Close. A peer that the others have removed starts, too, so that you can still read
-// its files. Its Client().Self then has the State "left".
+// its files. It is then not among the Members of its client.
 //
 // ctx limits only the start. Give it a deadline if the peer joins, because Start waits for as long as
 // nobody is online who can let the peer in. If ctx ends first, the error wraps ctx.Err().
 //
-// For other errors, use pinset.KindOf and pinset.HintOf. An unknown or invalid setting has KindInvalid.
-// The kind is KindConflict if a peer runs in Dir already, if the peer has left the cluster of the invite, or if
+// Other errors are those of package client. An unknown or invalid setting is [client.ErrInvalid].
+// The error is [client.ErrConflict] if a peer runs in Dir already, if the peer has left the cluster of the invite, or if
 // the invite is for another cluster than the one in Dir, and that one has pins or other members.
 func Start(ctx context.Context, cfg Config) (*Peer, error) {
+	p, err := start(ctx, cfg)
+	return p, restclient.Public(err)
+}
+
+func start(ctx context.Context, cfg Config) (*Peer, error) {
 	if cfg.Dir == "" {
 		return nil, pinset.Invalid("start a peer: Config.Dir is empty").WithHint("name a directory for the peer's key and data")
 	}
@@ -82,14 +88,14 @@ func Start(ctx context.Context, cfg Config) (*Peer, error) {
 
 	life, stop := context.WithCancel(context.Background())
 	p := &Peer{dir: datadir.Dir(dir), stop: stop, done: make(chan struct{})}
-	p.client = client.NewWithDialer("http://pinfold", p.dial)
+	p.client = client.NewWithDialer(p.dial, "")
 	firstStart := make(chan struct{})
 	p.nextStart.Store(&firstStart)
 
 	o := daemon.Options{Dir: p.dir, Flags: maps.Clone(cfg.Settings), Log: cfg.Log, Version: version()}
 	go func() {
 		p.err = program.UpAsLibrary(life, o, strings.TrimSpace(cfg.Invite), p.started)
-		p.client.Close()
+		_ = p.client.Close() // it never fails
 		close(p.done)
 	}()
 
@@ -106,8 +112,8 @@ func Start(ctx context.Context, cfg Config) (*Peer, error) {
 	}
 
 	// The peer's own error explains more than that of a request to it.
-	if reason := p.Close(); reason != nil && !errors.Is(reason, context.Canceled) {
-		err = reason
+	if p.Close() != nil && !errors.Is(p.err, context.Canceled) {
+		err = p.err
 	}
 	if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
 		err = fmt.Errorf("%w: %w", ended, err)
@@ -126,9 +132,12 @@ func (p *Peer) started(daemon.StartInfo) {
 
 // awaitMembership waits until a member has let this peer in. Before that, the peer would refuse to pin.
 func (p *Peer) awaitMembership(ctx context.Context) error {
+	rest := restclient.NewWithDialer("http://pinfold", func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) })
+	defer rest.Close()
+
 	backoff := wait.Backoff{First: 10 * time.Millisecond, Max: time.Second}
 	for {
-		self, err := p.client.Self(ctx)
+		self, err := rest.Self(ctx)
 		if err != nil || self.State != "joining" {
 			return err
 		}
@@ -141,14 +150,14 @@ func (p *Peer) awaitMembership(ctx context.Context) error {
 // Client returns the peer's client, which has the rights of an admin. It is always the same one.
 //
 // While the peer restarts, new requests wait for it. Those that are under way fail with
-// pinset.KindUnavailable, as all do once the peer has stopped.
+// [client.ErrUnavailable], as all do once the peer has stopped. A watch outlasts a restart, and ends with the peer.
 func (p *Peer) Client() *client.Client { return p.client }
 
 // restartTimeout keeps a request from waiting for ever if the socket fails for another reason than a restart.
 const restartTimeout = time.Minute
 
 // dial connects to the peer's socket, and waits while the peer restarts.
-func (p *Peer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (p *Peer) dial(ctx context.Context) (net.Conn, error) {
 	connect := func(at string) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", at) }
 	for {
 		select {
@@ -187,7 +196,7 @@ func (p *Peer) Done() <-chan struct{} { return p.done }
 func (p *Peer) Close() error {
 	p.stop()
 	<-p.done
-	return p.err
+	return restclient.Public(p.err)
 }
 
 // version returns the version of this module in the program, which the other members show.

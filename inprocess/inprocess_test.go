@@ -16,6 +16,7 @@ import (
 	"runtime/metrics"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,8 +30,8 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestMain(m *testing.M) {
@@ -47,11 +48,19 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-func wantError(t *testing.T, err error, kind pinset.Kind, says string) {
+func wantError(t *testing.T, err, kind error, says string) {
 	t.Helper()
-	if err == nil || pinset.KindOf(err) != kind || !strings.Contains(err.Error(), says) {
-		t.Errorf("error = %v, of the kind %v; want %v that says %q", err, pinset.KindOf(err), kind, says)
+	if !errors.Is(err, kind) || !strings.Contains(err.Error(), says) {
+		t.Errorf("error = %v; want %q that says %q", err, kind, says)
 	}
+}
+
+// wholeClients has the command line's client for each peer that start has returned.
+var wholeClients sync.Map
+
+func whole(p *inprocess.Peer) *restclient.Client {
+	c, _ := wholeClients.Load(p)
+	return c.(*restclient.Client)
 }
 
 func newConfig(t *testing.T, name string) inprocess.Config {
@@ -66,7 +75,9 @@ func start(t *testing.T, cfg inprocess.Config) *inprocess.Peer {
 	p, err := inprocess.Start(ctx, cfg)
 	noError(t, err)
 
+	wholeClients.Store(p, restclient.New(datadir.Dir(cfg.Dir).Socket(), ""))
 	t.Cleanup(func() {
+		whole(p).Close()
 		if err := p.Close(); err != nil {
 			t.Error(err)
 		}
@@ -76,27 +87,26 @@ func start(t *testing.T, cfg inprocess.Config) *inprocess.Peer {
 
 func self(t *testing.T, p *inprocess.Peer) api.Peer {
 	t.Helper()
-	s, err := p.Client().Self(t.Context())
+	s, err := whole(p).Self(t.Context())
 	noError(t, err)
 	return s
 }
 
 func invite(t *testing.T, p *inprocess.Peer) string {
 	t.Helper()
-	made, err := p.Client().Invite(t.Context(), nil)
+	made, err := p.Client().Invite(t.Context(), client.InviteOptions{})
 	noError(t, err)
 	return made.Text
 }
 
 func pin(t *testing.T, p *inprocess.Peer) {
 	t.Helper()
-	_, err := p.Client().PinWith(t.Context(), greeting, nil)
-	noError(t, err)
+	noError(t, p.Client().Pin(t.Context(), cid.MustParse(greeting), client.Options{}))
 }
 
 func settingsOf(t *testing.T, p *inprocess.Peer) map[string]string {
 	t.Helper()
-	all, err := p.Client().Config(t.Context())
+	all, err := whole(p).Config(t.Context())
 	noError(t, err)
 
 	values := map[string]string{}
@@ -128,18 +138,18 @@ func TestDirectoryKeepsThePeer(t *testing.T) {
 	before := self(t, first)
 
 	_, err := inprocess.Start(t.Context(), cfg)
-	wantError(t, err, pinset.KindConflict, "already running in "+cfg.Dir)
+	wantError(t, err, client.ErrConflict, "already running in "+cfg.Dir)
 
 	noError(t, first.Close())
 	second := start(t, inprocess.Config{Dir: cfg.Dir})
 	if after := self(t, second); after.ID != before.ID || after.Name != "alice" {
 		t.Errorf("the peer is %s (%s), want %s (alice)", after.ID, after.Name, before.ID)
 	}
-	_, _, err = second.Client().PinOf(t.Context(), cid.MustParse(greeting), "")
+	_, err = second.Client().Lookup(t.Context(), cid.MustParse(greeting))
 	noError(t, err)
 
-	_, err = first.Client().Self(t.Context())
-	wantError(t, err, pinset.KindUnavailable, "has stopped")
+	_, err = first.Client().Members(t.Context())
+	wantError(t, err, client.ErrUnavailable, "has stopped")
 }
 
 func TestMistakesAreErrors(t *testing.T) {
@@ -157,7 +167,7 @@ func TestMistakesAreErrors(t *testing.T) {
 			cfg := newConfig(t, "alice")
 			tc.change(&cfg)
 			_, err := inprocess.Start(t.Context(), cfg)
-			wantError(t, err, pinset.KindInvalid, tc.says)
+			wantError(t, err, client.ErrInvalid, tc.says)
 		})
 	}
 }
@@ -195,7 +205,7 @@ func TestSharedSecretFormsOneCluster(t *testing.T) {
 	// Bob waits for the first host until his context ends, and can start again afterwards.
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	if _, err := inprocess.Start(ctx, second); !errors.Is(err, context.DeadlineExceeded) || pinset.HintOf(err) == "" {
+	if _, err := inprocess.Start(ctx, second); !errors.Is(err, context.DeadlineExceeded) || client.Hint(err) == "" {
 		t.Fatalf("without the first host: %v, want the end of the context, and a hint", err)
 	}
 
@@ -211,16 +221,18 @@ func TestClientOutlivesRestarts(t *testing.T) {
 	t.Parallel()
 	alice := start(t, newConfig(t, "alice"))
 	bob := start(t, newConfig(t, "bob"))
-	c := bob.Client()
+	c := whole(bob)
 
 	// A request can be under way when the peer stops, but a new connection must wait for the restart.
 	awaitRestart := func(isOver func() (bool, error)) {
 		t.Helper()
 		eventually(t, func() error {
-			over, err := isOver()
+			_, err := bob.Client().Members(t.Context())
 			if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
 				t.Fatalf("the client has not waited: %v", err)
 			}
+
+			over, err := isOver()
 			if !over {
 				return errors.Join(errors.New("the peer has not restarted"), err)
 			}
@@ -228,12 +240,12 @@ func TestClientOutlivesRestarts(t *testing.T) {
 		})
 	}
 
-	changed, err := client.Call(t.Context(), c, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: map[string]string{"tracker.concurrency": "3"}}))
+	changed, err := restclient.Call(t.Context(), c, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: map[string]string{"tracker.concurrency": "3"}}))
 	if err != nil || !changed.Restarts {
 		t.Fatalf("change = %+v, %v; want a restart", changed, err)
 	}
 	awaitRestart(func() (bool, error) {
-		last, err := client.Get(t.Context(), c, api.LastChange)
+		last, err := restclient.Get(t.Context(), c, api.LastChange)
 		return err == nil && !last.Restarts, err
 	})
 	if got := settingsOf(t, bob); got["tracker.concurrency"] != "3" || got["api.listen"] != "" {
@@ -248,6 +260,19 @@ func TestClientOutlivesRestarts(t *testing.T) {
 	})
 }
 
+func TestWatchEndsWithItsPeer(t *testing.T) {
+	t.Parallel()
+	p := start(t, newConfig(t, "alice"))
+	var last error
+	for change, err := range p.Client().Watch(t.Context()) {
+		last = err
+		if change.Synced {
+			noError(t, p.Close())
+		}
+	}
+	wantError(t, last, client.ErrUnavailable, "closed")
+}
+
 func TestPeerInUseJoinsNoOtherCluster(t *testing.T) {
 	t.Parallel()
 	other := invite(t, start(t, newConfig(t, "alice")))
@@ -255,22 +280,22 @@ func TestPeerInUseJoinsNoOtherCluster(t *testing.T) {
 	bob := start(t, cfg)
 	pin(t, bob)
 
-	_, err := bob.Client().Join(t.Context(), other, nil)
-	wantError(t, err, pinset.KindConflict, "runs only that peer")
-	_, err = client.Call(t.Context(), bob.Client(), api.CreateCluster, api.BodyOf(api.NewCluster{Name: "second"}))
-	wantError(t, err, pinset.KindConflict, "runs only that peer")
+	_, err := whole(bob).Join(t.Context(), other, nil)
+	wantError(t, restclient.Public(err), client.ErrConflict, "runs only that peer")
+	_, err = restclient.Call(t.Context(), whole(bob), api.CreateCluster, api.BodyOf(api.NewCluster{Name: "second"}))
+	wantError(t, restclient.Public(err), client.ErrConflict, "runs only that peer")
 
 	// The command line creates further peers in its own process.
 	_, err = daemon.JoinFurther(t.Context(), daemon.Options{Dir: datadir.Dir(cfg.Dir)}, other)
-	wantError(t, err, pinset.KindConflict, "runs only that peer")
+	wantError(t, restclient.Public(err), client.ErrConflict, "runs only that peer")
 
 	// This is what `pinfold down` does.
-	noError(t, client.Do(t.Context(), bob.Client(), api.StopProgram, api.None{}))
+	noError(t, restclient.Do(t.Context(), whole(bob), api.StopProgram, api.None{}))
 	<-bob.Done()
 
 	cfg.Invite = other
 	_, err = inprocess.Start(t.Context(), cfg)
-	wantError(t, err, pinset.KindConflict, "runs only that peer")
+	wantError(t, err, client.ErrConflict, "runs only that peer")
 }
 
 // processState is what all parts of a process share.

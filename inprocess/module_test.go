@@ -45,12 +45,15 @@ func TestExamplesWorkInAnotherModule(t *testing.T) {
 		t.Error("go.mod has a replace directive, which other modules would not get")
 	}
 
-	copyFile("inprocess/example_test.go", "inprocess/example_test.go")
-	copyFile("allocation/example_test.go", "allocation/example_test.go")
-	if out := run("test", "-vet=off", "-v", "./..."); strings.Count(out, "--- PASS: Example ") != 2 {
-		t.Errorf("want two examples that pass:\n%s", out)
+	examples := 0
+	for _, file := range []string{"inprocess/example_test.go", "api/client/example_test.go", "api/client/example_search_test.go", "api/client/main_test.go"} {
+		copyFile(file, file)
+		text, err := os.ReadFile(filepath.Join(root, file))
+		noError(t, err)
+		examples += strings.Count(string(text), "\nfunc Example")
 	}
 
-	copyFile("api/client/example_test.go", "client/example_test.go")
-	run("vet", "./client") // these need a running peer, so they are only compiled
+	if out := run("test", "-vet=off", "-v", "./..."); strings.Count(out, "--- PASS: Example") != examples {
+		t.Errorf("want %d examples that pass:\n%s", examples, out)
+	}
 }

@@ -15,7 +15,5 @@
 // Package allocation decides which members hold a pin, package crdtstate stores pins, and
 // packages httpapi and cli show them.
 //
-// Other modules may rely on the types that package allocation and the stable methods of package client
-// take and return, and on the kinds of errors. Structs can get new fields. The rest can change with any
-// version. To run a peer in your program, use package inprocess.
+// Other modules must not rely on this package. They use package api/client.
 package pinset

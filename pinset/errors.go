@@ -96,6 +96,7 @@ const (
 	ErrOtherData   Cause = "other-data"   // the data is neither a file nor a directory
 	ErrIPNSAddress Cause = "ipns-address" // an IPNS address stands where a CID must
 	ErrJoinLater   Cause = "join-later"   // no member who can let a newcomer in is online
+	ErrMassRemoval Cause = "mass-removal" // a removal would exceed the policy mass_removal; it has KindRefused
 )
 
 func (c Cause) Error() string { return string(c) }
@@ -172,9 +173,6 @@ func KindOf(err error) Kind {
 
 // ErrRecursive means that a request about a direct pin has met a recursive one. It has KindConflict.
 var ErrRecursive = errors.New("the pin is recursive")
-
-// ErrMassRemoval means that a removal would exceed the policy mass_removal. It has KindRefused.
-var ErrMassRemoval = errors.New("too many items are removed")
 
 // HTTPStatus returns the HTTP status of a response with an error.
 func HTTPStatus(err error) int {

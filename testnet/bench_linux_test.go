@@ -21,9 +21,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/ipfsclustertest"
@@ -299,13 +299,13 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 
 	up := pinfold("up")
 	testnettest.RunInBackground(b, up, filepath.Join(dir, "log"))
-	peer := client.New(datadir.Dir(dir).Socket(), "")
+	peer := restclient.New(datadir.Dir(dir).Socket(), "")
 	b.Cleanup(peer.Close)
 	c.dirs = append(c.dirs, datadir.Dir(dir))
 	c.pids = append(c.pids, up.Process.Pid)
 
 	kubotest.Eventually(b, testnettest.Timeout, "the peer knows all members", func() error {
-		a, err := client.Get(b.Context(), peer, members.GetAgreement)
+		a, err := restclient.Get(b.Context(), peer, members.GetAgreement)
 		if err == nil && a.Members <= c.peers {
 			err = fmt.Errorf("it knows %d", a.Members)
 		}

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -36,7 +36,7 @@ func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
 	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "9MB"})
 	ctx := t.Context()
 	steward := n.Peers[0].Client
-	_, err := client.Call(ctx, steward, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
+	_, err := restclient.Call(ctx, steward, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
 	must(t, err)
 	connect(t, source, n)
 
@@ -98,7 +98,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func authorAt(p *testnet.Peer, admin *client.Client) kindtest.Author {
+func authorAt(p *testnet.Peer, admin *restclient.Client) kindtest.Author {
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		return disk.WithSocketPath(datadir.Dir(p.Dir).Socket(), func(at string) (net.Conn, error) { return net.Dial("unix", at) })
 	}
@@ -140,7 +140,7 @@ func collectAndKill(t *testing.T, n *testnet.Network) {
 	}
 }
 
-func awaitSplit(t *testing.T, c *client.Client, d *kindtest.Data) {
+func awaitSplit(t *testing.T, c *restclient.Client, d *kindtest.Data) {
 	testnettest.Poll(t, 2*time.Minute, d.Name+" is split", func() error {
 		s, err := c.Status(t.Context(), d.Root, false)
 		if err == nil && s.Split == nil {
@@ -151,7 +151,7 @@ func awaitSplit(t *testing.T, c *client.Client, d *kindtest.Data) {
 }
 
 // awaitSamples waits until a peer says that each sample has its form, and that what exists has its copies.
-func awaitSamples(t *testing.T, c *client.Client, samples []*kindtest.Data) {
+func awaitSamples(t *testing.T, c *restclient.Client, samples []*kindtest.Data) {
 	check := func(d *kindtest.Data) error {
 		s, err := c.Status(t.Context(), d.Root, false)
 		if err != nil {

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -92,20 +92,20 @@ func (p *Peer) look(ctx context.Context) (View, error) {
 		}
 	}
 
-	all, err := client.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames})
+	all, err := restclient.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames})
 	if err != nil {
 		return v, err
 	}
 	v.Items = namesOf(all)
 	v.unsafe = all.Total - all.Counts[pinset.StateSafe]
 
-	here, err := client.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames, Here: true})
+	here, err := restclient.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames, Here: true})
 	if err != nil {
 		return v, err
 	}
 	v.Copies = namesOf(here)
 
-	agreement, err := client.Get(ctx, p.Client, members.GetAgreement)
+	agreement, err := restclient.Get(ctx, p.Client, members.GetAgreement)
 	v.Digest = agreement.Digest
 	return v, err
 }

@@ -15,11 +15,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -27,7 +27,7 @@ import (
 type Peer struct {
 	Name   string
 	Dir    string
-	Client *client.Client // calls the peer's REST API, also after the peer has been restarted
+	Client *restclient.Client // calls the peer's REST API, also after the peer has been restarted
 
 	exe      string
 	env      []string
@@ -41,7 +41,7 @@ type Peer struct {
 func newPeer(dir string, i int) *Peer {
 	name := fmt.Sprintf("p%d", i+1)
 	dir = filepath.Join(dir, name)
-	return &Peer{Name: name, Dir: dir, Client: client.New(datadir.Dir(dir).Socket(), "")}
+	return &Peer{Name: name, Dir: dir, Client: restclient.New(datadir.Dir(dir).Socket(), "")}
 }
 
 func (p *Peer) command(args ...string) *exec.Cmd {
@@ -137,7 +137,7 @@ func (p *Peer) Start(ctx context.Context) error {
 // change pins.
 func (p *Peer) awaitMembers(ctx context.Context, count int) error {
 	return p.await(ctx, func(ctx context.Context) error {
-		a, err := client.Get(ctx, p.Client, members.GetAgreement)
+		a, err := restclient.Get(ctx, p.Client, members.GetAgreement)
 		if err == nil && a.Members < count {
 			err = fmt.Errorf("the member knows %d of %d members", a.Members, count)
 		}

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
@@ -88,7 +88,7 @@ func TestPowerCutDuringAScanLeavesNoMissingBlock(t *testing.T) {
 		restart()
 	}
 
-	_, err := client.Call(t.Context(), p.Client, follow.Add, api.BodyOf(source))
+	_, err := restclient.Call(t.Context(), p.Client, follow.Add, api.BodyOf(source))
 	must(t, errors.Join(err, cutPower(p.Dir), p.Kill()))
 	restart()
 	expectFolder(t, p, folder)

@@ -10,10 +10,10 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/link"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -45,25 +45,25 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	self, err := p3.Client.Self(t.Context())
 	if err == nil {
 		handover := rights.Change{Action: rights.GiveSteward, Member: self.Peer.ID} // the steward cannot leave
-		_, err = client.Call(t.Context(), p1, rights.ChangeRights, api.BodyOf(handover))
+		_, err = restclient.Call(t.Context(), p1, rights.ChangeRights, api.BodyOf(handover))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, p := range []*client.Client{p1, p2} {
+	for _, p := range []*restclient.Client{p1, p2} {
 		self, err := p.Self(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := client.Do(t.Context(), p, rights.Drain, rights.ByID{ID: self.Peer.ID}); err != nil {
+		if err := restclient.Do(t.Context(), p, rights.Drain, rights.ByID{ID: self.Peer.ID}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	for i, p := range []*client.Client{p1, p2} {
+	for i, p := range []*restclient.Client{p1, p2} {
 		kubotest.Eventually(t, testnettest.Timeout, "the others have all data of a draining peer", func() error {
-			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 4-i {
+			if a, err := restclient.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 4-i {
 				return fmt.Errorf("the cluster has %d members: %w", a.Members, err)
 			}
 			for s, err := range p3.Client.StatusAll(t.Context(), nil, nil) {
@@ -124,7 +124,7 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 	}
 
 	base := below.Peers[0].Client
-	if err := client.Do(t.Context(), base, link.Remove, link.ByName{Name: "old"}); err != nil {
+	if err := restclient.Do(t.Context(), base, link.Remove, link.ByName{Name: "old"}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -165,7 +165,7 @@ func awaitConnected(t *testing.T, n *testnet.Network) {
 
 func inviteLink(t *testing.T, n *testnet.Network, name string) string {
 	t.Helper()
-	invite, err := client.Call(t.Context(), n.Peers[0].Client, link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: string(pinset.ScopePin)}))
+	invite, err := restclient.Call(t.Context(), n.Peers[0].Client, link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: string(pinset.ScopePin)}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func inviteLink(t *testing.T, n *testnet.Network, name string) string {
 // linkedPins returns how many pins other clusters have in this one.
 func linkedPins(t *testing.T, n *testnet.Network) (pins uint64) {
 	t.Helper()
-	links, err := client.Get(t.Context(), n.Peers[0].Client, link.List)
+	links, err := restclient.Get(t.Context(), n.Peers[0].Client, link.List)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +187,7 @@ func linkedPins(t *testing.T, n *testnet.Network) (pins uint64) {
 
 func setPolicy(t *testing.T, n *testnet.Network, key, value string) {
 	t.Helper()
-	if _, err := client.Call(t.Context(), n.Peers[0].Client, rights.SetPolicy, api.BodyOf(map[string]string{key: value})); err != nil {
+	if _, err := restclient.Call(t.Context(), n.Peers[0].Client, rights.SetPolicy, api.BodyOf(map[string]string{key: value})); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,180 +1,276 @@
 package client_test
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
-	"net"
-	"net/http"
-	"net/http/httptest"
+	"io/fs"
+	"iter"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
-	"syscall"
 	"testing"
+	"testing/fstest"
 	"testing/iotest"
-	"testing/synctest"
 	"time"
 
-	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// TestDaemonStopsDuringResponse checks that the client explains the error if
-// the daemon is killed and cannot send one.
-func TestDaemonStopsDuringResponse(t *testing.T) {
-	const head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
-	for _, tc := range []struct {
-		name, sent string
-		reset      bool
-	}{
-		{"before it", "", false},
-		{"in it", head + "5\r\n{\"a\":\r\n", false},
-		{"in a piece of it", head + "50\r\n{\"a\":", false},
-		{"reset before it", "", true},
-		{"reset in it", head + "5\r\n{\"a\":\r\n", true},
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func connect(t *testing.T) *client.Client {
+	c := client.New(os.Getenv("PINFOLD_API"), "")
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// connectWith returns a client that has only the rights of a new token, and a function that revokes it.
+func connectWith(t *testing.T, token api.Token) (_ *client.Client, revoke func()) {
+	admin := restclient.New(os.Getenv("PINFOLD_API"), "")
+	t.Cleanup(admin.Close)
+	made := must(admin.AddToken(t.Context(), token, ""))
+	page := must(admin.LoginLinks(t.Context()))[0]
+
+	c := client.New(regexp.MustCompile(`http://[^/]+`).FindString(page), made.Text)
+	t.Cleanup(func() { c.Close() })
+	return c, func() {
+		if err := admin.RevokeToken(t.Context(), made.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func lastError[T any](seq iter.Seq2[T, error]) (last error) {
+	for _, last = range seq {
+	}
+	return last
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func TestEachErrorHasOneKind(t *testing.T) {
+	ctx := t.Context()
+	c := connect(t)
+	reader, _ := connectWith(t, api.Token{Scopes: []string{"read"}})
+	owner, _ := connectWith(t, api.Token{Scopes: []string{"read"}, Owner: "ann"})
+	stopped := client.New(filepath.Join(t.TempDir(), "api.sock"), "")
+	unpinned := cid.MustParse("bafkqaalb")
+	folder := must(c.AddFS(ctx, fstest.MapFS{"a": {}}, client.Options{}))
+	broken := errors.New("the tape has torn")
+
+	kinds := []error{client.ErrNotFound, client.ErrUnavailable, client.ErrNotAllowed, client.ErrNoSpace, client.ErrConflict, client.ErrInvalid}
+	for name, tc := range map[string]struct{ err, kind, also error }{
+		"look up what is not pinned":   {errorOf(c.Lookup(ctx, unpinned)), client.ErrNotFound, fs.ErrNotExist},
+		"status of what is not pinned": {errorOf(c.Status(ctx, unpinned)), client.ErrNotFound, fs.ErrNotExist},
+		"wait for what is not pinned":  {c.Wait(ctx, unpinned), client.ErrNotFound, fs.ErrNotExist},
+		"unpin what is not pinned":     {c.Unpin(ctx, unpinned), client.ErrNotFound, fs.ErrNotExist},
+		"open a name that is missing":  {errorOf(c.FS(ctx, folder).Open("b")), client.ErrNotFound, fs.ErrNotExist},
+		"open a name below a file":     {errorOf(c.FS(ctx, folder).Open("a/b")), client.ErrNotFound, fs.ErrNotExist},
+		"ask a peer that is off":       {errorOf(stopped.Lookup(ctx, folder)), client.ErrUnavailable, nil},
+		"read at a peer that is off":   {errorOf(stopped.FS(ctx, folder).Open("a")), client.ErrUnavailable, nil},
+		"pin without the scope":        {reader.Pin(ctx, folder, client.Options{}), client.ErrNotAllowed, fs.ErrPermission},
+		"watch with an owner's token":  {lastError(owner.Watch(ctx)), client.ErrNotAllowed, nil},
+		"add more than is lent":        {errorOf(c.Add(ctx, bytes.NewReader(noise(30<<20)), client.Options{})), client.ErrNoSpace, nil},
+		"add from a broken reader":     {errorOf(c.Add(ctx, iotest.ErrReader(broken), client.Options{})), client.ErrInvalid, broken},
+		"add a socket":                 {errorOf(c.AddFS(ctx, fstest.MapFS{"s": {Mode: fs.ModeSocket}}, client.Options{})), client.ErrInvalid, nil},
+		"pin no CID":                   {c.Pin(ctx, cid.Undef, client.Options{}), client.ErrInvalid, fs.ErrInvalid},
+		"open a folder as a file":      {errorOf(c.Open(ctx, folder)), client.ErrInvalid, nil},
+		"a maximum below the minimum":  {c.SetPolicy(ctx, client.Policy{MinCopies: 3, MaxCopies: 2}), client.ErrInvalid, nil},
+		"a conflict":                   {restclient.Public(pinset.Errorf(pinset.KindConflict, "no")), client.ErrConflict, nil},
+		"a mass removal": {restclient.Public(api.NewProblem(pinset.Errorf(pinset.KindRefused, "no").WithCause(pinset.ErrMassRemoval), 0).Err()),
+			client.ErrNotAllowed, nil},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				conn, _, err := http.NewResponseController(w).Hijack()
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				defer conn.Close()
-				_, _ = conn.Write([]byte(tc.sent))
-				if tc.reset {
-					_ = conn.(*net.TCPConn).SetLinger(0)
-				}
-			}))
-			defer srv.Close()
-
-			c := client.New(srv.Listener.Addr().String(), "")
-			_, asked := c.StateInfo(t.Context())
-			for name, err := range map[string]error{
-				"ask":    asked,
-				"ignore": c.RemovePeer(t.Context(), "bob"),
-				"lines":  firstError(t, c),
-			} {
-				switch {
-				case pinset.KindOf(err) != pinset.KindUnavailable:
-					t.Errorf("%s: error = %v, want KindUnavailable", name, err)
-				case !strings.Contains(err.Error(), "disconnected in the middle"):
-					t.Errorf("%s: error = %v, want it to say that the peer disconnected in the middle", name, err)
-				case strings.Contains(err.Error(), "->"):
-					t.Errorf("%s: error = %v, want no socket addresses in it", name, err)
-				case !strings.Contains(pinset.HintOf(err), "pinfold health"):
-					t.Errorf("%s: hint = %q, want pinfold health in it", name, pinset.HintOf(err))
-				}
+		for _, kind := range kinds {
+			if got := errors.Is(tc.err, kind); got != (kind == tc.kind) {
+				t.Errorf("%s: errors.Is(%v, %q) = %t", name, tc.err, kind, got)
 			}
-		})
+		}
+		if tc.also != nil && !errors.Is(tc.err, tc.also) {
+			t.Errorf("%s: %v is not %q", name, tc.err, tc.also)
+		}
+		if tc.kind != client.ErrNotFound && errors.Is(tc.err, fs.ErrNotExist) {
+			t.Errorf("%s: %v says that something does not exist", name, tc.err)
+		}
 	}
 }
 
-func TestHintWhenUserMayNotOpenTheSocket(t *testing.T) {
-	c := client.NewWithDialer("http://peer", func(context.Context, string, string) (net.Conn, error) {
-		return nil, &net.OpError{Op: "dial", Err: syscall.EACCES}
-	})
+// noise returns bytes in which no block repeats.
+func noise(size int) []byte {
+	data := make([]byte, size)
+	for i := range data {
+		data[i] = byte(i>>16 ^ i>>8*(i>>18) ^ i)
+	}
+	return data
+}
 
-	_, err := c.StateInfo(t.Context())
-	if pinset.KindOf(err) != pinset.KindForbidden || !strings.Contains(err.Error(), "you may not access") || !strings.Contains(pinset.HintOf(err), "--token") {
-		t.Errorf("%v (hint %q)", err, pinset.HintOf(err))
+func TestItemIsAFileSystem(t *testing.T) {
+	ctx := t.Context()
+	c := connect(t)
+	want := fstest.MapFS{
+		"empty": {}, ".hidden": {Data: []byte("x")}, "a b/100% #1?.txt": {Data: []byte("odd name")}, "a b/ ü ": {Data: []byte("spaces")},
+		"nothing inside": {Mode: fs.ModeDir}, "link": {Mode: fs.ModeSymlink, Data: []byte("../outside")},
+	}
+	fsys := c.FS(ctx, must(c.AddFS(ctx, want, client.Options{})))
+	if err := fstest.TestFS(fsys, "empty", ".hidden", "a b/100% #1?.txt", "a b/ ü ", "nothing inside", "link"); err != nil {
+		t.Error(err)
+	}
+	if got := must(fs.ReadLink(fsys, "link")); got != "../outside" {
+		t.Errorf("the link leads to %q", got)
+	}
+
+	for name, listed := range map[string]string{"letter.txt": "letter.txt", "": "{cid}", "old/letter.txt": "{cid}", "..": "{cid}"} {
+		id := must(c.Add(ctx, strings.NewReader("Dear "+name), client.Options{Name: name}))
+		if err := fstest.TestFS(c.FS(ctx, id), strings.Replace(listed, "{cid}", id.String(), 1)); err != nil {
+			t.Errorf("a file named %q: %v", name, err)
+		}
 	}
 }
 
-// firstError returns the first error in a list.
-func firstError(t *testing.T, c *client.Client) error {
-	for _, err := range c.QueryPins(t.Context(), nil, nil) {
+func TestFileWhoseNameIsNotUTF8CanBeRead(t *testing.T) {
+	ctx := t.Context()
+	c := connect(t)
+	id := must(c.AddFS(ctx, latin1{fstest.MapFS{"cafe": {Data: []byte("menu")}}}, client.Options{}))
+
+	entries := must(fs.ReadDir(c.FS(ctx, id), "."))
+	if len(entries) != 1 || entries[0].Name() != "caf\xe9" {
+		t.Fatalf("entries = %q", entries)
+	}
+	if got := must(fs.ReadFile(c.FS(ctx, id), "caf\xe9")); string(got) != "menu" {
+		t.Errorf("content = %q", got)
+	}
+}
+
+// latin1 gives the one file of a file system the name café, in ISO 8859-1.
+type latin1 struct{ files fstest.MapFS }
+
+func (l latin1) Open(name string) (fs.File, error) {
+	return l.files.Open(strings.Replace(name, "\xe9", "e", 1))
+}
+
+func (l latin1) ReadDir(name string) ([]fs.DirEntry, error) {
+	return []fs.DirEntry{latin1Entry{must(l.files.ReadDir(name))[0]}}, nil
+}
+
+type latin1Entry struct{ fs.DirEntry }
+
+func (latin1Entry) Name() string { return "caf\xe9" }
+
+func TestAddPinsNothingIfItsReaderBreaks(t *testing.T) {
+	c := connect(t)
+	half := io.MultiReader(bytes.NewReader(noise(600_000)), iotest.ErrReader(io.ErrUnexpectedEOF))
+	if id, err := c.Add(t.Context(), half, client.Options{Name: "half"}); id.Defined() || !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("Add = %s, %v; want the reader's error", id, err)
+	}
+	for p := range c.List(t.Context(), client.Filter{Name: "half"}) {
+		t.Errorf("%v is pinned", p)
+	}
+}
+
+func TestAddEndsWithItsContextAndLeavesItsReaderOpen(t *testing.T) {
+	c := connect(t)
+	silent, w := io.Pipe()
+	defer w.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if _, err := c.Add(ctx, silent, client.Options{}); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("error = %v, want the end of the context", err)
+	}
+
+	f := must(os.Open("doc.go"))
+	must(c.Add(t.Context(), f, client.Options{}))
+	if err := f.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// untilSynced starts a watch, and reads its list.
+func untilSynced(t *testing.T, c *client.Client) (next func() (client.Change, error)) {
+	pull, stop := iter.Pull2(c.Watch(t.Context()))
+	t.Cleanup(stop)
+	next = func() (client.Change, error) {
+		change, err, _ := pull()
+		return change, err
+	}
+
+	for !must(next()).Synced {
+	}
+	return next
+}
+
+func TestWatchNamesACIDAsItWasPinned(t *testing.T) {
+	c := connect(t)
+	next := untilSynced(t, c)
+	id := must(c.Add(t.Context(), strings.NewReader("watched"), client.Options{Name: "watched"}))
+	v1 := cid.NewCidV1(id.Type(), id.Hash())
+	await := func(want cid.Cid, pins int) {
+		t.Helper()
+		for {
+			if change := must(next()); change.CID == want && len(change.Pins) == pins {
+				return
+			}
+		}
+	}
+
+	await(id, 1)
+	must(0, c.Pin(t.Context(), v1, client.Options{}))
+	await(id, 0)
+	await(v1, 1)
+	must(0, c.Unpin(t.Context(), id))
+	await(v1, 0)
+}
+
+func TestWatchEndsWhenItsTokenIsRevoked(t *testing.T) {
+	c, revoke := connectWith(t, api.Token{Scopes: []string{"read"}})
+	next := untilSynced(t, c)
+	revoke()
+	secret := must(connect(t).Add(t.Context(), strings.NewReader("after the revocation"), client.Options{}))
+
+	for {
+		change, err := next()
+		if change.CID == secret || err != nil && !errors.Is(err, client.ErrNotAllowed) {
+			t.Fatalf("after the revocation: %+v, %v", change, err)
+		}
 		if err != nil {
-			return err
+			return
 		}
 	}
-	return nil
 }
 
-// TestAddReportsFilesThatCannotBeRead checks that the client does not mistake an error of
-// a local file for an error of the daemon.
-func TestAddReportsFilesThatCannotBeRead(t *testing.T) {
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
-	defer srv.Close()
-	secret := files.NewReaderFile(iotest.ErrReader(&os.PathError{Op: "open", Path: "secret", Err: os.ErrPermission}))
-	for _, err := range client.New(srv.URL, "").Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"secret": secret}), nil) {
-		if pinset.KindOf(err) != pinset.KindInvalid || err.Error() != "read the files to add: open secret: permission denied" {
-			t.Errorf("got %v", err)
-		}
-		return
-	}
-	t.Error("no error")
-}
-
-// delayedAnswer is a peer that answers after the given time.
-type delayedAnswer time.Duration
-
-func (d delayedAnswer) dial(context.Context, string, string) (net.Conn, error) {
-	near, far := net.Pipe()
-	go func() {
-		defer far.Close()
-		_, _ = http.ReadRequest(bufio.NewReader(far)) // the client reports any error
-		time.Sleep(time.Duration(d))
-		_, _ = io.WriteString(far, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
-	}()
-	return near, nil
-}
-
-func TestNotifyWhenAnAnswerIsLate(t *testing.T) {
-	for delay, want := range map[time.Duration]int{time.Second: 0, time.Hour: 1} {
-		synctest.Test(t, func(t *testing.T) {
-			calls := 0
-			c := client.NewWithDialer("http://peer", delayedAnswer(delay).dial)
-			c.Notify = func() { calls++ }
-			if _, err := c.StateInfo(t.Context()); err != nil || calls != want {
-				t.Errorf("after %s: %d calls, want %d, error %v", delay, calls, want, err)
-			}
-		})
+func TestWatchOfAStoppedPeerSaysWhyItWasSilent(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	err := lastError(client.New(filepath.Join(t.TempDir(), "api.sock"), "").Watch(ctx))
+	if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, client.ErrUnavailable) {
+		t.Errorf("error = %v, want the deadline, and that the peer is not available", err)
 	}
 }
 
-func TestSilentInputEndsWithTheContext(t *testing.T) {
-	for name, call := range map[string]func(context.Context, *client.Client, io.Reader) error{
-		"Add": func(ctx context.Context, c *client.Client, in io.Reader) (last error) {
-			for _, err := range c.Add(ctx, files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(in)}), nil) {
-				last = err
-			}
-			return last
-		},
-		"AddToFolder": func(ctx context.Context, c *client.Client, in io.Reader) error {
-			_, err := c.AddToFolder(ctx, api.FolderChange{}, files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(in)}))
-			return err
-		},
-		"Import": func(ctx context.Context, c *client.Client, in io.Reader) error {
-			_, err := c.Import(ctx, in, pinset.ImportOptions{})
-			return err
-		},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			c := client.NewWithDialer("http://peer", func(context.Context, string, string) (net.Conn, error) {
-				near, far := net.Pipe()
-				go func() { _, _ = io.Copy(io.Discard, far) }()
-				return near, nil
-			})
-			silent, _ := io.Pipe()
-			defer silent.Close()
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
+func TestZeroClientWorks(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // a real peer can run at the default address
+	var c client.Client
+	if _, err := c.Members(ctx); !errors.Is(err, context.Canceled) || c.Close() != nil {
+		t.Errorf("error = %v, want the end of the context", err)
+	}
+}
 
-			done := make(chan error, 1)
-			go func() { done <- call(ctx, c, silent) }()
-			select {
-			case err := <-done:
-				if !errors.Is(err, context.DeadlineExceeded) {
-					t.Errorf("%s: error = %v, want the deadline", name, err)
-				}
-			case <-time.After(time.Minute):
-				t.Errorf("%s ignores its deadline", name)
-			}
-		})
+func TestClientLinksNoTransportAndNoDatabase(t *testing.T) {
+	heavy := regexp.MustCompile(`(?m)^.*(go-libp2p/p2p|quic|pion|yamux|badger|pebble|bbolt|datastore|prometheus).*$`)
+	if found := heavy.FindAll(must(exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()), -1); found != nil {
+		t.Errorf("the client imports %s", found)
 	}
 }

@@ -1,20 +1,31 @@
-// Package client is the client of pinfold's REST API. It connects over a Unix socket or
-// TCP.
+// Package client lets a Go program keep data in a pinfold cluster. It talks to one peer, which
+// is either a running pinfold (see [New]) or a part of your program (see package inprocess).
 //
-// Call, Get, Do and Stream reach each api.Endpoint or api.Stream. Client has
-// methods for the endpoints of ipfs-cluster, for data, and for managing the peer itself.
+//	c := client.New("127.0.0.1:9094", token)
+//	id, err := c.Add(ctx, strings.NewReader("buy milk"), client.Options{Name: "note", Copies: 2})
+//	err = c.Wait(ctx, id) // now you can delete the original
 //
-// Methods that list something return an iterator, so a caller can stop early. Every error
-// is a *pinset.Error with the kind, message and hint of the server, even if a stream
-// fails in the middle.
+// An item is a file or a folder, and its CID is computed from its content. A [Pin] tells the
+// cluster to keep an item. Every peer has the list of all pins, the pinset, which [Client.Watch] follows.
+// [Client.Open] and [Client.FS] read an item, whichever members hold it.
+//
+// # Tokens
+//
+// Over TCP, the peer needs a token. Each method names the scope that it needs:
+//
+//	pinfold token add my-program --scope read --scope pin --scope add
+//
+// A CID can have one pin for each owner. "Your pin" is that of the owner in your token. Most tokens name
+// none, and so share their pins with the command line. A followed folder or a list has pins of its own.
+//
+// # Errors
+//
+// Test errors with [errors.Is]. Their texts are for people, and so is their [Hint]. Besides the errors that it
+// names, each method can return [ErrUnavailable], [ErrNotAllowed], and an error that wraps that of its context.
+// Only [Client.Watch] tries again by itself.
 //
 // # Stability
 //
-// Other modules can use this package. These are meant to stay: New, and the methods Close, Version, Self,
-// Peers, Invite, Health, Verdict, Add, Read, List, Stat, PinWith, PinOf, Pins, QueryPins, Unpin, Status,
-// StatusWith and StatusAll.
-// So are the types of packages api and pinset that they take and return, and the kinds of errors.
-// The rest can change with any version; docs/guide/go-client.md has the details.
-//
-// Package inprocess runs a peer inside your program, and returns a Client for it.
+// Other modules can rely on all of this package. Structs can get new fields, so use field names in literals.
+// There can be new methods, and new values of [State] and [Role].
 package client

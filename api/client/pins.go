@@ -2,142 +2,201 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"iter"
-	"maps"
-	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
+	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// PinWith pins a path of the form CID/name/name, or the URL ipfs:CID/name. The options are the query parameters of POST
-// /pins/{path} in docs/openapi.json.
-//
-// If the CID is pinned already, these options replace all but the name, unless you pass merge=true. To
-// only wait for its copies, use StatusWith.
-func (c *Client) PinWith(ctx context.Context, path string, options url.Values) (api.Pin, error) {
-	path = escapePath(path)
-	if strings.Contains(path, "/") && !strings.HasPrefix(path, "ipfs:") {
-		path = "ipfs/" + path
-	}
-	return post[api.Pin](ctx, c, "/pins/"+path, options)
+// Everywhere is a number of copies. It means one copy on each member.
+const Everywhere = -1
+
+// Options describe a pin. If you have pinned the CID already, the fields that you leave zero keep their values.
+type Options struct {
+	Name     string            // for people; at most 200 bytes. Several pins can have the same name
+	Copies   int               // both the minimum and the maximum, or Everywhere; 0 means the cluster's Policy
+	Metadata map[string]string // your own keys and values, which all members can read
+	ExpireIn time.Duration     // time after which the pin is removed, at least a second; 0 means never
 }
 
-func ownerQuery(owner string) url.Values {
+func (o Options) query() url.Values {
 	q := url.Values{}
-	if owner != "" {
-		q.Set("owner", owner)
+	if o.Name != "" {
+		q.Set("name", o.Name)
+	}
+	if o.Copies != 0 {
+		q.Set("replication", strconv.Itoa(o.Copies))
+	}
+	if o.ExpireIn != 0 {
+		q.Set("expire-in", o.ExpireIn.String())
+	}
+	for key, value := range o.Metadata {
+		q.Set("meta-"+key, value)
 	}
 	return q
 }
 
-// Unpin removes one owner's pin and returns it.
-func (c *Client) Unpin(ctx context.Context, r pinset.Removal) (removed api.Pin, err error) {
-	q := ownerQuery(r.Owner)
-	q.Set("batch", strconv.FormatUint(r.Batch, 10))
-	q.Set("force", strconv.FormatBool(r.Force))
-	if r.AllVersions {
-		q.Set("all-versions", "true")
-	}
-	err = c.doJSON(ctx, request{method: http.MethodDelete, path: "/pins/" + r.CID.String(), query: q}, &removed)
-	return removed, err
+// Pin is an entry of the pinset. It tells the cluster to keep an item.
+type Pin struct {
+	CID      cid.Cid // in the version, 0 or 1, in which it was pinned
+	Name     string  // as `pinfold pin ls` shows it; can be ""
+	Owner    string  // tells the pins of one CID apart; usually ""
+	Size     int64   // of the item's blocks in bytes, so a little more than its files have; 0 until it is known
+	Metadata map[string]string
+	Created  time.Time
+	Expires  time.Time // zero means never
+
+	// MinCopies and MaxCopies are as in Policy. They are 0 if the policy decides.
+	MinCopies, MaxCopies int
 }
 
-// PinOf returns one owner's pin and the members that are assigned to it.
-func (c *Client) PinOf(ctx context.Context, id cid.Cid, owner string) (pinset.Pin, []peer.ID, error) {
-	p, err := get[api.Pin](ctx, c, "/allocations/"+id.String(), ownerQuery(owner))
-	return p.Pin, p.Allocations, err
-}
-
-// Pins lists all pins in the order of their keys.
-func (c *Client) Pins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
-	return c.QueryPins(ctx, url.Values{}, nil)
-}
-
-// QueryPins lists the pins that match the query parameters of GET /allocations in
-// docs/openapi.json. If the list ends at its limit, onCursor gets a cursor for the rest.
-func (c *Client) QueryPins(ctx context.Context, filter url.Values, onCursor func(cursor string)) iter.Seq2[pinset.Pin, error] {
-	q := url.Values{}
-	maps.Copy(q, filter)
-	q.Set("allocations", "false")
-	return eachLine(ctx, c, request{method: http.MethodGet, path: "/allocations", query: q, ended: cursorOf(onCursor)}, decodeJSON[pinset.Pin])
-}
-
-// Allocations is like QueryPins, but each pin comes with its measured size and the members that are assigned to it.
-func (c *Client) Allocations(ctx context.Context, filter url.Values, onCursor func(cursor string)) iter.Seq2[api.Pin, error] {
-	q := url.Values{"sizes": {"true"}}
-	maps.Copy(q, filter)
-	return eachLine(ctx, c, request{method: http.MethodGet, path: "/allocations", query: q, ended: cursorOf(onCursor)}, decodeJSON[api.Pin])
-}
-
-// Allocation returns one owner's pin as Allocations lists it.
-func (c *Client) Allocation(ctx context.Context, id cid.Cid, owner string) (api.Pin, error) {
-	q := url.Values{"sizes": {"true"}}
-	maps.Copy(q, ownerQuery(owner))
-	return get[api.Pin](ctx, c, "/allocations/"+id.String(), q)
-}
-
-func cursorOf(onCursor func(cursor string)) func(http.Header) {
-	return func(trailer http.Header) {
-		if at := trailer.Get(api.TrailerCursor); at != "" && onCursor != nil {
-			onCursor(at)
-		}
+func newPin(p pinset.Pin) Pin {
+	return Pin{
+		CID: p.CID, Name: p.Title(), Owner: p.Owner, Size: int64(p.Size), Metadata: p.Metadata,
+		Created: p.Created, Expires: p.ExpireAt, MinCopies: p.Replication.Min, MaxCopies: p.Replication.Max,
 	}
 }
 
-// Status shows which members hold a CID. If local is true, it asks only the daemon's own peer.
-func (c *Client) Status(ctx context.Context, id cid.Cid, local bool) (pinset.Summary, error) {
-	return c.StatusWith(ctx, id, url.Values{"local": {strconv.FormatBool(local)}})
+// Pin makes the cluster keep an item that a member or another IPFS node has, or changes the options of your pin.
+// It returns once the pin is on the peer's disk. The members fetch the data afterwards, so keep it available
+// until [Client.Wait] has returned. It needs the scope pin.
+//
+// The error is [ErrInvalid] for an undefined CID or a wrong option, and [ErrNoSpace] if the peer's disk is full.
+func (c *Client) Pin(ctx context.Context, id cid.Cid, o Options) error {
+	q := o.query()
+	q.Set("merge", "true")
+	q.Set("mode", "recursive") // a direct pin of the CID keeps only its first block
+	_, err := c.peer().PinWith(ctx, id.String(), q)
+	return restclient.Public(err)
 }
 
-// StatusWith is Status with the query parameters of GET /pins/{path} in docs/openapi.json. With
-// wait=pinned, it returns once the CID has its copies.
-func (c *Client) StatusWith(ctx context.Context, id cid.Cid, options url.Values) (pinset.Summary, error) {
-	s, err := get[api.Status](ctx, c, "/pins/"+id.String(), options)
+// Unpin removes your pin of a CID. The members keep the data for the time in [Policy].Trash, or for as long as it has
+// another pin. It needs the scope pin.
+//
+// The error is [ErrNotFound] if you have no such pin, and [ErrConflict] for a version whose changes no other version has.
+// It is [ErrNotAllowed] if too many pins are removed at once. By default, that is more than 20 pins and a fifth of
+// the pinset within ten minutes. Pins of the last day do not count.
+func (c *Client) Unpin(ctx context.Context, id cid.Cid) error {
+	_, err := c.peer().Unpin(ctx, pinset.Removal{CID: id})
+	return restclient.Public(err)
+}
+
+// Lookup returns your pin of a CID. To learn whether anybody has pinned it, use [Client.Status]. It needs the scope read.
+//
+// The error is [ErrNotFound] if you have no such pin.
+func (c *Client) Lookup(ctx context.Context, id cid.Cid) (Pin, error) {
+	p, err := c.peer().Allocation(ctx, id, "")
 	if err != nil {
-		return pinset.Summary{}, err
+		return Pin{}, restclient.Public(err)
 	}
-	return s.Value()
+	return newPin(p.Pin), nil
 }
 
-// Recover retries a failed pin at once.
-func (c *Client) Recover(ctx context.Context, id cid.Cid) (pinset.Summary, error) {
-	s, err := post[api.Status](ctx, c, "/pins/"+id.String()+"/recover", nil)
-	if err != nil {
-		return pinset.Summary{}, err
+// Filter selects pins. The zero value selects all.
+type Filter struct {
+	Name string // only pins with this name; a * at the end matches any rest
+}
+
+// List yields the pins of all owners that your token may see, with all versions of each item. Pins that change
+// meanwhile can be missing; [Client.Watch] misses none. An error is the last element. It needs the scope read.
+//
+// The error is [ErrUnavailable], and the list is never empty instead, while the peer has not got the pinset.
+func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[Pin, error] {
+	q := url.Values{"allocations": {"false"}}
+	if f.Name != "" {
+		q.Set("name", f.Name)
 	}
-	return s.Value()
-}
 
-// StatusAll lists the status of the CIDs that match the query parameters of GET /pins in
-// docs/openapi.json. If the list ends at its limit, onCursor gets a cursor for the rest.
-func (c *Client) StatusAll(ctx context.Context, filter url.Values, onCursor func(cursor string)) iter.Seq2[pinset.Summary, error] {
-	return eachLine(ctx, c, request{method: http.MethodGet, path: "/pins", query: filter, ended: cursorOf(onCursor)}, decodeStatus)
-}
-
-// RecoverAll retries all failed pins, and lists the CIDs that some members still have to
-// pin.
-func (c *Client) RecoverAll(ctx context.Context) iter.Seq2[pinset.Summary, error] {
-	return eachLine(ctx, c, request{method: http.MethodPost, path: "/pins/recover"}, decodeStatus)
-}
-
-// Summaries converts the lines of a stream of statuses.
-func Summaries(lines iter.Seq2[api.Status, error]) iter.Seq2[pinset.Summary, error] {
-	return func(yield func(pinset.Summary, error) bool) {
-		for line, err := range lines {
-			var s pinset.Summary
-			if err == nil {
-				s, err = line.Value()
-			}
-			if !yield(s, err) || err != nil {
+	return func(yield func(Pin, error) bool) {
+		for p, err := range c.peer().Allocations(ctx, q, nil) {
+			if !yield(newPin(p.Pin), restclient.Public(err)) {
 				return
 			}
 		}
 	}
+}
+
+// Wait returns once the item of your pin has its minimum of copies, so that you can delete the original. This is the
+// strict quorum: if a member is offline and no other can take its place, Wait goes on until it returns or ctx ends.
+// It needs the scope read, and also pin or add.
+//
+// If the cluster has fewer members who can hold the item than it needs copies, a copy on each of them is enough.
+// [Status].Missing then says how many are lacking.
+//
+// The error is [ErrNotFound] if you have no such pin or it is removed, and [ErrNoSpace] if no member has room. After
+// the deadline of ctx, it says who is awaited. No error removes the pin.
+func (c *Client) Wait(ctx context.Context, id cid.Cid) error {
+	limit := noLimit
+	if deadline, ok := ctx.Deadline(); ok {
+		// Only the peer knows who is awaited, so its wait must end a moment before the context does.
+		left := time.Until(deadline)
+		limit = max(left-min(left/10, time.Second/2), time.Millisecond)
+	}
+
+	began := time.Now()
+	_, err := c.peer().StatusWith(ctx, id, url.Values{"wait": {"pinned"}, "wait-timeout": {limit.String()}})
+	if err != nil && ctx.Err() == nil && time.Since(began) >= limit {
+		<-ctx.Done()
+		err = fmt.Errorf("%w: %w", ctx.Err(), err)
+	}
+	return restclient.Public(err)
+}
+
+// noLimit is the timeout of a wait that only its context ends. The API has no word for that.
+const noLimit = 100 * 365 * 24 * time.Hour
+
+// Change is what [Client.Watch] yields. It is a sign if Reset or Synced is set, and otherwise it is about one CID.
+type Change struct {
+	Reset  bool // a new list begins, so forget all pins
+	Synced bool // the list is complete; changes follow
+
+	CID  cid.Cid // that of the first pin, or of the last Change if there is none; undefined in a sign
+	Pins []Pin   // all present pins of the CID; none if it is gone
+}
+
+// Watch follows the pinset. It yields Reset, a Change for each pinned CID, and Synced. Then it yields a Change
+// whenever the pins of a CID change, on whichever member. If you apply these to a map, it has what [Client.List] yields.
+// Several changes of one CID can come as one. Synced never comes before the peer has got the pinset.
+//
+// Watch begins again with Reset if you read too slowly, or if the connection breaks. It never holds up the peer.
+// While the peer is not available, Watch is silent and keeps trying, so call [Client.ClusterStatus] to learn that.
+//
+// The last element is always an error. It is that of ctx, or [ErrUnavailable] after [Client.Close], or [ErrNotAllowed] once
+// the token is revoked. Watch needs the scope read, and a token without an owner.
+func (c *Client) Watch(ctx context.Context) iter.Seq2[Change, error] {
+	return func(yield func(Change, error) bool) {
+		peer := c.peer()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(c.closed, cancel)()
+
+		for e, err := range peer.Watch(ctx, nil) {
+			if c.closed.Err() != nil {
+				err = pinset.Errorf(pinset.KindUnavailable, "watch the items: the client is closed")
+			}
+			if err != nil {
+				yield(Change{}, restclient.Public(err))
+				return
+			}
+			if !yield(newChange(e), nil) {
+				return
+			}
+		}
+	}
+}
+
+func newChange(e api.WatchEvent) Change {
+	change := Change{Reset: e.Type == api.WatchReset, Synced: e.Type == api.WatchSynced}
+	change.CID, _ = cid.Decode(e.CID) // a sign has no CID
+	for _, p := range e.Pins {
+		change.Pins = append(change.Pins, newPin(p))
+	}
+	return change
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -56,7 +56,7 @@ func explainsAdd(c *cli.Context) bool {
 }
 
 // printReaders tells a user at a terminal who can fetch what they are about to add.
-func printReaders(c *cli.Context, running *client.Client) {
+func printReaders(c *cli.Context, running *restclient.Client) {
 	if !explainsAdd(c) || !onTerminal(c.App.ErrWriter) {
 		return
 	}

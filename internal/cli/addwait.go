@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -61,7 +61,7 @@ func (w *copyWait) note(a *api.Added) bool {
 }
 
 // await returns when all items have their copies, or at once without --wait.
-func (w *copyWait) await(c *cli.Context, running *client.Client) error {
+func (w *copyWait) await(c *cli.Context, running *restclient.Client) error {
 	if c.String("wait") == "" {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (w *copyWait) await(c *cli.Context, running *client.Client) error {
 
 // showCopies shows the progress of a CID while the peer waits for its copies, until stop is called.
 // It calls tell each time that other members are awaited.
-func showCopies(c *cli.Context, running *client.Client, id cid.Cid, tell func(pinset.Summary)) (stop func()) {
+func showCopies(c *cli.Context, running *restclient.Client, id cid.Cid, tell func(pinset.Summary)) (stop func()) {
 	ctx, cancel := context.WithCancel(c.Context)
 	var showing sync.WaitGroup
 	showing.Go(func() {

@@ -11,10 +11,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -77,7 +77,7 @@ func stopProgram(ctx context.Context, dir datadir.Dir) error {
 
 // askToStop sends the request as soon as a peer listens, unless the program ends first.
 func askToStop(ctx context.Context, dir datadir.Dir) error {
-	var running *client.Client
+	var running *restclient.Client
 	answersOrEnded := func() bool {
 		running = anyPeer(dir)
 		return running != nil || !dir.IsUp()
@@ -85,7 +85,7 @@ func askToStop(ctx context.Context, dir datadir.Dir) error {
 	if err := poll(ctx, answersOrEnded); err != nil || running == nil {
 		return err
 	}
-	return client.Do(ctx, running, api.StopProgram, api.None{})
+	return restclient.Do(ctx, running, api.StopProgram, api.None{})
 }
 
 // poll returns once done reports true, or ctx has ended.
@@ -122,7 +122,7 @@ func startInBackground(c *cli.Context) error {
 	}
 
 	if running := anyPeer(dir); running != nil && !listening(dir.Socket()) {
-		if _, err := client.Get(c.Context, running, api.StartClusters); err != nil {
+		if _, err := restclient.Get(c.Context, running, api.StartClusters); err != nil {
 			return err
 		}
 	}

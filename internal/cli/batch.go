@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -111,7 +111,7 @@ func failedTask(arg string, err error) task {
 
 // runTasks sends the ordinary request for each of many items, so that each passes the checks of a single one. It prints
 // the answers in order, and a task that fails does not stop the others. step is for the progress, as in "pinning".
-func runTasks(c *cli.Context, running *client.Client, step string, tasks []task) error {
+func runTasks(c *cli.Context, running *restclient.Client, step string, tasks []task) error {
 	bar := newProgressBar(c, step, -1)
 	defer bar.Clear()
 	if len(tasks) > 1 {

@@ -8,10 +8,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -49,7 +49,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	defer cancel()
 
 	dir := datadir.Dir(k.Directory)
-	o, err := client.Get(ctx, client.New(dir.Socket(), ""), overview.Get)
+	o, err := restclient.Get(ctx, restclient.New(dir.Socket(), ""), overview.Get)
 	if err != nil {
 		f := kindOtherClusterFails.Found(health.Args{"cluster": k.Name, "problem": "it does not answer"}).About(k.Name)
 		return []health.Finding{f.WithCure(pinset.Advise("to see why: %s", dir.Do(pinset.DoClusterLs)))}

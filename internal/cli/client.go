@@ -15,8 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -44,13 +44,13 @@ type clientKey struct{}
 
 // WithClient returns a context in which Run sends the requests of all commands through a client. That
 // is for peers without a socket, such as those in virtual time.
-func WithClient(ctx context.Context, running *client.Client) context.Context {
+func WithClient(ctx context.Context, running *restclient.Client) context.Context {
 	return context.WithValue(ctx, clientKey{}, running)
 }
 
 // connect returns a client for the daemon at --api or in the peer's data directory.
-func connect(c *cli.Context) (*client.Client, error) {
-	if running, ok := c.Context.Value(clientKey{}).(*client.Client); ok {
+func connect(c *cli.Context) (*restclient.Client, error) {
+	if running, ok := c.Context.Value(clientKey{}).(*restclient.Client); ok {
 		return running, nil
 	}
 
@@ -77,7 +77,7 @@ func connect(c *cli.Context) (*client.Client, error) {
 		return nil, pinset.Invalid("--cluster does not work with --api, because each cluster has its own address and tokens").WithHint("leave out --cluster")
 	}
 
-	running := client.New(address, token)
+	running := restclient.New(address, token)
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "still waiting for an answer from pinfold (Ctrl-C stops waiting)")
 	}
@@ -119,7 +119,7 @@ func listening(socket string) bool {
 	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(missing, fs.ErrNotExist)
 }
 
-func withPeer(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
+func withPeer(do func(*cli.Context, *restclient.Client) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		running, err := connect(c)
 		if err != nil {
@@ -131,8 +131,8 @@ func withPeer(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
 
 // shows returns the Action of a command that gets a value from the peer and prints it.
 func shows[T any](e api.Endpoint[api.None, T], text func(*cli.Context, T)) cli.ActionFunc {
-	return withPeer(func(c *cli.Context, running *client.Client) error {
-		v, err := client.Get(c.Context, running, e)
+	return withPeer(func(c *cli.Context, running *restclient.Client) error {
+		v, err := restclient.Get(c.Context, running, e)
 		if err != nil {
 			return err
 		}
@@ -145,7 +145,7 @@ const idEnd = 6
 
 // memberNamed returns the peer ID of the member with the given name. Users can also type
 // the peer ID itself, or at least its last six characters.
-func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, error) {
+func memberNamed(c *cli.Context, running *restclient.Client, name string) (peer.ID, error) {
 	if id, err := peer.Decode(name); err == nil {
 		return id, nil
 	}
@@ -176,7 +176,7 @@ func memberNamed(c *cli.Context, running *client.Client, name string) (peer.ID, 
 	return "", pinset.NotFound("no member has the name or peer ID %q", name).WithHint("list the members with: pinfold peers").Suggest(name, names)
 }
 
-func namesOf(c *cli.Context, running *client.Client) func(peer.ID) string {
+func namesOf(c *cli.Context, running *restclient.Client) func(peer.ID) string {
 	names := map[peer.ID]string{}
 	for p, err := range running.KnownPeers(c.Context) {
 		if err != nil {

@@ -9,10 +9,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -74,7 +74,9 @@ func clusterCommand() *cli.Command {
 // which also works while pinfold does not run.
 func changeClusters[In any](c *cli.Context, e api.Endpoint[In, api.None], in In, local func(home datadir.Dir) error) error {
 	if c.String("api") != "" {
-		return withPeer(func(c *cli.Context, running *client.Client) error { return client.Do(c.Context, running, e, in) })(c)
+		return withPeer(func(c *cli.Context, running *restclient.Client) error {
+			return restclient.Do(c.Context, running, e, in)
+		})(c)
 	}
 	home, err := givenDirectory(c)
 	if err != nil {
@@ -106,13 +108,13 @@ func newCluster(c *cli.Context) error {
 }
 
 // anyPeer returns a client of one of the running peers in dir's home directory, or nil.
-func anyPeer(dir datadir.Dir) *client.Client {
+func anyPeer(dir datadir.Dir) *restclient.Client {
 	if socket := dir.Socket(); len(dir.Clusters()) == 0 && listening(socket) { // it waits for the other hosts
-		return client.New(socket, "")
+		return restclient.New(socket, "")
 	}
 	for _, k := range dir.Clusters() {
 		if socket := datadir.Dir(k.Directory).Socket(); listening(socket) {
-			return client.New(socket, "")
+			return restclient.New(socket, "")
 		}
 	}
 	return nil
@@ -126,7 +128,7 @@ func startCluster(c *cli.Context, dir datadir.Dir, command pinset.ActionKind) (n
 		return "next: " + dir.Do(pinset.DoUp).String(), nil
 	}
 
-	all, err := client.Get(c.Context, running, api.StartClusters)
+	all, err := restclient.Get(c.Context, running, api.StartClusters)
 	if err != nil {
 		return "", err
 	}
@@ -150,7 +152,7 @@ func listClusters(c *cli.Context) error {
 
 	all := home.Clusters()
 	if running := anyPeer(home); running != nil {
-		if all, err = client.Get(c.Context, running, api.ListClusters); err != nil {
+		if all, err = restclient.Get(c.Context, running, api.ListClusters); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 //go:embed completion
@@ -143,7 +143,7 @@ func (l openLine) names(ctx context.Context, a *cli.App, beginning string) (name
 	ctx, cancel := context.WithTimeout(ctx, nameLookTime)
 	defer cancel()
 
-	ask := withPeer(func(_ *cli.Context, running *client.Client) error {
+	ask := withPeer(func(_ *cli.Context, running *restclient.Client) error {
 		names = l.kind.names(ctx, running, beginning+"*")
 		return nil
 	})

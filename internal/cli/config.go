@@ -10,11 +10,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/events"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -151,7 +151,7 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 		return err
 	}
 
-	changed, err := client.Call(c.Context, running, api.ChangeConfig, api.BodyOf(change))
+	changed, err := restclient.Call(c.Context, running, api.ChangeConfig, api.BodyOf(change))
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 	}
 	if change.Set[webhookKey] != "" {
 		running.Notify = nil
-		test, _ := client.Call(c.Context, running, events.TestWebhook, api.None{}) // an error counts as no answer
+		test, _ := restclient.Call(c.Context, running, events.TestWebhook, api.None{}) // an error counts as no answer
 		done += " " + test.String()
 	}
 	return printDone(c, done, changed.Warnings...)
@@ -206,12 +206,12 @@ func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) err
 const restartTimeout = 5 * time.Minute
 
 // awaitChange waits until the peer has restarted. It returns an error if the old settings are back.
-func awaitChange(c *cli.Context, running *client.Client) (api.ConfigChanged, error) {
+func awaitChange(c *cli.Context, running *restclient.Client) (api.ConfigChanged, error) {
 	for end := time.Now().Add(restartTimeout); time.Now().Before(end) && !hasFailed(c); {
 		if err := wait.Sleep(c.Context, 100*time.Millisecond); err != nil {
 			return api.ConfigChanged{}, err
 		}
-		changed, err := client.Get(c.Context, running, api.LastChange)
+		changed, err := restclient.Get(c.Context, running, api.LastChange)
 		if err == nil && !changed.Restarts || pinset.KindOf(err) == pinset.KindConflict {
 			return changed, err
 		}
@@ -230,6 +230,6 @@ func hasFailed(c *cli.Context) bool {
 	if other == nil {
 		return !dir.IsUp()
 	}
-	all, _ := client.Get(c.Context, other, api.ListClusters) // after an error, the caller asks again
+	all, _ := restclient.Get(c.Context, other, api.ListClusters) // after an error, the caller asks again
 	return slices.ContainsFunc(all, func(k api.Cluster) bool { return datadir.Dir(k.Directory) == dir && k.Error != "" })
 }

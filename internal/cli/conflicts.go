@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,7 +19,7 @@ import (
 
 // itemOfPin returns the item of a version that can be in conflict. For other pins it is zero, and
 // also if the peer fails, which the command's own request reports.
-func itemOfPin(c *cli.Context, running *client.Client, p pinset.Pin) pinset.Item {
+func itemOfPin(c *cli.Context, running *restclient.Client, p pinset.Pin) pinset.Item {
 	if p.Number == 0 { // all later versions include the first one
 		return pinset.Item{}
 	}
@@ -29,7 +29,7 @@ func itemOfPin(c *cli.Context, running *client.Client, p pinset.Pin) pinset.Item
 
 // warnOfConflicts names the versions whose changes the newest one lacks. For `pinfold get`, it also
 // names the files, which can take some seconds.
-func warnOfConflicts(c *cli.Context, running *client.Client, item pinset.Item) {
+func warnOfConflicts(c *cli.Context, running *restclient.Client, item pinset.Item) {
 	for _, i := range item.Conflicts {
 		text := conflictText(item, i)
 		if c.Command.Name == "get" {
@@ -47,8 +47,8 @@ func conflictText(item pinset.Item, i int) string {
 
 // unmergedFiles names the files of a version that the newest one lacks, after an introduction. It
 // returns "" if none are known.
-func unmergedFiles(c *cli.Context, running *client.Client, v pinset.Pin, introduction string) string {
-	files, err := client.Call(c.Context, running, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: v.CID, Owner: &v.Owner, Unmerged: true})
+func unmergedFiles(c *cli.Context, running *restclient.Client, v pinset.Pin, introduction string) string {
+	files, err := restclient.Call(c.Context, running, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: v.CID, Owner: &v.Owner, Unmerged: true})
 	if err != nil || files.Count == 0 {
 		return ""
 	}
@@ -56,7 +56,7 @@ func unmergedFiles(c *cli.Context, running *client.Client, v pinset.Pin, introdu
 }
 
 // warnOfReplacedConflicts says so if new data comes after versions that nobody has merged.
-func warnOfReplacedConflicts(c *cli.Context, running *client.Client, item pinset.Item) {
+func warnOfReplacedConflicts(c *cli.Context, running *restclient.Client, item pinset.Item) {
 	for _, i := range item.Conflicts {
 		text := fmt.Sprintf("versions %d and %d of %q were made at the same time. The new version replaces both, and they stay as older versions",
 			i+1, len(item.Versions), item.Name)
@@ -67,7 +67,7 @@ func warnOfReplacedConflicts(c *cli.Context, running *client.Client, item pinset
 
 // conflictMarks returns a function that reports whether a pin is in conflict. It asks the peer once
 // for each item that has versions.
-func conflictMarks(c *cli.Context, running *client.Client) func(pinset.Pin) bool {
+func conflictMarks(c *cli.Context, running *restclient.Client) func(pinset.Pin) bool {
 	keys := map[pinset.ItemKey][]string{} // of the pins that are in conflict
 	return func(p pinset.Pin) bool {
 		if p.Number == 0 || p.IsPlaceholder() {
@@ -87,7 +87,7 @@ func conflictMarks(c *cli.Context, running *client.Client) func(pinset.Pin) bool
 }
 
 // itemsInConflict returns the items that have conflicts, sorted by name.
-func itemsInConflict(c *cli.Context, running *client.Client) (items []pinset.Item, err error) {
+func itemsInConflict(c *cli.Context, running *restclient.Client) (items []pinset.Item, err error) {
 	var later []pinset.Pin
 	for p, err := range running.Pins(c.Context) {
 		if err != nil {
@@ -109,7 +109,7 @@ func itemsInConflict(c *cli.Context, running *client.Client) (items []pinset.Ite
 
 // confirmRemoval asks before one version goes that has files which no other version has. Without a
 // terminal, it returns an error instead.
-func confirmRemoval(c *cli.Context, running *client.Client, r pinset.Removal) error {
+func confirmRemoval(c *cli.Context, running *restclient.Client, r pinset.Removal) error {
 	if r.Force || r.AllVersions {
 		return nil
 	}
@@ -118,7 +118,7 @@ func confirmRemoval(c *cli.Context, running *client.Client, r pinset.Removal) er
 		return nil // the removal itself reports a missing pin, and a conflict
 	}
 
-	files, err := client.Call(c.Context, running, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: r.CID, Owner: &r.Owner})
+	files, err := restclient.Call(c.Context, running, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: r.CID, Owner: &r.Owner})
 	warning := files.Warning()
 	if err != nil || warning == "" {
 		return err

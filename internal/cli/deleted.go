@@ -8,9 +8,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,7 +30,7 @@ func deletedCommand() *cli.Command {
 }
 
 // findFileQuery returns the item and the path in it that the first argument stands for.
-func findFileQuery(c *cli.Context, running *client.Client) (q cluster.FileQuery, err error) {
+func findFileQuery(c *cli.Context, running *restclient.Client) (q cluster.FileQuery, err error) {
 	path, named, err := findVersions(c, running, c.Args().First())
 	if err != nil {
 		return q, err
@@ -48,8 +48,8 @@ func findFileQuery(c *cli.Context, running *client.Client) (q cluster.FileQuery,
 }
 
 // listFileVersions lists the versions of an item in which a file has changed.
-func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuery) error {
-	versions, err := client.Call(c.Context, running, cluster.ListFileVersions, q)
+func listFileVersions(c *cli.Context, running *restclient.Client, q cluster.FileQuery) error {
+	versions, err := restclient.Call(c.Context, running, cluster.ListFileVersions, q)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func listFileVersions(c *cli.Context, running *client.Client, q cluster.FileQuer
 	})
 }
 
-func listDeleted(c *cli.Context, running *client.Client) error {
+func listDeleted(c *cli.Context, running *restclient.Client) error {
 	q, err := findFileQuery(c, running)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func listDeleted(c *cli.Context, running *client.Client) error {
 	warnOfConflicts(c, running, itemOf(versions))
 
 	options := saveOptionsOf(c, running)
-	found, err := client.Call(c.Context, running, cluster.ListDeleted, q)
+	found, err := restclient.Call(c.Context, running, cluster.ListDeleted, q)
 	if err != nil {
 		return err
 	}

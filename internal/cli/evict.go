@@ -8,9 +8,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -30,24 +30,24 @@ func evictCommand() *cli.Command {
 	}
 }
 
-func evict(c *cli.Context, running *client.Client, id peer.ID) error {
+func evict(c *cli.Context, running *restclient.Client, id peer.ID) error {
 	name := c.Args().First()
 	if self, err := running.Self(c.Context); err == nil && self.ID == id {
 		return pinset.Invalid("evict %s: that is this computer", name).WithHint("pinfold leave")
 	}
 
-	before, err := client.Get(c.Context, running, rights.ListInvites)
+	before, err := restclient.Get(c.Context, running, rights.ListInvites)
 	if err != nil {
 		return err
 	}
 
-	shares, _ := client.Get(c.Context, running, gateway.ListShares) // only for the message
+	shares, _ := restclient.Get(c.Context, running, gateway.ListShares) // only for the message
 	done, err := changeRights(c, running, rights.Change{Action: rights.Evict, Member: id})
 	if err != nil {
 		return err
 	}
 
-	after, _ := client.Get(c.Context, running, rights.ListInvites) // the member is evicted even if this fails
+	after, _ := restclient.Get(c.Context, running, rights.ListInvites) // the member is evicted even if this fails
 	copies := "The others now make the copies that " + name + " had."
 	if done.Loss != "" {
 		copies = "What only " + name + " has is still on that disk: add it again to save it."
@@ -85,7 +85,7 @@ func closedInvites(before, after rights.InviteList, name string) string {
 }
 
 // stillLetIn returns lines about those whom an evicted member had let in, and who have kept their entitlement.
-func stillLetIn(c *cli.Context, running *client.Client, after rights.InviteList, id peer.ID, name string) (text string) {
+func stillLetIn(c *cli.Context, running *restclient.Client, after rights.InviteList, id peer.ID, name string) (text string) {
 	var present, former []string
 	for p, err := range running.KnownPeers(c.Context) {
 		if err == nil && p.InvitedBy == id && !p.Self {
@@ -112,18 +112,18 @@ func stillLetIn(c *cli.Context, running *client.Client, after rights.InviteList,
 
 // memberOrFormer is like memberNamed. If no member has the name, it looks among those who claim the
 // steward's role, then among the former members that could return, and then among the others.
-func memberOrFormer(c *cli.Context, running *client.Client, name string) (peer.ID, error) {
+func memberOrFormer(c *cli.Context, running *restclient.Client, name string) (peer.ID, error) {
 	id, notFound := memberNamed(c, running, name)
 	if notFound == nil || pinset.KindOf(notFound) != pinset.KindNotFound {
 		return id, notFound
 	}
 
-	list, err := client.Get(c.Context, running, rights.ListInvites)
+	list, err := restclient.Get(c.Context, running, rights.ListInvites)
 	if err != nil {
 		return "", err
 	}
 
-	steward, err := client.Get(c.Context, running, rights.GetSteward)
+	steward, err := restclient.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return "", err
 	}

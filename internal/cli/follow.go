@@ -15,9 +15,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -76,7 +76,7 @@ func followCommand() *cli.Command {
 	}
 }
 
-func followSync(c *cli.Context, running *client.Client) error {
+func followSync(c *cli.Context, running *restclient.Client) error {
 	q := follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force"), Reread: c.Bool("reread")}
 	if err := checkSourceName(q.Name); err != nil {
 		return err
@@ -88,7 +88,7 @@ func followSync(c *cli.Context, running *client.Client) error {
 	q.Renews = int(renews)
 
 	stop := showWork(c, running, pinset.WorkScan, q.Name)
-	s, err := client.Call(c.Context, running, follow.Sync, q)
+	s, err := restclient.Call(c.Context, running, follow.Sync, q)
 	stop()
 	if err != nil {
 		sayThatScanGoesOn(c, running, q.Name)
@@ -98,14 +98,14 @@ func followSync(c *cli.Context, running *client.Client) error {
 }
 
 // sayThatScanGoesOn tells the user what Ctrl-C has not stopped. name is the beginning of the source's name.
-func sayThatScanGoesOn(c *cli.Context, running *client.Client, name string) {
+func sayThatScanGoesOn(c *cli.Context, running *restclient.Client, name string) {
 	if c.Context.Err() == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), nameLookTime)
 	defer cancel()
 
-	all, _ := client.Get(ctx, running, api.GetWork) // a peer that does not answer scans nothing
+	all, _ := restclient.Get(ctx, running, api.GetWork) // a peer that does not answer scans nothing
 	for _, w := range all {
 		if w.Kind == pinset.WorkScan && strings.HasPrefix(w.Name, name) && w.Step != follow.StepFetching {
 			fmt.Fprint(c.App.ErrWriter, advise(c, "\nThe backup of %q goes on while pinfold runs.\n  to see how far it is: %s\n  to stop it: %s\n",
@@ -156,7 +156,7 @@ func folderOptions(c *cli.Context) follow.FolderOptions {
 	return o
 }
 
-func followAdd(c *cli.Context, running *client.Client) error {
+func followAdd(c *cli.Context, running *restclient.Client) error {
 	r, err := sourceRequest(c)
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func followAdd(c *cli.Context, running *client.Client) error {
 	}
 
 	stop := showWork(c, running, pinset.WorkScan, r.LikelyName())
-	s, err := client.Call(c.Context, running, follow.Add, api.BodyOf(r))
+	s, err := restclient.Call(c.Context, running, follow.Add, api.BodyOf(r))
 	stop()
 	if err != nil {
 		if !r.Once {
@@ -238,11 +238,11 @@ func followAdd(c *cli.Context, running *client.Client) error {
 
 // askAboutEarlier sets r.From, on a terminal, if the request brings back a folder of an earlier computer.
 // It returns the options that it has shown.
-func askAboutEarlier(c *cli.Context, running *client.Client, r *follow.SourceRequest) (shown string, err error) {
+func askAboutEarlier(c *cli.Context, running *restclient.Client, r *follow.SourceRequest) (shown string, err error) {
 	if asker(c) == nil || c.Bool("yes") || r.From.Defined() {
 		return "", nil
 	}
-	sources, err := client.Get(c.Context, running, follow.List)
+	sources, err := restclient.Get(c.Context, running, follow.List)
 	i := slices.IndexFunc(sources, r.Continues)
 	if i < 0 {
 		return "", err
@@ -397,12 +397,12 @@ func parseWithin(text string) (uint32, error) {
 	return uint32(hours * 3600), nil
 }
 
-func followRemove(c *cli.Context, running *client.Client) error {
+func followRemove(c *cli.Context, running *restclient.Client) error {
 	if err := checkSourceName(c.Args().First()); err != nil {
 		return err
 	}
 	q := follow.RemoveQuery{Name: c.Args().First(), Unpin: c.Bool("unpin"), Force: c.Bool("force")}
-	if err := client.Do(c.Context, running, follow.Remove, q); err != nil {
+	if err := restclient.Do(c.Context, running, follow.Remove, q); err != nil {
 		return err
 	}
 	pins := "its items stay"

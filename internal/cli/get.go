@@ -13,9 +13,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -66,7 +66,7 @@ func get(c *cli.Context) error {
 		return pinset.Invalid("save to %s: the directory %s does not exist", to, filepath.Dir(to)).WithHint("mkdir -p %s", filepath.Dir(to))
 	}
 	if !c.Bool("all") {
-		return download(c, func(running *client.Client, path string) error {
+		return download(c, func(running *restclient.Client, path string) error {
 			result, err := saveOrBag(c, running, path, to, func(to string, o save.Options) (save.Result, error) {
 				o.IsForeign = isForeign(c, running, path)
 				return save.One(c.Context, sourceToSave(c, running), path, to, o)
@@ -92,7 +92,7 @@ func get(c *cli.Context) error {
 }
 
 // isForeign reports whether an IPFS path leads into data that no member has added itself.
-func isForeign(c *cli.Context, running *client.Client, path string) bool {
+func isForeign(c *cli.Context, running *restclient.Client, path string) bool {
 	at, err := pinset.ParseExactAddress(path)
 	if err != nil {
 		return true
@@ -101,7 +101,7 @@ func isForeign(c *cli.Context, running *client.Client, path string) bool {
 	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return !p.Rescued })
 }
 
-func sourceToSave(c *cli.Context, running *client.Client) save.Source {
+func sourceToSave(c *cli.Context, running *restclient.Client) save.Source {
 	source := listfolder.NewReader(running)
 	source.AsCARs = c.Bool("car")
 	return source
@@ -109,7 +109,7 @@ func sourceToSave(c *cli.Context, running *client.Client) save.Source {
 
 // pinsToSave yields the pins for `get --all`, sorted by key. Besides older versions, it leaves out
 // nothing without a warning.
-func pinsToSave(c *cli.Context, running *client.Client) iter.Seq2[pinset.Pin, error] {
+func pinsToSave(c *cli.Context, running *restclient.Client) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		var all []pinset.Pin
 		for p, err := range running.Pins(c.Context) {
@@ -140,7 +140,7 @@ func pinsToSave(c *cli.Context, running *client.Client) iter.Seq2[pinset.Pin, er
 }
 
 // saveOrBag calls fill, with --bag for the payload of a bag. from is the IPFS path, or "" for all pins.
-func saveOrBag(c *cli.Context, running *client.Client, from, to string, fill save.Func) (save.Result, error) {
+func saveOrBag(c *cli.Context, running *restclient.Client, from, to string, fill save.Func) (save.Result, error) {
 	if c.Bool("bag") {
 		return save.Bag(c.Context, from, to, saveOptionsOf(c, running), fill)
 	}
@@ -149,7 +149,7 @@ func saveOrBag(c *cli.Context, running *client.Client, from, to string, fill sav
 
 // saveOptionsOf returns the options of a command that saves files. It makes the client, which can
 // be nil, say only once that it waits, because there is one request for each large file.
-func saveOptionsOf(c *cli.Context, running *client.Client) save.Options {
+func saveOptionsOf(c *cli.Context, running *restclient.Client) save.Options {
 	o := save.Options{Overwrite: c.Bool("force"), Name: baseName(c.Args().First()), Asked: c.Args().First()}
 	o.AsCAR = c.Bool("car")
 	o.IsNamed = c.String("output") != "" || c.Bool("bag")

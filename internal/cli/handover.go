@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/split"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -52,7 +52,7 @@ func (p *handoverProgress) update(h pinset.Handover) {
 
 // reportPartWaits says for whom the parts of a followed folder wait, until ctx ends. The request
 // that scans the folder has no place for that.
-func reportPartWaits(ctx context.Context, c *cli.Context, running *client.Client, bar *progressBar) {
+func reportPartWaits(ctx context.Context, c *cli.Context, running *restclient.Client, bar *progressBar) {
 	told := map[string]bool{}
 	for wait.Sleep(ctx, handoverTimeout) == nil {
 		_, findings, _ := running.Health(ctx) // the command itself reports a peer that fails

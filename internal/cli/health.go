@@ -10,11 +10,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -28,7 +28,7 @@ func healthCommand() *cli.Command {
 			"A problem that can end by itself is pending at first, and does not count yet.",
 		Subcommands: []*cli.Command{muteCommand(), unmuteCommand()},
 		Flags:       []cli.Flag{&cli.BoolFlag{Name: "alive", Usage: "fail only if pinfold does not answer; for the health check of a container"}},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			if !c.Bool("alive") {
 				awaitFirstCount(c.Context, running)
 			}
@@ -65,9 +65,9 @@ func unmuteCommand() *cli.Command {
 }
 
 func changeMute(endpoint api.Endpoint[overview.MuteRequest, health.Finding]) cli.ActionFunc {
-	return withPeer(func(c *cli.Context, running *client.Client) error {
+	return withPeer(func(c *cli.Context, running *restclient.Client) error {
 		request := overview.MuteRequest{Code: c.Args().First(), Subject: c.Args().Get(1), For: c.Duration("for")}
-		f, err := client.Call(c.Context, running, endpoint, request)
+		f, err := restclient.Call(c.Context, running, endpoint, request)
 		if err != nil {
 			return err
 		}
@@ -85,10 +85,10 @@ func changeMute(endpoint api.Endpoint[overview.MuteRequest, health.Finding]) cli
 const firstCountTime = 32 * time.Second
 
 // awaitFirstCount waits while a peer that has just started cannot tell yet whether its items are safe.
-func awaitFirstCount(ctx context.Context, running *client.Client) {
+func awaitFirstCount(ctx context.Context, running *restclient.Client) {
 	ctx, cancel := context.WithTimeout(ctx, firstCountTime)
 	defer cancel()
-	for o, err := range client.Stream(ctx, running, overview.Follow, overview.Query{Follow: true}) {
+	for o, err := range restclient.Stream(ctx, running, overview.Follow, overview.Query{Follow: true}) {
 		if err != nil || !o.Reading { // the next request reports an error
 			return
 		}
@@ -138,12 +138,12 @@ func eventsCommand() *cli.Command {
 			&cli.StringFlag{Name: "severity", Usage: "show only events of this `SEVERITY` or a higher one: info, warning, error"},
 			&cli.IntFlag{Name: "limit", Value: 50, Usage: "show the latest `N` events; 0 shows all"},
 		},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			query := events.Query{Last: c.Int("limit"), Severity: health.Severity(c.String("severity"))}
 			if c.Bool("follow") {
 				return followEvents(c, running, query)
 			}
-			n, err := forEach(client.Stream(c.Context, running, events.List, query), func(e health.Event) error { return show(c, e, printEvent) })
+			n, err := forEach(restclient.Stream(c.Context, running, events.List, query), func(e health.Event) error { return show(c, e, printEvent) })
 			if n == 0 && err == nil && !c.Bool("json") {
 				_, err = fmt.Fprintln(c.App.Writer, "no events")
 			}
@@ -154,10 +154,10 @@ func eventsCommand() *cli.Command {
 
 // followEvents prints each event as it happens, until the user stops the command. If the
 // peer restarts in the meantime, no event is left out or printed twice.
-func followEvents(c *cli.Context, running *client.Client, query events.Query) error {
+func followEvents(c *cli.Context, running *restclient.Client, query events.Query) error {
 	query.Follow = true
 	for hasSaid := false; ; {
-		n, err := forEach(client.Stream(c.Context, running, events.List, query), func(e health.Event) error {
+		n, err := forEach(restclient.Stream(c.Context, running, events.List, query), func(e health.Event) error {
 			query.After = int(e.ID)
 			query.Last = 0
 			return show(c, e, printEvent)
@@ -224,7 +224,7 @@ func gravity(f health.Finding) string {
 	return string(f.Severity)
 }
 
-func printHealthErrors(c *cli.Context, running *client.Client) {
+func printHealthErrors(c *cli.Context, running *restclient.Client) {
 	_, findings, _ := running.Health(c.Context) // after an error, the command shows what it can
 	for _, f := range findings {
 		looksWell := f.Code == history.MassRemovalCode && f.IsAlarm() || f.IsSourceAlarm() // the pins that are left can have all their copies

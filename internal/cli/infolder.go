@@ -12,9 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
@@ -25,7 +25,7 @@ import (
 
 // findInFolder returns the file or folder that an argument of the form NAME[/PATH] stands for. It
 // says so if a change will first merge a conflict.
-func findInFolder(c *cli.Context, running *client.Client, arg string) (api.FolderChange, error) {
+func findInFolder(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, error) {
 	at, item, err := findFolder(c, running, arg)
 	for _, i := range item.Conflicts {
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a change of %q also brings in the files of version %d, which was made at the same time as the newest", item.Name, i+1))
@@ -34,7 +34,7 @@ func findInFolder(c *cli.Context, running *client.Client, arg string) (api.Folde
 }
 
 // findFolder is like findInFolder, but prints nothing. It returns the item if arg has its name.
-func findFolder(c *cli.Context, running *client.Client, arg string) (api.FolderChange, pinset.Item, error) {
+func findFolder(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, pinset.Item, error) {
 	path, versions, err := findVersions(c, running, arg)
 	if err != nil {
 		return api.FolderChange{}, pinset.Item{}, err
@@ -62,7 +62,7 @@ func findFolder(c *cli.Context, running *client.Client, arg string) (api.FolderC
 
 // checkOwnFolder refuses the pin of a source or a program if the user has an item with the same
 // CID. The peer would change that item instead.
-func checkOwnFolder(c *cli.Context, running *client.Client, at api.FolderChange) error {
+func checkOwnFolder(c *cli.Context, running *restclient.Client, at api.FolderChange) error {
 	if pinset.UserOf(at.Owner) == "" {
 		return nil
 	}
@@ -74,7 +74,7 @@ func checkOwnFolder(c *cli.Context, running *client.Client, at api.FolderChange)
 }
 
 // statInFolder describes the entry that findInFolder has returned for arg.
-func statInFolder(c *cli.Context, running *client.Client, arg string, at api.FolderChange) (api.Link, error) {
+func statInFolder(c *cli.Context, running *restclient.Client, arg string, at api.FolderChange) (api.Link, error) {
 	for name := range strings.SplitSeq(at.Path, "/") {
 		if name == "." || name == ".." {
 			return api.Link{}, pinset.Invalid("%s: a path inside an item cannot contain %q", arg, name)
@@ -89,7 +89,7 @@ func statInFolder(c *cli.Context, running *client.Client, arg string, at api.Fol
 }
 
 // addToFolder is `pinfold add --to`.
-func addToFolder(c *cli.Context, running *client.Client, ins inputs, copies *copyWait) error {
+func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies *copyWait) error {
 	if err := checkAddToFolder(c, ins); err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func checkAddToFolder(c *cli.Context, ins inputs) error {
 }
 
 // sendToFolder uploads the inputs. If a file fails in the middle, it tries again without that file.
-func sendToFolder(c *cli.Context, running *client.Client, at api.FolderChange, ins inputs) (api.NewVersion, error) {
+func sendToFolder(c *cli.Context, running *restclient.Client, at api.FolderChange, ins inputs) (api.NewVersion, error) {
 	bar := ins.progressBar(c)
 	defer bar.Clear()
 	counting := folder.Import{Wrap: func(_ string, f files.File) files.Node {
@@ -198,7 +198,7 @@ func printVersion(c *cli.Context, made api.NewVersion, text string) error {
 
 // removesFiles reports whether the arguments of `pinfold pin rm` are paths inside items, and not
 // whole items. It returns an error if that is not clear.
-func removesFiles(c *cli.Context, running *client.Client, args []string) (bool, error) {
+func removesFiles(c *cli.Context, running *restclient.Client, args []string) (bool, error) {
 	paths := 0
 	for _, arg := range args {
 		isPath, err := isPathInItem(c, running, arg)
@@ -217,7 +217,7 @@ func removesFiles(c *cli.Context, running *client.Client, args []string) (bool, 
 	return paths > 0, nil
 }
 
-func isPathInItem(c *cli.Context, running *client.Client, arg string) (bool, error) {
+func isPathInItem(c *cli.Context, running *restclient.Client, arg string) (bool, error) {
 	name := strings.TrimLeft(strings.TrimPrefix(arg, "/ipfs/"), "/")
 	if parseCID(arg).Defined() && !strings.HasSuffix(arg, "/") {
 		return false, nil
@@ -244,7 +244,7 @@ func isPathInItem(c *cli.Context, running *client.Client, arg string) (bool, err
 }
 
 // checkIsNoFile returns an error if the name of an item is also the path of a file in another item.
-func checkIsNoFile(c *cli.Context, running *client.Client, name, id string) error {
+func checkIsNoFile(c *cli.Context, running *restclient.Client, name, id string) error {
 	at := strings.LastIndexByte(name, '/')
 	above, err := findPath(c, running, name[:at])
 	if pinset.KindOf(err) == pinset.KindNotFound {
@@ -264,7 +264,7 @@ func checkIsNoFile(c *cli.Context, running *client.Client, name, id string) erro
 }
 
 // removeFromFolders is `pinfold pin rm NAME/PATH`. It checks all paths before it removes the first.
-func removeFromFolders(c *cli.Context, running *client.Client, args []string) error {
+func removeFromFolders(c *cli.Context, running *restclient.Client, args []string) error {
 	if c.IsSet("version") || c.IsSet("all-versions") {
 		return pinset.Invalid("a file cannot be removed from older versions").
 			WithHint("leave out --version and --all-versions to make a new version without it")
@@ -283,7 +283,7 @@ func removeFromFolders(c *cli.Context, running *client.Client, args []string) er
 	}
 
 	for i, at := range changes {
-		made, err := client.Call(c.Context, running, cluster.RemoveFromFolder, at)
+		made, err := restclient.Call(c.Context, running, cluster.RemoveFromFolder, at)
 		if err != nil {
 			return err
 		}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -39,9 +39,9 @@ func inviteCommand() *cli.Command {
 			Name: "rm", Usage: "close an invite", ArgsUsage: "ID",
 			Description: "You can close your own invites, and an admin can close all. Members who have\n" +
 				"joined with the invite stay. `pinfold invite ls` shows the IDs.",
-			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 				id := c.Args().First()
-				if err := client.Do(c.Context, running, rights.CloseInvite, rights.ByInvite{ID: id}); err != nil {
+				if err := restclient.Do(c.Context, running, rights.CloseInvite, rights.ByInvite{ID: id}); err != nil {
 					return err
 				}
 				return printResult(c, map[string]string{"closed": id}, "closed invite "+id)
@@ -50,7 +50,7 @@ func inviteCommand() *cli.Command {
 	}
 }
 
-func createInvite(c *cli.Context, running *client.Client) error {
+func createInvite(c *cli.Context, running *restclient.Client) error {
 	expireIn, err := pinset.ParseDuration(c.String("expire-in"))
 	if err != nil {
 		return pinset.Invalid("--expire-in %q: want a time such as 30d or 12h, or 0 for never", c.String("expire-in"))
@@ -63,7 +63,7 @@ func createInvite(c *cli.Context, running *client.Client) error {
 		return inviteReplacement(c, running, expireIn)
 	}
 
-	invite, err := client.Call(c.Context, running, rights.Invite, rights.InviteOptions{
+	invite, err := restclient.Call(c.Context, running, rights.Invite, rights.InviteOptions{
 		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"),
 	})
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,7 +24,7 @@ func isOwnPin(c *cli.Context, p pinset.Pin) bool {
 
 // itemsOf returns the default owner's pins of a CID, or else that of a source. It returns none if
 // the user has chosen an owner, or if the peer does not answer.
-func itemsOf(c *cli.Context, running *client.Client, id cid.Cid) []pinset.Pin {
+func itemsOf(c *cli.Context, running *restclient.Client, id cid.Cid) []pinset.Pin {
 	if c.IsSet("owner") {
 		return nil
 	}
@@ -40,7 +40,7 @@ func itemsOf(c *cli.Context, running *client.Client, id cid.Cid) []pinset.Pin {
 }
 
 // checkOnlyItem returns an error if several items have the name and the CID of a pin.
-func checkOnlyItem(c *cli.Context, running *client.Client, p pinset.Pin) error {
+func checkOnlyItem(c *cli.Context, running *restclient.Client, p pinset.Pin) error {
 	items := slices.DeleteFunc(itemsOf(c, running, p.CID), func(o pinset.Pin) bool { return o.Name != p.Name })
 	if len(items) > 1 {
 		return severalItems(items)
@@ -59,7 +59,7 @@ func severalItems(items []pinset.Pin) error {
 
 // findItemToChange returns the pin that a name or a CID stands for. It is zero if the default owner
 // has no pin of the CID.
-func findItemToChange(c *cli.Context, running *client.Client, arg string) (pinset.Pin, error) {
+func findItemToChange(c *cli.Context, running *restclient.Client, arg string) (pinset.Pin, error) {
 	id, versions, err := findPinned(c, running, arg)
 	if err != nil {
 		return pinset.Pin{}, err
@@ -81,7 +81,7 @@ type pinTarget struct {
 	versions []pinset.Pin // the item that the user has named, and so wants to change; nil for a CID
 }
 
-func findPinTarget(c *cli.Context, running *client.Client, arg string) (pinTarget, error) {
+func findPinTarget(c *cli.Context, running *restclient.Client, arg string) (pinTarget, error) {
 	path, versions, err := findVersions(c, running, arg)
 	if at, _ := pinset.ParseExactAddress(arg); at.IsURL {
 		path = at.InRequest()

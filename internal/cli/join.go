@@ -11,12 +11,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -114,7 +114,7 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 
 	next := "pinfold is restarting\nnext: " + dir.Do(pinset.DoStatus).String()
 	if joined.Restarts && c.String("api") == "" { // so that the next command reaches the new cluster
-		restarted := client.New(dir.Socket(), "")
+		restarted := restclient.New(dir.Socket(), "")
 		awaitPeer(c, func(ctx context.Context) bool {
 			self, _ := restarted.Self(ctx)
 			return self.ClusterID == joined.Cluster
@@ -175,7 +175,7 @@ func joinAgain(c *cli.Context, options daemon.Options, text string) error {
 
 // joinAgainWithPeer also returns the line that tells the user what to type next.
 func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (joined api.Joined, next string, err error) {
-	running := client.New(options.Dir.Socket(), "")
+	running := restclient.New(options.Dir.Socket(), "")
 	switch {
 	case c.String("api") != "":
 		running, err = connect(c)
@@ -187,14 +187,14 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 	}
 
 	if err == nil {
-		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
+		joined, err = restclient.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
 	}
 	return joined, "pinfold is restarting\nnext: " + options.Dir.Do(pinset.DoStatus).String(), err
 }
 
 // joinWithPeer joins with the selected peer or a further one.
 func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined api.Joined, err error) {
-	var running *client.Client
+	var running *restclient.Client
 	switch {
 	case c.String("api") != "":
 		if running, err = connect(c); err != nil {
@@ -204,8 +204,8 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		joined, err = daemon.Join(c.Context, options, invite)
 		return joined, err
 	default:
-		running = client.New(options.Dir.Socket(), "")
-		all, err := client.Get(c.Context, running, api.ListClusters)
+		running = restclient.New(options.Dir.Socket(), "")
+		all, err := restclient.Get(c.Context, running, api.ListClusters)
 		if err != nil {
 			return joined, err
 		}
@@ -221,7 +221,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 
 	request := api.Join{Invite: invite, Settings: options.Flags, Embedded: declinesKubo(c, running, invite)}
 	if err = options.RetryJoin(c.Context, func() (err error) {
-		joined, err = client.Call(c.Context, running, api.JoinCluster, api.BodyOf(request))
+		joined, err = restclient.Call(c.Context, running, api.JoinCluster, api.BodyOf(request))
 		return err
 	}); err != nil {
 		return joined, err
@@ -235,13 +235,13 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 
 // declinesKubo asks the question that a running peer cannot ask itself. It ignores errors, because
 // the join reports them.
-func declinesKubo(c *cli.Context, running *client.Client, text string) bool {
+func declinesKubo(c *cli.Context, running *restclient.Client, text string) bool {
 	invite, _ := identity.ParseInvite(text)
 	if !invite.MembersOnly || asker(c) == nil {
 		return false
 	}
 	settings, _ := running.Config(c.Context)
-	clusters, _ := client.Get(c.Context, running, api.ListClusters)
+	clusters, _ := restclient.Get(c.Context, running, api.ListClusters)
 	isMember := slices.ContainsFunc(clusters, func(k api.Cluster) bool { return k.ID == string(invite.Cluster) })
 	return !isMember && daemon.HasUnaskedKubo(settings) && !agrees(c, daemon.KuboQuestion)
 }
@@ -252,7 +252,7 @@ func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, clus
 		printProblem(c.App.ErrWriter, "hint", "to change this computer: "+dir.Do(pinset.DoConfigSet, "KEY", "VALUE").String())
 		printProblem(c.App.ErrWriter, "hint", "to add a second member on this computer: pinfold --dir DIR join")
 	}
-	if c.String("api") == "" && wasRemoved(c, client.New(dir.Socket(), "")) {
+	if c.String("api") == "" && wasRemoved(c, restclient.New(dir.Socket(), "")) {
 		return wrap(fmt.Sprintf("this computer has lost its place in cluster %q, and now tries to get back in. To see whether that has worked: %s", cluster, dir.Do(pinset.DoHealth)), 0)
 	}
 	return wrap(fmt.Sprintf("this computer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
@@ -271,7 +271,7 @@ func leaveCommand() *cli.Command {
 	}
 }
 
-func leave(c *cli.Context, running *client.Client) error {
+func leave(c *cli.Context, running *restclient.Client) error {
 	self, err := running.Self(c.Context)
 	if err != nil {
 		return err

@@ -7,10 +7,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/link"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,9 +46,9 @@ func linkCommand() *cli.Command {
 			Name: "rm", Usage: "remove a link", ArgsUsage: "NAME",
 			Description: "The items of the other cluster stay. To remove them, too:\n" +
 				"pinfold pin rm --owner NAME CID",
-			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 				name := c.Args().First()
-				if err := client.Do(c.Context, running, link.Remove, link.ByName{Name: name}); err != nil {
+				if err := restclient.Do(c.Context, running, link.Remove, link.ByName{Name: name}); err != nil {
 					return err
 				}
 				return printResult(c, map[string]string{"removed": name}, "removed link "+name)
@@ -57,7 +57,7 @@ func linkCommand() *cli.Command {
 	}
 }
 
-func linkInvite(c *cli.Context, running *client.Client) error {
+func linkInvite(c *cli.Context, running *restclient.Client) error {
 	l := link.LinkRequest{Name: c.Args().First(), Scope: c.String("scope")}
 	if text := c.String("quota"); text != "" {
 		var err error
@@ -66,7 +66,7 @@ func linkInvite(c *cli.Context, running *client.Client) error {
 		}
 	}
 
-	invite, err := client.Call(c.Context, running, link.Invite, api.BodyOf(l))
+	invite, err := restclient.Call(c.Context, running, link.Invite, api.BodyOf(l))
 	if err != nil {
 		return err
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -127,7 +127,7 @@ func printAddressLists(c *cli.Context, all []lists.List) {
 	}
 }
 
-func addToList(c *cli.Context, running *client.Client) error {
+func addToList(c *cli.Context, running *restclient.Client) error {
 	list := listNamed(c)
 	options := lists.Options{Replication: c.String("replication")}
 	if c.IsSet("from") {
@@ -156,7 +156,7 @@ func addToList(c *cli.Context, running *client.Client) error {
 }
 
 // addRecords is lists.AddAll with progress. It reads all records first, to know their number.
-func addRecords(c *cli.Context, running *client.Client, options lists.Options, records iter.Seq2[lists.Record, error]) (lists.Tally, error) {
+func addRecords(c *cli.Context, running *restclient.Client, options lists.Options, records iter.Seq2[lists.Record, error]) (lists.Tally, error) {
 	var all []lists.Record
 	var readErr error
 	var done, total int
@@ -183,9 +183,9 @@ func addRecords(c *cli.Context, running *client.Client, options lists.Options, r
 	})
 }
 
-func listSender(c *cli.Context, running *client.Client) func(lists.AddRequest) iter.Seq2[lists.Tally, error] {
+func listSender(c *cli.Context, running *restclient.Client) func(lists.AddRequest) iter.Seq2[lists.Tally, error] {
 	return func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
-		return client.Stream(c.Context, running, lists.Add, r)
+		return restclient.Stream(c.Context, running, lists.Add, r)
 	}
 }
 
@@ -202,7 +202,7 @@ func printTally(c *cli.Context, total lists.Tally, err error) error {
 	return cmp.Or(printResult(c, total, text), err, total.Err())
 }
 
-func showAddressList(c *cli.Context, running *client.Client) error {
+func showAddressList(c *cli.Context, running *restclient.Client) error {
 	if c.IsSet("against") {
 		return showAgainstFile(c, running)
 	}
@@ -210,7 +210,7 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 		return pinset.Invalid("--field and --name-field need --against")
 	}
 
-	rows := client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c), State: c.String("filter")})
+	rows := restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c), State: c.String("filter")})
 	if c.Bool("csv") {
 		return lists.WriteCSV(c.App.Writer, rows)
 	}
@@ -250,8 +250,8 @@ func showAddressList(c *cli.Context, running *client.Client) error {
 	return err
 }
 
-func showAgainstFile(c *cli.Context, running *client.Client) error {
-	rows := client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c)})
+func showAgainstFile(c *cli.Context, running *restclient.Client) error {
+	rows := restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c)})
 	report, err := lists.Against(readList(c, c.String("against")), rows, c.String("filter"))
 	if err != nil {
 		return err
@@ -282,8 +282,8 @@ func showAgainstFile(c *cli.Context, running *client.Client) error {
 	return err
 }
 
-func printListLinks(c *cli.Context, running *client.Client) error {
-	links := client.Stream(c.Context, running, lists.Links, lists.LinksQuery{ByName: listNamed(c), Pairs: c.Bool("add")})
+func printListLinks(c *cli.Context, running *restclient.Client) error {
+	links := restclient.Stream(c.Context, running, lists.Links, lists.LinksQuery{ByName: listNamed(c), Pairs: c.Bool("add")})
 	if c.Bool("add") {
 		total, err := lists.AddAll(listNamed(c), lists.Options{}, lists.RecordsOf(links), listSender(c, running))
 		if errors.Is(err, lists.ErrEmpty) {
@@ -310,14 +310,14 @@ func printListLinks(c *cli.Context, running *client.Client) error {
 	return cmp.Or(err, total.Err())
 }
 
-func removeAddressList(c *cli.Context, running *client.Client) error {
+func removeAddressList(c *cli.Context, running *restclient.Client) error {
 	if err := confirmRescueRemoval(c, running); err != nil {
 		return err
 	}
 
 	list := listNamed(c)
 	stop := showWork(c, running, pinset.WorkRemove, list.Name)
-	removed, err := client.Call(c.Context, running, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
+	removed, err := restclient.Call(c.Context, running, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
 	stop()
 	if pinset.KindOf(err) == pinset.KindRefused && !c.Bool("force") {
 		return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("to remove it anyway: %s", pinset.DoListRm.With("--force", pinset.Name(list.Name)))

@@ -9,15 +9,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // findInList returns the path in package listfolder for an argument that begins with the name of a
 // list, and otherwise "". Another item with that name comes first, but a row does not: a stranger has named it.
-func findInList(c *cli.Context, running *client.Client, arg string) (string, error) {
+func findInList(c *cli.Context, running *restclient.Client, arg string) (string, error) {
 	arg = strings.TrimRight(arg, "/")
 	list, isExplicit := listfolder.ListOf(arg)
 	if _, err := pinset.ParseExactAddress(arg); err == nil || list.Validate() != nil || c.IsSet("version") {
@@ -57,8 +57,8 @@ func describeList(l lists.List) string {
 }
 
 // printListItems prints one line for each list.
-func printListItems(c *cli.Context, running *client.Client) error {
-	all, err := client.Get(c.Context, running, lists.All)
+func printListItems(c *cli.Context, running *restclient.Client) error {
+	all, err := restclient.Get(c.Context, running, lists.All)
 	for _, l := range all {
 		fmt.Fprintln(c.App.Writer, wrap(describeList(l), 2))
 	}
@@ -67,7 +67,7 @@ func printListItems(c *cli.Context, running *client.Client) error {
 
 // statusOfList prints the summary of a list, and the first rows that need attention. With --files, it
 // prints all rows that are not safe.
-func statusOfList(c *cli.Context, running *client.Client, path string) error {
+func statusOfList(c *cli.Context, running *restclient.Client, path string) error {
 	list, _ := listfolder.ListOf(path)
 	if path != listfolder.Path(list) || c.Bool("local") {
 		return pinset.Invalid("status: the name of a list does not work with a path or with --local").
@@ -78,7 +78,7 @@ func statusOfList(c *cli.Context, running *client.Client, path string) error {
 		return printResult(c, r, fmt.Sprintf("  %-15s  %s", r.State.Words(), oneLine(cmp.Or(r.Name, r.Address))))
 	}
 	if c.Bool("files") {
-		_, err := forEach(client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list}), func(r lists.Row) error {
+		_, err := forEach(restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list}), func(r lists.Row) error {
 			if r.State == pinset.StateSafe {
 				return nil
 			}
@@ -87,7 +87,7 @@ func statusOfList(c *cli.Context, running *client.Client, path string) error {
 		return err
 	}
 
-	all, err := client.Get(c.Context, running, lists.All)
+	all, err := restclient.Get(c.Context, running, lists.All)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func statusOfList(c *cli.Context, running *client.Client, path string) error {
 		if all[i].Counts[state] == 0 {
 			continue
 		}
-		for r, err := range client.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list, State: state.String()}) {
+		for r, err := range restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list, State: state.String()}) {
 			if err != nil {
 				return err
 			}

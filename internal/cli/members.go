@@ -11,13 +11,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,7 +26,7 @@ func peersCommand() *cli.Command {
 		Name: "peers", Usage: "list, confirm, replace or evict members, or set their roles",
 		Description: "With --wide, this also shows whether each member has the same items as this\ncomputer, and why a member cannot be reached.",
 		Subcommands: []*cli.Command{confirmCommand(), vouchCommand(), roleCommand(), replaceCommand(), evictCommand()},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			var members []pinset.Peer
 			_, err := forEach(running.Peers(c.Context), func(p pinset.Peer) error {
 				members = append(members, p)
@@ -43,13 +43,13 @@ func peersCommand() *cli.Command {
 	}
 }
 
-func printPeers(c *cli.Context, running *client.Client, peers []pinset.Peer) error {
-	agreement, err := client.Get(c.Context, running, members.GetAgreement)
+func printPeers(c *cli.Context, running *restclient.Client, peers []pinset.Peer) error {
+	agreement, err := restclient.Get(c.Context, running, members.GetAgreement)
 	if err != nil {
 		return err
 	}
 
-	capacity, err := client.Get(c.Context, running, cluster.GetCapacity)
+	capacity, err := restclient.Get(c.Context, running, cluster.GetCapacity)
 	if err != nil {
 		return err
 	}
@@ -199,13 +199,13 @@ func unreached(p pinset.Peer) bool { return !p.Self && !p.Connected && p.Error !
 func idCommand() *cli.Command {
 	return &cli.Command{
 		Name: "id", Usage: "show this computer's name and ID; with --wide, also its addresses",
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			p, err := running.Self(c.Context)
 			if err != nil {
 				return err
 			}
 
-			node, _ := client.Get(c.Context, running, gateway.GetNode) // the rest is useful without it
+			node, _ := restclient.Get(c.Context, running, gateway.GetNode) // the rest is useful without it
 			if c.Bool("json") {
 				return printJSON(c, struct {
 					api.Peer
@@ -248,14 +248,14 @@ func drainCommand() *cli.Command {
 			"`pinfold status` tells you when you can leave.\n" +
 			"An admin can drain another member by its name.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new items again"}},
-		Action: memberAction(func(c *cli.Context, running *client.Client, id peer.ID) (string, error) {
+		Action: memberAction(func(c *cli.Context, running *restclient.Client, id peer.ID) (string, error) {
 			if c.Bool("stop") {
-				return "The member takes new items again.", client.Do(c.Context, running, rights.Undrain, rights.ByID{ID: id})
+				return "The member takes new items again.", restclient.Do(c.Context, running, rights.Undrain, rights.ByID{ID: id})
 			}
 			if name := c.Args().First(); name != "" {
-				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), client.Do(c.Context, running, rights.Drain, rights.ByID{ID: id})
+				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), restclient.Do(c.Context, running, rights.Drain, rights.ByID{ID: id})
 			}
-			if err := client.Do(c.Context, running, rights.Drain, rights.ByID{ID: id}); err != nil {
+			if err := restclient.Do(c.Context, running, rights.Drain, rights.ByID{ID: id}); err != nil {
 				return "", err
 			}
 
@@ -281,7 +281,7 @@ func roleCommand() *cli.Command {
 			"Only the steward can change who is an admin; see `pinfold steward`.\n\n" +
 			"Example: pinfold peers role bob writer",
 		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), loseFlag(), yesFlag("agree that changes of a former admin count again")},
-		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
+		Action: onMember(func(c *cli.Context, running *restclient.Client, id peer.ID) error {
 			name, role := c.Args().Get(0), c.Args().Get(1)
 			done, err := changeRights(c, running, rights.Change{Action: rights.GiveRole, Member: id, Role: role})
 			if err != nil {
@@ -294,8 +294,8 @@ func roleCommand() *cli.Command {
 
 // memberAction returns the action of a command that changes one member, by default this
 // peer. do makes the change and returns the text to print.
-func memberAction(do func(*cli.Context, *client.Client, peer.ID) (string, error)) cli.ActionFunc {
-	return withPeer(func(c *cli.Context, running *client.Client) error {
+func memberAction(do func(*cli.Context, *restclient.Client, peer.ID) (string, error)) cli.ActionFunc {
+	return withPeer(func(c *cli.Context, running *restclient.Client) error {
 		var id peer.ID
 		var err error
 		if name := c.Args().First(); name != "" {
@@ -321,11 +321,11 @@ func mirrorCommand() *cli.Command {
 	change := func(name, usage, all, done, note string, do api.Endpoint[members.Mirrored, api.None]) *cli.Command {
 		return &cli.Command{
 			Name: name, Usage: usage, ArgsUsage: "[NAME]", Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: all}},
-			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 				if c.Bool("all") == (c.Args().First() != "") {
 					return pinset.Invalid("%s: give the name of a member, or --all", c.Command.HelpName).WithHint("pinfold peers")
 				}
-				if err := client.Do(c.Context, running, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
+				if err := restclient.Do(c.Context, running, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
 					return err
 				}
 				return printDone(c, inCluster(c.App, done)+note)

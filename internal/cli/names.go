@@ -10,10 +10,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -55,7 +55,7 @@ const (
 
 // names returns the names of a kind in a cluster. It can leave out those that do not match the pattern, in
 // which a final * stands for any text. After an error, it returns those that it has read.
-func (k nameKind) names(ctx context.Context, running *client.Client, pattern string) (names []string) {
+func (k nameKind) names(ctx context.Context, running *restclient.Client, pattern string) (names []string) {
 	more := func(name string, err error) bool {
 		if err == nil {
 			names = append(names, name)
@@ -68,11 +68,11 @@ func (k nameKind) names(ctx context.Context, running *client.Client, pattern str
 		running.QueryPins(ctx, url.Values{"name": {pattern}}, nil)(func(p pinset.Pin, err error) bool { return more(p.Name, err) })
 		names = append(names, listName.names(ctx, running, pattern)...)
 	case removedName:
-		client.Stream(ctx, running, history.ListRemoved, history.Query{Name: pattern})(func(r history.Removed, err error) bool { return more(r.Pin.Name, err) })
+		restclient.Stream(ctx, running, history.ListRemoved, history.Query{Name: pattern})(func(r history.Removed, err error) bool { return more(r.Pin.Name, err) })
 	case memberName:
 		running.KnownPeers(ctx)(func(p pinset.Peer, err error) bool { return more(p.Name, err) })
 	case listName:
-		all, _ := client.Get(ctx, running, lists.All)
+		all, _ := restclient.Get(ctx, running, lists.All)
 		for _, l := range all {
 			names = append(names, l.Name)
 		}
@@ -82,7 +82,7 @@ func (k nameKind) names(ctx context.Context, running *client.Client, pattern str
 }
 
 // find returns the name in a cluster with which an argument begins, or "". A path can follow the name of an item.
-func (k nameKind) find(ctx context.Context, running *client.Client, arg string) string {
+func (k nameKind) find(ctx context.Context, running *restclient.Client, arg string) string {
 	for name := strings.Trim(arg, "/"); name != ""; name = name[:max(strings.LastIndexByte(name, '/'), 0)] {
 		if slices.Contains(k.names(ctx, running, name), name) {
 			return name
@@ -119,7 +119,7 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 	others := otherPeers(c)
 	for _, arg := range missing {
 		for _, dir := range others {
-			if name := kind.find(ctx, client.New(dir.Socket(), ""), arg); name != "" {
+			if name := kind.find(ctx, restclient.New(dir.Socket(), ""), arg); name != "" {
 				return notFound.WithHint("the %s %q is in another cluster: %s", kind, name, lineInCluster(line, dir))
 			}
 		}
@@ -131,7 +131,7 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 			return notFound.WithHint("it was removed. To bring it back: %s", pinset.DoPinRestore.With(pinset.Name(name)))
 		}
 		for _, dir := range others {
-			if name := removedName.find(ctx, client.New(dir.Socket(), ""), arg); name != "" {
+			if name := removedName.find(ctx, restclient.New(dir.Socket(), ""), arg); name != "" {
 				return notFound.WithHint("it was removed from another cluster. To bring it back: %s", dir.Do(pinset.DoPinRestore, pinset.Name(name)))
 			}
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -18,8 +18,8 @@ func describeRemnant(r *pinset.Remnant) string {
 }
 
 // missingFiles lists the files that the remnant of a pin lacks.
-func missingFiles(c *cli.Context, running *client.Client, s pinset.Summary) error {
-	_, err := forEach(client.Stream(c.Context, running, remnants.ListMissing, api.ByCID{CID: s.CID}), func(f remnants.MissingFile) error {
+func missingFiles(c *cli.Context, running *restclient.Client, s pinset.Summary) error {
+	_, err := forEach(restclient.Stream(c.Context, running, remnants.ListMissing, api.ByCID{CID: s.CID}), func(f remnants.MissingFile) error {
 		state := "missing"
 		if f.HasSome {
 			state = "partial"

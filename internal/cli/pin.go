@@ -15,8 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -117,7 +117,7 @@ func givenFlags(c *cli.Context, flags []cli.Flag) url.Values {
 	return q
 }
 
-func pinOptions(c *cli.Context, running *client.Client) (url.Values, error) {
+func pinOptions(c *cli.Context, running *restclient.Client) (url.Values, error) {
 	q := givenFlags(c, pinFlags())
 	q.Del("meta")
 	if c.IsSet("from") {
@@ -185,7 +185,7 @@ func convertReplication(q url.Values) error {
 }
 
 // findCIDs returns the CIDs of a command's arguments; see findPinned.
-func findCIDs(c *cli.Context, running *client.Client) ([]cid.Cid, error) {
+func findCIDs(c *cli.Context, running *restclient.Client) ([]cid.Cid, error) {
 	var out []cid.Cid
 	for _, arg := range c.Args().Slice() {
 		id, versions, err := findPinned(c, running, arg)
@@ -200,7 +200,7 @@ func findCIDs(c *cli.Context, running *client.Client) ([]cid.Cid, error) {
 
 // findPinned is like findVersions for a command that works on pins. An address with a path stands
 // for the pin that was made of it, so nothing has to be fetched to find that.
-func findPinned(c *cli.Context, running *client.Client, arg string) (cid.Cid, []pinset.Pin, error) {
+func findPinned(c *cli.Context, running *restclient.Client, arg string) (cid.Cid, []pinset.Pin, error) {
 	path, versions, err := findVersions(c, running, arg)
 	if err != nil {
 		return cid.Undef, nil, err
@@ -223,7 +223,7 @@ func findPinned(c *cli.Context, running *client.Client, arg string) (cid.Cid, []
 }
 
 // pinsAt returns the pins that were made of an address with a path, and none for other arguments.
-func pinsAt(c *cli.Context, running *client.Client, arg string) (pins []pinset.Pin, err error) {
+func pinsAt(c *cli.Context, running *restclient.Client, arg string) (pins []pinset.Pin, err error) {
 	if at, err := pinset.ParseExactAddress(arg); err != nil || at.Path == "" {
 		return nil, nil
 	}
@@ -260,7 +260,7 @@ func baseName(arg string) string {
 
 // findPath replaces the name of a pin at the beginning of a path by its CID. Of a URL or a pinned
 // address, it returns the reading that exists.
-func findPath(c *cli.Context, running *client.Client, arg string) (string, error) {
+func findPath(c *cli.Context, running *restclient.Client, arg string) (string, error) {
 	path, versions, err := findVersions(c, running, arg)
 	warnOfConflicts(c, running, itemOf(versions))
 	at, _ := pinset.ParseExactAddress(arg) // a name has no further readings
@@ -284,7 +284,7 @@ func findPath(c *cli.Context, running *client.Client, arg string) (string, error
 // findVersions is like findPath. If the path begins with a name, it also returns the versions that
 // the name stands for: the one in the option --version, or else all, the oldest first. The path
 // then begins with the CID of the last one.
-func findVersions(c *cli.Context, running *client.Client, arg string) (string, []pinset.Pin, error) {
+func findVersions(c *cli.Context, running *restclient.Client, arg string) (string, []pinset.Pin, error) {
 	if isIPNS(arg) {
 		return "", nil, pinset.Invalid("%s is an IPNS name, and this command needs a CID", arg).WithHint("to see what the name points to now: ipfs resolve %s", arg)
 	}
@@ -325,7 +325,7 @@ func findVersions(c *cli.Context, running *client.Client, arg string) (string, [
 
 // unknownName returns the error for an argument that names no pin. It can still name a list, or an
 // entry of a list that had several addresses.
-func unknownName(c *cli.Context, running *client.Client, arg string) error {
+func unknownName(c *cli.Context, running *restclient.Client, arg string) error {
 	if path, _ := findInList(c, running, arg); path != "" { // an error only costs the better message
 		list, _ := listfolder.ListOf(path)
 		return pinset.NotFound("%q is a list, and this command needs the name or the address of one row", list.Name).
@@ -405,7 +405,7 @@ func pinsOfItem(it pinset.Item) []pinset.Pin {
 // withRenamedVersions completes the result of findName with the versions that have another name.
 // A name that only older versions have stands for these alone. That gets a warning, because it also
 // happens when somebody edits an item while another member renames it.
-func withRenamedVersions(c *cli.Context, running *client.Client, named []pinset.Pin) ([]pinset.Pin, error) {
+func withRenamedVersions(c *cli.Context, running *restclient.Client, named []pinset.Pin) ([]pinset.Pin, error) {
 	last := named[len(named)-1]
 	all, err := allVersionsOf(c, running, last.CID, &last.Owner)
 	if err != nil {
@@ -419,7 +419,7 @@ func withRenamedVersions(c *cli.Context, running *client.Client, named []pinset.
 	return all, nil
 }
 
-func pinAdd(c *cli.Context, running *client.Client) error {
+func pinAdd(c *cli.Context, running *restclient.Client) error {
 	options, err := pinOptions(c, running)
 	if err != nil {
 		return err
@@ -481,7 +481,7 @@ func printPinned(c *cli.Context, p api.Pin) error {
 	return err
 }
 
-func pinUpdate(c *cli.Context, running *client.Client) error {
+func pinUpdate(c *cli.Context, running *restclient.Client) error {
 	var cids []cid.Cid
 	for _, arg := range c.Args().Slice() {
 		id, _, err := findPinned(c, running, arg)
@@ -541,14 +541,14 @@ func pinUpdate(c *cli.Context, running *client.Client) error {
 	return err
 }
 
-func isStillPinned(c *cli.Context, running *client.Client, p pinset.Pin) bool {
+func isStillPinned(c *cli.Context, running *restclient.Client, p pinset.Pin) bool {
 	s, _ := running.Status(c.Context, p.CID, true) // the error usually says that it is gone
 	return slices.ContainsFunc(s.Pins, func(other pinset.Pin) bool { return other.Owner == p.Owner })
 }
 
 // watchPin shows what happens while the API waits for copies, until stop is called. If a holder makes no
 // copy now, it says for whom the command waits.
-func watchPin(c *cli.Context, running *client.Client, path string) (stop func()) {
+func watchPin(c *cli.Context, running *restclient.Client, path string) (stop func()) {
 	id, err := cid.Decode(path)
 	if err != nil || c.Bool("json") {
 		return func() {}
@@ -565,7 +565,7 @@ func watchPin(c *cli.Context, running *client.Client, path string) (stop func())
 }
 
 // pinWatched pins a path, and shows what the request waits for.
-func pinWatched(c *cli.Context, running *client.Client, path string, options url.Values) (api.Pin, error) {
+func pinWatched(c *cli.Context, running *restclient.Client, path string, options url.Values) (api.Pin, error) {
 	stop := watchPin(c, running, path)
 	defer stop()
 	return running.PinWith(c.Context, path, options)

@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -24,7 +24,7 @@ import (
 // pinBatch pins the arguments of pin add. One that is bad, dead or slow does not stop the others.
 type pinBatch struct {
 	c       *cli.Context
-	running *client.Client
+	running *restclient.Client
 	options url.Values
 
 	named  map[string]bool // what the tasks so far pin

@@ -17,9 +17,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -31,13 +31,18 @@ func pinListCommand() *cli.Command {
 			"The line of an item that is not safe also has its state.\n" +
 			"--wide and --json also show the members that are assigned to hold each item.\n" +
 			"With --json or --quiet, the items come in the order of their CIDs, by default.\n\n" +
+			"With --watch, it lists all versions, and then prints each change until Ctrl-C.\n" +
 			"If there are more items than --limit, standard error shows how to continue.\n\n" +
 			"Example: pinfold pin ls --name 'holiday*'",
 		Flags: append(filterFlags(), &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only CIDs"},
 			allVersionsFlag("list older versions, too"),
 			&cli.BoolFlag{Name: "parts", Usage: "list the parts of a split item, and who has them"},
-			&cli.BoolFlag{Name: "removed", Usage: "list removed items that can be restored, the latest first"}),
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			&cli.BoolFlag{Name: "removed", Usage: "list removed items that can be restored, the latest first"},
+			&cli.BoolFlag{Name: "watch", Usage: "list all items, and then wait for changes"}),
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
+			if c.Bool("watch") {
+				return watchPins(c, running)
+			}
 			return pinList(c, running, (*pinTable).add)
 		}),
 	}
@@ -93,7 +98,7 @@ func pinFilter(c *cli.Context) (url.Values, error) {
 }
 
 // pinList prints the pins that the flags select. add puts one of them into the table for people.
-func pinList(c *cli.Context, running *client.Client, add func(*pinTable, api.Pin) error) error {
+func pinList(c *cli.Context, running *restclient.Client, add func(*pinTable, api.Pin) error) error {
 	filter, err := pinFilter(c)
 	if err != nil {
 		return err
@@ -190,7 +195,7 @@ func shownAddress(p pinset.Pin) string {
 
 // pinsOf yields the pins of each CID: that of the owner in the option --owner, or those of
 // the default owner. It yields an error if this owner has not pinned the CID.
-func pinsOf(c *cli.Context, running *client.Client, cids []cid.Cid) iter.Seq2[api.Pin, error] {
+func pinsOf(c *cli.Context, running *restclient.Client, cids []cid.Cid) iter.Seq2[api.Pin, error] {
 	return func(yield func(api.Pin, error) bool) {
 		for _, id := range cids {
 			items := itemsOf(c, running, id)
@@ -218,7 +223,7 @@ func restoreCommand() *cli.Command {
 	}
 }
 
-func restore(c *cli.Context, running *client.Client) error {
+func restore(c *cli.Context, running *restclient.Client) error {
 	if some := c.Args().Present() || c.String("name") != "" || c.String("since") != "" || c.String("by") != ""; some == c.Bool("all") {
 		return pinset.Invalid("pin restore: give CIDs, --name, --since, --by or --all").WithHint("list removed items with: pinfold pin ls --removed")
 	}
@@ -228,7 +233,7 @@ func restore(c *cli.Context, running *client.Client) error {
 	}
 
 	missing := 0
-	n, err := forEach(client.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(r history.Restored) error {
+	n, err := forEach(restclient.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(r history.Restored) error {
 		if r.Missing {
 			missing++
 		}
@@ -259,7 +264,7 @@ func printRestored(c *cli.Context, r history.Restored) (err error) {
 	return err
 }
 
-func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err error) {
+func removedFilter(c *cli.Context, running *restclient.Client) (q history.Query, err error) {
 	for _, arg := range c.Args().Slice() {
 		if id := parseCID(arg); id.Defined() {
 			q.CIDs = append(q.CIDs, id)
@@ -276,7 +281,7 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 		}
 
 		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
-			removed := client.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg})
+			removed := restclient.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg})
 			if c.Command.Name == "restore" && !c.IsSet("since") && !c.IsSet("by") {
 				removed = removedLast(removed)
 			}
@@ -315,7 +320,7 @@ func removedFilter(c *cli.Context, running *client.Client) (q history.Query, err
 }
 
 // unknownRemovedName is like unknownName for removed pins.
-func unknownRemovedName(c *cli.Context, running *client.Client, name string) error {
+func unknownRemovedName(c *cli.Context, running *restclient.Client, name string) error {
 	hint := pinset.Advise("list removed items with: pinfold pin ls --removed")
 	if item, _, isPath := strings.Cut(name, "/"); isPath {
 		if _, versions, _ := findVersions(c, running, item); len(versions) > 1 { // an error only costs the better hint
@@ -325,7 +330,7 @@ func unknownRemovedName(c *cli.Context, running *client.Client, name string) err
 
 	list, _ := pinset.PurposeList.NameOf(name)
 	owner := pinset.ListOwner + list
-	for _, err := range client.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
+	for _, err := range restclient.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
 		if err == nil {
 			hint = pinset.Advise("it is a list. To bring back all its removed rows: %s", pinset.DoPinRestore.With("--all", "--owner", shell.Quote(owner)))
 			break
@@ -335,12 +340,12 @@ func unknownRemovedName(c *cli.Context, running *client.Client, name string) err
 }
 
 // removedAt is like pinsAt, but returns the keys of removed pins.
-func removedAt(c *cli.Context, running *client.Client, arg string) (keys []string, err error) {
+func removedAt(c *cli.Context, running *restclient.Client, arg string) (keys []string, err error) {
 	at, err := pinset.ParseExactAddress(arg)
 	if err != nil {
 		return nil, nil
 	}
-	_, err = forEach(client.Stream(c.Context, running, history.ListRemoved, history.Query{}), func(r history.Removed) error {
+	_, err = forEach(restclient.Stream(c.Context, running, history.ListRemoved, history.Query{}), func(r history.Removed) error {
 		if r.Pin.WasAskedAs(at.String()) {
 			keys = append(keys, r.Pin.Key())
 		}
@@ -362,12 +367,12 @@ func removedLast(all iter.Seq2[history.Removed, error]) iter.Seq2[history.Remove
 	})
 }
 
-func listRemoved(c *cli.Context, running *client.Client) error {
+func listRemoved(c *cli.Context, running *restclient.Client) error {
 	filter, err := removedFilter(c, running)
 	if err != nil {
 		return err
 	}
-	_, err = printRemovedPins(c, client.Stream(c.Context, running, history.ListRemoved, filter), namesOf(c, running))
+	_, err = printRemovedPins(c, restclient.Stream(c.Context, running, history.ListRemoved, filter), namesOf(c, running))
 	return err
 }
 

@@ -9,12 +9,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func pinRemove(c *cli.Context, running *client.Client) error {
+func pinRemove(c *cli.Context, running *restclient.Client) error {
 	args, err := allArguments(c)
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func pinRemove(c *cli.Context, running *client.Client) error {
 // unpinner removes the items that the arguments of pin rm name.
 type unpinner struct {
 	c        *cli.Context
-	running  *client.Client
+	running  *restclient.Client
 	removals []removal
 
 	gone []gateway.RemovedData

@@ -8,9 +8,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -39,11 +39,11 @@ func (u unsafeItems) mark(key string) string {
 
 // load asks for the states of some CIDs, or of all items if there are none. It reads the peer's last
 // count, because asking the members about each item would be slow. After an error, some are missing.
-func (u unsafeItems) load(ctx context.Context, running *client.Client, cids []cid.Cid) error {
+func (u unsafeItems) load(ctx context.Context, running *restclient.Client, cids []cid.Cid) error {
 	ctx, cancel := context.WithTimeout(ctx, statesTime)
 	defer cancel()
 
-	o, err := client.Get(ctx, running, overview.Get)
+	o, err := restclient.Get(ctx, running, overview.Get)
 	if err != nil || o.State == pinset.StateSafe {
 		return err
 	}
@@ -60,12 +60,12 @@ func (u unsafeItems) load(ctx context.Context, running *client.Client, cids []ci
 }
 
 // find adds those items of a query that are not safe.
-func (u unsafeItems) find(ctx context.Context, running *client.Client, q overview.ItemQuery, isCutOff bool) error {
+func (u unsafeItems) find(ctx context.Context, running *restclient.Client, q overview.ItemQuery, isCutOff bool) error {
 	q.States = slices.DeleteFunc(pinset.States(), func(s pinset.State) bool { return s == pinset.StateSafe })
 	q.Order = overview.ItemsByName
 	q.Limit = statesPage
 	for ; q.Offset < maxStates; q.Offset += q.Limit {
-		page, err := client.Call(ctx, running, overview.ListItems, q)
+		page, err := restclient.Call(ctx, running, overview.ListItems, q)
 		if err != nil {
 			return err
 		}

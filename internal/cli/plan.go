@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,13 +23,13 @@ func explainCommand() *cli.Command {
 		Description: "Ranks the members for each item of the CID. The first ones hold a copy. Members\n" +
 			"that lend more are chosen more often, and copies go to different locations if\n" +
 			"possible.",
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			cids, err := findCIDs(c, running)
 			if err != nil {
 				return err
 			}
 
-			e, err := client.Call(c.Context, running, plan.Explain, api.ByCID{CID: cids[0]})
+			e, err := restclient.Call(c.Context, running, plan.Explain, api.ByCID{CID: cids[0]})
 			if err != nil {
 				return err
 			}
@@ -101,8 +101,8 @@ func planCommand() *cli.Command {
 			"Example: pinfold plan --if join:2TB@attic --if leave:alice",
 		Flags:       []cli.Flag{&cli.StringSliceFlag{Name: "if", Usage: "`CHANGE` to simulate; can be repeated"}},
 		Subcommands: []*cli.Command{balanceCommand()},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			plan, err := client.Call(c.Context, running, plan.Get, plan.Query{If: c.StringSlice("if")})
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
+			plan, err := restclient.Call(c.Context, running, plan.Get, plan.Query{If: c.StringSlice("if")})
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -166,14 +166,14 @@ func (b *progressBar) Clear() {
 
 // showWork shows the progress of the peer's work of a kind, until stop is called. name is the beginning
 // of pinset.Work.Name.
-func showWork(c *cli.Context, running *client.Client, kind, name string) (stop func()) {
+func showWork(c *cli.Context, running *restclient.Client, kind, name string) (stop func()) {
 	running.Notify = nil // the bar says that the peer is busy
 	ctx, cancel := context.WithCancel(c.Context)
 	bar := newProgressBar(c, "", -1)
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		for wait.Sleep(ctx, 500*time.Millisecond) == nil {
-			all, _ := client.Get(ctx, running, api.GetWork) // the command itself reports a peer that fails
+			all, _ := restclient.Get(ctx, running, api.GetWork) // the command itself reports a peer that fails
 			if i := slices.IndexFunc(all, func(w pinset.Work) bool { return w.Kind == kind && strings.HasPrefix(w.Name, name) }); i >= 0 {
 				bar.set(all[i])
 			}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -16,11 +16,11 @@ const publicQuestion = "Everybody on the Internet can then find and fetch all fi
 
 // confirmPublic returns an error if changes of the policy would make the cluster public, and the
 // user does not agree.
-func confirmPublic(c *cli.Context, running *client.Client, changes map[string]string) error {
+func confirmPublic(c *cli.Context, running *restclient.Client, changes map[string]string) error {
 	if public, _ := strconv.ParseBool(changes["public"]); !public || c.Bool("yes") { // the peer refuses an invalid value
 		return nil
 	}
-	rules, err := client.Get(c.Context, running, rights.GetPolicy)
+	rules, err := restclient.Get(c.Context, running, rights.GetPolicy)
 	if err != nil {
 		return err
 	}

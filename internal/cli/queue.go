@@ -10,7 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,7 +21,7 @@ func queueCommand() *cli.Command {
 			"online node has the data of an item, it is retried later, or at once with\n`pinfold queue recover`.",
 		Flags:       []cli.Flag{&cli.IntFlag{Name: "limit", Value: 20, Usage: "show at most `N` waiting items"}},
 		Subcommands: []*cli.Command{pauseCommand(), resumeCommand(), recoverCommand()},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			q, err := running.Queue(c.Context, c.Int("limit"))
 			if err != nil {
 				return err
@@ -48,7 +48,7 @@ func recoverCommand() *cli.Command {
 	return &cli.Command{
 		Name: "recover", Usage: "retry failed and waiting items now", ArgsUsage: "[CID …]",
 		Description: "Without a CID, retries all of them.",
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			if !c.Args().Present() {
 				n, err := forEach(running.RecoverAll(c.Context), func(s pinset.Summary) error { return printSummary(c, s) })
 				if n == 0 && err == nil && !c.Bool("json") {
@@ -111,7 +111,7 @@ func pauseCommand() *cli.Command {
 func resumeCommand() *cli.Command {
 	return &cli.Command{
 		Name: "resume", Usage: "end a pause",
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			if err := running.Resume(c.Context); err != nil {
 				return err
 			}
@@ -126,7 +126,7 @@ func gcCommand() *cli.Command {
 		Description: "Keeps everything that is pinned, by the cluster or by you. The embedded IPFS\n" +
 			"node does this by itself when it needs the space.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the CIDs of the deleted blocks"}},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			stop := showWork(c, running, pinset.WorkGC, "")
 			deleted, freed, err := running.GC(c.Context)
 			stop()
@@ -159,7 +159,7 @@ func verifyCommand() *cli.Command {
 		Name: "verify", Usage: "look for damaged data on this computer's IPFS node",
 		Description: "Reads all blocks, which can take hours, and fails if any are damaged or missing.\n" +
 			"Such a copy does not count until pinfold has fetched the lost blocks again.",
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			stop := showWork(c, running, pinset.WorkVerify, "")
 			found, err := running.Verify(c.Context)
 			stop()
@@ -178,7 +178,7 @@ func verifyCommand() *cli.Command {
 }
 
 // printVerified prints the result of verify. A check that has broken off shows only the damage.
-func printVerified(c *cli.Context, v client.Verified, complete bool) error {
+func printVerified(c *cli.Context, v restclient.Verified, complete bool) error {
 	damaged := []string{}
 	lines := []string{}
 	for _, id := range v.Damaged {

@@ -10,8 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -22,7 +22,7 @@ func catCommand() *cli.Command {
 		Description: "Example: pinfold cat CID/notes.txt",
 		Flags:       []cli.Flag{versionFlag()},
 		Action: func(c *cli.Context) error {
-			return download(c, func(running *client.Client, path string) error {
+			return download(c, func(running *restclient.Client, path string) error {
 				body, err := listfolder.NewReader(running).ReadFrom(c.Context, path, 0)
 				if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
 					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: %s", pinset.DoLs.With(pinset.Name(c.Args().First())))
@@ -55,11 +55,11 @@ func lsCommand() *cli.Command {
 			if !c.Args().Present() {
 				return withPeer(listAllItems)(c)
 			}
-			return download(c, func(running *client.Client, path string) error {
+			return download(c, func(running *restclient.Client, path string) error {
 				source := listfolder.NewReader(running)
 				if c.Bool("recursive") || c.Bool("sha256") {
 					err := listTree(c, source, path)
-					if client.IsOtherData(err) && !c.Bool("sha256") {
+					if restclient.IsOtherData(err) && !c.Bool("sha256") {
 						return listLinks(c, source, path)
 					}
 					return err
@@ -69,7 +69,7 @@ func lsCommand() *cli.Command {
 					return err
 				}
 				top, err := source.Stat(c.Context, path)
-				if client.IsOtherData(err) {
+				if restclient.IsOtherData(err) {
 					return listLinks(c, source, path)
 				}
 				if c.Bool("json") {
@@ -86,7 +86,7 @@ func lsCommand() *cli.Command {
 }
 
 // listAllItems is ls without an argument.
-func listAllItems(c *cli.Context, running *client.Client) error {
+func listAllItems(c *cli.Context, running *restclient.Client) error {
 	for _, name := range []string{"recursive", "sha256", "version"} {
 		if c.IsSet(name) {
 			return pinset.Invalid("--%s needs the name of an item", name).WithHint("list the items with: pinfold ls")
@@ -133,7 +133,7 @@ func listLinks(c *cli.Context, source *listfolder.Reader, path string) error {
 	return err
 }
 
-func download(c *cli.Context, action func(running *client.Client, path string) error) error {
+func download(c *cli.Context, action func(running *restclient.Client, path string) error) error {
 	running, err := connect(c)
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func download(c *cli.Context, action func(running *client.Client, path string) e
 }
 
 // checkResolved returns an error if a path begins with the CID of an alias that leads to no data.
-func checkResolved(c *cli.Context, running *client.Client, path string) error {
+func checkResolved(c *cli.Context, running *restclient.Client, path string) error {
 	at, err := pinset.ParseExactAddress(path)
 	if err != nil || !pinset.IsAliasCID(at.Root) {
 		return nil

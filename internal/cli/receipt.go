@@ -14,9 +14,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/audit"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,12 +29,12 @@ func receiptCommand() *cli.Command {
 			"`pinfold audit report` makes it.\n" +
 			"For an item that is called verify, type: pinfold audit receipt -- verify\n\nExample: pinfold audit receipt CID > receipt.json\n" +
 			"         pinfold audit verify receipt.json",
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			cids, err := findCIDs(c, running)
 			if err != nil {
 				return err
 			}
-			doc, err := client.Call(c.Context, running, audit.GetReceipt, api.ByCID{CID: cids[0]})
+			doc, err := restclient.Call(c.Context, running, audit.GetReceipt, api.ByCID{CID: cids[0]})
 			if err != nil {
 				return err
 			}
@@ -92,7 +92,7 @@ func checkReceipt(c *cli.Context, doc audit.SignedReceipt) (found audit.ReceiptC
 	}
 
 	if running, err := connect(c); err == nil {
-		if found, err := client.Call(c.Context, running, audit.VerifyReceipt, audit.VerifyQuery{Steward: steward, Receipt: doc}); err == nil {
+		if found, err := restclient.Call(c.Context, running, audit.VerifyReceipt, audit.VerifyQuery{Steward: steward, Receipt: doc}); err == nil {
 			return found, nil
 		}
 	}
@@ -192,8 +192,8 @@ func auditCommand() *cli.Command {
 			&cli.IntFlag{Name: "challenge", Usage: "make `N` random challenges", DefaultText: "none"},
 		},
 		Subcommands: []*cli.Command{receiptCommand(), reportCommand(), verifyReceiptCommand()},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
-			a, err := client.Call(c.Context, running, audit.Get, audit.Query{Since: c.Duration("since"), Challenges: c.Int("challenge")})
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
+			a, err := restclient.Call(c.Context, running, audit.Get, audit.Query{Since: c.Duration("since"), Challenges: c.Int("challenge")})
 			if err != nil {
 				return err
 			}

@@ -10,8 +10,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -31,12 +31,12 @@ func replaceCommand() *cli.Command {
 	}
 }
 
-func replace(c *cli.Context, running *client.Client) error {
+func replace(c *cli.Context, running *restclient.Client) error {
 	query, err := replacementOf(c, running)
 	if err != nil {
 		return err
 	}
-	plan, err := client.Call(c.Context, running, rights.PlanReplacement, query)
+	plan, err := restclient.Call(c.Context, running, rights.PlanReplacement, query)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func replace(c *cli.Context, running *client.Client) error {
 	}
 
 	yes := rights.Replacement{ID: plan.Old, By: query.By, Step: plan.Step, Force: c.Bool("force")}
-	if _, err := client.Call(c.Context, running, rights.Replace, yes); err != nil {
+	if _, err := restclient.Call(c.Context, running, rights.Replace, yes); err != nil {
 		return err
 	}
 
@@ -62,10 +62,10 @@ func replace(c *cli.Context, running *client.Client) error {
 }
 
 // replacementOf finds the two computers that the arguments mean.
-func replacementOf(c *cli.Context, running *client.Client) (rights.ReplacementQuery, error) {
+func replacementOf(c *cli.Context, running *restclient.Client) (rights.ReplacementQuery, error) {
 	name := c.Args().First()
 	var by peer.ID
-	requests, err := client.Get(c.Context, running, rights.ListNewComputers)
+	requests, err := restclient.Get(c.Context, running, rights.ListNewComputers)
 	if err == nil && c.NArg() > 1 {
 		by, err = memberNamed(c, running, c.Args().Get(1))
 	}
@@ -121,12 +121,12 @@ func printReplacement(c *cli.Context, plan rights.ReplacementPlan) {
 }
 
 // inviteReplacement is `pinfold invite --replace NAME`.
-func inviteReplacement(c *cli.Context, running *client.Client, expireIn time.Duration) error {
+func inviteReplacement(c *cli.Context, running *restclient.Client, expireIn time.Duration) error {
 	if slices.ContainsFunc([]string{"uses", "role", "note"}, c.IsSet) {
 		return pinset.Invalid("an invite for a new computer works once, and gives the role of the old one").WithHint("leave out --uses, --role and --note")
 	}
 
-	plan, err := client.Call(c.Context, running, rights.PlanReplacement, rights.ReplacementQuery{Of: c.String("replace")})
+	plan, err := restclient.Call(c.Context, running, rights.PlanReplacement, rights.ReplacementQuery{Of: c.String("replace")})
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func inviteReplacement(c *cli.Context, running *client.Client, expireIn time.Dur
 		return err
 	}
 
-	invite, err := client.Call(c.Context, running, rights.InviteReplacement, rights.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn})
+	invite, err := restclient.Call(c.Context, running, rights.InviteReplacement, rights.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn})
 	if err != nil {
 		return err
 	}
@@ -163,13 +163,13 @@ func awaitPeer(c *cli.Context, isReady func(context.Context) bool) {
 }
 
 // awaitPlace waits while this computer has just joined, and its invite may still give it the place of the old one.
-func awaitPlace(c *cli.Context, running *client.Client) {
+func awaitPlace(c *cli.Context, running *restclient.Client) {
 	say := sync.OnceFunc(func() {
 		fmt.Fprintln(c.App.ErrWriter, "this computer has just joined, and waits for the other members")
 	})
 	awaitPeer(c, func(ctx context.Context) bool {
 		self, _ := running.Self(ctx)
-		requests, _ := client.Get(ctx, running, rights.ListNewComputers)
+		requests, _ := restclient.Get(ctx, running, rights.ListNewComputers)
 		waits := self.State == "joining" || slices.ContainsFunc(requests, func(n rights.NewComputer) bool { return n.Starting })
 		if waits && !c.Bool("json") {
 			say()

@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/audit"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -25,7 +25,7 @@ func reportCommand() *cli.Command {
 	}
 }
 
-func makeReport(c *cli.Context, running *client.Client) error {
+func makeReport(c *cli.Context, running *restclient.Client) error {
 	cids, err := findCIDs(c, running)
 	if err != nil {
 		return err
@@ -38,14 +38,14 @@ func makeReport(c *cli.Context, running *client.Client) error {
 		return pinset.Invalid("--version needs the name of an item").WithHint("usage: pinfold audit report NAME --version N")
 	}
 	if !c.Bool("html") {
-		doc, err := client.Call(c.Context, running, audit.GetReport, q)
+		doc, err := restclient.Call(c.Context, running, audit.GetReport, q)
 		if err != nil {
 			return err
 		}
 		return printJSON(c, doc)
 	}
 
-	page, err := client.Call(c.Context, running, audit.GetReportPage, q)
+	page, err := restclient.Call(c.Context, running, audit.GetReportPage, q)
 	if err != nil {
 		return err
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // volunteerSums returns what the archive's volunteers report, or "" if it has none.
-func volunteerSums(c *cli.Context, running *client.Client) string {
-	lists, _ := client.Get(c.Context, running, publish.List) // fails if the user's token is limited to its own pins
+func volunteerSums(c *cli.Context, running *restclient.Client) string {
+	lists, _ := restclient.Get(c.Context, running, publish.List) // fails if the user's token is limited to its own pins
 	if p := publish.Reported(lists); p != nil {
 		return volunteer.DescribeSums(p.Volunteers)
 	}
@@ -30,7 +30,7 @@ type reportedStatus struct {
 }
 
 // reportedCopies returns the volunteers of an item, if they check in at this peer.
-func reportedCopies(c *cli.Context, running *client.Client, s pinset.Summary) []volunteer.ReportedCopy {
+func reportedCopies(c *cli.Context, running *restclient.Client, s pinset.Summary) []volunteer.ReportedCopy {
 	data := s.CID
 	if s.Path != nil {
 		data, _ = cid.Decode(s.Path.Target) // undefined until the path is resolved
@@ -39,7 +39,7 @@ func reportedCopies(c *cli.Context, running *client.Client, s pinset.Summary) []
 		return nil
 	}
 
-	copies, _ := client.Call(c.Context, running, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in volunteerSums
+	copies, _ := restclient.Call(c.Context, running, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in volunteerSums
 	return copies
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -37,7 +37,7 @@ type changed struct {
 }
 
 // changeRights asks the questions that a change raises, says what it costs, and makes it.
-func changeRights(c *cli.Context, running *client.Client, change rights.Change) (changed, error) {
+func changeRights(c *cli.Context, running *restclient.Client, change rights.Change) (changed, error) {
 	change = withAnswers(c, change)
 	plan, err := planWithGuests(c, running, &change)
 	if err != nil {
@@ -73,7 +73,7 @@ func changeRights(c *cli.Context, running *client.Client, change rights.Change) 
 }
 
 // planWithGuests returns what a change would do. In a terminal, it first asks about the guests.
-func planWithGuests(c *cli.Context, running *client.Client, change *rights.Change) (rights.Outcome, error) {
+func planWithGuests(c *cli.Context, running *restclient.Client, change *rights.Change) (rights.Outcome, error) {
 	plan, err := dryRun(c, running, *change)
 	if err != nil || len(plan.Guests) == 0 || change.Guests != "" || asker(c) == nil {
 		return plan, err
@@ -91,15 +91,15 @@ func withAnswers(c *cli.Context, change rights.Change) rights.Change {
 	return change
 }
 
-func dryRun(c *cli.Context, running *client.Client, change rights.Change) (rights.Outcome, error) {
+func dryRun(c *cli.Context, running *restclient.Client, change rights.Change) (rights.Outcome, error) {
 	change.DryRun = true
-	return client.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
+	return restclient.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
 }
 
 // commitChange makes a change, and brings back the pins that Change.Since covers.
-func commitChange(c *cli.Context, running *client.Client, change rights.Change) (changed, error) {
+func commitChange(c *cli.Context, running *restclient.Client, change rights.Change) (changed, error) {
 	from := time.Now().Add(-change.Since).Truncate(time.Second)
-	outcome, err := client.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
+	outcome, err := restclient.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
 	if err != nil {
 		return changed{}, err
 	}
@@ -111,10 +111,10 @@ func commitChange(c *cli.Context, running *client.Client, change rights.Change) 
 }
 
 // restore brings back the pins that a key has removed. The rights have changed even if that fails.
-func (r *changed) restore(c *cli.Context, running *client.Client, by peer.ID, from time.Time) {
+func (r *changed) restore(c *cli.Context, running *restclient.Client, by peer.ID, from time.Time) {
 	query := history.RestoreQuery{Query: history.Query{By: by, Since: from}}
 	missing := 0
-	n, err := forEach(client.Stream(c.Context, running, history.Restore, query), func(pin history.Restored) error {
+	n, err := forEach(restclient.Stream(c.Context, running, history.Restore, query), func(pin history.Restored) error {
 		if pin.Missing {
 			missing++
 		}
@@ -224,7 +224,7 @@ func confirmCommand() *cli.Command {
 			"but cannot invite, and loses its place if that writer is evicted. Confirm only\n" +
 			"people that you know. This also brings back a guest that has lost its place.\n\n" +
 			"Example: pinfold peers confirm dora",
-		Action: onMember(func(c *cli.Context, running *client.Client, id peer.ID) error {
+		Action: onMember(func(c *cli.Context, running *restclient.Client, id peer.ID) error {
 			done, err := commitChange(c, running, rights.Change{Action: rights.Confirm, Member: id})
 			if err != nil {
 				return err
@@ -238,8 +238,8 @@ func confirmCommand() *cli.Command {
 }
 
 // onMember returns the action of a command whose first argument is a present or former member.
-func onMember(do func(*cli.Context, *client.Client, peer.ID) error) cli.ActionFunc {
-	return withPeer(func(c *cli.Context, running *client.Client) error {
+func onMember(do func(*cli.Context, *restclient.Client, peer.ID) error) cli.ActionFunc {
+	return withPeer(func(c *cli.Context, running *restclient.Client) error {
 		id, err := memberOrFormer(c, running, c.Args().First())
 		if err != nil {
 			return err

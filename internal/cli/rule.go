@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/rules"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,8 +34,8 @@ func ruleCommand() *cli.Command {
 			Action: shows(rules.List, printCopyRules),
 		}, {
 			Name: "rm", Usage: "remove a rule", ArgsUsage: "RULE",
-			Action: withPeer(func(c *cli.Context, running *client.Client) error {
-				if _, err := client.Call(c.Context, running, rules.Remove, rules.ByID{ID: c.Args().First()}); err != nil {
+			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
+				if _, err := restclient.Call(c.Context, running, rules.Remove, rules.ByID{ID: c.Args().First()}); err != nil {
 					return err
 				}
 				return printDone(c, "removed the rule; the members delete its extra copies after the grace time")
@@ -44,7 +44,7 @@ func ruleCommand() *cli.Command {
 	}
 }
 
-func addRule(c *cli.Context, running *client.Client) (err error) {
+func addRule(c *cli.Context, running *restclient.Client) (err error) {
 	r := rules.Rule{Name: c.String("name"), Reads: uint32(min(c.Uint("reads"), math.MaxUint32))}
 	if c.IsSet("replication") {
 		copies, err := pinset.ParseReplication(c.String("replication"))
@@ -68,7 +68,7 @@ func addRule(c *cli.Context, running *client.Client) (err error) {
 		}
 	}
 
-	added, err := client.Call(c.Context, running, rules.Set, rules.Change{ByID: rules.ByID{ID: c.Args().First()}, Rule: r})
+	added, err := restclient.Call(c.Context, running, rules.Set, rules.Change{ByID: rules.ByID{ID: c.Args().First()}, Rule: r})
 	if err != nil {
 		return err
 	}

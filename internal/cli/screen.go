@@ -13,11 +13,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -41,12 +41,12 @@ type screen struct {
 	volunteers string // what they report, or ""
 }
 
-func printScreen(c *cli.Context, running *client.Client) (err error) {
+func printScreen(c *cli.Context, running *restclient.Client) (err error) {
 	s := screen{app: c.App, now: time.Now()}
 	if s.self, err = running.Self(c.Context); err != nil {
 		return err
 	}
-	if s.overview, err = client.Get(c.Context, running, overview.Get); err != nil {
+	if s.overview, err = restclient.Get(c.Context, running, overview.Get); err != nil {
 		return err
 	}
 	if s.findings, err = withOtherClusters(c, s.overview.Findings); err != nil {
@@ -57,7 +57,7 @@ func printScreen(c *cli.Context, running *client.Client) (err error) {
 		return printJSON(c, s.overview)
 	}
 
-	if s.agreement, err = client.Get(c.Context, running, members.GetAgreement); err != nil {
+	if s.agreement, err = restclient.Get(c.Context, running, members.GetAgreement); err != nil {
 		return err
 	}
 	for p, err := range running.KnownPeers(c.Context) {

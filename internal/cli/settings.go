@@ -7,11 +7,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -133,7 +133,7 @@ func setPolicy(c *cli.Context) error {
 		return err
 	}
 
-	rules, err := client.Get(c.Context, running, rights.GetPolicy)
+	rules, err := restclient.Get(c.Context, running, rights.GetPolicy)
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -50,7 +50,7 @@ func shareCommand() *cli.Command {
 	}
 }
 
-func addShare(c *cli.Context, running *client.Client) error {
+func addShare(c *cli.Context, running *restclient.Client) error {
 	d, err := pinset.ParseDuration(c.String("expire-in"))
 	if err != nil || d != 0 && d < time.Second || d/time.Second > math.MaxUint32 {
 		return pinset.Invalid("--expire-in %q: want a time such as 12h or 30d, or 0 for never", c.String("expire-in"))
@@ -79,7 +79,7 @@ func addShare(c *cli.Context, running *client.Client) error {
 		q.Owner = &versions[len(versions)-1].Owner
 	}
 
-	made, err := client.Call(c.Context, running, gateway.AddShare, api.BodyOf(q))
+	made, err := restclient.Call(c.Context, running, gateway.AddShare, api.BodyOf(q))
 	if err != nil {
 		return err
 	}
@@ -165,8 +165,8 @@ func printShares(c *cli.Context, list gateway.Shares) {
 
 // removeShare ends all links that have the given name, CID or URL. Several versions of an item
 // have the same name.
-func removeShare(c *cli.Context, running *client.Client) error {
-	list, err := client.Get(c.Context, running, gateway.ListShares)
+func removeShare(c *cli.Context, running *restclient.Client) error {
+	list, err := restclient.Get(c.Context, running, gateway.ListShares)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func removeShare(c *cli.Context, running *client.Client) error {
 			continue
 		}
 		ended[s.CID] = true
-		if _, err := client.Call(c.Context, running, gateway.RemoveShare, api.ByCID{CID: s.CID}); err != nil {
+		if _, err := restclient.Call(c.Context, running, gateway.RemoveShare, api.ByCID{CID: s.CID}); err != nil {
 			return err
 		}
 	}
@@ -236,16 +236,16 @@ func otherShares(all []gateway.Share, name string) (text string) {
 }
 
 // warnOfShares names the links that still show data which was just removed or restored.
-func warnOfShares(c *cli.Context, running *client.Client, removed ...gateway.RemovedData) {
+func warnOfShares(c *cli.Context, running *restclient.Client, removed ...gateway.RemovedData) {
 	if len(removed) > 1 {
-		if all, err := client.Get(c.Context, running, gateway.ListShares); err == nil && len(all.Shares) == 0 {
+		if all, err := restclient.Get(c.Context, running, gateway.ListShares); err == nil && len(all.Shares) == 0 {
 			return // this saves a request for each item
 		}
 	}
 
 	named := map[cid.Cid]bool{}
 	for _, data := range removed {
-		list, _ := client.Call(c.Context, running, gateway.ListShowing, data) // the token of an owner sees no links
+		list, _ := restclient.Call(c.Context, running, gateway.ListShowing, data) // the token of an owner sees no links
 		for _, s := range list.Shares {
 			if !named[s.CID] && !c.Bool("json") {
 				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("the share link to %q still shows this data", s.Name))
@@ -258,8 +258,8 @@ func warnOfShares(c *cli.Context, running *client.Client, removed ...gateway.Rem
 
 // sharesAfterEviction returns lines about the links that an eviction has ended, and about those
 // through which the evicted member can read future versions.
-func sharesAfterEviction(c *cli.Context, running *client.Client, before gateway.Shares, member string) (text string) {
-	after, err := client.Get(c.Context, running, gateway.ListShares)
+func sharesAfterEviction(c *cli.Context, running *restclient.Client, before gateway.Shares, member string) (text string) {
+	after, err := restclient.Get(c.Context, running, gateway.ListShares)
 	if err != nil {
 		after = before
 	}

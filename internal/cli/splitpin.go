@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/split"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -102,7 +102,7 @@ func shareNote(m pinset.SplitShare, h pinset.Holding, now time.Time) string {
 }
 
 // statusFiles lists the files of a split pin that have too few copies, or those that a remnant lacks.
-func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
+func statusFiles(c *cli.Context, running *restclient.Client, id cid.Cid) error {
 	s, err := running.Status(c.Context, id, false)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 		}
 	}
 
-	n, err := forEach(client.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
+	n, err := forEach(restclient.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
 		state := pinset.FormatCopies(f.Copies, 0, f.Online)
 		switch {
 		case f.Copies == 0 && s.Split != nil && s.Split.Raid != 0:
@@ -135,12 +135,12 @@ func statusFiles(c *cli.Context, running *client.Client, id cid.Cid) error {
 }
 
 // listParts lists the parts of split pins.
-func listParts(c *cli.Context, running *client.Client, cids []cid.Cid) error {
+func listParts(c *cli.Context, running *restclient.Client, cids []cid.Cid) error {
 	if len(cids) == 0 {
 		return pinset.Invalid("--parts needs the name or the CID of an item").WithHint("pinfold pin ls --parts NAME")
 	}
 	for _, id := range cids {
-		_, err := forEach(client.Stream(c.Context, running, split.ListParts, api.ByCID{CID: id}), func(p split.Part) error {
+		_, err := forEach(restclient.Stream(c.Context, running, split.ListParts, api.ByCID{CID: id}), func(p split.Part) error {
 			if c.Bool("quiet") {
 				return printResult(c, p, p.CID)
 			}
@@ -171,7 +171,7 @@ func (s *addedSplitPins) note(a *api.Added) bool {
 	return true
 }
 
-func (s *addedSplitPins) print(c *cli.Context, running *client.Client) {
+func (s *addedSplitPins) print(c *cli.Context, running *restclient.Client) {
 	if c.Bool("quiet") || c.Bool("quieter") || c.Bool("json") {
 		return
 	}

@@ -18,11 +18,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -80,7 +80,7 @@ func stateCommand() *cli.Command {
 
 // exportLines returns the lines of an export, and the client of the peer, which is nil if the
 // peer is stopped.
-func exportLines(c *cli.Context) (iter.Seq2[[]byte, error], *client.Client, error) {
+func exportLines(c *cli.Context) (iter.Seq2[[]byte, error], *restclient.Client, error) {
 	running, err := connect(c)
 	if err == nil {
 		return running.Export(c.Context), running, nil
@@ -116,7 +116,7 @@ func stateExport(c *cli.Context) error {
 	if c.Bool("car") {
 		var root cid.Cid
 		var about exportdag.About
-		if about, err = client.Get(c.Context, running, publish.GetAbout); err == nil {
+		if about, err = restclient.Get(c.Context, running, publish.GetAbout); err == nil {
 			root, err = writeCAR(c.Context, f, lines, about)
 		}
 		done = root.String()
@@ -236,7 +236,7 @@ func saveImport(c *cli.Context, source, file string) (*os.File, error) {
 		_, err = io.Copy(f, stdin(c))
 	} else {
 		lines := json.NewEncoder(f)
-		_, err = forEach(client.Stream(c.Context, running, publish.Read, publish.Source{Path: source}), func(line json.RawMessage) error { return lines.Encode(line) })
+		_, err = forEach(restclient.Stream(c.Context, running, publish.Read, publish.Source{Path: source}), func(line json.RawMessage) error { return lines.Encode(line) })
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -249,9 +249,9 @@ func shownToStrangers() string {
 	return "Everybody can then fetch the files, and read:\n- " + strings.Join(publish.Shown(), "\n- ") + "\n"
 }
 
-func statePublish(c *cli.Context, running *client.Client) error {
+func statePublish(c *cli.Context, running *restclient.Client) error {
 	if c.Bool("stop") {
-		if _, err := client.Get(c.Context, running, publish.Stop); err != nil {
+		if _, err := restclient.Get(c.Context, running, publish.Stop); err != nil {
 			return err
 		}
 		return printDone(c, "stopped publishing; those who have read the list can keep it")
@@ -263,7 +263,7 @@ func statePublish(c *cli.Context, running *client.Client) error {
 		}
 	}
 
-	p, err := client.Get(c.Context, running, publish.Start)
+	p, err := restclient.Get(c.Context, running, publish.Start)
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func statePublish(c *cli.Context, running *client.Client) error {
 	return printResult(c, p, text)
 }
 
-func importFile(c *cli.Context, running *client.Client, f *os.File, o pinset.ImportOptions) (pinset.Import, error) {
+func importFile(c *cli.Context, running *restclient.Client, f *os.File, o pinset.ImportOptions) (pinset.Import, error) {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return pinset.Import{}, pinset.Wrap(pinset.KindInternal, err, "read %s", f.Name())
 	}
@@ -353,11 +353,11 @@ func reportImport(c *cli.Context, i pinset.Import, err error) error {
 	return e
 }
 
-func stateCompact(c *cli.Context, running *client.Client) error {
+func stateCompact(c *cli.Context, running *restclient.Client) error {
 	if err := running.Compact(c.Context); err != nil {
 		return err
 	}
-	steward, err := client.Get(c.Context, running, rights.GetSteward)
+	steward, err := restclient.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return err
 	}
@@ -374,15 +374,15 @@ func compactionNews(steward rights.Steward) string {
 	return "The members now compact the history."
 }
 
-func stateInfo(c *cli.Context, running *client.Client) error {
-	info, err := client.Get(c.Context, running, api.GetState)
+func stateInfo(c *cli.Context, running *restclient.Client) error {
+	info, err := restclient.Get(c.Context, running, api.GetState)
 	if err != nil {
 		return err
 	}
 
 	var steward rights.Steward
 	if info.Next != nil {
-		if steward, err = client.Get(c.Context, running, rights.GetSteward); err != nil {
+		if steward, err = restclient.Get(c.Context, running, rights.GetSteward); err != nil {
 			return err
 		}
 	}

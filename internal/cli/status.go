@@ -15,10 +15,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -40,7 +40,7 @@ func statusCommand() *cli.Command {
 			&cli.BoolFlag{Name: "merges", Usage: "list changes that arrived after a network partition, and conflicts"},
 			&cli.BoolFlag{Name: "watch", Usage: "show it again whenever it changes, until Ctrl-C"},
 		},
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			switch {
 			case c.Args().Present() && c.Bool("merges"):
 				return pinset.Invalid("status: --merges does not work together with CIDs")
@@ -54,7 +54,7 @@ func statusCommand() *cli.Command {
 	}
 }
 
-func printStatus(c *cli.Context, running *client.Client) error {
+func printStatus(c *cli.Context, running *restclient.Client) error {
 	switch {
 	case c.Bool("merges"):
 		return statusMerges(c, running)
@@ -73,7 +73,7 @@ func printStatus(c *cli.Context, running *client.Client) error {
 	return nil
 }
 
-func statusOf(c *cli.Context, running *client.Client, arg string) error {
+func statusOf(c *cli.Context, running *restclient.Client, arg string) error {
 	list, err := findInList(c, running, arg)
 	if err != nil {
 		return err
@@ -109,14 +109,14 @@ func statusOf(c *cli.Context, running *client.Client, arg string) error {
 const shortListed = 20
 
 // statusAll lists the items that the flags select, each with its copies.
-func statusAll(c *cli.Context, running *client.Client) error {
+func statusAll(c *cli.Context, running *restclient.Client) error {
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
 	if c.Bool("all") {
 		filter.Set("newest", newestOnly(c))
 	}
 	list := running.StatusAll(c.Context, filter, nil)
 	if c.String("filter") == "short" && !c.Bool("all") && !c.Bool("local") { // the reports answer that, without asking other members
-		list = client.Summaries(client.Stream(c.Context, running, overview.ListDeficit, api.None{}))
+		list = restclient.Summaries(restclient.Stream(c.Context, running, overview.ListDeficit, api.None{}))
 	}
 
 	out := c.App.Writer
@@ -166,7 +166,7 @@ func statusAll(c *cli.Context, running *client.Client) error {
 }
 
 // wasRemoved reports whether the peer runs, and is no longer a member.
-func wasRemoved(c *cli.Context, running *client.Client) bool {
+func wasRemoved(c *cli.Context, running *restclient.Client) bool {
 	self, err := running.Self(c.Context)
 	return err == nil && self.State == "left"
 }
@@ -179,8 +179,8 @@ func printSummary(c *cli.Context, s pinset.Summary) error {
 	return nil
 }
 
-func statusMerges(c *cli.Context, running *client.Client) error {
-	merges, err := client.Get(c.Context, running, history.ListMerges)
+func statusMerges(c *cli.Context, running *restclient.Client) error {
+	merges, err := restclient.Get(c.Context, running, history.ListMerges)
 	if err != nil {
 		return err
 	}

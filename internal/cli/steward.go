@@ -9,8 +9,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -105,7 +105,7 @@ func aboutClaim(claim rights.Claim) (text string) {
 	return text + "Accepted by: " + strings.Join(claim.Accepted, ", ") + "."
 }
 
-func giveSteward(c *cli.Context, running *client.Client, id peer.ID) error {
+func giveSteward(c *cli.Context, running *restclient.Client, id peer.ID) error {
 	done, err := changeRights(c, running, rights.Change{Action: rights.GiveSteward, Member: id})
 	if err != nil {
 		return err
@@ -113,8 +113,8 @@ func giveSteward(c *cli.Context, running *client.Client, id peer.ID) error {
 	return done.print(c, "You have handed over to "+c.Args().First()+", and stay an admin.")
 }
 
-func claimSteward(c *cli.Context, running *client.Client) error {
-	old, err := client.Get(c.Context, running, rights.GetSteward)
+func claimSteward(c *cli.Context, running *restclient.Client) error {
+	old, err := restclient.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 		done.Notes = append(done.Notes, "as an admin, this computer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
 	}
 
-	now, _ := client.Get(c.Context, running, rights.GetSteward) // the claim is made even if this fails
+	now, _ := restclient.Get(c.Context, running, rights.GetSteward) // the claim is made even if this fails
 	if err := done.print(c, "This computer is now the steward."); err != nil || c.Bool("json") {
 		return err
 	}
@@ -157,7 +157,7 @@ func claimSteward(c *cli.Context, running *client.Client) error {
 }
 
 // ownGuests returns the names of the guests that this peer has invited.
-func ownGuests(c *cli.Context, running *client.Client) (names []string) {
+func ownGuests(c *cli.Context, running *restclient.Client) (names []string) {
 	self, err := running.Self(c.Context)
 	if err != nil {
 		return nil
@@ -171,12 +171,12 @@ func ownGuests(c *cli.Context, running *client.Client) (names []string) {
 }
 
 // printClaimInTheWay says why members are not in sync, if they obey different stewards.
-func printClaimInTheWay(c *cli.Context, running *client.Client, a pinset.Agreement) {
+func printClaimInTheWay(c *cli.Context, running *restclient.Client, a pinset.Agreement) {
 	if a.Agree == a.Members {
 		return
 	}
 	_, findings, _ := running.Health(c.Context) // the rest of the output is true without this
-	steward, _ := client.Get(c.Context, running, rights.GetSteward)
+	steward, _ := restclient.Get(c.Context, running, rights.GetSteward)
 	for _, f := range findings {
 		asksForYes := f.Code == rights.NewComputerCode && steward.HasConfirmedClaim()
 		if asksForYes || slices.Contains([]string{"steward-claim", "steward-rival", "steward-unconfirmed", "steward-not-accepted"}, f.Code) {
@@ -203,7 +203,7 @@ func roleOfOldSteward(c *cli.Context, old rights.Steward) (string, error) {
 }
 
 // askAboutClaim shows what a claim would change, and returns an error unless the user agrees.
-func askAboutClaim(c *cli.Context, running *client.Client, change *rights.Change, old rights.Steward) error {
+func askAboutClaim(c *cli.Context, running *restclient.Client, change *rights.Change, old rights.Steward) error {
 	plan, err := planWithGuests(c, running, change)
 	if err != nil {
 		return err
@@ -219,14 +219,14 @@ func askAboutClaim(c *cli.Context, running *client.Client, change *rights.Change
 	return insist(c, fmt.Sprintf("Replace %s (%s) as the steward? Each other member must then accept that.", old.Name, stewardState(old)))
 }
 
-func printPlanned(c *cli.Context, running *client.Client, plan rights.Outcome) {
+func printPlanned(c *cli.Context, running *restclient.Client, plan rights.Outcome) {
 	out := c.App.ErrWriter
 	printList(out, "This would change:", plan.Changes)
 	printNotes(out, plan.Notes)
 	printCosts(c, plan)
 }
 
-func acceptSteward(c *cli.Context, running *client.Client, id peer.ID) error {
+func acceptSteward(c *cli.Context, running *restclient.Client, id peer.ID) error {
 	change := rights.Change{Action: rights.AcceptSteward, Member: id}
 	if !c.Bool("yes") {
 		if err := askAboutAccepting(c, running, change); err != nil {
@@ -240,13 +240,13 @@ func acceptSteward(c *cli.Context, running *client.Client, id peer.ID) error {
 	return done.print(c, "This computer has accepted "+c.Args().First()+" as the steward.")
 }
 
-func askAboutAccepting(c *cli.Context, running *client.Client, change rights.Change) error {
+func askAboutAccepting(c *cli.Context, running *restclient.Client, change rights.Change) error {
 	plan, err := dryRun(c, running, change)
 	if err != nil {
 		return err
 	}
 
-	s, err := client.Get(c.Context, running, rights.GetSteward)
+	s, err := restclient.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/takeover"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -57,7 +57,7 @@ type takeOverReport struct {
 	Pins    []pinset.TakeOver `json:"pins,omitempty"` // those that would be taken over; only with --lost-names, because no file lists them
 }
 
-func takeOver(c *cli.Context, running *client.Client) error {
+func takeOver(c *cli.Context, running *restclient.Client) error {
 	q, pins, err := pinsToTakeOver(c, running)
 	if err != nil {
 		return err
@@ -94,14 +94,14 @@ func takeOver(c *cli.Context, running *client.Client) error {
 }
 
 // pinsToTakeOver returns the request without its pins, and all pins that it may take over.
-func pinsToTakeOver(c *cli.Context, running *client.Client) (q takeover.Request, pins []pinset.PinObject, err error) {
+func pinsToTakeOver(c *cli.Context, running *restclient.Client) (q takeover.Request, pins []pinset.PinObject, err error) {
 	q.LostNames = c.Bool("lost-names")
 	if q.LostNames == c.Args().Present() {
 		return q, nil, pinset.Invalid("give either the FILE with ipfs-cluster's pins, or --lost-names").WithHint("%s --help", c.Command.HelpName)
 	}
 
 	if q.LostNames {
-		for p, err := range client.Stream(c.Context, running, takeover.ListLostNames, api.None{}) {
+		for p, err := range restclient.Stream(c.Context, running, takeover.ListLostNames, api.None{}) {
 			if err != nil {
 				return q, nil, err
 			}
@@ -138,7 +138,7 @@ func confirmTakeOver(c *cli.Context, plan takeOverReport) (bool, error) {
 }
 
 // add sends pins to the peer, and counts the outcomes. It returns the pins that are taken over.
-func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.Request, pins []pinset.PinObject) (taken []pinset.PinObject, err error) {
+func (r *takeOverReport) add(c *cli.Context, running *restclient.Client, q takeover.Request, pins []pinset.PinObject) (taken []pinset.PinObject, err error) {
 	done := 0
 	step := "taking over"
 	if q.DryRun {
@@ -154,7 +154,7 @@ func (r *takeOverReport) add(c *cli.Context, running *client.Client, q takeover.
 			q.Pins[i].Name = ""
 		}
 
-		for out, err := range client.Stream(c.Context, running, takeover.Run, q) {
+		for out, err := range restclient.Stream(c.Context, running, takeover.Run, q) {
 			if err != nil {
 				return nil, err
 			}

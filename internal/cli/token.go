@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,7 +50,7 @@ func tokenCommand() *cli.Command {
 			Action: withPeer(tokenList),
 		}, {
 			Name: "rm", Usage: "revoke tokens", ArgsUsage: "ID [ID …]",
-			Action: withPeer(func(c *cli.Context, running *client.Client) error {
+			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 				for _, id := range c.Args().Slice() {
 					if err := running.RevokeToken(c.Context, id); err != nil {
 						return err
@@ -65,7 +65,7 @@ func tokenCommand() *cli.Command {
 	}
 }
 
-func tokenAdd(c *cli.Context, running *client.Client) error {
+func tokenAdd(c *cli.Context, running *restclient.Client) error {
 	t, err := tokenRights(c)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func tokenAdd(c *cli.Context, running *client.Client) error {
 
 	var phone api.PhoneAccess
 	if c.Bool("dav") { // ask first, because an error must not hide a token that exists
-		if phone, err = client.Get(c.Context, running, api.GetPhoneAccess); err != nil {
+		if phone, err = restclient.Get(c.Context, running, api.GetPhoneAccess); err != nil {
 			return err
 		}
 	}
@@ -181,7 +181,7 @@ func davText(a dav.Access) string {
 	return strings.Join(lines, "\n")
 }
 
-func tokenList(c *cli.Context, running *client.Client) error {
+func tokenList(c *cli.Context, running *restclient.Client) error {
 	all, err := running.Tokens(c.Context)
 	if err != nil {
 		return err

@@ -11,10 +11,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,7 +28,7 @@ func trashCommand() *cli.Command {
 			"fresh trash goes earlier, when a member needs its space: data that the member\n" +
 			"had for less than a day, and that nobody relies on. If it was pinned by its\n" +
 			"CID or in a list, it stays for at least an hour.",
-		Action: withPeer(func(c *cli.Context, running *client.Client) error {
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			if c.Args().Present() {
 				return commandMissing(c)
 			}
@@ -54,11 +54,11 @@ func removalFlags() []cli.Flag {
 }
 
 // trashed yields the removed pins of which a member still has the data.
-func trashed(c *cli.Context, running *client.Client, q history.Query) iter.Seq2[history.Removed, error] {
-	return api.Filter(client.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return r.InTrash(time.Now()) })
+func trashed(c *cli.Context, running *restclient.Client, q history.Query) iter.Seq2[history.Removed, error] {
+	return api.Filter(restclient.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return r.InTrash(time.Now()) })
 }
 
-func listTrash(c *cli.Context, running *client.Client) error {
+func listTrash(c *cli.Context, running *restclient.Client) error {
 	q, err := removedFilter(c, running)
 	if err != nil {
 		return err
@@ -77,8 +77,8 @@ func listTrash(c *cli.Context, running *client.Client) error {
 }
 
 // emptyTrashText does not speak for members that are offline.
-func emptyTrashText(c *cli.Context, running *client.Client) string {
-	if a, err := client.Get(c.Context, running, members.GetAgreement); err == nil && len(a.Offline) > 0 {
+func emptyTrashText(c *cli.Context, running *restclient.Client) string {
+	if a, err := restclient.Get(c.Context, running, members.GetAgreement); err == nil && len(a.Offline) > 0 {
 		return inCluster(c.App, "the trash is empty on the members that are online. For all removed items: pinfold pin ls --removed")
 	}
 	return "the trash is empty"
@@ -86,8 +86,8 @@ func emptyTrashText(c *cli.Context, running *client.Client) string {
 
 // printLoweredPolicy mentions the copies that a change of the policy has put into the trash, and
 // reports whether there are any. No pin was removed for them.
-func printLoweredPolicy(c *cli.Context, running *client.Client) bool {
-	all, _ := client.Get(c.Context, running, history.ListMassRemovals) // a token that is bound to an owner may not ask
+func printLoweredPolicy(c *cli.Context, running *restclient.Client) bool {
+	all, _ := restclient.Get(c.Context, running, history.ListMassRemovals) // a token that is bound to an owner may not ask
 	i := slices.IndexFunc(all, func(m history.MassRemoval) bool { return m.OldReplication != "" })
 	if i >= 0 {
 		fmt.Fprint(c.App.Writer, advise(c, "the further copies of all items, because the policy now asks for one copy\n  an admin can undo that: %s\n", pinset.DoPolicySetReplication.With(all[i].OldReplication)))
@@ -95,7 +95,7 @@ func printLoweredPolicy(c *cli.Context, running *client.Client) bool {
 	return i >= 0
 }
 
-func emptyTrash(c *cli.Context, running *client.Client) error {
+func emptyTrash(c *cli.Context, running *restclient.Client) error {
 	q, err := removedFilter(c, running)
 	if err != nil {
 		return err
@@ -120,7 +120,7 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 		}
 	}
 
-	emptied, err := client.Call(c.Context, running, history.EmptyTrash, history.EmptyQuery{All: true, Query: q})
+	emptied, err := restclient.Call(c.Context, running, history.EmptyTrash, history.EmptyQuery{All: true, Query: q})
 	if err != nil {
 		return err
 	}
@@ -142,8 +142,8 @@ func emptyTrash(c *cli.Context, running *client.Client) error {
 	})
 }
 
-func acceptEmptying(c *cli.Context, running *client.Client) error {
-	freed, err := client.Get(c.Context, running, history.AcceptEmptying)
+func acceptEmptying(c *cli.Context, running *restclient.Client) error {
+	freed, err := restclient.Get(c.Context, running, history.AcceptEmptying)
 	if err != nil {
 		return err
 	}
@@ -176,8 +176,8 @@ func mentionTrashWith(c *cli.Context, note, name string) {
 
 // confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.
 // At a terminal, it asks whether to go on.
-func confirmRescueRemoval(c *cli.Context, running *client.Client) error {
-	o, err := client.Get(c.Context, running, overview.Get)
+func confirmRescueRemoval(c *cli.Context, running *restclient.Client) error {
+	o, err := restclient.Get(c.Context, running, overview.Get)
 	isFull := func(o overview.Obstacle) bool { return o.Reason.NeedsLentSpace() || o.Reason == pinset.ReasonDiskFull }
 	if err != nil || !slices.ContainsFunc(o.Obstacles, isFull) {
 		return nil // a token may be allowed to remove pins, but not to read the overview

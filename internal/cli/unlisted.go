@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -87,8 +87,8 @@ func unlistedNote(it unlisted.Item) string {
 	return ""
 }
 
-func pinUnlisted(c *cli.Context, running *client.Client) error {
-	r, err := client.Call(c.Context, running, unlisted.Pin, unlisted.Selection{Items: c.Args().Slice()})
+func pinUnlisted(c *cli.Context, running *restclient.Client) error {
+	r, err := restclient.Call(c.Context, running, unlisted.Pin, unlisted.Selection{Items: c.Args().Slice()})
 	if err != nil {
 		return err
 	}
@@ -110,13 +110,13 @@ func unlistedLeft(r unlisted.Result) string {
 	return fmt.Sprintf("\nstill unlisted: %d. To see them: pinfold unlisted", r.Left)
 }
 
-func deleteUnlisted(c *cli.Context, running *client.Client) error {
+func deleteUnlisted(c *cli.Context, running *restclient.Client) error {
 	if !c.Bool("yes") {
 		if agreed, err := agreeToDelete(c, running); err != nil || !agreed {
 			return err
 		}
 	}
-	r, err := client.Call(c.Context, running, unlisted.Delete, unlisted.Selection{Items: c.Args().Slice()})
+	r, err := restclient.Call(c.Context, running, unlisted.Delete, unlisted.Selection{Items: c.Args().Slice()})
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func deleteUnlisted(c *cli.Context, running *client.Client) error {
 }
 
 // agreeToDelete asks the user. A script must name the items, or use --yes.
-func agreeToDelete(c *cli.Context, running *client.Client) (bool, error) {
+func agreeToDelete(c *cli.Context, running *restclient.Client) (bool, error) {
 	ask := textAsker(c)
 	switch {
 	case ask == nil && c.Args().Present():
@@ -133,7 +133,7 @@ func agreeToDelete(c *cli.Context, running *client.Client) (bool, error) {
 		return false, pinset.Invalid("this data may be the last copy").WithHint("name the items, or delete all of them: pinfold unlisted delete --yes")
 	}
 
-	items, err := client.Get(c.Context, running, unlisted.List)
+	items, err := restclient.Get(c.Context, running, unlisted.List)
 	if err == nil {
 		items, err = unlisted.Selection{Items: c.Args().Slice()}.ToDelete(items)
 	}

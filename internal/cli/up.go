@@ -13,11 +13,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/daemon/program"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -297,7 +297,7 @@ func webCommand() *cli.Command {
 	}
 }
 
-func openWeb(c *cli.Context, running *client.Client) error {
+func openWeb(c *cli.Context, running *restclient.Client) error {
 	links, err := running.LoginLinks(c.Context)
 	if err != nil {
 		return err

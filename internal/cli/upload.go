@@ -18,9 +18,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -40,7 +40,7 @@ type newItem struct {
 
 // planUploads divides the inputs among requests. It asks the user about names that another member
 // or another folder has used.
-func planUploads(c *cli.Context, running *client.Client, ins inputs, options url.Values) ([]upload, error) {
+func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options url.Values) ([]upload, error) {
 	items := newItems(c, ins)
 	var names []cluster.NewName
 	for _, item := range items {
@@ -119,7 +119,7 @@ func (item newItem) size() (bytes uint64) {
 }
 
 // lastVersion returns the version that a new item continues. It asks the peer only when it is read.
-func (item newItem) lastVersion(c *cli.Context, running *client.Client) *folder.Version {
+func (item newItem) lastVersion(c *cli.Context, running *restclient.Client) *folder.Version {
 	root := func() (cid.Cid, error) {
 		if item.versionOf.Defined() {
 			return item.versionOf, nil
@@ -152,7 +152,7 @@ func storedLink(l api.Link) pinset.Link {
 }
 
 // open returns the entries of a request. Each file is opened when the request reaches it.
-func (u upload) open(c *cli.Context, running *client.Client) files.Directory {
+func (u upload) open(c *cli.Context, running *restclient.Client) files.Directory {
 	var ins inputs
 	var versions []*folder.Version // for each input
 	for _, item := range u.items {
@@ -190,7 +190,7 @@ func (u upload) mayRetry() (broken bool) {
 }
 
 // nameConflicts returns the newest pin of each name that only another member or folder has used.
-func nameConflicts(c *cli.Context, running *client.Client, names []cluster.NewName) (map[string]pinset.Pin, error) {
+func nameConflicts(c *cli.Context, running *restclient.Client, names []cluster.NewName) (map[string]pinset.Pin, error) {
 	conflicts := map[string]pinset.Pin{}
 	for part := range slices.Chunk(names, 1000) {
 		q := cluster.NameQuery{Names: part}
@@ -201,7 +201,7 @@ func nameConflicts(c *cli.Context, running *client.Client, names []cluster.NewNa
 			break
 		}
 
-		pins, err := client.Call(c.Context, running, cluster.FindNameConflicts, q)
+		pins, err := restclient.Call(c.Context, running, cluster.FindNameConflicts, q)
 		if err != nil && pinset.KindOf(err) != pinset.KindForbidden { // a token that may only add cannot read names
 			return nil, err
 		}
@@ -229,7 +229,7 @@ func wantsVersion(c *cli.Context, other pinset.Pin) bool {
 }
 
 // uploadAll sends the requests one after the other.
-func uploadAll(c *cli.Context, running *client.Client, uploads []upload) iter.Seq2[api.Added, error] {
+func uploadAll(c *cli.Context, running *restclient.Client, uploads []upload) iter.Seq2[api.Added, error] {
 	return func(yield func(api.Added, error) bool) {
 		for next := 0; next < len(uploads); next++ {
 			u := uploads[next]

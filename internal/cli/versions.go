@@ -10,8 +10,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -34,7 +34,7 @@ func versionFlag() cli.Flag {
 
 func allVersionsFlag(usage string) cli.Flag { return &cli.BoolFlag{Name: "all-versions", Usage: usage} }
 
-func listVersions(c *cli.Context, running *client.Client) error {
+func listVersions(c *cli.Context, running *restclient.Client) error {
 	at, err := findFileQuery(c, running)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func listVersions(c *cli.Context, running *client.Client) error {
 	}
 
 	q := cluster.VersionQuery{CID: at.CID, Owner: at.Owner, Compare: c.Duration("compare")}
-	versions, err := client.Call(c.Context, running, cluster.ListVersions, q)
+	versions, err := restclient.Call(c.Context, running, cluster.ListVersions, q)
 	if err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func itemOf(versions []pinset.Pin) pinset.Item {
 }
 
 // allVersionsOf returns all versions of a pin's item, the oldest first.
-func allVersionsOf(c *cli.Context, running *client.Client, id cid.Cid, owner *string) (pins []pinset.Pin, err error) {
-	versions, err := client.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: id, Owner: owner})
+func allVersionsOf(c *cli.Context, running *restclient.Client, id cid.Cid, owner *string) (pins []pinset.Pin, err error) {
+	versions, err := restclient.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: id, Owner: owner})
 	for _, v := range versions {
 		pins = append(pins, v.Pin)
 	}
@@ -97,7 +97,7 @@ func mergeCommand() *cli.Command {
 	}
 }
 
-func mergeVersions(c *cli.Context, running *client.Client) error {
+func mergeVersions(c *cli.Context, running *restclient.Client) error {
 	arg := c.Args().First()
 	at, _, err := findFolder(c, running, arg)
 	if err != nil {
@@ -107,7 +107,7 @@ func mergeVersions(c *cli.Context, running *client.Client) error {
 		return pinset.Invalid("%s: this command needs an item without a path", arg)
 	}
 
-	made, err := client.Call(c.Context, running, cluster.MergeVersion, cluster.MergeQuery{CID: at.CID, Owner: at.Owner})
+	made, err := restclient.Call(c.Context, running, cluster.MergeVersion, cluster.MergeQuery{CID: at.CID, Owner: at.Owner})
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) 
 }
 
 // rename gives pins the name in the option --name.
-func rename(c *cli.Context, running *client.Client, pins []pinset.Pin) error {
+func rename(c *cli.Context, running *restclient.Client, pins []pinset.Pin) error {
 	for _, p := range pins {
 		options := url.Values{"merge": {"true"}, "name": {c.String("name")}, "owner": {p.Owner}}
 		if p.Owner == "" && !c.IsSet("owner") {
@@ -145,7 +145,7 @@ func rename(c *cli.Context, running *client.Client, pins []pinset.Pin) error {
 
 // findRemovals returns the pins that an argument of `pinfold pin rm` stands for. It asks before it
 // returns several versions.
-func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.Removal, error) {
+func findRemovals(c *cli.Context, running *restclient.Client, arg string) ([]pinset.Removal, error) {
 	id, versions, err := findPinned(c, running, arg)
 	if err != nil {
 		return nil, err
@@ -181,7 +181,7 @@ func findRemovals(c *cli.Context, running *client.Client, arg string) ([]pinset.
 
 // pinsToRemove returns the pins that a CID stands for in `pinfold pin rm`: all versions with
 // --all-versions, and otherwise one pin. That is a source's or a list's pin if nobody else has one.
-func pinsToRemove(c *cli.Context, running *client.Client, id cid.Cid) (pins []pinset.Pin, err error) {
+func pinsToRemove(c *cli.Context, running *restclient.Client, id cid.Cid) (pins []pinset.Pin, err error) {
 	var owner *string
 	if c.IsSet("owner") {
 		owner = new(c.String("owner"))

@@ -8,11 +8,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -98,9 +98,9 @@ func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[st
 		return pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", name).WithHint("%s", dir.Do(pinset.DoUp))
 	}
 
-	running := client.New(dir.Socket(), "")
+	running := restclient.New(dir.Socket(), "")
 	defer running.Close()
-	share, err := client.Get(c.Context, running, volunteer.GetShare)
+	share, err := restclient.Get(c.Context, running, volunteer.GetShare)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[st
 		return pinset.Errorf(pinset.KindConflict, "your cluster %q already helps %s", name, share.Address).
 			WithHint("to move it to the new name, leave out --give and --set. To help both, choose another name with --cluster")
 	}
-	if err := client.Do(c.Context, running, volunteer.Change, api.BodyOf(settings)); err != nil {
+	if err := restclient.Do(c.Context, running, volunteer.Change, api.BodyOf(settings)); err != nil {
 		return err
 	}
 	if err := configureVolunteer(c, running, config); err != nil {
@@ -120,12 +120,12 @@ func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[st
 }
 
 // configureVolunteer returns once the values of --give and --set apply.
-func configureVolunteer(c *cli.Context, running *client.Client, config map[string]string) error {
+func configureVolunteer(c *cli.Context, running *restclient.Client, config map[string]string) error {
 	if len(config) == 0 {
 		return nil
 	}
 
-	changed, err := client.Call(c.Context, running, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: config}))
+	changed, err := restclient.Call(c.Context, running, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: config}))
 	if err == nil && changed.Restarts {
 		changed, err = awaitChange(c, running)
 	}
@@ -136,20 +136,20 @@ func configureVolunteer(c *cli.Context, running *client.Client, config map[strin
 }
 
 // isHelpedArchive reports whether a source is the archive of a volunteer. No pin has that name.
-func isHelpedArchive(c *cli.Context, running *client.Client, source string) bool {
-	share, err := client.Get(c.Context, running, volunteer.GetShare)
+func isHelpedArchive(c *cli.Context, running *restclient.Client, source string) bool {
+	share, err := restclient.Get(c.Context, running, volunteer.GetShare)
 	return err == nil && share.Source == source
 }
 
 // firstShare reads the list now, and describes the result. A failure is no error, because a new
 // IPFS node needs some time to find the public network, and the peer tries again.
 func firstShare(c *cli.Context, dir datadir.Dir, source string) string {
-	running := client.New(dir.Socket(), "")
+	running := restclient.New(dir.Socket(), "")
 	defer running.Close()
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "still reading the published list (after Ctrl-C, pinfold goes on)")
 	}
-	s, err := client.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: source})
+	s, err := restclient.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: source})
 	if err != nil {
 		return fmt.Sprintf("cannot choose your share yet, and will keep trying: %v", err)
 	}

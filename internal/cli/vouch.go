@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -27,7 +27,7 @@ func vouchCommand() *cli.Command {
 	}
 }
 
-func vouch(c *cli.Context, running *client.Client) error {
+func vouch(c *cli.Context, running *restclient.Client) error {
 	chosen, err := chosenNewcomers(c, running)
 	if err != nil {
 		return err
@@ -50,18 +50,18 @@ func vouch(c *cli.Context, running *client.Client) error {
 	}
 
 	// Only those in the list count, even if more have joined during the question.
-	if err := client.Do(c.Context, running, rights.Vouch, api.BodyOf(ids)); err != nil {
+	if err := restclient.Do(c.Context, running, rights.Vouch, api.BodyOf(ids)); err != nil {
 		return err
 	}
 	return printResult(c, chosen, "You have vouched for "+strings.Join(names, ", ")+".")
 }
 
 // chosenNewcomers returns the newcomers that the arguments name, or all of them.
-func chosenNewcomers(c *cli.Context, running *client.Client) ([]rights.NewMember, error) {
+func chosenNewcomers(c *cli.Context, running *restclient.Client) ([]rights.NewMember, error) {
 	if c.Bool("all") == c.Args().Present() {
 		return nil, pinset.Invalid("give either the names of new members, or --all").WithHint("to see them all, and then decide: %s", pinset.DoPeersVouchAll)
 	}
-	all, err := client.Get(c.Context, running, rights.ListNewcomers)
+	all, err := restclient.Get(c.Context, running, rights.ListNewcomers)
 	if err != nil || c.Bool("all") {
 		return all, err
 	}

@@ -234,8 +234,8 @@ func (g *removalGuard) allow(now time.Time, pins, planned, percent uint64) error
 	g.most = max(g.most, pins)
 	before := min(pins+g.removed, g.most)
 	if total := g.removed + max(planned, 1); total > max(removalsAlways, before*percent/100) {
-		return pinset.Errorf(pinset.KindRefused, "%w: this would remove %d of %d items within %s, and the limit is %d %%",
-			pinset.ErrMassRemoval, total, before, pinset.FormatDuration(removalPeriod), percent)
+		return pinset.Errorf(pinset.KindRefused, "too many items are removed: this would remove %d of %d items within %s, and the limit is %d %%",
+			total, before, pinset.FormatDuration(removalPeriod), percent).WithCause(pinset.ErrMassRemoval)
 	}
 	g.removed++
 	return nil

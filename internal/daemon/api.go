@@ -13,7 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -25,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/progress"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -52,12 +52,12 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
 	}
 
-	local := client.New(d.opts.Dir.Socket(), "")
+	local := restclient.New(d.opts.Dir.Socket(), "")
 	if d.opts.API == nil {
 		cfg.Socket = d.opts.Dir.Socket()
 	} else {
 		cfg.Local = d.opts.API
-		local = client.NewWithDialer("http://pinfold", d.opts.API.Dial)
+		local = restclient.NewWithDialer("http://pinfold", d.opts.API.Dial)
 	}
 
 	d.web = d.newWeb(local)
@@ -289,7 +289,7 @@ func (a apiDaemon) RevokeToken(_ context.Context, id string) error {
 	return err
 }
 
-func (d *Daemon) newWeb(api *client.Client) *web.Server {
+func (d *Daemon) newWeb(api *restclient.Client) *web.Server {
 	id := d.self.String()
 	dir := sha256.Sum256([]byte(d.opts.Dir)) // the key changes when the user restores one, and the browser must stay logged in
 	return web.New(web.Config{

@@ -231,6 +231,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "repair", run: l.repair.Run, health: l.repair.Health},
 		{name: "status", run: l.reporter.Run, health: l.reporter.Health, isVital: true},
 		{name: "cluster", run: l.cluster.Run, routes: cluster.Routes(l.cluster), metrics: l.cluster.Metrics()},
+		{name: "watch", routes: cluster.WatchRoutes(l.timedState, func() cluster.Feed { return l.state.Subscribe() })},
 		{name: "pinner", run: l.pinner.Run},
 		{name: "split", run: l.splitter.Run, routes: split.Routes(l.splitter), health: l.splitter.Health},
 		{name: "remnants", run: l.remnants.Run, routes: remnants.Routes(l.remnants)},

@@ -25,7 +25,7 @@ var layers = [][]string{
 	{"internal/tracker", "internal/ipfsnode", "crdtstate", "gossip"},
 	{"internal/dag", "ipfsclient"},
 	{"internal/network"},
-	{"internal/storage", "api", "identity", "allocation"},
+	{"internal/storage", "internal/restclient", "api", "identity", "allocation"},
 	{"internal", "pinset", "metrics"},
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -32,7 +32,7 @@ type account struct {
 
 func (p *restPeer) account(t *testing.T, token api.Token) account {
 	t.Helper()
-	made, err := client.New(p.rest, p.token).AddToken(t.Context(), token, "")
+	made, err := restclient.New(p.rest, p.token).AddToken(t.Context(), token, "")
 	check(t, err)
 	made.Endpoint = p.rest + "/psa"
 	return account{t, made}
@@ -395,7 +395,7 @@ func TestPinFiltersAndErrors(t *testing.T) {
 		t.Errorf("the token at the REST API: %d", status)
 	}
 
-	check(t, client.New(p.rest, p.token).RevokeToken(t.Context(), a.ID))
+	check(t, restclient.New(p.rest, p.token).RevokeToken(t.Context(), a.ID))
 	if got := a.do("GET /pins", "", 401).Error; !strings.Contains(got.Details, "revoked token") {
 		t.Errorf("revoked: %+v", got)
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -133,7 +133,7 @@ func TestTimeoutOption(t *testing.T) {
 // The REST API replaces the whole pin instead.
 func TestPinningAgainChangesOnlyTheName(t *testing.T) {
 	p := startPeer(t, nil)
-	rest := client.New(p.dir.Socket(), "")
+	rest := restclient.New(p.dir.Socket(), "")
 	k := cid.MustParse(bring(t, p, "pinned again"))
 	put := func(pin pinset.Pin) {
 		t.Helper()

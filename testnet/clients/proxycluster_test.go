@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -25,7 +25,7 @@ func startClusterWith(t *testing.T, set [][]string) []*peer {
 	n := len(set)
 	peers := []*peer{startPeer(t, nil, set[0]...)}
 	for i := 1; i < n; i++ {
-		inv, err := client.Call(t.Context(), client.New(peers[0].dir.Socket(), ""), rights.Invite, rights.DefaultInvite())
+		inv, err := restclient.Call(t.Context(), restclient.New(peers[0].dir.Socket(), ""), rights.Invite, rights.DefaultInvite())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,7 +71,7 @@ func TestPinAddWaitsForMinimumCopies(t *testing.T) {
 		if r := ask(t, p.api, request{path: "repo/gc"}); r.status != 200 {
 			t.Fatalf("repo/gc answers %d %s, want 200", r.status, r.body)
 		}
-		s, err := client.New(p.dir.Socket(), "").Self(t.Context())
+		s, err := restclient.New(p.dir.Socket(), "").Self(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,13 +10,13 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
 func adminHeader(t *testing.T, p *peer) map[string]string {
 	t.Helper()
-	made, err := client.New(p.dir.Socket(), "").AddToken(t.Context(), api.Token{Note: "admin", Scopes: []string{"admin"}}, "")
+	made, err := restclient.New(p.dir.Socket(), "").AddToken(t.Context(), api.Token{Note: "admin", Scopes: []string{"admin"}}, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -171,7 +171,7 @@ func mustHold(t *testing.T, p *peer, want ...string) {
 // pinsOf returns the pinset, including pins without data.
 func pinsOf(t *testing.T, p *peer) (all []string) {
 	t.Helper()
-	for pin, err := range client.New(p.dir.Socket(), "").Pins(t.Context()) {
+	for pin, err := range restclient.New(p.dir.Socket(), "").Pins(t.Context()) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -88,7 +88,7 @@ func TestCodingAForeignFileKeepsKubosQuota(t *testing.T) {
 	peers[0].must("pin", "add", "--raid", "2+1", root)
 	kubotest.Eventually(t, 60*time.Second, "what Kubo has fetched counts as used", func() error {
 		var used uint64
-		for p, err := range client.New(peers[0].dir.Socket(), "").Peers(t.Context()) {
+		for p, err := range restclient.New(peers[0].dir.Socket(), "").Peers(t.Context()) {
 			if err == nil && p.Lent == 5e6 {
 				used = p.Used
 			}

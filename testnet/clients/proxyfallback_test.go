@@ -9,9 +9,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -27,7 +27,7 @@ func TestOwnerCanUnpinAfterPinAddAlone(t *testing.T) {
 			t.Parallel()
 			kubo := kubotest.Start(t)
 			p := startPeer(t, kubo, give)
-			invite, err := client.Call(t.Context(), client.New(p.dir.Socket(), ""), rights.Invite, rights.DefaultInvite())
+			invite, err := restclient.Call(t.Context(), restclient.New(p.dir.Socket(), ""), rights.Invite, rights.DefaultInvite())
 			check(t, err)
 			friend := joinPeer(t, invite.Text, "name=p2")
 			kubotest.Eventually(t, testTimeout, "the friend is online", func() error { return seesConnected(t, p, 2) })

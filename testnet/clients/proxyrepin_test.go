@@ -9,8 +9,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -94,7 +94,7 @@ func (k keeping) root(q request, key string) cid.Cid {
 // stays sets all options that Kubo's RPC does not have, and pins again.
 func (k keeping) stays(row keptRow) {
 	k.t.Helper()
-	rest := client.New(k.p.dir.Socket(), "")
+	rest := restclient.New(k.p.dir.Socket(), "")
 	want := pinset.Pin{CID: row.cid, Name: "old", Replication: pinset.Replication{Min: 1, Max: 3}, Priority: pinset.PriorityHigh,
 		ExpireAt: time.Now().Add(time.Hour).Truncate(time.Second), Metadata: map[string]string{"a": "b"}}
 	if _, err := clienttest.Pin(k.t.Context(), rest, want, ""); err != nil {

@@ -20,9 +20,9 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/testnettest"
@@ -217,7 +217,7 @@ func tree() []file {
 
 func statusOf(t *testing.T, p *peer, k string) pinset.Summary {
 	t.Helper()
-	s, err := client.New(p.dir.Socket(), "").Status(t.Context(), cid.MustParse(k), false)
+	s, err := restclient.New(p.dir.Socket(), "").Status(t.Context(), cid.MustParse(k), false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/ipfs/boxo/files"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,7 +22,7 @@ import (
 // A token has the same rights in the REST API and in this one, and is revoked in both.
 func TestTokensWorkForBothAPIs(t *testing.T) {
 	p := startPeer(t, nil, "proxy.anonymous=read", "api.listen=127.0.0.1:0")
-	rest := client.New(p.dir.Socket(), "")
+	rest := restclient.New(p.dir.Socket(), "")
 	ctx := t.Context()
 	token := func(tok api.Token, secret string) (id, text string) {
 		made, err := rest.AddToken(ctx, tok, secret)
@@ -111,7 +112,7 @@ func TestTokensWorkForBothAPIs(t *testing.T) {
 func TestNamePrefixProtectsExistingPins(t *testing.T) {
 	over := func(t *testing.T, kubo *kubotest.Daemon) {
 		p := startPeer(t, kubo, "api.listen=127.0.0.1:0")
-		made, err := client.New(p.dir.Socket(), "").AddToken(t.Context(), api.Token{Note: "news", Scopes: []string{"add", "pin", "read"}, NamePrefix: "news/"}, "")
+		made, err := restclient.New(p.dir.Socket(), "").AddToken(t.Context(), api.Token{Note: "news", Scopes: []string{"add", "pin", "read"}, NamePrefix: "news/"}, "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +159,7 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 			}
 		}
 
-		rest := client.New(p.rest, made.Text)
+		rest := restclient.New(p.rest, made.Text)
 		var last error
 		for _, err := range rest.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte("hello\n"))}), map[string][]string{"name": {"news/3"}}) {
 			last = err
@@ -183,7 +184,7 @@ func TestNamePrefixProtectsExistingPins(t *testing.T) {
 // do not pin it.
 func TestNamePrefixAppliesToPutAndImport(t *testing.T) {
 	p := startPeer(t, kubotest.Start(t), "api.listen=127.0.0.1:0")
-	made, err := client.New(p.dir.Socket(), "").AddToken(t.Context(), api.Token{Note: "news", Scopes: []string{"add", "pin", "read"}, NamePrefix: "news/"}, "")
+	made, err := restclient.New(p.dir.Socket(), "").AddToken(t.Context(), api.Token{Note: "news", Scopes: []string{"add", "pin", "read"}, NamePrefix: "news/"}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,11 +235,11 @@ func TestWrongTokensRaiseANote(t *testing.T) {
 		ask(t, p.api, request{path: "pin/ls", header: map[string]string{"Authorization": fmt.Sprint("Bearer guess", i)}})
 	}
 
-	_, findings, err := client.New(p.dir.Socket(), "").Health(t.Context())
+	_, findings, err := restclient.New(p.dir.Socket(), "").Health(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.ContainsFunc(findings, func(f api.Finding) bool { return f.Code == "wrong-passwords" }) {
+	if !slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Code == "wrong-passwords" }) {
 		t.Errorf("findings = %v, want wrong-passwords", findings)
 	}
 }

@@ -211,7 +211,7 @@ func CAR(all []blocks.Block) io.ReadCloser {
 	})
 }
 
-// Reader is the method Read of client.Client.
+// Reader is the method Read of restclient.Client.
 type Reader func(ctx context.Context, path string) (body io.ReadCloser, size int64, err error)
 
 // Check returns an error unless the file can be read under its address.

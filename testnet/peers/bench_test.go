@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 )
 
 // BenchmarkPin measures durable pins per second through the REST API of one of several

@@ -16,11 +16,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,7 +28,7 @@ func awaitFindingCode(t *testing.T, p *daemontest.Peer, code string) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "health reports "+code, func() error {
 		_, all, err := p.Health(t.Context())
-		if err == nil && !slices.ContainsFunc(all, func(f api.Finding) bool { return f.Code == code }) {
+		if err == nil && !slices.ContainsFunc(all, func(f health.Finding) bool { return f.Code == code }) {
 			err = fmt.Errorf("findings = %+v, want %s", all, code)
 		}
 		return err

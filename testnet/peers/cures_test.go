@@ -15,7 +15,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -24,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -105,7 +105,7 @@ func TestAlarmsEndWhenAMemberLendsMore(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 40, Bytes: 10e6}, true }
 		alice, mirror := r.Join(nil), r.Join(map[string]string{"give": "25MB"})
-		daemontest.NoError(t, client.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}))
+		daemontest.NoError(t, restclient.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}))
 		for i := range 5 {
 			r.PinAt(alice, i, alice.ID(t))
 		}
@@ -148,7 +148,7 @@ func TestAlarmEndsWhenTheVersionsAreMerged(t *testing.T) {
 		alarm := healthtest.Await(t, "version-conflict", healthOf(t, alice.Client))
 
 		time.Sleep(time.Minute)
-		daemontest.Must(client.Call(t.Context(), alice, cluster.MergeVersion, cluster.MergeQuery{CID: album}))
+		daemontest.Must(restclient.Call(t.Context(), alice, cluster.MergeVersion, cluster.MergeQuery{CID: album}))
 		alarm.AwaitEnd(healthOf(t, alice.Client))
 	})
 }
@@ -180,8 +180,8 @@ func TestAlarmAboutAVoidChangeEndsAfterAnHour(t *testing.T) {
 		appoint(t, r, former)
 		steward.Daemon.Network().Cut(former.ID(t))
 		former.Daemon.Network().Cut(steward.ID(t))
-		daemontest.NoError(t, client.Do(t.Context(), steward, rights.SetRole, rights.RoleChange{ID: former.ID(t), Role: "writer"}))
-		daemontest.Must(client.Call(t.Context(), former, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "4"})))
+		daemontest.NoError(t, restclient.Do(t.Context(), steward, rights.SetRole, rights.RoleChange{ID: former.ID(t), Role: "writer"}))
+		daemontest.Must(restclient.Call(t.Context(), former, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "4"})))
 		steward.Daemon.Network().Heal()
 		former.Daemon.Network().Heal()
 		alarm := healthtest.Await(t, "change-void", healthOf(t, steward.Client))
@@ -240,7 +240,7 @@ func TestAlarmsEndWhenTheSecretIsOpened(t *testing.T) {
 	}()
 	waiting := healthtest.Await(t, "no-cluster-yet", healthOf(t, host.Client))
 
-	daemontest.Must(client.Get(t.Context(), admin, rights.RotateSecret))
+	daemontest.Must(restclient.Get(t.Context(), admin, rights.RotateSecret))
 	unopened.AwaitEnd(healthOf(t, admin.Client))
 	daemontest.NoError(t, <-opened)
 	host.Runs(joined)
@@ -274,12 +274,12 @@ func TestOnlyACommandThroughTheSocketMutesAMassRemoval(t *testing.T) {
 	r := daemontest.NewOverTCP(t, 2, map[string]string{"api.listen": "127.0.0.1:0"})
 	alice, bob := r.Peers[0], r.Peers[1]
 	base, _, _ := strings.Cut(daemontest.Must(alice.LoginLinks(t.Context()))[0], "/web/")
-	token := client.New(base, daemontest.Must(alice.AddToken(t.Context(), api.Token{Scopes: []string{"admin"}}, "")).Text)
+	token := restclient.New(base, daemontest.Must(alice.AddToken(t.Context(), api.Token{Scopes: []string{"admin"}}, "")).Text)
 	defer token.Close()
 	daemontest.PinAll(t, bob, 1, 0, 36) // her own pins of today would not count
 	r.AwaitPins(36)
 
-	run := func(c *client.Client, args ...string) {
+	run := func(c *restclient.Client, args ...string) {
 		t.Helper()
 		var out strings.Builder
 		streams := cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out}
@@ -287,7 +287,7 @@ func TestOnlyACommandThroughTheSocketMutesAMassRemoval(t *testing.T) {
 			t.Fatalf("the command %s fails: %s", args, &out)
 		}
 	}
-	remove := func(c *client.Client, from, to int) {
+	remove := func(c *restclient.Client, from, to int) {
 		args := []string{"pin", "rm", "--force"}
 		for i := from; i < to; i++ {
 			args = append(args, daemontest.SimulatedCID(i).String())

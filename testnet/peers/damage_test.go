@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -122,7 +122,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, d.what+": they agree, and all is well", func() error {
-			a, err := client.Get(t.Context(), bob, members.GetAgreement)
+			a, err := restclient.Get(t.Context(), bob, members.GetAgreement)
 			if err == nil && a.Agree != 2 {
 				err = fmt.Errorf("agreement = %+v, want 2 that agree", a)
 			}

@@ -19,10 +19,10 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -332,7 +332,7 @@ func TestBlockThatAllHaveLostMakesTheSplitPinLost(t *testing.T) {
 				time.Sleep(time.Minute)
 				for range 100 {
 					time.Sleep(3 * time.Second)
-					if o, err := client.Get(t.Context(), c.Peers[0].Client, overview.Get); err != nil || o.State != pinset.StateLost {
+					if o, err := restclient.Get(t.Context(), c.Peers[0].Client, overview.Get); err != nil || o.State != pinset.StateLost {
 						t.Fatalf("overview = %+v, %v; want the state lost", o, err)
 					}
 				}

@@ -21,10 +21,10 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -43,7 +43,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		second := addTo(t, other, first, "d", "c.jpg")
 		awaitCopy(t, other, second) // the only copy so far
 		awaitCopy(t, holder, second)
-		third, err := client.Call(t.Context(), holder, cluster.RemoveFromFolder, api.FolderChange{CID: first, Path: "d/b.jpg"})
+		third, err := restclient.Call(t.Context(), holder, cluster.RemoveFromFolder, api.FolderChange{CID: first, Path: "d/b.jpg"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 
 		change := func(e api.Endpoint[api.FolderChange, api.NewVersion], k cid.Cid, path string) cid.Cid {
 			t.Helper()
-			made, err := client.Call(t.Context(), other, e, api.FolderChange{CID: k, Path: path})
+			made, err := restclient.Call(t.Context(), other, e, api.FolderChange{CID: k, Path: path})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -89,9 +89,9 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 		awaitVersions(t, other, first, 1)
 		move := func(q cluster.MoveQuery) (api.NewVersion, error) {
 			q.CID = first
-			return client.Call(t.Context(), other, cluster.MoveInFolder, q)
+			return restclient.Call(t.Context(), other, cluster.MoveInFolder, q)
 		}
-		daemontest.Must(client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
+		daemontest.Must(restclient.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
 		daemontest.Must(move(cluster.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
 		last := cid.MustParse(daemontest.Must(move(cluster.MoveQuery{Path: "d", Into: new("e")})).CID)
 		awaitVersions(t, holder, first, 4)
@@ -105,7 +105,7 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 			}
 		}
 
-		if _, err := client.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
+		if _, err := restclient.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a folder in place of another one: %v", err)
 		}
 	}
@@ -148,7 +148,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 			root := addAlbum(b, "Photos", files.NewMapDirectory(photos), holder)
 			for name, p := range map[string]*daemontest.Peer{"holder": holder, "other": other} {
 				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
-					if it, err := client.Call(b.Context(), p, overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
+					if it, err := restclient.Call(b.Context(), p, overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
 						return fmt.Errorf("item = %+v, want a holder: %w", it, err)
 					}
 					return nil

@@ -24,9 +24,10 @@ const (
 	viaProxy   frontEnd = "proxy"
 	viaService frontEnd = "Pinning Service"
 	viaCommand frontEnd = "command"
+	viaGo      frontEnd = "Go"
 )
 
-var frontEnds = []frontEnd{viaREST, viaCluster, viaProxy, viaService, viaCommand}
+var frontEnds = []frontEnd{viaREST, viaCluster, viaProxy, viaService, viaCommand, viaGo}
 
 // wish has the request with which each front end asks for the same thing, or says why it cannot.
 type wish map[frontEnd]string
@@ -44,6 +45,7 @@ var (
 		viaProxy:   "POST /pin/add?arg={cid}&pinfold-wait=accepted",
 		viaService: `POST /pins {"cid":"{cid}"}`,
 		viaCommand: "pin add {cid}",
+		viaGo:      "Pin",
 	}
 	pinNamed = wish{
 		viaREST:    "POST /pins/{cid}?merge=true&name={name}",
@@ -51,6 +53,7 @@ var (
 		viaProxy:   "POST /pin/add?arg={cid}&name={name}",
 		viaService: `POST /pins {"cid":"{cid}","name":"{name}"}`,
 		viaCommand: "pin add {cid} --name {name}",
+		viaGo:      "PinNamed",
 	}
 	pinDirect = wish{
 		viaREST:    "POST /pins/{cid}?merge=true&mode=direct",
@@ -58,6 +61,7 @@ var (
 		viaProxy:   "POST /pin/add?arg={cid}&recursive=false",
 		viaService: cannot + "all its pins are recursive",
 		viaCommand: "pin add {cid} --direct",
+		viaGo:      cannot + "all its pins are recursive",
 	}
 	pinOneCopy = wish{
 		viaREST:    "POST /pins/{cid}?merge=true&lookup=true&wait=pinned:1&wait-timeout=1m",
@@ -65,6 +69,7 @@ var (
 		viaProxy:   "POST /pin/add?arg={cid}&pinfold-wait=one&timeout=1m",
 		viaService: cannot + "it says pinned only at the minimum, and takes no paths",
 		viaCommand: "pin add {cid} --wait pinned:1 --wait-timeout 1m",
+		viaGo:      cannot + "it waits only for the minimum, and takes no paths",
 	}
 	pinStrict = wish{
 		viaREST:    "POST /pins/{cid}?merge=true&wait=pinned&wait-timeout=1m",
@@ -72,6 +77,7 @@ var (
 		viaProxy:   "POST /pin/add?arg={cid}&pinfold-wait=min&timeout=1m",
 		viaService: `POLL /pins {"cid":"{cid}"}`,
 		viaCommand: "pin add {cid} --wait --wait-timeout 1m",
+		viaGo:      "Pin Wait",
 	}
 	pinSloppy = wish{ // pinfold's own clients wait like this only for an update
 		viaREST:    pinUpdate[viaREST],
@@ -79,6 +85,7 @@ var (
 		viaProxy:   "POST /pin/add?arg={cid}&timeout=1m",
 		viaService: cannot + "its clients delete their data after pinned, so it is always strict",
 		viaCommand: pinUpdate[viaCommand],
+		viaGo:      cannot + "only its uploads wait like this",
 	}
 	pinUpdate = wish{
 		viaREST:    "POST /pins/{cid}?merge=true&pin-update={old}&unpin=true&wait-timeout=1m",
@@ -86,6 +93,7 @@ var (
 		viaProxy:   "POST /pin/update?arg={old}&arg={cid}&timeout=1m",
 		viaService: `POLL /pins/{request} {"cid":"{cid}","name":"{name}"}`,
 		viaCommand: "pin update {old} {cid} --wait-timeout 1m",
+		viaGo:      cannot + "it makes no versions",
 	}
 	unpinOld = wish{
 		viaREST:    "DELETE /pins/{old}",
@@ -93,6 +101,7 @@ var (
 		viaProxy:   "POST /pin/rm?arg={old}",
 		viaService: "DELETE /pins/{request}",
 		viaCommand: "pin rm {old}",
+		viaGo:      "UnpinOld",
 	}
 	addOneFile = wish{
 		viaREST:    "POST /add?cid-version=1 {file}",
@@ -100,13 +109,23 @@ var (
 		viaProxy:   "POST /add?cid-version=1 {file}",
 		viaService: takesNoData,
 		viaCommand: "add --cid-version 1 {file}",
+		viaGo:      "Add",
 	}
 	addStrict = wish{
-		viaREST:    cannot + "its client waits in a second request, as the command does",
+		viaREST:    "POST /add?cid-version=1&wait=pinned&wait-timeout=1m {file}",
 		viaCluster: neverWaits,
 		viaProxy:   "POST /add?cid-version=1&pinfold-wait=min&timeout=1m {file}",
 		viaService: takesNoData,
 		viaCommand: "add --cid-version 1 {file} --wait --wait-timeout 1m",
+		viaGo:      "Add Wait",
+	}
+	addSloppy = wish{
+		viaREST:    "POST /add?cid-version=1&wait=sloppy&wait-timeout=1m {file}",
+		viaCluster: neverWaits,
+		viaProxy:   cannot + "its clients choose a number of copies",
+		viaService: takesNoData,
+		viaCommand: cannot + "it waits for the minimum, or not at all",
+		viaGo:      "Add",
 	}
 	importCAR = wish{
 		viaREST:    "POST /add?format=car {car}",
@@ -114,6 +133,7 @@ var (
 		viaProxy:   "POST /dag/import {car}",
 		viaService: takesNoData,
 		viaCommand: "pin add {car}",
+		viaGo:      cannot + "it takes no CAR files",
 	}
 )
 
@@ -159,6 +179,7 @@ func ownersPinCases() []pinCase {
 				viaREST:    {"yes; .*", "the answer says only that the pin is saved"},
 				viaCluster: {"yes; .*", "likewise"},
 				viaCommand: {"yes; .*", "likewise"},
+				viaGo:      {"yes; .*", "likewise"},
 			}},
 	}
 	for i, c := range cases {
@@ -189,12 +210,15 @@ func absentFriendCases() (cases []pinCase) {
 			if len(members) == 3 && friend.why == "offline" { // only then is there a stand-in
 				sloppy, strict = "yes; held by p1 p3", "yes; held by p1 p3"
 			}
+			upload := sloppy + "( p2)?(, later .*)?" // a small file can pass outside the friend's hours
 			name := fmt.Sprintf("one of %d members %s", len(members), friend.is)
 			cases = append(cases,
 				pinCase{name: name + ", and a wait is sloppy", members: members, copies: "2",
 					once: friend.once, given: (*pinScene).pinOld, ask: pinSloppy, then: (*pinScene).holders, want: sloppy},
 				pinCase{name: name + ", and a wait is strict", members: members, copies: "2",
-					once: friend.once, ask: pinStrict, then: (*pinScene).holders, want: strict})
+					once: friend.once, ask: pinStrict, then: (*pinScene).holders, want: strict},
+				pinCase{name: name + ", and an upload's wait is sloppy", members: members, copies: "2",
+					once: friend.once, given: (*pinScene).useFile, ask: addSloppy, then: (*pinScene).holders, want: upload})
 		}
 	}
 	return cases

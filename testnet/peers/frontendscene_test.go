@@ -26,11 +26,13 @@ import (
 	"github.com/ipfs/boxo/ipld/unixfs"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
 	car "github.com/ipld/go-car/v2"
 	"github.com/ipld/go-car/v2/storage"
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/frontend/pinningapi"
@@ -50,8 +52,8 @@ type pinScene struct {
 	token string
 
 	item, old cid.Cid
-	file      *merkledag.RawNode // real data; see useFile
-	address   string             // under which the client asks for the item; "" for its CID
+	file      ipld.Node // real data; see useFile
+	address   string    // under which the client asks for the item; "" for its CID
 
 	// meanwhile runs what happens during a request. A client can hear of a change before the one who
 	// made it has an answer, so ask waits for both.
@@ -71,8 +73,14 @@ const (
 
 var hugeItem = daemontest.SimulatedCID(1)
 
-func fileOf(via frontEnd) *merkledag.RawNode {
-	return merkledag.NewRawNode([]byte("the only copy for " + via))
+func contentOf(via frontEnd) []byte { return []byte("the only copy for " + via) }
+
+func fileOf(via frontEnd) ipld.Node {
+	content := contentOf(via)
+	if via == viaGo { // it cannot ask for a CIDv1
+		return merkledag.NodeWithData(unixfs.FilePBData(content, uint64(len(content))))
+	}
+	return merkledag.NewRawNode(content)
 }
 
 // fullerNode adds two things that real nodes can do to the fake: it resolves a name in a folder, and
@@ -333,6 +341,8 @@ func (s *pinScene) ask(via frontEnd, request string) string {
 		err = s.command(ctx, strings.Fields(request))
 	case viaService:
 		err = s.askService(ctx, request)
+	case viaGo:
+		err = s.callClient(ctx, strings.Fields(request))
 	default:
 		_, err = s.send(ctx, via, request)
 	}
@@ -377,6 +387,36 @@ func (s *pinScene) command(ctx context.Context, args []string) error {
 		return errors.New(strings.Join(strings.Fields(problems.String()), " "))
 	}
 	return nil
+}
+
+// callClient calls methods of the public Go client, one after the other.
+func (s *pinScene) callClient(ctx context.Context, methods []string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, pinPatience)
+	defer cancel()
+	c := client.New(s.rest, s.token)
+	if s.Net != nil {
+		c = client.NewWithDialer(s.p1.Dial, "")
+	}
+	defer c.Close()
+
+	for _, method := range methods {
+		switch {
+		case err != nil:
+		case method == "Pin":
+			err = c.Pin(ctx, s.item, client.Options{})
+		case method == "PinNamed":
+			err = c.Pin(ctx, s.item, client.Options{Name: newName})
+		case method == "UnpinOld":
+			err = c.Unpin(ctx, s.old)
+		case method == "Wait":
+			err = c.Wait(ctx, s.item)
+		case method == "Add":
+			_, err = c.Add(ctx, bytes.NewReader(contentOf(viaGo)), client.Options{})
+		default:
+			s.t.Fatalf("the client has no method %s", method)
+		}
+	}
+	return err
 }
 
 // askService knows the method POLL, which posts a request and then waits for its status.

@@ -15,9 +15,9 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -99,7 +99,7 @@ func TestOnlyMembersGivePrivateOrigins(t *testing.T) {
 	daemontest.Must(clienttest.Pin(ctx, p, pinset.Pin{CID: daemontest.SimulatedCID(1), Origins: all}, ""))
 	expect("the member", 1, "", all)
 
-	pinner := client.New(base, daemontest.Must(p.AddToken(ctx, api.Token{Scopes: []string{"pin"}}, "")).Text)
+	pinner := restclient.New(base, daemontest.Must(p.AddToken(ctx, api.Token{Scopes: []string{"pin"}}, "")).Text)
 	defer pinner.Close()
 	daemontest.Must(clienttest.Pin(ctx, pinner, pinset.Pin{CID: daemontest.SimulatedCID(2), Origins: all}, ""))
 	expect("a token", 2, "", all[:1])

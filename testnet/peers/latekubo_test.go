@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -87,7 +87,7 @@ func TestGiveIsChosenWhenKuboStarts(t *testing.T) {
 	if got := runComputer(t, o, "archive")["archive"].Give; got != 0 {
 		t.Fatalf("the peer lends %d bytes of a disk that it does not know", got)
 	}
-	findings := healthOf(t, client.New(o.Dir.Socket(), ""))
+	findings := healthOf(t, restclient.New(o.Dir.Socket(), ""))
 	alarm := healthtest.Await(t, "give-unknown", findings)
 	close(started)
 	awaitGive(t, o, 40e6)

@@ -16,8 +16,8 @@ import (
 	"github.com/ipfs/boxo/files"
 	"golang.org/x/time/rate"
 
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 )
 
 // newLevels returns the peer on top of several clusters with one peer each. Each cluster serves

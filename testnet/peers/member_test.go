@@ -18,12 +18,12 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/audit"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -307,7 +307,7 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 func awaitReport(t *testing.T, at *daemontest.Peer, id peer.ID) {
 	t.Helper()
 	kubotest.Eventually(t, daemontest.Timeout, "the member has reported what it holds", func() error {
-		a, err := client.Call(t.Context(), at, audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
+		a, err := restclient.Call(t.Context(), at, audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
 		if err != nil {
 			return err
 		}

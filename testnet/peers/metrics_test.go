@@ -17,9 +17,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -138,7 +138,7 @@ func TestMetricsShowADeadNodeAtOnce(t *testing.T) {
 		time.Sleep(12 * time.Minute)
 		want("after the delay", `problems{code="ipfs-offline",state="firing"} 1`)
 
-		daemontest.Must(client.Call(t.Context(), p, overview.Mute, overview.MuteRequest{Code: "ipfs-offline"}))
+		daemontest.Must(restclient.Call(t.Context(), p, overview.Mute, overview.MuteRequest{Code: "ipfs-offline"}))
 		want("after a mute", `ipfs_up 0`, `problems{code="ipfs-offline",state="muted"} 1`)
 
 		p.Node.(*ipfsclienttest.Fake).Start()

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -28,7 +28,7 @@ func unequal(t *testing.T, pins int) *daemontest.Rig {
 	r.AwaitPins(pins)
 	kubotest.Eventually(t, daemontest.Timeout, "all peers know all sizes", func() error {
 		for _, p := range r.Peers {
-			if o, err := client.Call(t.Context(), p, plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
+			if o, err := restclient.Call(t.Context(), p, plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
 				return fmt.Errorf("%s does not know the size of %d pins: %w", p.Dir, o.Unsized, err)
 			}
 		}
@@ -44,7 +44,7 @@ func TestPlanComesTrue(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := unequal(t, 60)
-		o, err := client.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
+		o, err := restclient.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +98,7 @@ func TestExplainAndBalance(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := unequal(t, 40)
-		e, err := client.Call(t.Context(), r.Peers[1], plan.Explain, api.ByCID{CID: daemontest.SimulatedCID(7)})
+		e, err := restclient.Call(t.Context(), r.Peers[1], plan.Explain, api.ByCID{CID: daemontest.SimulatedCID(7)})
 		if err != nil || len(e.Pins) != 1 {
 			t.Fatalf("Explain = %+v, %v; want one pin", e, err)
 		}
@@ -118,7 +118,7 @@ func TestExplainAndBalance(t *testing.T) {
 			}
 		}
 
-		b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
+		b, err := restclient.Get(t.Context(), r.Peers[1], plan.GetBalance)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +133,7 @@ func TestExplainAndBalance(t *testing.T) {
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, "the members use what is assigned to them", func() error {
-			b, err := client.Get(t.Context(), r.Peers[1], plan.GetBalance)
+			b, err := restclient.Get(t.Context(), r.Peers[1], plan.GetBalance)
 			for _, m := range b.Members {
 				if err == nil && m.Used != m.Assigned.Bytes {
 					err = fmt.Errorf("%s uses %d bytes and is assigned %d", m.Name, m.Used, m.Assigned.Bytes)
@@ -142,7 +142,7 @@ func TestExplainAndBalance(t *testing.T) {
 			return err
 		})
 
-		_, err = client.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p9"}})
+		_, err = restclient.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p9"}})
 		if pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("plan for an unknown member: %v", err)
 		}

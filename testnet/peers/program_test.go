@@ -15,14 +15,14 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/daemon/program"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -115,8 +115,8 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 
 	friend := computerOptions(t, "bob")
 	runComputer(t, friend, "choir")
-	invite := inviteFrom(t, client.New(friend.Dir.Socket(), ""))
-	own := client.New(o.Dir.Socket(), "")
+	invite := inviteFrom(t, restclient.New(friend.Dir.Socket(), ""))
+	own := restclient.New(o.Dir.Socket(), "")
 	if _, err := clienttest.Pin(t.Context(), own, daemontest.PinNumber(1), ""); err != nil {
 		t.Fatal(err)
 	}
@@ -124,28 +124,28 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	visit(first+"web/clusters/join", url.Values{"form": {"join"}, "invite": {invite}, "give": {"1000000"}}, "Cannot lend")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}, "give": {"0.01"}}, "You have joined “choir”")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}}, "You are already in “choir”")
-	if all := daemontest.Must(client.Get(t.Context(), own, api.ListClusters)); len(all) != 3 || slices.ContainsFunc(all, func(c api.Cluster) bool { return !c.Running }) {
+	if all := daemontest.Must(restclient.Get(t.Context(), own, api.ListClusters)); len(all) != 3 || slices.ContainsFunc(all, func(c api.Cluster) bool { return !c.Running }) {
 		t.Errorf("the clusters are %+v, want three that run", all)
 	}
 
 	// A limited token gets nothing from the other clusters, and no token works in another one.
 	address := func(name string) string { return daemontest.Must(url.Parse(up[name].Web)).Host }
 	limited := daemontest.Must(own.AddToken(t.Context(), api.Token{Scopes: []string{"read", "pin", "add"}}, "")).Text
-	guest := client.New(address("archive"), limited)
-	if _, err := client.Call(t.Context(), guest, api.ClusterLogin, api.ByCluster{Cluster: "family"}); pinset.KindOf(err) != pinset.KindForbidden {
+	guest := restclient.New(address("archive"), limited)
+	if _, err := restclient.Call(t.Context(), guest, api.ClusterLogin, api.ByCluster{Cluster: "family"}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("login link for a limited token: %v", err)
 	}
-	if _, err := client.Get(t.Context(), guest, api.ListClusters); pinset.KindOf(err) != pinset.KindForbidden {
+	if _, err := restclient.Get(t.Context(), guest, api.ListClusters); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("list of clusters for a limited token: %v", err)
 	}
-	if _, err := client.New(address("family"), limited).Self(t.Context()); pinset.KindOf(err) != pinset.KindUnauthorised {
+	if _, err := restclient.New(address("family"), limited).Self(t.Context()); pinset.KindOf(err) != pinset.KindUnauthorised {
 		t.Errorf("token of another cluster: %v", err)
 	}
 	visit("http://"+address("archive")+"/web/clusters/open?cluster=family", nil, "Log in")
 }
 
-func inviteFrom(t *testing.T, c *client.Client) string {
-	return daemontest.Must(client.Call(t.Context(), c, rights.Invite, rights.DefaultInvite())).Text
+func inviteFrom(t *testing.T, c *restclient.Client) string {
+	return daemontest.Must(restclient.Call(t.Context(), c, rights.Invite, rights.DefaultInvite())).Text
 }
 
 func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
@@ -154,8 +154,8 @@ func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
 	o := computerOptions(t, "ann")
 	most := pinset.FormatSize(daemontest.Must(disk.Free(string(o.Dir))) / 10 * 7)
 	up := runComputer(t, o, "archive", "family")
-	archive := client.New(o.Dir.Socket(), "")
-	family := client.New(datadir.Dir(up["family"].Directory).Socket(), "")
+	archive := restclient.New(o.Dir.Socket(), "")
+	family := restclient.New(datadir.Dir(up["family"].Directory).Socket(), "")
 	daemontest.Must(archive.Set(t.Context(), map[string]string{"give": most}))
 	refused := func(what string, err error) {
 		if err == nil || !strings.Contains(err.Error(), "to other clusters") {
@@ -283,7 +283,7 @@ func TestStopDuringARestartIsNoError(t *testing.T) {
 	t.Parallel()
 	friend := computerOptions(t, "bob")
 	runComputer(t, friend, "choir")
-	invite := inviteFrom(t, client.New(friend.Dir.Socket(), ""))
+	invite := inviteFrom(t, restclient.New(friend.Dir.Socket(), ""))
 	o := computerOptions(t, "carol")
 	daemontest.Must(daemon.Join(t.Context(), o, invite))
 	ctx, stop := context.WithCancel(t.Context())
@@ -291,8 +291,8 @@ func TestStopDuringARestartIsNoError(t *testing.T) {
 		go func() {
 			defer stop()
 			again := api.BodyOf(api.Join{Invite: invite, Again: true})
-			own := client.New(o.Dir.Socket(), "")
-			_, err := client.Call(ctx, own, api.JoinCluster, again)
+			own := restclient.New(o.Dir.Socket(), "")
+			_, err := restclient.Call(ctx, own, api.JoinCluster, again)
 			if err != nil && ctx.Err() == nil {
 				t.Error(err)
 			}

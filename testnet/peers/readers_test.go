@@ -12,12 +12,12 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -148,7 +148,7 @@ func TestEmbeddedNodeFollowsTheKuboOfThisComputer(t *testing.T) {
 	r := daemontest.NewOverTCP(t, 0, nil)
 	r.World = nil
 	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "10MB"})
-	daemontest.Must(client.Call(t.Context(), p, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node"})))
+	daemontest.Must(restclient.Call(t.Context(), p, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node"})))
 	if self := daemontest.Must(p.Self(t.Context())); self.Pins != 1 {
 		t.Errorf("the cluster has %d pins, want that of the Kubo", self.Pins)
 	}

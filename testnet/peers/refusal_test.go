@@ -14,11 +14,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -47,7 +47,7 @@ func meetAll(r *daemontest.Rig) {
 // lineOf returns the members that can hold a pin, in the order of its allocation.
 func lineOf(r *daemontest.Rig, c cid.Cid) (line []peer.ID) {
 	r.T.Helper()
-	e, err := client.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
+	e, err := restclient.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
 	if err != nil {
 		r.T.Fatal(err)
 	}
@@ -199,7 +199,7 @@ func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 func notShort(r *daemontest.Rig, c cid.Cid) {
 	r.T.Helper()
 	kubotest.Eventually(r.T, daemontest.Timeout, "not listed as lacking copies", func() error {
-		for s, err := range client.Summaries(client.Stream(r.T.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
+		for s, err := range restclient.Summaries(restclient.Stream(r.T.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
 			if err != nil {
 				return err
 			}
@@ -216,7 +216,7 @@ func notShort(r *daemontest.Rig, c cid.Cid) {
 func lineSays(r *daemontest.Rig, c cid.Cid, refuser, standIn peer.ID) {
 	r.T.Helper()
 	kubotest.Eventually(r.T, daemontest.Timeout, "explain shows who refuses and who keeps a temporary copy", func() error {
-		e, err := client.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
+		e, err := restclient.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
 		if err != nil {
 			return err
 		}

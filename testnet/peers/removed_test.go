@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
@@ -21,6 +19,8 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,7 +58,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 
 		kubotest.Eventually(t, daemontest.Timeout, "the other peer knows what was removed, and by whom", func() error {
 			n := 0
-			for g, err := range client.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
+			for g, err := range restclient.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
 				if err != nil {
 					return err
 				}
@@ -82,7 +82,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 	t.Helper()
 	pins := len(before)
 	restore := func(f history.RestoreQuery) (n int) {
-		for restored, err := range client.Stream(t.Context(), r.Peers[1], history.Restore, f) {
+		for restored, err := range restclient.Stream(t.Context(), r.Peers[1], history.Restore, f) {
 			p := restored.Pin.Pin
 			if err != nil {
 				t.Fatal(err)
@@ -100,7 +100,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 
 	kubotest.Eventually(t, daemontest.Timeout, "the events tell that the pin was restored", func() error {
 		var texts []string
-		for e, err := range client.Stream(t.Context(), r.Peers[0], events.List, events.Query{}) {
+		for e, err := range restclient.Stream(t.Context(), r.Peers[0], events.List, events.Query{}) {
 			if err != nil {
 				return err
 			}
@@ -123,7 +123,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 		t.Errorf("once more: %d restored", n)
 	}
 
-	a, err := client.Get(t.Context(), r.Peers[0], members.GetAgreement)
+	a, err := restclient.Get(t.Context(), r.Peers[0], members.GetAgreement)
 	if err != nil || len(a.Groups) == 0 || len(a.Groups[0].Members) == 0 {
 		t.Errorf("agreement %+v, %v", a, err)
 	}
@@ -228,7 +228,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 
 		founder.Cancel = nil
 		for _, p := range r.Peers[1:] {
-			inv, err := client.Call(t.Context(), p, rights.Invite, rights.DefaultInvite())
+			inv, err := restclient.Call(t.Context(), p, rights.Invite, rights.DefaultInvite())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -250,7 +250,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 			n := sides[0] + sides[1]
 			r := daemontest.New(t, n, nil)
 			boss, rival := r.Peers[0], r.Peers[sides[0]]
-			if err := client.Do(t.Context(), boss, rights.SetRole, rights.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
+			if err := restclient.Do(t.Context(), boss, rights.SetRole, rights.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
 				t.Fatal(err)
 			}
 
@@ -287,7 +287,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 
 			kubotest.Eventually(t, daemontest.Timeout, "the others are members of one cluster", func() error {
 				for _, p := range r.Peers {
-					a, err := client.Get(t.Context(), p, members.GetAgreement)
+					a, err := restclient.Get(t.Context(), p, members.GetAgreement)
 					allAgree := err == nil && a.Members == n-1 && a.Agree == n-1
 					if p != rival && !allAgree {
 						return fmt.Errorf("%s: agreement = %+v, %v; want %d members that all agree", p.Dir, a, err, n-1)
@@ -304,7 +304,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 
 func changeAt(t *testing.T, p *daemontest.Peer, c rights.Change) {
 	t.Helper()
-	_, err := client.Call(t.Context(), p, rights.ChangeRights, api.BodyOf(c))
+	_, err := restclient.Call(t.Context(), p, rights.ChangeRights, api.BodyOf(c))
 	daemontest.NoError(t, err)
 }
 
@@ -317,7 +317,7 @@ func handOver(t *testing.T, p *daemontest.Peer, to *daemontest.Peer) {
 func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 	t.Helper()
 	kubotest.Eventually(t, daemontest.Timeout, "the peer obeys the steward", func() error {
-		if s, err := client.Get(t.Context(), p, rights.GetSteward); err != nil || s.ID != want.ID(t) {
+		if s, err := restclient.Get(t.Context(), p, rights.GetSteward); err != nil || s.ID != want.ID(t) {
 			return fmt.Errorf("steward = %+v, %v; want the peer in %s", s, err, want.Dir)
 		}
 		return nil

@@ -12,8 +12,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
@@ -22,6 +20,8 @@ import (
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,7 +58,7 @@ func reportsAt(t *testing.T, p *daemontest.Peer, code string) bool {
 }
 
 // healthOf returns a function that asks a peer for its findings.
-func healthOf(t *testing.T, c *client.Client) func() []health.Finding {
+func healthOf(t *testing.T, c *restclient.Client) func() []health.Finding {
 	return func() (found []health.Finding) {
 		kubotest.Eventually(t, time.Minute, "the peer answers", func() (err error) {
 			_, found, err = c.Health(t.Context())
@@ -70,7 +70,7 @@ func healthOf(t *testing.T, c *client.Client) func() []health.Finding {
 
 func appoint(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 	t.Helper()
-	daemontest.NoError(t, client.Do(t.Context(), r.Peers[0], rights.SetRole, rights.RoleChange{ID: p.ID(t), Role: "admin"}))
+	daemontest.NoError(t, restclient.Do(t.Context(), r.Peers[0], rights.SetRole, rights.RoleChange{ID: p.ID(t), Role: "admin"}))
 	for _, q := range r.Peers {
 		eventuallyAt(t, q, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
 	}
@@ -172,7 +172,7 @@ func TestAbsenceKeepsTheSecret(t *testing.T) {
 			t.Error("the rendezvous key has changed")
 		}
 
-		daemontest.Must(client.Get(t.Context(), r.Peers[0], rights.RotateSecret))
+		daemontest.Must(restclient.Get(t.Context(), r.Peers[0], rights.RotateSecret))
 		r.Run(r.Peers[2])
 		daemontest.AwaitMembers(t, r.Peers[0], 3)
 		if awaitSecret(t, r.Peers...) == first {
@@ -214,7 +214,7 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 
 func newInvite(t *testing.T, p *daemontest.Peer, o rights.InviteOptions) string {
 	t.Helper()
-	inv, err := client.Call(t.Context(), p, rights.Invite, o)
+	inv, err := restclient.Call(t.Context(), p, rights.Invite, o)
 	daemontest.NoError(t, err)
 	return inv.Text
 }
@@ -265,7 +265,7 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		for _, p := range r.Peers {
-			if a, err := client.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 2 || a.Count != 1 {
+			if a, err := restclient.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 2 || a.Count != 1 {
 				t.Errorf("want 2 members and 1 pin: %+v, %v", a, err)
 			}
 		}
@@ -281,11 +281,11 @@ func TestRotateSecret(t *testing.T) {
 		first := awaitSecret(t, r.Peers...)
 		limited := newInvite(t, writer, rights.DefaultInvite())
 		unlimited := newInvite(t, writer, rights.InviteOptions{})
-		if _, err := client.Get(t.Context(), writer, rights.RotateSecret); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := restclient.Get(t.Context(), writer, rights.RotateSecret); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer: %v", err)
 		}
 
-		daemontest.Must(client.Get(t.Context(), admin, rights.RotateSecret))
+		daemontest.Must(restclient.Get(t.Context(), admin, rights.RotateSecret))
 		rendezvous := awaitSecret(t, r.Peers...)
 		newcomer := r.Prepare(nil)
 		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
@@ -308,7 +308,7 @@ func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		admin, out := r.Peers[0], r.Peers[1]
 		appoint(t, r, out)
-		_, err := client.Call(t.Context(), out, link.Invite, api.BodyOf(link.LinkRequest{Name: "south", Scope: identity.LinkPin}))
+		_, err := restclient.Call(t.Context(), out, link.Invite, api.BodyOf(link.LinkRequest{Name: "south", Scope: identity.LinkPin}))
 		daemontest.NoError(t, err)
 		time.Sleep(10 * time.Second)
 		before := reportsAt(t, admin, "link-exposed")
@@ -318,7 +318,7 @@ func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
 		}
 		alarm := healthtest.Await(t, "link-exposed", healthOf(t, admin.Client))
 
-		daemontest.NoError(t, client.Do(t.Context(), admin, link.Remove, link.ByName{Name: "south"}))
+		daemontest.NoError(t, restclient.Do(t.Context(), admin, link.Remove, link.ByName{Name: "south"}))
 		alarm.AwaitEnd(healthOf(t, admin.Client))
 	})
 }

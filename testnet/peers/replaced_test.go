@@ -11,13 +11,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,7 +33,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			boss, old := r.Peers[0], r.Peers[1]
 			join := func() (joined api.Joined, question string, p *daemontest.Peer) {
 				p = r.Prepare(map[string]string{"name": "p2"})
-				inv, err := client.Call(t.Context(), boss, rights.Invite, rights.DefaultInvite())
+				inv, err := restclient.Call(t.Context(), boss, rights.Invite, rights.DefaultInvite())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -73,7 +73,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 }
 
 func sayYes(t *testing.T, at *daemontest.Peer, old peer.ID, next *daemontest.Peer) error {
-	_, err := client.Call(t.Context(), at, rights.Replace, rights.Replacement{ID: old, By: next.ID(t)})
+	_, err := restclient.Call(t.Context(), at, rights.Replace, rights.Replacement{ID: old, By: next.ID(t)})
 	return err
 }
 
@@ -105,7 +105,7 @@ func amongRelatives(t *testing.T, role string, test func(*relatives)) {
 }
 
 func (h *relatives) giveRole(id peer.ID, role string) {
-	daemontest.NoError(h.t, client.Do(h.t.Context(), h.steward, rights.SetRole, rights.RoleChange{ID: id, Role: role}))
+	daemontest.NoError(h.t, restclient.Do(h.t.Context(), h.steward, rights.SetRole, rights.RoleChange{ID: id, Role: role}))
 	time.Sleep(time.Minute)
 }
 
@@ -115,7 +115,7 @@ func (h *relatives) switchOff(p *daemontest.Peer) {
 }
 
 func (h *relatives) inviteAt(maker *daemontest.Peer) string {
-	return daemontest.Must(client.Call(h.t.Context(), maker, rights.InviteReplacement, rights.ReplacementInvite{ID: h.old})).Text
+	return daemontest.Must(restclient.Call(h.t.Context(), maker, rights.InviteReplacement, rights.ReplacementInvite{ID: h.old})).Text
 }
 
 // paste starts a new computer with an invite, and gives all peers the time to act.
@@ -279,7 +279,7 @@ func TestDecisionThatCrossesAReplacementWarnsItsAuthor(t *testing.T) {
 
 func TestInviteKeepsNothingThatItsMakerWasNotShown(t *testing.T) {
 	amongRelatives(t, "writer", func(h *relatives) {
-		hers := daemontest.Must(client.Call(h.t.Context(), h.alice, rights.Invite, rights.DefaultInvite()))
+		hers := daemontest.Must(restclient.Call(h.t.Context(), h.alice, rights.Invite, rights.DefaultInvite()))
 		h.switchOff(h.alice)
 		invite := h.inviteAt(h.admin)
 		stranger := h.paste(hers.Text)
@@ -295,7 +295,7 @@ func TestEachNewComputerInheritsFromTheLastOne(t *testing.T) {
 	amongRelatives(t, "writer", func(h *relatives) {
 		ctx := h.t.Context()
 		letter := h.alice.AddNamed(h.t, "letter", "Dear all")
-		daemontest.Must(client.Call(ctx, h.alice, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: letter.String()})))
+		daemontest.Must(restclient.Call(ctx, h.alice, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: letter.String()})))
 		daemontest.NoError(h.t, h.alice.Daemon.Members().AddMirror(ctx, "p1"))
 
 		first := h.old
@@ -314,7 +314,7 @@ func TestEachNewComputerInheritsFromTheLastOne(t *testing.T) {
 			if record.Replaces != first {
 				h.t.Error("the record does not name the first computer, so its mirrors lose it")
 			}
-			if links := daemontest.Must(client.Get(ctx, h.writer, gateway.ListShares)).Shares; len(links) != 1 {
+			if links := daemontest.Must(restclient.Get(ctx, h.writer, gateway.ListShares)).Shares; len(links) != 1 {
 				h.t.Errorf("%d share links, want 1", len(links))
 			}
 		}

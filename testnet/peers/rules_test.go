@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/rules"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -40,20 +40,20 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		}
 
 		add := rules.Change{ByID: rule, Rule: rules.Rule{Name: "news/*", Min: 3, Max: 3}}
-		must(client.Call(t.Context(), a, rules.Set, add))
+		must(restclient.Call(t.Context(), a, rules.Set, add))
 		for i, name := range []string{"news/today", "other"} {
 			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: daemontest.SimulatedCID(i), Name: name}, "pinned"))
 		}
 
 		expect("with the rule", 4)
 		r.AwaitPins(2)
-		must(client.Call(t.Context(), b, rules.Remove, rule))
+		must(restclient.Call(t.Context(), b, rules.Remove, rule))
 		expect("after its removal", 2)
-		for removed := range client.Stream(t.Context(), a, history.ListRemoved, history.Query{}) {
+		for removed := range restclient.Stream(t.Context(), a, history.ListRemoved, history.Query{}) {
 			t.Errorf("removed: %+v", removed)
 		}
 
-		must(client.Call(t.Context(), a, rules.Set, add))
+		must(restclient.Call(t.Context(), a, rules.Set, add))
 		expect("with the rule again", 4)
 		must(b.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0)}))
 		expect("with the removed pin in the trash", 4)

@@ -16,17 +16,17 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // deadLaptop makes a member called laptop with the role keeper, stops it, and returns its key.
-func deadLaptop(t *testing.T, admin *client.Client) (key string, was pinset.Peer) {
+func deadLaptop(t *testing.T, admin *restclient.Client) (key string, was pinset.Peer) {
 	o := computerOptions(t, "laptop")
 	daemontest.Must(daemon.Join(t.Context(), o, inviteFrom(t, admin)))
 	d := daemontest.Must(daemon.New(t.Context(), o))
@@ -39,7 +39,7 @@ func deadLaptop(t *testing.T, admin *client.Client) (key string, was pinset.Peer
 	id, _, err := o.Dir.SaveKey(file)
 	daemontest.NoError(t, err)
 	kubotest.Eventually(t, time.Minute, "the laptop is a keeper", func() error {
-		return client.Do(t.Context(), admin, rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"})
+		return restclient.Do(t.Context(), admin, rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"})
 	})
 	return string(daemontest.Must(os.ReadFile(file))), pinset.Peer{ID: id, Name: "laptop", Role: "keeper"}
 }
@@ -51,13 +51,13 @@ func TestPageRestoresASavedKey(t *testing.T) {
 			t.Parallel()
 			friend := computerOptions(t, "bob")
 			runComputer(t, friend, "choir")
-			admin := client.New(friend.Dir.Socket(), "")
+			admin := restclient.New(friend.Dir.Socket(), "")
 			key, want := deadLaptop(t, admin)
 
 			o := computerOptions(t, "")
 			delete(o.Flags, "name")
 			up := runComputer(t, o, "mine")
-			own := client.New(o.Dir.Socket(), "")
+			own := restclient.New(o.Dir.Socket(), "")
 			before := daemontest.Must(own.Self(t.Context())).ID
 			if isInUse {
 				daemontest.Must(clienttest.Pin(t.Context(), own, daemontest.PinNumber(1), ""))
@@ -84,7 +84,7 @@ func TestPageRestoresASavedKey(t *testing.T) {
 
 			send(key, inviteFrom(t, admin), "/web/start?")
 
-			restored := client.New(daemontest.Must(o.Dir.Select("choir")).Socket(), "")
+			restored := restclient.New(daemontest.Must(o.Dir.Select("choir")).Socket(), "")
 			kubotest.Eventually(t, time.Minute, "the new computer is the old member", func() error {
 				got, err := restored.Self(t.Context())
 				switch {
@@ -103,7 +103,7 @@ func TestPageRestoresASavedKey(t *testing.T) {
 				t.Error("the first cluster has lost its key")
 			}
 
-			_, err := client.Call(t.Context(), restored, api.JoinCluster, api.BodyOf(api.Join{Invite: inviteFrom(t, admin), Key: key}))
+			_, err := restclient.Call(t.Context(), restored, api.JoinCluster, api.BodyOf(api.Join{Invite: inviteFrom(t, admin), Key: key}))
 			if pinset.KindOf(err) != pinset.KindConflict {
 				t.Errorf("a second peer with the same key: %v", err)
 			}

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -25,7 +25,7 @@ func TestMetricsAndPinningServiceHaveTheirOwnPorts(t *testing.T) {
 	runComputer(t, o, "archive")
 	moved := daemontest.PinNumber(1)
 	moved.Metadata = map[string]string{"year": "2019"}
-	if _, err := clienttest.Pin(t.Context(), client.New(o.Dir.Socket(), ""), moved, ""); err != nil {
+	if _, err := clienttest.Pin(t.Context(), restclient.New(o.Dir.Socket(), ""), moved, ""); err != nil {
 		t.Fatal(err)
 	}
 

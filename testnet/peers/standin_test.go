@@ -11,9 +11,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -130,7 +130,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, "the list of pins with too few copies shows it, too", func() error {
-			for s, err := range client.Summaries(client.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
+			for s, err := range restclient.Summaries(restclient.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
 				if err != nil {
 					return err
 				}

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // buildProgram builds pinfold and returns its path.
@@ -30,7 +30,7 @@ func buildProgram(b *testing.B) string {
 
 // process is a running pinfold.
 type process struct {
-	*client.Client
+	*restclient.Client
 	cmd    *exec.Cmd
 	output bytes.Buffer
 }
@@ -43,7 +43,7 @@ func runWith(b *testing.B, path string, dir datadir.Dir, set ...string) (*proces
 		args = append(args, "--set", s)
 	}
 
-	p := &process{cmd: exec.Command(path, args...), Client: client.New(dir.Socket(), "")}
+	p := &process{cmd: exec.Command(path, args...), Client: restclient.New(dir.Socket(), "")}
 	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
 	begin := time.Now()
 	if err := p.cmd.Start(); err != nil {

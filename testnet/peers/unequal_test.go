@@ -15,9 +15,9 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -233,7 +233,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 
 	leaver := r.Peers[3]
 	id := leaver.ID(t)
-	if err := client.Do(t.Context(), leaver, rights.Drain, rights.ByID{ID: id}); err != nil {
+	if err := restclient.Do(t.Context(), leaver, rights.Drain, rights.ByID{ID: id}); err != nil {
 		t.Fatal(err)
 	}
 

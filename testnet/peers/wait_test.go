@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
 

@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -107,20 +107,22 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 	o.Flags["api.anonymous"] = "admin"
 	o.Flags["web.listen"] = "127.0.0.1:0"
 	up := runComputer(t, o, "archive")["archive"]
-	socket := client.New(o.Dir.Socket(), "")
-	logIn := func(c *client.Client) webLogin { return openLoginLink(t, daemontest.Must(c.LoginLinks(ctx))[0], nil) }
+	socket := restclient.New(o.Dir.Socket(), "")
+	logIn := func(c *restclient.Client) webLogin {
+		return openLoginLink(t, daemontest.Must(c.LoginLinks(ctx))[0], nil)
+	}
 
 	owner := logIn(socket)
-	admin := client.New(owner.origin, daemontest.Must(socket.AddToken(ctx, api.Token{Scopes: []string{"admin"}}, "")).Text)
-	ownersToken := client.New(owner.origin, owner.token())
+	admin := restclient.New(owner.origin, daemontest.Must(socket.AddToken(ctx, api.Token{Scopes: []string{"admin"}}, "")).Text)
+	ownersToken := restclient.New(owner.origin, owner.token())
 	forwarded := owner
 	forwarded.header = owner.header.Clone()
 	forwarded.header.Set("X-Forwarded-For", "203.0.113.7")
-	clusterLinks := daemontest.Must(client.Call(ctx, admin, api.ClusterLogin, api.ByCluster{Cluster: "archive"}))
+	clusterLinks := daemontest.Must(restclient.Call(ctx, admin, api.ClusterLogin, api.ByCluster{Cluster: "archive"}))
 
 	for who, l := range map[string]webLogin{
 		"a login made with a token":              logIn(admin),
-		"a login made without a token":           logIn(client.New(owner.origin, "")),
+		"a login made without a token":           logIn(restclient.New(owner.origin, "")),
 		"a login made with the owner's cookie":   logIn(ownersToken),
 		"a token's login to a cluster":           openLoginLink(t, clusterLinks[0], nil),
 		"a token's login after a switch":         logIn(admin).switchTo("archive"),
@@ -132,15 +134,15 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 		l.expectRefusal(who, dir)
 	}
 
-	for who, c := range map[string]*client.Client{"a token": admin, "the token in the owner's cookie": ownersToken} {
-		if _, err := client.Call(ctx, c, follow.Add, api.BodyOf(follow.SourceRequest{Source: dir})); pinset.KindOf(err) != pinset.KindForbidden {
+	for who, c := range map[string]*restclient.Client{"a token": admin, "the token in the owner's cookie": ownersToken} {
+		if _, err := restclient.Call(ctx, c, follow.Add, api.BodyOf(follow.SourceRequest{Source: dir})); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("%s follows a folder: %v", who, err)
 		}
 		if _, err := c.AddToken(ctx, api.Token{Scopes: []string{"admin", "folders"}}, ""); pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%s makes a token for folders: %v", who, err)
 		}
 	}
-	if all := daemontest.Must(client.Get(ctx, socket, follow.List)); len(all) > 0 {
+	if all := daemontest.Must(restclient.Get(ctx, socket, follow.List)); len(all) > 0 {
 		t.Fatalf("the peer follows %+v", all)
 	}
 
@@ -148,7 +150,7 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 	owner.switchTo("archive").expectListing("the owner after a switch", dir)
 	owner.send("/web/follow", url.Values{"folder": {dir}})
 	kubotest.Eventually(t, daemontest.Timeout, "the folder is followed", func() error {
-		if all := daemontest.Must(client.Get(ctx, socket, follow.List)); len(all) != 1 || all[0].Path != dir || all[0].Pins != 1 {
+		if all := daemontest.Must(restclient.Get(ctx, socket, follow.List)); len(all) != 1 || all[0].Path != dir || all[0].Pins != 1 {
 			return pinset.NotFound("the sources are %+v", all)
 		}
 		return nil
@@ -165,7 +167,7 @@ func TestRestartChangesNoRightToFolders(t *testing.T) {
 	dir := photoFolder(t)
 	p := r.Peers[0]
 	owner := openLoginLink(t, daemontest.Must(p.LoginLinks(ctx))[0], nil)
-	other := openLoginLink(t, daemontest.Must(client.New(owner.origin, owner.token()).LoginLinks(ctx))[0], nil)
+	other := openLoginLink(t, daemontest.Must(restclient.New(owner.origin, owner.token()).LoginLinks(ctx))[0], nil)
 
 	r.End(p)
 	r.Peers = nil

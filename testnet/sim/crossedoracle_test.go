@@ -13,8 +13,8 @@ import (
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
@@ -292,7 +292,7 @@ func (x *crossing) endSpareCopies() {
 	x.t.Helper()
 	if x.data.Way.Name == "followed" && slices.Contains(x.living, x.author) {
 		// Only a pass decides which versions expire.
-		_, err := client.Call(x.t.Context(), x.author.api, follow.Sync, follow.SyncQuery{Name: x.data.Name})
+		_, err := restclient.Call(x.t.Context(), x.author.api, follow.Sync, follow.SyncQuery{Name: x.data.Name})
 		x.must(err)
 	}
 

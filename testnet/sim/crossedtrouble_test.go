@@ -16,11 +16,11 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
@@ -44,17 +44,17 @@ func (x *crossing) endTrouble() {
 func (x *crossing) acceptRemovals() {
 	x.isAlarming = true
 	time.Sleep(time.Minute) // all members see the removals
-	_, err := client.Call(x.t.Context(), x.steward().api, history.EmptyTrash, history.EmptyQuery{All: true})
+	_, err := restclient.Call(x.t.Context(), x.steward().api, history.EmptyTrash, history.EmptyQuery{All: true})
 	x.must(err)
 	for _, c := range x.living {
-		_, err := client.Get(x.t.Context(), c.api, history.AcceptEmptying)
+		_, err := restclient.Get(x.t.Context(), c.api, history.AcceptEmptying)
 		x.must(err)
 	}
 }
 
 // removeNode stops following the author's node, and removes its pins.
 func (x *crossing) removeNode() {
-	x.must(client.Do(x.t.Context(), x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	x.must(restclient.Do(x.t.Context(), x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
 	x.acceptRemovals()
 }
 
@@ -246,12 +246,12 @@ func (x *crossing) dropFromNode() {
 	}
 	x.endSource()
 
-	_, err := client.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	_, err := restclient.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
 	x.must(err)
 	x.expectViews()
 
 	node.Forget(pinned[0])
-	_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+	_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
 	x.must(err)
 	dropped := x.further[pinned[0]]
 	dropped.until = time.Now().Add(7 * day)
@@ -287,7 +287,7 @@ func (x *crossing) withholdSuccessors() {
 	x.offer([]blocks.Block{first})
 	x.must(node.Pin(ctx, first.Cid(), pinset.PinOptions{Name: "dump"}))
 	x.endSource()
-	_, err := client.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	_, err := restclient.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
 	x.must(err)
 	time.Sleep(time.Minute)
 
@@ -296,7 +296,7 @@ func (x *crossing) withholdSuccessors() {
 	for week := range 3 {
 		dump := merkledag.NewRawNode(fmt.Append(nil, "dump ", week))
 		x.author.unreachable.Store(&pinset.NodePin{CID: dump.Cid(), Name: "dump"})
-		_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+		_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
 		x.must(err)
 		x.passWeek()
 		x.author.awaitFinding("source-waiting")
@@ -325,7 +325,7 @@ func (x *crossing) shrinkNodeSlowly() {
 		all = append(all, b)
 	}
 	x.endSource()
-	_, err := client.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	_, err := restclient.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
 	x.must(err)
 	time.Sleep(time.Minute)
 
@@ -334,7 +334,7 @@ func (x *crossing) shrinkNodeSlowly() {
 		for _, b := range some {
 			node.Forget(b.Cid())
 		}
-		_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+		_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
 		x.must(err)
 		x.pause(time.Hour)
 	}
@@ -348,10 +348,10 @@ func (x *crossing) shrinkNodeSlowly() {
 	x.author.awaitFinding("source-held")
 
 	before := len(x.pins(x.steward()))
-	_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas", Force: true})
+	_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas", Force: true})
 	x.must(err)
 	x.passWeek()
-	_, err = client.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+	_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
 	x.must(err)
 	x.passWeek()
 	x.await(settleTime, func() string {
@@ -390,11 +390,11 @@ func (a *album) write(path string) blocks.Block {
 func (a *album) follow() {
 	r := a.x.data.FollowRequest(a.dir, albumName)
 	r.Keep = 1
-	a.noteVersion(client.Call(a.x.t.Context(), a.x.author.api, follow.Add, api.BodyOf(r)))
+	a.noteVersion(restclient.Call(a.x.t.Context(), a.x.author.api, follow.Add, api.BodyOf(r)))
 }
 
 func (a *album) sync() {
-	a.noteVersion(client.Call(a.x.t.Context(), a.x.author.api, follow.Sync, follow.SyncQuery{Name: albumName}))
+	a.noteVersion(restclient.Call(a.x.t.Context(), a.x.author.api, follow.Sync, follow.SyncQuery{Name: albumName}))
 }
 
 func (a *album) noteVersion(s follow.Source, err error) {
@@ -456,6 +456,6 @@ func (x *crossing) expireOldVersion() {
 func (x *crossing) addWrongRow() {
 	x.wrongAddress = x.data.WrongAddress()
 	r := lists.AddRequest{ByName: lists.ByName{Name: x.data.Name}, Entries: lists.Entries{{Address: x.wrongAddress}}}
-	x.must(kindtest.Errors(client.Stream(x.t.Context(), x.author.api, lists.Add, r)))
+	x.must(kindtest.Errors(restclient.Stream(x.t.Context(), x.author.api, lists.Add, r)))
 	x.further[cid.Undef] = &sample{name: "the wrong row", isRow: true}
 }

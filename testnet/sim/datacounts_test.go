@@ -8,8 +8,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,7 +34,7 @@ func (c *computer) fileViews() (all []fileView) {
 		}
 	}
 
-	page, err := client.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
+	page, err := restclient.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
 	w.must(err)
 	for _, it := range page.Items {
 		add("/items", it.Pin.CID, it.State, it.Copies)
@@ -51,7 +51,7 @@ func (c *computer) fileViews() (all []fileView) {
 		w.must(err)
 		add("/pins/CID", s.CID, one.State, one.Copies)
 
-		it, err := client.Call(ctx, c.api, overview.GetItem, overview.OneItem{CID: s.CID})
+		it, err := restclient.Call(ctx, c.api, overview.GetItem, overview.OneItem{CID: s.CID})
 		w.must(err)
 		add("/items/CID", s.CID, it.State, it.Copies)
 	}

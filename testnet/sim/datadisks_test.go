@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
@@ -64,7 +64,7 @@ func (c *computer) loseDirectory() {
 	w.noteLocked("%s loses its data directory", c)
 	w.mu.Unlock()
 
-	invite, err := client.Call(w.t.Context(), admin.api, rights.Invite, rights.DefaultInvite())
+	invite, err := restclient.Call(w.t.Context(), admin.api, rights.Invite, rights.DefaultInvite())
 	w.must(err)
 	c.node.Start()
 	_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite.Text)

@@ -16,9 +16,9 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
@@ -50,7 +50,7 @@ func (w *world) awaitGaps(h *holeyItem, names ...string) {
 			}
 
 			var missing []string
-			for f, err := range client.Stream(w.t.Context(), c.api, remnants.ListMissing, api.ByCID{CID: h.cid}) {
+			for f, err := range restclient.Stream(w.t.Context(), c.api, remnants.ListMissing, api.ByCID{CID: h.cid}) {
 				if err == nil {
 					missing = append(missing, f.Path)
 				}
@@ -215,7 +215,7 @@ func TestGapsInDataThatWasWholeAreALoss(t *testing.T) {
 		w.must(err)
 
 		w.awaitGaps(h, "0", "1")
-		if o, err := client.Get(w.t.Context(), a.api, overview.Get); err != nil || o.Lost() != 1 {
+		if o, err := restclient.Get(w.t.Context(), a.api, overview.Get); err != nil || o.Lost() != 1 {
 			w.t.Errorf("the overview counts %v: %v", o.Counts, err)
 		}
 	})

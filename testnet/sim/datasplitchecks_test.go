@@ -8,7 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -42,7 +42,7 @@ func (w *world) noteDamage(lost *file) {
 }
 
 // pinOf returns the user's pin of a CID, or its pin as a part of a split pin that is still pinned.
-func (c *computer) pinOf(ctx context.Context, api *client.Client, k cid.Cid) (pinset.Pin, error) {
+func (c *computer) pinOf(ctx context.Context, api *restclient.Client, k cid.Cid) (pinset.Pin, error) {
 	c.w.mu.Lock()
 	f := c.w.files[k]
 	c.w.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -98,7 +98,7 @@ func (c *computer) addFolder(f *file, query string) error {
 	return c.addUntil(c.w.t.Context(), c.api, f, query, nil)
 }
 
-func (c *computer) addUntil(ctx context.Context, api *client.Client, f *file, query string, halfway func()) (refused error) {
+func (c *computer) addUntil(ctx context.Context, api *restclient.Client, f *file, query string, halfway func()) (refused error) {
 	w := c.w
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -155,7 +155,7 @@ func (c *computer) remove(f *file) error {
 }
 
 func (c *computer) restorePin(f *file) {
-	for _, err := range client.Stream(c.w.t.Context(), c.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{f.cid}}}) {
+	for _, err := range restclient.Stream(c.w.t.Context(), c.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{f.cid}}}) {
 		c.w.must(err)
 	}
 	c.w.note("%s restores %s", c, f.name)

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -65,7 +65,7 @@ var harmlessChanges = []struct {
 	{"join", func(w *world) { w.join(50 * mb) }},
 	{"drain", func(w *world) {
 		c := w.online()[1]
-		w.must(client.Do(w.t.Context(), w.computers[0].api, rights.Drain, rights.ByID{ID: c.id}))
+		w.must(restclient.Do(w.t.Context(), w.computers[0].api, rights.Drain, rights.ByID{ID: c.id}))
 		w.note("%s drains", c)
 	}},
 	{"rename", func(w *world) { w.pinAll(fmt.Sprint("merge=true&name=n", w.rand.Uint32())) }},

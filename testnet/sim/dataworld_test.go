@@ -26,12 +26,12 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/sim"
@@ -118,7 +118,7 @@ type computer struct {
 	// they belong to the node's owner: pinfold never removes them, and they use nothing that is lent.
 	unknown map[cid.Cid]bool
 
-	api           *client.Client // nil while the peer is stopped
+	api           *restclient.Client // nil while the peer is stopped
 	signingPaused func() error
 	dial          func(ctx context.Context, network, addr string) (net.Conn, error) // connects to the API
 	stop          func() error
@@ -267,7 +267,7 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 
 func (c *computer) invite(o rights.InviteOptions) string {
 	c.w.t.Helper()
-	invite, err := client.Call(c.w.t.Context(), c.api, rights.Invite, o)
+	invite, err := restclient.Call(c.w.t.Context(), c.api, rights.Invite, o)
 	c.w.must(err)
 	return invite.Text
 }
@@ -307,7 +307,7 @@ func (c *computer) start() {
 	done := make(chan error, 1)
 	c.w.mu.Lock()
 	c.id = id
-	c.api = client.NewWithDialer("http://pinfold", api.Dial)
+	c.api = restclient.NewWithDialer("http://pinfold", api.Dial)
 	c.stop = func() error { cancel(); return <-done }
 	c.dial = api.Dial
 	c.signingPaused = d.State().SigningPaused

@@ -50,6 +50,12 @@ var frontEnds = []frontEnd{{
 	remove:       "DELETE api/pins/{cid}",
 	awaitMinimum: "POST api/pins/{cid}?merge=true&wait=pinned:2&wait-timeout=20s",
 	hasMinimum:   `"cid"`,
+}, { // the Go client sends these, except that it cannot ask for a CIDv1
+	add:    "POST api/add?cid-version=1&name={name}&wait=sloppy&wait-timeout=1h {upload}",
+	pin:    "POST api/pins/{cid}?merge=true&mode=recursive&name={name}",
+	lists:  []string{"GET api/allocations?allocations=false&sizes=true"},
+	reads:  []string{"GET api/data/{cid}{path}?format=raw&offset=0"},
+	remove: "DELETE api/pins/{cid}",
 }, {
 	pin:          `POST psa/psa/pins {"cid":"{cid}"}`,
 	lists:        []string{"GET psa/psa/pins?cid={cid}&status=queued,pinning,pinned"},

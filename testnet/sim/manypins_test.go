@@ -15,8 +15,8 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -106,7 +106,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 		w.awaitCounts(live, old, want)
 
 		for _, c := range w.computers {
-			page, err := client.Call(t.Context(), c.api, overview.ListItems, overview.ItemQuery{Order: overview.ItemsOldest, Limit: 1})
+			page, err := restclient.Call(t.Context(), c.api, overview.ListItems, overview.ItemQuery{Order: overview.ItemsOldest, Limit: 1})
 			w.must(err)
 			if !maps.Equal(page.Counts, want) {
 				t.Errorf("the list of %s has %v, want %v", c, page.Counts, want)
@@ -119,7 +119,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 		}
 		w.computers[0].start()
 		time.Sleep(20 * time.Second)
-		if o, err := client.Get(t.Context(), w.computers[0].api, overview.Get); err != nil || o.Short != 0 || o.Counts[pinset.StateNotFound] != half {
+		if o, err := restclient.Get(t.Context(), w.computers[0].api, overview.Get); err != nil || o.Short != 0 || o.Counts[pinset.StateNotFound] != half {
 			t.Errorf("after a restart, %d pins are short and %d not found, want 0 and %d: %v", o.Short, o.Counts[pinset.StateNotFound], half, err)
 		}
 	})
@@ -133,7 +133,7 @@ func (w *world) awaitCounts(live []cid.Cid, least int, want map[pinset.State]int
 		time.Sleep(3 * time.Minute)
 		var wrong []string
 		for _, c := range w.computers {
-			o, err := client.Get(w.t.Context(), c.api, overview.Get)
+			o, err := restclient.Get(w.t.Context(), c.api, overview.Get)
 			w.must(err)
 
 			sum := 0

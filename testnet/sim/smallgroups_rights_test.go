@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -54,7 +54,7 @@ func (c *computer) warning(code string) string {
 	c.w.t.Helper()
 	_, found, err := c.api.Health(c.w.t.Context())
 	c.w.must(err)
-	if i := slices.IndexFunc(found, func(f api.Finding) bool { return f.Code == code }); i >= 0 {
+	if i := slices.IndexFunc(found, func(f health.Finding) bool { return f.Code == code }); i >= 0 {
 		return found[i].Title
 	}
 	return ""
@@ -354,7 +354,7 @@ func TestSleeperIsAskedAboutAName(t *testing.T) {
 		c.mallory.accepts(newcomer)
 		c.awaitMembers(append(awake, c.mallory))
 		c.awaitPins([]*computer{c.mallory})
-		if s, err := client.Get(c.t.Context(), c.mallory.api, rights.GetSteward); err != nil || s.ID != newcomer.id {
+		if s, err := restclient.Get(c.t.Context(), c.mallory.api, rights.GetSteward); err != nil || s.ID != newcomer.id {
 			c.t.Errorf("the sleeper obeys %s: %v", s.Name, err)
 		}
 	})

@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -290,7 +291,7 @@ func (g *snapshotGroup) partsOutliveTheirPin() {
 	time.Sleep(20 * time.Minute) // the members remove the parts after ten
 	g.await(func() error {
 		_, found, err := g.m.api.Health(g.t.Context())
-		if !slices.ContainsFunc(found, func(f api.Finding) bool { return f.Code == unlisted.Code }) {
+		if !slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == unlisted.Code }) {
 			return fmt.Errorf("%s has no unlisted data: %+v, %v", g.m, found, err)
 		}
 		return nil
@@ -381,7 +382,7 @@ func (g *snapshotGroup) compactTwice(writer *computer) {
 }
 
 func (c *computer) stateInfo() pinset.StateInfo {
-	info, err := client.Get(c.w.t.Context(), c.api, api.GetState)
+	info, err := restclient.Get(c.w.t.Context(), c.api, api.GetState)
 	c.w.must(err)
 	return info
 }
@@ -426,7 +427,7 @@ func (c *computer) forge(omit ...string) {
 }
 
 func (c *computer) pinsUnlisted() {
-	_, err := client.Call(c.w.t.Context(), c.api, unlisted.Pin, unlisted.Selection{})
+	_, err := restclient.Call(c.w.t.Context(), c.api, unlisted.Pin, unlisted.Selection{})
 	c.w.must(err)
 }
 
@@ -475,7 +476,7 @@ func (g *snapshotGroup) awaitHeld(at []*computer) {
 // awaitUnlisted waits until the computers have a file, and their health names it as unlisted.
 func (g *snapshotGroup) awaitUnlisted(at []*computer, f *file) {
 	g.t.Helper()
-	namesFile := func(found api.Finding) bool {
+	namesFile := func(found health.Finding) bool {
 		return found.Code == unlisted.Code && strings.Contains(found.Detail, f.name)
 	}
 	g.await(func() error {

@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,14 +20,14 @@ func (c *computer) awaitFinding(code string) {
 	c.w.t.Helper()
 	c.w.await(func() error {
 		_, found, err := c.api.Health(c.w.t.Context())
-		if !slices.ContainsFunc(found, func(f api.Finding) bool { return f.Code == code }) {
+		if !slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == code }) {
 			return fmt.Errorf("%s does not report %s: %+v, %v", c, code, found, err)
 		}
 		return nil
 	})
 }
 
-func (c *computer) problems() []api.Finding {
+func (c *computer) problems() []health.Finding {
 	c.w.t.Helper()
 	_, found, err := c.api.Health(c.w.t.Context())
 	c.w.must(err)
@@ -54,7 +55,7 @@ func (c *computer) mustAdd() *file {
 // joinsAgain gives a running peer a new invite, and restarts it.
 func (c *computer) joinsAgain(invite string) {
 	c.w.t.Helper()
-	_, err := client.Call(c.w.t.Context(), c.api, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
+	_, err := restclient.Call(c.w.t.Context(), c.api, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
 	c.w.must(err)
 	c.shutDown()
 	c.start()

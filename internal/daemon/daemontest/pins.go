@@ -16,9 +16,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -71,7 +71,7 @@ func NamedFiles(names ...string) files.Directory {
 // Follow makes the peer follow a source.
 func (p *Peer) Follow(t *testing.T, r follow.SourceRequest) follow.Source {
 	t.Helper()
-	s, err := client.Call(t.Context(), p, follow.Add, api.BodyOf(r))
+	s, err := restclient.Call(t.Context(), p, follow.Add, api.BodyOf(r))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -74,7 +75,7 @@ func (r *Rig) Elsewhere() *Rig { return &Rig{T: r.T, World: r.World, Net: r.Net}
 
 // Peer is a peer of a Rig, and a client of its REST API.
 type Peer struct {
-	*client.Client
+	*restclient.Client
 	api    localAPI
 	proxy  localAPI
 	Host   *sim.HostConfig // nil means TCP on loopback
@@ -138,7 +139,7 @@ func (r *Rig) Add(p *Peer, link string) *Peer {
 	r.T.Helper()
 	switch {
 	case len(r.Peers) > 0:
-		inv, err := client.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
+		inv, err := restclient.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
 		if err != nil {
 			r.T.Fatal(err)
 		}
@@ -229,11 +230,11 @@ func (r *Rig) Run(p *Peer) {
 }
 
 // connect returns another client for the peer's API.
-func (p *Peer) connect() *client.Client {
+func (p *Peer) connect() *restclient.Client {
 	if p.Host != nil {
-		return client.NewWithDialer("http://pinfold", p.api.dial)
+		return restclient.NewWithDialer("http://pinfold", p.api.dial)
 	}
-	return client.New(p.Dir.Socket(), "")
+	return restclient.New(p.Dir.Socket(), "")
 }
 
 // Options returns the options with which to open the peer.
@@ -266,7 +267,7 @@ func (r *Rig) Start(p *Peer) {
 	r.T.Helper()
 	r.Run(p)
 	kubotest.Eventually(r.T, Timeout, "the peer is a member", func() error {
-		a, err := client.Get(r.T.Context(), p, members.GetAgreement)
+		a, err := restclient.Get(r.T.Context(), p, members.GetAgreement)
 		if err == nil && a.Members <= len(r.Peers) {
 			err = fmt.Errorf("it knows %d members", a.Members)
 		}
@@ -288,7 +289,7 @@ func (r *Rig) AwaitPins(count int) {
 	r.T.Helper()
 	kubotest.Eventually(r.T, Timeout, fmt.Sprintf("all peers know %d pins", count), func() error {
 		for _, p := range r.Peers {
-			a, err := client.Get(r.T.Context(), p, members.GetAgreement)
+			a, err := restclient.Get(r.T.Context(), p, members.GetAgreement)
 			if err != nil {
 				return err
 			}
@@ -303,14 +304,14 @@ func (r *Rig) AwaitPins(count int) {
 // SetPolicy changes the policy at the first peer, and waits until every peer has the change.
 func (r *Rig) SetPolicy(key, value string) {
 	r.T.Helper()
-	want, err := client.Call(r.T.Context(), r.Peers[0], rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
+	want, err := restclient.Call(r.T.Context(), r.Peers[0], rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
 	if err != nil {
 		r.T.Fatal(err)
 	}
 
 	for _, p := range r.Peers {
 		kubotest.Eventually(r.T, Timeout, "every peer has the new policy", func() error {
-			got, err := client.Get(r.T.Context(), p, rights.GetPolicy)
+			got, err := restclient.Get(r.T.Context(), p, rights.GetPolicy)
 			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("%s has %v", p.Dir, got)
 			}
@@ -346,7 +347,7 @@ func (p *Peer) ID(t *testing.T) peer.ID {
 // Invite returns a new invite of the first peer.
 func (r *Rig) Invite() string {
 	r.T.Helper()
-	inv, err := client.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
+	inv, err := restclient.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
 	if err != nil {
 		r.T.Fatal(err)
 	}
@@ -357,7 +358,7 @@ func (r *Rig) Invite() string {
 func AwaitMembers(t testing.TB, p *Peer, want int) {
 	t.Helper()
 	kubotest.Eventually(t, Timeout, fmt.Sprintf("%d members", want), func() error {
-		a, err := client.Get(t.Context(), p, members.GetAgreement)
+		a, err := restclient.Get(t.Context(), p, members.GetAgreement)
 		if err == nil && a.Members != want {
 			err = fmt.Errorf("%d members, want %d", a.Members, want)
 		}
@@ -396,3 +397,16 @@ func (p *Peer) HTTP() *http.Client {
 func (p *Peer) Proxy() *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: p.proxy.dial, DisableKeepAlives: true}}
 }
+
+// Public returns the client that other modules get, for the peer's socket. It is closed when the test ends.
+func (p *Peer) Public(t testing.TB) *client.Client {
+	c := client.New(p.Dir.Socket(), "")
+	if p.Host != nil {
+		c = client.NewWithDialer(p.Dial, "")
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// Dial connects to the API of a peer that runs in virtual time.
+func (p *Peer) Dial(ctx context.Context) (net.Conn, error) { return p.api.dial(ctx, "", "") }

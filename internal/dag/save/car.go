@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // carSource is a Source that can also read what is neither a file nor a directory.
@@ -23,7 +23,7 @@ func statOrCAR(ctx context.Context, source Source, path string, o Options) (l ap
 	}
 
 	l, err = source.Stat(ctx, path)
-	if hasCARs && client.IsOtherData(err) {
+	if hasCARs && restclient.IsOtherData(err) {
 		return api.Link{}, true, nil
 	}
 	return l, false, err

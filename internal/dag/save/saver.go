@@ -27,7 +27,7 @@ import (
 // parallelFiles is the number of files, and also of directories, that are read at the same time.
 const parallelFiles = 8
 
-// Source contains the methods of client.Client that read data.
+// Source contains the methods of restclient.Client that read data.
 type Source interface {
 	Stat(ctx context.Context, path string) (api.Link, error)
 	ListEntry(ctx context.Context, path, id string) iter.Seq2[api.Link, error]

@@ -325,7 +325,7 @@ func (ls *Service) Remove(ctx context.Context, q RemoveQuery) (RemovedList, erro
 	began := slices.MinFunc([]time.Time{ls.cfg.Clock.Now(), ls.members.CorrectedNow()}, time.Time.Compare)
 	err = ls.cfg.Pins.UnpinAll(ctx, pins, q.Force)
 	if errors.Is(err, pinset.ErrMassRemoval) {
-		return RemovedList{}, pinset.Errorf(pinset.KindRefused, "%w: the list %s has too large a part of all items", pinset.ErrMassRemoval, q.Name)
+		return RemovedList{}, pinset.Errorf(pinset.KindRefused, "too many items are removed: the list %s has too large a part of all items", q.Name).WithCause(pinset.ErrMassRemoval)
 	}
 	if err != nil {
 		return RemovedList{}, fmt.Errorf("the list was not removed, or only a part of it: %w", err)

@@ -21,13 +21,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -51,9 +51,9 @@ func TestConformance(t *testing.T) {
 	for _, listener := range []string{"socket", "tcp"} {
 		t.Run(listener, func(t *testing.T) {
 			s := serve(t, Config{})
-			c := client.New(s.socket, "")
+			c := restclient.New(s.socket, "")
 			if listener == "tcp" {
-				c = client.New(s.tcp, "admin")
+				c = restclient.New(s.tcp, "admin")
 			}
 			defer c.Close()
 			t.Run("pins", func(t *testing.T) { conformPins(t, s, c) })
@@ -75,7 +75,7 @@ func query(t *testing.T, text string) url.Values {
 	return q
 }
 
-func conformPins(t *testing.T, s *served, c *client.Client) {
+func conformPins(t *testing.T, s *served, c *restclient.Client) {
 	ctx := context.Background()
 	id := testPeer("origin")
 	want := pinset.Pin{CID: testCID("x"), Owner: "zoë", Name: "a name & <more>", Mode: pinset.Direct, Replication: pinset.Replication{Min: 2, Max: 5}, Tags: []string{"eu", "ssd"},
@@ -142,7 +142,7 @@ func conformPins(t *testing.T, s *served, c *client.Client) {
 	}
 }
 
-func conformStatuses(t *testing.T, s *served, c *client.Client) {
+func conformStatuses(t *testing.T, s *served, c *restclient.Client) {
 	ctx := context.Background()
 	clear(s.pins)
 	if got := all(t, c.StatusAll(ctx, nil, nil)); len(got) != 0 {
@@ -187,7 +187,7 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("recover all: %d left, want 1", len(got))
 	}
 	wantA, _ := s.Agreement(ctx)
-	if a, err := client.Get(ctx, c, members.GetAgreement); err != nil || cmp.Diff(wantA, a, same) != "" {
+	if a, err := restclient.Get(ctx, c, members.GetAgreement); err != nil || cmp.Diff(wantA, a, same) != "" {
 		t.Errorf("agreement: %+v, %v", a, err)
 	}
 
@@ -198,7 +198,7 @@ func conformStatuses(t *testing.T, s *served, c *client.Client) {
 	}
 }
 
-func conformMembers(t *testing.T, s *served, c *client.Client) {
+func conformMembers(t *testing.T, s *served, c *restclient.Client) {
 	ctx := context.Background()
 	if v, err := c.Version(ctx); v != "1.2.3" || err != nil {
 		t.Errorf("version %q, %v", v, err)
@@ -223,7 +223,7 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("peers (-want +got)\n%s", diff)
 	}
 
-	i, err := client.Call(ctx, c, rights.Invite, rights.DefaultInvite())
+	i, err := restclient.Call(ctx, c, rights.Invite, rights.DefaultInvite())
 	if wantI, _ := s.Invite(ctx, rights.DefaultInvite()); err != nil || cmp.Diff(wantI, i, same) != "" {
 		t.Errorf("invite: %+v, %v", i, err)
 	}
@@ -269,12 +269,12 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 		t.Errorf("config: %v, %v", settings, err)
 	}
 
-	network, err := client.Get(ctx, c, cluster.GetNetwork)
+	network, err := restclient.Get(ctx, c, cluster.GetNetwork)
 	if want, _ := s.Connectivity(ctx); err != nil || cmp.Diff(want, network, same) != "" {
 		t.Errorf("connectivity: %+v, %v", network, err)
 	}
 
-	sum, err := client.Get(ctx, c, cluster.GetCapacity)
+	sum, err := restclient.Get(ctx, c, cluster.GetCapacity)
 	if want := s.Capacity(); err != nil || cmp.Diff(want, sum, same) != "" {
 		t.Errorf("capacity: %+v, %v", sum, err)
 	}
@@ -292,7 +292,7 @@ func conformMembers(t *testing.T, s *served, c *client.Client) {
 	}
 }
 
-func conformData(t *testing.T, s *served, c *client.Client) {
+func conformData(t *testing.T, s *served, c *restclient.Client) {
 	ctx := context.Background()
 	clear(s.files)
 	big := strings.Repeat("0123456789", 300_000)
@@ -369,7 +369,7 @@ func conformData(t *testing.T, s *served, c *client.Client) {
 
 // conformErrors checks that the client returns the kind of the server's error. The error
 // can be a single response, or occur at the beginning or in the middle of a stream.
-func conformErrors(t *testing.T, s *served, c *client.Client) {
+func conformErrors(t *testing.T, s *served, c *restclient.Client) {
 	ctx := context.Background()
 	fail := func(err error) {
 		s.mu.Lock()
@@ -434,27 +434,27 @@ func TestNobodyAnswers(t *testing.T) {
 	s := serve(t, Config{})
 	s.stop()
 	for _, addr := range []string{s.socket, s.tcp} {
-		_, err := client.New(addr, "").Version(context.Background())
+		_, err := restclient.New(addr, "").Version(context.Background())
 		if pinset.KindOf(err) != pinset.KindUnavailable || !strings.Contains(pinset.HintOf(err), "pinfold up") || !strings.Contains(fmt.Sprint(err), addr) {
 			t.Errorf("%s: %v (hint %q)", addr, err, pinset.HintOf(err))
 		}
 	}
 }
 
-func conformAdmin(t *testing.T, s *served, c *client.Client) {
+func conformAdmin(t *testing.T, s *served, c *restclient.Client) {
 	ctx := context.Background()
 	bob := testPeer("bob")
 	s.adminCalls = nil
-	for what, err := range map[string]error{"drain": client.Do(ctx, c, rights.Drain, rights.ByID{ID: bob}), "undrain": client.Do(ctx, c, rights.Undrain, rights.ByID{ID: bob}), "role": client.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: "keeper"})} {
+	for what, err := range map[string]error{"drain": restclient.Do(ctx, c, rights.Drain, rights.ByID{ID: bob}), "undrain": restclient.Do(ctx, c, rights.Undrain, rights.ByID{ID: bob}), "role": restclient.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: "keeper"})} {
 		if err != nil {
 			t.Errorf("%s failed: %v", what, err)
 		}
 	}
 
-	if err := client.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
+	if err := restclient.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no role: %v", err)
 	}
-	if _, err := client.Call(ctx, c, rights.Replace, rights.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
+	if _, err := restclient.Call(ctx, c, rights.Replace, rights.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
 		t.Errorf("replace: %v, %v", s.adminCalls, err)
 	}
 
@@ -464,10 +464,10 @@ func conformAdmin(t *testing.T, s *served, c *client.Client) {
 	}
 
 	want, _ := s.Policy(ctx)
-	if got, err := client.Get(ctx, c, rights.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := restclient.Get(ctx, c, rights.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("policy: %v, %v", got, err)
 	}
-	if got, err := client.Call(ctx, c, rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := restclient.Call(ctx, c, rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("set policy: %v, %v", got, err)
 	}
 
@@ -484,7 +484,7 @@ func TestSocketInCurrentDirectory(t *testing.T) {
 	if err := os.Symlink(s.socket, "api.sock"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := client.New("api.sock", "").Self(t.Context()); err != nil {
+	if _, err := restclient.New("api.sock", "").Self(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

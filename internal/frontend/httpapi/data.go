@@ -22,6 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
@@ -106,8 +107,9 @@ func (p params) addOptions() pinset.AddOptions {
 func (s *Server) add(c *call) error {
 	opts := c.params.addOptions()
 	stream := c.params.flagOr("stream-channels", true)
-	if c.params.Get("wait") != "" {
-		c.params.bad("wait", "no value, because pinfold always waits until this computer has pinned the data")
+	goal := c.params.copiesGoal()
+	if goal.Quorum != pinner.None && (opts.OnlyHash || opts.NoPin) {
+		c.params.bad("wait", "no value, because this request pins nothing")
 	}
 
 	var template pinset.Pin
@@ -141,6 +143,10 @@ func (s *Server) add(c *call) error {
 	}
 
 	added := httpserver.AfterUpload(c.r, add(c.ctx(), dir, opts, template))
+	if goal.Quorum != pinner.None {
+		added = c.thenWait(added, opts, template.Owner, goal)
+	}
+
 	object := func(a pinset.Added) api.Added {
 		o := api.NewAdded(a)
 		if opts.IsRoot(a) {
@@ -165,6 +171,28 @@ func (s *Server) add(c *call) error {
 
 	c.w.Header().Set("X-Chunked-Output", "1")
 	return jsonLines(c, added, object)
+}
+
+// thenWait yields what is added, and then waits until each root has its copies.
+func (c *call) thenWait(added iter.Seq2[pinset.Added, error], opts pinset.AddOptions, owner string, goal pinner.Goal) iter.Seq2[pinset.Added, error] {
+	return func(yield func(pinset.Added, error) bool) {
+		var roots []pinset.Pin
+		for a, err := range added {
+			if !yield(a, err) || err != nil {
+				return
+			}
+			if opts.IsRoot(a) {
+				roots = append(roots, pinset.Pin{CID: a.CID, Owner: owner})
+			}
+		}
+
+		for _, root := range roots {
+			if err := c.s.deps.Pinner.Wait(c.ctx(), pinner.Result{Pin: root}, goal, nil); err != nil {
+				yield(pinset.Added{}, err)
+				return
+			}
+		}
+	}
 }
 
 // addToFolder adds the uploaded files to a folder, as a new version of its item.

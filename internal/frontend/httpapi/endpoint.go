@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math"
 	"net/http"
 	"net/url"
@@ -44,7 +45,7 @@ func declared(r api.Route) route {
 
 		ctx := api.WithCaller(c.ctx(), c.caller())
 		if r.Stream != nil {
-			return lines(c, r.Stream(ctx, in.Interface()), appendJSON)
+			return lines(c, c.whileAuthorised(r.Stream(ctx, in.Interface())), appendJSON)
 		}
 
 		answer, err := r.Call(ctx, in.Interface())
@@ -54,6 +55,24 @@ func declared(r api.Route) route {
 		return c.json(answer, err)
 	}
 	return out
+}
+
+// whileAuthorised ends a stream with an error once its token is revoked or has expired. Some streams never end by
+// themselves, so each line needs a valid token.
+func (c *call) whileAuthorised(stream iter.Seq2[any, error]) iter.Seq2[any, error] {
+	if c.token == "" {
+		return stream
+	}
+	return func(yield func(any, error) bool) {
+		for line, err := range stream {
+			if err == nil {
+				_, err = c.s.deps.Authorise(c.ctx(), c.token)
+			}
+			if !yield(line, err) {
+				return
+			}
+		}
+	}
 }
 
 // read stores the value of a parameter in its field. An invalid value fails the request.

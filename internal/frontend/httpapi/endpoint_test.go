@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,12 +46,12 @@ func TestEndpointNeedsAScope(t *testing.T) {
 // The command line turns "query parameter NAME" into the name of its flag.
 func TestErrorsNameTheQueryParameter(t *testing.T) {
 	s := serve(t, Config{})
-	c := client.New(s.tcp, "admin")
-	_, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"a,b"}})
+	c := restclient.New(s.tcp, "admin")
+	_, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"a,b"}})
 	if want := `query parameter if: "a,b": commas are not allowed`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
-	_, err = client.Call(t.Context(), c, overview.ListItems, overview.ItemQuery{Order: "x"})
+	_, err = restclient.Call(t.Context(), c, overview.ListItems, overview.ItemQuery{Order: "x"})
 	if want := `query parameter sort: "x": want newest, oldest, name or largest`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -70,14 +70,14 @@ func TestNameInThePath(t *testing.T) {
 
 	server := httptest.NewServer(handler{s, httpserver.Rules{}})
 	defer server.Close()
-	c := client.New(server.URL, "admin")
+	c := restclient.New(server.URL, "admin")
 	for _, name := range []string{"a/b c", "a.b"} {
-		if got, err := client.Call(t.Context(), c, e, byName{name}); err != nil || got != name {
+		if got, err := restclient.Call(t.Context(), c, e, byName{name}); err != nil || got != name {
 			t.Errorf("name %q: got %q, %v", name, got, err)
 		}
 	}
 
-	if _, err := client.Call(t.Context(), c, e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
+	if _, err := restclient.Call(t.Context(), c, e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("an empty name: %v", err)
 	}
 }

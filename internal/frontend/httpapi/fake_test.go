@@ -627,7 +627,7 @@ func grants(_ context.Context, token string) (httpserver.Grant, error) {
 // served is a running server with a fake daemon.
 type served struct {
 	*fake
-	socket, tcp string // addresses of the server for client.New
+	socket, tcp string // addresses of the server for restclient.New
 	stop        func()
 }
 
@@ -739,7 +739,7 @@ func (f *fake) routes() []api.Route {
 
 	unread := slices.Concat(cluster.FolderRoutes(new(cluster.Folders)), rules.Routes(new(rules.Rules)), publish.Routes(new(publish.Publisher)),
 		split.Routes(new(split.Splitter)), unlisted.Routes(new(unlisted.Finder)), lists.Routes(new(lists.Service)), remnants.Routes(new(remnants.Controller)),
-		takeover.Taker{}.Routes(), volunteer.RegistryRoutes(nil), gateway.NodeRoutes(nil))
+		takeover.Taker{}.Routes(), volunteer.RegistryRoutes(nil), gateway.NodeRoutes(nil), cluster.WatchRoutes(nil, nil))
 	for _, r := range unread {
 		routes = append(routes, f.stub(r))
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -129,7 +129,7 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	check("query parameters", got, err, "CID", "Owner", "Size", "Salt", "Rescued", "PlacementKey", "Item", "Number", "Seen", "Scale", "Parts", "Manifest", "PartSet", "Created", "Address", "AlsoAt", "Resolution", "Linked", "Notes") // the server sets these fields
 
 	s := serve(t, Config{})
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	defer c.Close()
 	s.pins[want.Key()] = want
 	s.key = identitytest.Key(t, 1)

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // listInPages requests all pages of a list. It returns the names of the pins and the
 // number of pages.
-func listInPages(t *testing.T, c *client.Client, filter url.Values, status string, byStatus bool) (names []string, pages int) {
+func listInPages(t *testing.T, c *restclient.Client, filter url.Values, status string, byStatus bool) (names []string, pages int) {
 	t.Helper()
 	limit, _ := strconv.Atoi(filter.Get("limit"))
 	more := true
@@ -47,7 +47,7 @@ func listInPages(t *testing.T, c *client.Client, filter url.Values, status strin
 
 func TestListsAreFilteredSortedAndPaged(t *testing.T) {
 	s := serve(t, Config{})
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	defer c.Close()
 	start := time.Unix(1_000_000, 0).UTC()
 	for i, name := range []string{"d", "a", "c", "ab", "b"} {
@@ -102,7 +102,7 @@ func TestListsAreFilteredSortedAndPaged(t *testing.T) {
 
 func TestBadFiltersAreRefused(t *testing.T) {
 	s := serve(t, Config{})
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	defer c.Close()
 	p := pinset.Pin{CID: testCID("x"), Name: "x"}
 	byName := pinset.CursorAt(pinset.ByName, &p).String()
@@ -130,7 +130,7 @@ func TestTokenOfAnOwnerListsOnlyTheirPins(t *testing.T) {
 		s.pins[p.Key()] = p
 	}
 
-	alice := client.New(s.tcp, "alice")
+	alice := restclient.New(s.tcp, "alice")
 	defer alice.Close()
 	for _, status := range []string{"", "pin_error"} {
 		if got := all(t, alice.QueryPins(t.Context(), url.Values{"sort": {"name"}, "status": {status}}, nil)); len(got) != 1 || got[0].Owner != "alice" {

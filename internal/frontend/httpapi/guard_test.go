@@ -16,11 +16,11 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
-	"github.com/pinfold/pinfold/api/client/clienttest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -293,10 +293,10 @@ func TestTokensOfOneOwner(t *testing.T) {
 	s := serve(t, Config{})
 	ctx := context.Background()
 	id := testCID("x")
-	admin := client.New(s.tcp, "admin")
-	alice := client.New(s.tcp, "alice")
-	news := client.New(s.tcp, "news")
-	pinner := client.New(s.tcp, "pinner")
+	admin := restclient.New(s.tcp, "admin")
+	alice := restclient.New(s.tcp, "alice")
+	news := restclient.New(s.tcp, "news")
+	pinner := restclient.New(s.tcp, "pinner")
 	s.put(pinset.Pin{CID: id, Name: "default's"}, pinset.Pin{CID: id, Owner: "bob"}, pinset.Pin{CID: id, Owner: "alice"}, pinset.Pin{CID: testCID("y"), Name: "news/1"})
 
 	p, err := clienttest.Pin(ctx, alice, pinset.Pin{CID: id}, "")

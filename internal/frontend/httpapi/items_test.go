@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,19 +17,19 @@ import (
 // owner sees only the items of that owner.
 func TestOverviewAndItems(t *testing.T) {
 	s := serve(t, Config{})
-	c, alice := client.New(s.socket, ""), client.New(s.tcp, "alice")
+	c, alice := restclient.New(s.socket, ""), restclient.New(s.tcp, "alice")
 	defer c.Close()
 	defer alice.Close()
 
 	fill(t, reflect.ValueOf(&s.overview).Elem())
 	it := &s.overview.Fetching[0]
 	it.Pin.CID = testCID("x")
-	got, err := client.Get(t.Context(), c, overview.Get)
+	got, err := restclient.Get(t.Context(), c, overview.Get)
 	if diff := cmp.Diff(s.overview, got, same); err != nil || diff != "" {
 		t.Errorf("overview: %v\n%s", err, diff)
 	}
 
-	for first, err := range client.Stream(t.Context(), c, overview.Follow, overview.Query{Follow: true}) {
+	for first, err := range restclient.Stream(t.Context(), c, overview.Follow, overview.Query{Follow: true}) {
 		if diff := cmp.Diff(s.overview, first, same); err != nil || diff != "" {
 			t.Errorf("followed overview: %v\n%s", err, diff)
 		}
@@ -40,7 +40,7 @@ func TestOverviewAndItems(t *testing.T) {
 		Search: "lake & house", States: []pinset.State{pinset.StateShortOfCopies, pinset.StateNoCopyOnline}, Here: true, Peer: testPeer("x"), Holder: testPeer("y"),
 		Order: overview.ItemsLargest, Before: time.Unix(1e9, 0).UTC(), Offset: 100, Limit: 20,
 	}
-	page, err := client.Call(t.Context(), c, overview.ListItems, q)
+	page, err := restclient.Call(t.Context(), c, overview.ListItems, q)
 	if diff := cmp.Diff(s.overview.Fetching, page.Items, same); err != nil || diff != "" || page.Total != 1 {
 		t.Errorf("items: %+v, %v\n%s", page, err, diff)
 	}
@@ -51,13 +51,13 @@ func TestOverviewAndItems(t *testing.T) {
 		t.Errorf("unknown state: %d, %+v", status, body)
 	}
 
-	if o, err := client.Get(t.Context(), alice, overview.Get); err != nil || len(o.Fetching) > 0 {
+	if o, err := restclient.Get(t.Context(), alice, overview.Get); err != nil || len(o.Fetching) > 0 {
 		t.Errorf("one owner's overview: %+v, %v", o, err)
 	}
-	if _, err := client.Call(t.Context(), alice, overview.ListItems, overview.ItemQuery{}); err != nil || !s.itemQuery.Owned || s.itemQuery.Owner != "alice" {
+	if _, err := restclient.Call(t.Context(), alice, overview.ListItems, overview.ItemQuery{}); err != nil || !s.itemQuery.Owned || s.itemQuery.Owner != "alice" {
 		t.Errorf("one owner's items: %+v, %v", s.itemQuery, err)
 	}
-	if it, err := client.Call(t.Context(), alice, overview.GetItem, overview.OneItem{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindNotFound {
+	if it, err := restclient.Call(t.Context(), alice, overview.GetItem, overview.OneItem{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("another owner's item: %+v, %v", it, err)
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -41,25 +41,25 @@ func (f *fakeMirrors) RemoveMirror(_ context.Context, of string) error {
 
 func TestMirrorsThroughTheClient(t *testing.T) {
 	s := serve(t, Config{})
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	defer c.Close()
 	f := &fakeMirrors{}
 	s.fakeMirrors = f
 	for _, of := range []string{pinset.MirrorAll, "a b/ü"} {
-		if err := client.Do(t.Context(), c, members.AddMirror, members.Mirrored{Of: of}); err != nil {
+		if err := restclient.Do(t.Context(), c, members.AddMirror, members.Mirrored{Of: of}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := client.Get(t.Context(), c, cluster.ListMirrors)
+		got, err := restclient.Get(t.Context(), c, cluster.ListMirrors)
 		want, _ := f.Mirrors(t.Context())
 		if diff := cmp.Diff(want, got, same); diff != "" || err != nil || got[0].Of != of {
 			t.Errorf("mirrors = %+v, %v; want the first to be of %q (-want +got):\n%s", got, err, of, diff)
 		}
-		if err := client.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: of}); err != nil {
+		if err := restclient.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: of}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if err := client.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: "alice"}); pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(pinset.HintOf(err), "mirror ls") {
+	if err := restclient.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: "alice"}); pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(pinset.HintOf(err), "mirror ls") {
 		t.Errorf("remove what is not there: %v", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -71,7 +71,7 @@ func TestStatusCanWaitWithoutWriting(t *testing.T) {
 		{"admin", "wait=pinned&owner=bob", "bob", pinner.Goal{Quorum: pinner.Strict, Limit: waitLimit}},
 		{"alice", "wait=pinned:2&wait-timeout=5s", "alice", pinner.Goal{Quorum: pinner.Count, Copies: 2, Limit: 5 * time.Second}},
 	} {
-		_, err := client.New(s.tcp, tc.token).StatusWith(t.Context(), testCID("x"), query(t, tc.query))
+		_, err := restclient.New(s.tcp, tc.token).StatusWith(t.Context(), testCID("x"), query(t, tc.query))
 		if err != nil || s.pinner.goal != tc.goal {
 			t.Errorf("%q: goal = %+v (%v), want %+v", tc.query, s.pinner.goal, err, tc.goal)
 		}
@@ -86,7 +86,7 @@ func TestStatusCanWaitWithoutWriting(t *testing.T) {
 
 func TestQueueThroughTheClient(t *testing.T) {
 	s := serve(t, Config{})
-	admin, alice := client.New(s.socket, ""), client.New(s.tcp, "alice")
+	admin, alice := restclient.New(s.socket, ""), restclient.New(s.tcp, "alice")
 	defer admin.Close()
 	defer alice.Close()
 

@@ -8,8 +8,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,28 +38,28 @@ func (f *fakePlanner) Balance(context.Context) (plan.Balance, error) {
 
 func TestPlannerThroughTheClient(t *testing.T) {
 	s := serve(t, Config{})
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	defer c.Close()
 	f := &fakePlanner{}
 	s.fakePlanner = f
-	e, err := client.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
+	e, err := restclient.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
 	want, _ := f.Explain(t.Context(), testCID("x"))
 	if diff := cmp.Diff(want, e, same); err != nil || diff != "" {
 		t.Errorf("explain: %v\n%s", err, diff)
 	}
 
 	for _, changes := range [][]string{nil, {"join:2TB@fr/home 3", "give:zoë & bob=1TB", "replication=2..3"}} {
-		o, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: changes})
+		o, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{If: changes})
 		want, _ := f.Outlook(t.Context(), f.asked)
 		if diff := cmp.Diff(want, o, same); err != nil || diff != "" || cmp.Diff(changes, f.asked, same) != "" {
 			t.Errorf("plan %q, asked %q: %v\n%s", changes, f.asked, err, diff)
 		}
 	}
 
-	if _, err := client.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"leave:a,b"}}); pinset.KindOf(err) != pinset.KindInvalid || pinset.HintOf(err) == "" {
+	if _, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"leave:a,b"}}); pinset.KindOf(err) != pinset.KindInvalid || pinset.HintOf(err) == "" {
 		t.Errorf("a comma: %v", err)
 	}
-	b, err := client.Get(t.Context(), c, plan.GetBalance)
+	b, err := restclient.Get(t.Context(), c, plan.GetBalance)
 	wantB, _ := f.Balance(t.Context())
 	if diff := cmp.Diff(wantB, b, same); err != nil || diff != "" {
 		t.Errorf("balance: %v\n%s", err, diff)
@@ -71,13 +71,13 @@ func TestPlannerThroughTheClient(t *testing.T) {
 func TestExplainHidesPinsOfOtherOwners(t *testing.T) {
 	s := serve(t, Config{})
 	s.fakePlanner = &fakePlanner{}
-	c := client.New(s.tcp, "alice")
+	c := restclient.New(s.tcp, "alice")
 	defer c.Close()
-	e, err := client.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
+	e, err := restclient.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
 	if err != nil || len(e.Pins) != 1 || e.Pins[0].Name != "hers" {
 		t.Errorf("explanation = %+v, %v; want only the pin \"hers\"", e, err)
 	}
-	if o, err := client.Call(t.Context(), c, plan.Get, plan.Query{}); err != nil || o.Pins != 3 || len(o.Below) != 0 {
+	if o, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{}); err != nil || o.Pins != 3 || len(o.Below) != 0 {
 		t.Errorf("Pins = %d, Below = %+v, error %v; want 3 and none", o.Pins, o.Below, err)
 	}
 }

@@ -179,6 +179,8 @@ func (p params) waitGoal() pinner.Goal {
 		n, err := strconv.Atoi(count)
 		switch {
 		case what == "accepted" && !counted:
+		case what == "sloppy" && !counted:
+			w.Quorum = pinner.Sloppy
 		case what == "pinned" && !counted:
 			w.Quorum = pinner.Strict
 		case what == "pinned" && err == nil && n > 0 && n <= pinset.MaxCopies:
@@ -187,10 +189,19 @@ func (p params) waitGoal() pinner.Goal {
 		case what == "seen" && err == nil && n > 0 && n <= pinset.MaxCopies:
 			w.Seen = n
 		default:
-			p.bad("wait", "accepted, seen:N, pinned:N or pinned, where N is at least 1")
+			p.bad("wait", "accepted, seen:N, sloppy, pinned:N or pinned, where N is at least 1")
 		}
 	}
 	return w
+}
+
+// copiesGoal is like waitGoal, for a request that can wait only for copies.
+func (p params) copiesGoal() pinner.Goal {
+	goal := p.waitGoal()
+	if goal.Seen > 0 {
+		p.bad("wait", "sloppy, pinned or pinned:N, because this request can wait only for copies")
+	}
+	return goal
 }
 
 var filterParams = []string{"name", "prefix", "address", "owner", "tags", "since", "before", "sort", "limit", "cursor"}

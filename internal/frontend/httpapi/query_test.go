@@ -57,7 +57,7 @@ func TestMalformed(t *testing.T) {
 		{"POST", good + "?wait=pinned:0", []string{"wait", "pinned:0", "seen:N"}},
 		{"POST", good + "?wait=forever", []string{"wait", `"forever"`}},
 		{"POST", good + "?wait=pinned&wait-timeout=long", []string{"wait-timeout", `"long"`}},
-		{"GET", good + "?wait=seen:2", []string{"wait", "pinned:N", "changes nothing"}},
+		{"GET", good + "?wait=seen:2", []string{"wait", "pinned:N", "only for copies"}},
 		{"GET", "/pins?filter=pined", []string{"filter", `"pined"`, "pinned"}},
 		{"GET", "/pins?local=maybe", []string{"local", `"maybe"`, "true or false"}},
 		{"GET", "/pins?cids=x", []string{"cids", `"x"`}},

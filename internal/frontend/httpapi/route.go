@@ -79,7 +79,7 @@ func (s *Server) routes() []route {
 // available until this peer has got the pinset.
 var pinsetPaths = strings.Fields(`
 	/allocations /audit /balance /deficit /folders /items /lists /merges /mirrors /name-conflicts /pins /plan
-	/remnants /removed /rules /shares /sources /split-pins /trash /unlisted /versions
+	/remnants /removed /rules /shares /sources /split-pins /trash /unlisted /versions /watch
 	/state/export /state/import /state/lost-names /state/take-over`)
 
 func (r route) needsPinset() bool {
@@ -150,7 +150,8 @@ type call struct {
 	s      *Server
 	guard  httpserver.Rules
 	grant  httpserver.Grant
-	known  bool // whether the client has authenticated
+	known  bool   // whether the client has authenticated
+	token  string // the token that has given the grant; "" if there is none
 	route  route
 	daemon Daemon
 	arg    string // value of the variable in the URL's path
@@ -297,6 +298,7 @@ func (c *call) authorise(known bool) error {
 	if err == nil && given {
 		c.grant, err = c.s.deps.Authorise(c.ctx(), token)
 		c.known = err == nil
+		c.token = token
 	}
 	if anonymous, ok := c.s.anonymous(c.guard, c.r); ok && !given {
 		c.grant = anonymous

@@ -171,10 +171,7 @@ func (c *call) hideOtherOwners(s *pinset.Summary) bool {
 
 func (s *Server) status(c *call) error {
 	local := c.params.flag("local")
-	goal := c.params.waitGoal()
-	if goal.Seen > 0 {
-		c.params.bad("wait", "pinned or pinned:N, because this request changes nothing")
-	}
+	goal := c.params.copiesGoal()
 	if goal.Quorum != pinner.None && !c.grant.Has(pinset.ScopePin) && !c.grant.Has(pinset.ScopeAdd) { // a wait also protects the data on this peer's node
 		return pinset.Forbidden("%s may not wait for copies: this needs scope %s or %s", c.grant.Name(), pinset.ScopePin, pinset.ScopeAdd)
 	}

@@ -21,9 +21,9 @@ import (
 	"github.com/ipfs/boxo/files"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -55,7 +55,7 @@ func TestFirstLineArrivesAtOnce(t *testing.T) {
 	release := make(chan struct{})
 	stopped := make(chan struct{})
 	s.pinsSeq = endless(release, stopped)
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	defer c.Close()
 
 	came := make(chan struct{})
@@ -76,7 +76,7 @@ func TestFirstLineArrivesAtOnce(t *testing.T) {
 func TestDisconnectedClientsLeaveNoGoroutines(t *testing.T) {
 	s := serve(t, Config{})
 	for _, addr := range []string{s.socket, s.tcp} { // make sure that both listeners are running before counting goroutines
-		c := client.New(addr, "admin")
+		c := restclient.New(addr, "admin")
 		if _, err := c.Version(context.Background()); err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestDisconnectedClientsLeaveNoGoroutines(t *testing.T) {
 		release := make(chan struct{})
 		stopped := make(chan struct{})
 		s.pinsSeq = endless(release, stopped)
-		c := client.New([]string{s.socket, s.tcp}[i%2], "admin")
+		c := restclient.New([]string{s.socket, s.tcp}[i%2], "admin")
 		ctx, cancel := context.WithCancel(context.Background())
 		for _, err := range c.Pins(ctx) {
 			if err != nil {
@@ -201,7 +201,7 @@ func TestAddThatFailsEarly(t *testing.T) {
 	for name, before := range map[string][]pinset.Added{"at once": nil, "under way": {{Path: "a", CID: testCID("a")}}} {
 		s.addSeq = func(files.Directory) iter.Seq2[pinset.Added, error] { return sequence(before, full) }
 		for range 10 {
-			c := client.New(s.tcp, "adder")
+			c := restclient.New(s.tcp, "adder")
 			big := &zeros{File: files.NewBytesFile(nil), n: 64 << 20}
 			dir := files.NewMapDirectory(map[string]files.Node{"big": big})
 			n, err := last(c.Add(context.Background(), dir, nil))
@@ -291,7 +291,7 @@ func TestInterruptedDownloads(t *testing.T) {
 	go func() { done <- s.Run(ctx) }()
 	defer func() { cancel(); <-done }()
 
-	c := client.New(s.Addrs()[0], "reader")
+	c := restclient.New(s.Addrs()[0], "reader")
 	body, _, err := c.Read(ctx, testCID("f").String())
 	if err != nil {
 		t.Fatal(err)
@@ -379,7 +379,7 @@ func TestLongListsUseLittleMemory(t *testing.T) {
 	tiertest.Second(t, "streams 100,000 pins")
 	s := serve(t, Config{})
 	s.pinsSeq = many(100_000)
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	defer c.Close()
 
 	var before, after runtime.MemStats
@@ -413,7 +413,7 @@ func BenchmarkList(b *testing.B) {
 	s := serve(b, Config{})
 	s.pinsSeq = many(n)
 	for _, addr := range []string{s.socket, s.tcp} {
-		c := client.New(addr, "admin")
+		c := restclient.New(addr, "admin")
 		defer c.Close()
 		b.Run(addr[:1]+"/client", func(b *testing.B) {
 			b.ReportAllocs()

@@ -11,13 +11,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestTokensThroughTheClient(t *testing.T) {
 	s := serve(t, Config{})
-	c := client.New(s.tcp, "admin")
+	c := restclient.New(s.tcp, "admin")
 	ctx := t.Context()
 	want := api.Token{Note: "cron", Scopes: []string{"read", "pin"}, Owner: "zoë", NamePrefix: "a/", Expires: time.Now().Add(time.Hour).UTC().Truncate(time.Second)}
 	made, err := c.AddToken(ctx, want, "")

@@ -15,14 +15,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // exported returns the lines of an export of some pins.
-func exported(t *testing.T, s *served, c *client.Client) []string {
+func exported(t *testing.T, s *served, c *restclient.Client) []string {
 	t.Helper()
 	at := time.Unix(1e9, 0).UTC()
 	for i := range 5 {
@@ -51,7 +51,7 @@ func exported(t *testing.T, s *served, c *client.Client) []string {
 func TestImportVerifiesExport(t *testing.T) {
 	s := serve(t, Config{})
 	s.key = identitytest.Key(t, 1)
-	c := client.New(s.socket, "")
+	c := restclient.New(s.socket, "")
 	good := exported(t, s, c)
 	change := func(i int, from, to string) []string {
 		out := append([]string{}, good...)
@@ -153,7 +153,7 @@ func TestImportReportsInvalidLines(t *testing.T) {
 	} {
 		lines := fmt.Sprintf("{\"cid\":%q}\n%s\n{\"cid\":%q}\n", id, tc.line, id)
 		s.imported = nil
-		out, err := client.New(s.socket, "").Import(t.Context(), strings.NewReader(lines), pinset.ImportOptions{})
+		out, err := restclient.New(s.socket, "").Import(t.Context(), strings.NewReader(lines), pinset.ImportOptions{})
 		switch {
 		case err != nil:
 			t.Errorf("%s: import: %v", tc.name, err)
@@ -169,7 +169,7 @@ func TestImportReportsInvalidLines(t *testing.T) {
 	}
 
 	many := bytes.Repeat([]byte("x\n"), 500)
-	out, err := client.New(s.socket, "").Import(t.Context(), bytes.NewReader(many), pinset.ImportOptions{DryRun: true})
+	out, err := restclient.New(s.socket, "").Import(t.Context(), bytes.NewReader(many), pinset.ImportOptions{DryRun: true})
 	switch {
 	case err != nil:
 		t.Errorf("many wrong lines: %v", err)
@@ -182,10 +182,10 @@ func TestImportReportsInvalidLines(t *testing.T) {
 	}
 
 	long := strings.NewReader("\n" + strings.Repeat("x", maxLine+1))
-	if _, err := client.New(s.socket, "").Import(t.Context(), long, pinset.ImportOptions{}); pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), "line 2 is longer than 1 MB") {
+	if _, err := restclient.New(s.socket, "").Import(t.Context(), long, pinset.ImportOptions{}); pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), "line 2 is longer than 1 MB") {
 		t.Errorf("a line that is too long: %v", err)
 	}
-	if _, err := client.New(s.tcp, "pinner").Import(t.Context(), strings.NewReader(""), pinset.ImportOptions{}); pinset.KindOf(err) != pinset.KindForbidden {
+	if _, err := restclient.New(s.tcp, "pinner").Import(t.Context(), strings.NewReader(""), pinset.ImportOptions{}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("with the scope pin: %v", err)
 	}
 }

@@ -7,9 +7,9 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -46,7 +46,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })
 	}
 	if has(rights.NewComputerCode) {
-		if n.NewComputers, err = client.Get(r.Context(), s.API, rights.ListNewComputers); err != nil {
+		if n.NewComputers, err = restclient.Get(r.Context(), s.API, rights.ListNewComputers); err != nil {
 			return n, err
 		}
 	}
@@ -55,7 +55,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 		return !slices.Contains(rightsReports, f.Code)
 	})
 	if has("steward-claim") || has("steward-rival") || has("steward-away") {
-		steward, err := client.Get(r.Context(), s.API, rights.GetSteward)
+		steward, err := restclient.Get(r.Context(), s.API, rights.GetSteward)
 		n.Steward = &steward
 		return n, err
 	}
@@ -82,7 +82,7 @@ func (s *Server) chooseAdmin(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Invalid("choose a member")
 	}
-	return &notice{Text: "The cluster now has a second admin"}, client.Do(r.Context(), s.API, rights.SetRole, rights.RoleChange{ID: id, Role: "admin"})
+	return &notice{Text: "The cluster now has a second admin"}, restclient.Do(r.Context(), s.API, rights.SetRole, rights.RoleChange{ID: id, Role: "admin"})
 }
 
 // saveKey sends this peer's key as a download.

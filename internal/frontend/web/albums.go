@@ -8,10 +8,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // An album is an item that is a folder. Only its first block says so, and another member may have to
@@ -29,7 +29,7 @@ type albumChoice struct {
 
 // albumChoices answers static/albums.js with the albums that have changed last, the newest first.
 func (s *Server) albumChoices(w http.ResponseWriter, r *http.Request) {
-	page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: albumSearch})
+	page, err := restclient.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: albumSearch})
 	if err != nil {
 		s.fail(w, r, err)
 		return

@@ -9,13 +9,13 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -83,7 +83,7 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 	a := answerTo(o, v.Now, v.DiskIsFull())
 	isCounted := o.Verdict != pinset.VerdictUnknown && !o.CutOff && !o.Reading
 	if o.Items == 0 && isCounted {
-		for last, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
+		for last, err := range restclient.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
 			if err != nil {
 				return answer{}, err
 			}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,7 +28,7 @@ func (s *Server) addClusters(v *view) {
 
 func (s *Server) clusterPage(r *http.Request, v *view) (_ string, err error) {
 	v.Title = "Your clusters"
-	v.Data, err = client.Get(r.Context(), s.API, api.ListClusters)
+	v.Data, err = restclient.Get(r.Context(), s.API, api.ListClusters)
 	return "clusters", err
 }
 
@@ -74,11 +74,11 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 func (s *Server) changeCluster(r *http.Request) (*notice, error) {
 	which := api.ByCluster{Cluster: r.PostForm.Get("cluster")}
 	if r.PostForm.Get("do") == "default" {
-		return &notice{Text: "Commands now use this cluster."}, client.Do(r.Context(), s.API, api.DefaultCluster, which)
+		return &notice{Text: "Commands now use this cluster."}, restclient.Do(r.Context(), s.API, api.DefaultCluster, which)
 	}
 	name := strings.TrimSpace(r.PostForm.Get("name"))
 	return &notice{Text: fmt.Sprintf("The cluster is now called “%s” on this computer.", name)},
-		client.Do(r.Context(), s.API, api.RenameCluster, api.Rename{ByCluster: which, Name: name})
+		restclient.Do(r.Context(), s.API, api.RenameCluster, api.Rename{ByCluster: which, Name: name})
 }
 
 func (s *Server) joinCluster(r *http.Request) (*notice, error) {

@@ -12,13 +12,13 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,7 +75,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		from, to, _ := strings.Cut(hours, "-")
 		d.Hours = []string{from, to}
 	}
-	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return client.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
+	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return restclient.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
 		return "", err
 	}
 
@@ -84,7 +84,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	stat, err := client.Get(r.Context(), s.API, cluster.GetDisk)
+	stat, err := restclient.Get(r.Context(), s.API, cluster.GetDisk)
 	if err != nil && len(d.Problems) == 0 { // if there are problems, show them even without the size of the disk
 		return "", err
 	}
@@ -97,7 +97,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		d.Disk.Lent = v.Form.Get("give")
 	}
 
-	d.AsNode, _ = client.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
+	d.AsNode, _ = restclient.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
 	if s.Services != nil {
 		d.Services = s.Services()
@@ -125,7 +125,7 @@ func (s *Server) addEvents(r *http.Request, d *computerData, now time.Time) erro
 	}
 
 	var all []health.Event
-	for e, err := range client.Stream(r.Context(), s.API, events.List, events.Query{Last: limit}) {
+	for e, err := range restclient.Stream(r.Context(), s.API, events.List, events.Query{Last: limit}) {
 		if err != nil {
 			return err
 		}
@@ -316,7 +316,7 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 
 	warnings, err := s.API.Set(r.Context(), changes)
 	if err == nil && strings.TrimSpace(r.PostForm.Get("notify.webhook")) != "" {
-		test, _ := client.Call(r.Context(), s.API, events.TestWebhook, api.None{}) // an error counts as no answer
+		test, _ := restclient.Call(r.Context(), s.API, events.TestWebhook, api.None{}) // an error counts as no answer
 		if !test.HasArrived() {
 			return nil, pinset.Invalid("the address is saved. %s", test)
 		}
@@ -342,9 +342,9 @@ func (s *Server) pause(r *http.Request) (*notice, error) {
 func (s *Server) changeMute(r *http.Request) (*notice, error) {
 	request := overview.MuteRequest{Code: r.PostForm.Get("code"), Subject: r.PostForm.Get("subject")}
 	if r.PostForm.Get("do") == "unmute" {
-		_, err := client.Call(r.Context(), s.API, overview.Unmute, request)
+		_, err := restclient.Call(r.Context(), s.API, overview.Unmute, request)
 		return &notice{Text: "The problem is no longer muted"}, err
 	}
-	_, err := client.Call(r.Context(), s.API, overview.Mute, request)
+	_, err := restclient.Call(r.Context(), s.API, overview.Mute, request)
 	return &notice{Text: "Muted on this computer, until it ends or gets worse"}, err
 }

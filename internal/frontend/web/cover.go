@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -73,7 +73,7 @@ func (s *Server) firstPictures(ctx context.Context, root string) ([]string, erro
 
 	top, err := s.API.Stat(ctx, root)
 	switch {
-	case client.IsOtherData(err):
+	case restclient.IsOtherData(err):
 		return nil, nil
 	case err != nil:
 		return nil, err

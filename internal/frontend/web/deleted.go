@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -53,7 +53,7 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster
 	}
 
 	all, err := s.deleted.get(fmt.Sprint(newest.Key(), len(versions)), time.Minute, func() (cluster.DeletedFiles, error) {
-		return client.Call(r.Context(), s.API, cluster.ListDeleted, cluster.FileQuery{CID: newest.CID, Owner: &newest.Owner})
+		return restclient.Call(r.Context(), s.API, cluster.ListDeleted, cluster.FileQuery{CID: newest.CID, Owner: &newest.Owner})
 	})
 	found.Unread = all.Unread
 	search := zipfile.FoldName(r.URL.Query().Get("q"))

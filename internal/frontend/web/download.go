@@ -16,11 +16,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -159,7 +159,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 	if ref.Owner != "" {
 		d.At = ref.CID.String() + strings.TrimPrefix(at, root)
 	}
-	if it, err := client.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner}); err == nil {
+	if it, err := restclient.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner}); err == nil {
 		if !isWithin {
 			name = nameOf(&it.Pin)
 		}
@@ -174,7 +174,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 	}
 
 	d.Link, err = s.API.Stat(ctx, d.At)
-	if client.IsOtherData(err) {
+	if restclient.IsOtherData(err) {
 		d.IsCAR = true
 		d.name = strings.TrimSuffix(d.name, ".car") + ".car"
 		return d, nil

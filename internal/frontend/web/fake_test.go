@@ -25,7 +25,6 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/split"
@@ -43,6 +42,7 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/web"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -850,7 +850,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 		return strings.Fields(site().URL + " " + a.lan)
 	}
 
-	page = web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: addrs, Clusters: a.clusterNames,
+	page = web.New(web.Config{API: restclient.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: addrs, Clusters: a.clusterNames,
 		Key: func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)

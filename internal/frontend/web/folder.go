@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -92,7 +92,7 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 		l.At = strings.TrimPrefix(file, l.Path+"/")
 	}
 
-	page, err := client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+	page, err := restclient.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, 
 	e, found := fileview.Neighbour(page, i, step, func(offset int) (api.FolderPage, error) {
 		l.At = ""
 		l.Offset = offset
-		return client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+		return restclient.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
 	})
 	if !found {
 		return ""
@@ -154,7 +154,7 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := client.Call(r.Context(), s.API, cluster.RemoveFromFolder, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
+	made, err := restclient.Call(r.Context(), s.API, cluster.RemoveFromFolder, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 	}
 
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := client.Call(r.Context(), s.API, cluster.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
+	made, err := restclient.Call(r.Context(), s.API, cluster.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +191,7 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 func (s *Server) restoreVersion(r *http.Request) (*notice, error) {
 	ref, err := parseRef(r.PathValue("cid"))
 	if err == nil {
-		_, err = client.Call(r.Context(), s.API, cluster.RestoreVersion, cluster.RestoreQuery{CID: ref.CID, Owner: ref.Owner, Over: r.PostForm.Get("over")})
+		_, err = restclient.Call(r.Context(), s.API, cluster.RestoreVersion, cluster.RestoreQuery{CID: ref.CID, Owner: ref.Owner, Over: r.PostForm.Get("over")})
 	}
 	r.PostForm.Set("then", fileAddress(ref.String(), ""))
 	return &notice{Text: "This is the newest version again"}, err
@@ -203,7 +203,7 @@ func (s *Server) mergeVersion(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	made, err := client.Call(r.Context(), s.API, cluster.MergeVersion, cluster.MergeQuery{CID: ref.CID, Owner: ref.Owner})
+	made, err := restclient.Call(r.Context(), s.API, cluster.MergeVersion, cluster.MergeQuery{CID: ref.CID, Owner: ref.Owner})
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), ""))
 	return &notice{Text: "The newest version now has the files of both"}, err
 }

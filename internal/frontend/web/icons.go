@@ -7,10 +7,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,7 +22,7 @@ const (
 // icons chooses the icons of the items on one page. Only an item's first block tells a folder from a
 // file without an extension.
 type icons struct {
-	api      *client.Client
+	api      *restclient.Client
 	isFolder cache.LRU[cid.Cid, bool]
 	ctx      context.Context
 	deadline time.Time
@@ -56,7 +56,7 @@ func (i *icons) read(k cid.Cid) (isFolder, ok bool) {
 	defer cancel()
 
 	top, err := i.api.Stat(ctx, k.String())
-	if err != nil && !client.IsOtherData(err) {
+	if err != nil && !restclient.IsOtherData(err) {
 		return false, false
 	}
 	i.isFolder.Add(k, top.Dir)

@@ -12,10 +12,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -37,7 +37,7 @@ func (s *Server) inactiveFolder(ctx context.Context, v *view) *inactiveFolder {
 		return nil
 	}
 
-	sources, _ := client.Get(ctx, s.API, follow.List)
+	sources, _ := restclient.Get(ctx, s.API, follow.List)
 	sources = slices.DeleteFunc(sources, func(source follow.Source) bool {
 		return source.State != follow.StateInactive || source.Kind != follow.KindFolder || len(source.Versions) == 0
 	})
@@ -49,7 +49,7 @@ func (s *Server) inactiveFolder(ctx context.Context, v *view) *inactiveFolder {
 	// Versions after the last good one can be damaged. Without such a loss, take the newest.
 	versions := source.Versions
 	good := max(0, slices.IndexFunc(versions, func(v follow.SourceVersion) bool { return v.LastGood }))
-	item, err := client.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: versions[good].CID})
+	item, err := restclient.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: versions[good].CID})
 	if err != nil {
 		return nil
 	}
@@ -129,7 +129,7 @@ type bringBackData struct {
 // bringBackPage asks where the files of an earlier computer's folder belong.
 func (s *Server) bringBackPage(r *http.Request, v *view) (string, error) {
 	d := &bringBackData{Source: r.FormValue("source")}
-	sources, err := client.Get(r.Context(), s.API, follow.List)
+	sources, err := restclient.Get(r.Context(), s.API, follow.List)
 	for _, source := range sources {
 		if source.Name == d.Source && v.mayBringBack(source) {
 			d.Earlier = source.Earlier

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -36,7 +36,7 @@ type inviteRow struct {
 type inviteRole struct{ Value, Name, Text string }
 
 func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
-	list, err := client.Get(r.Context(), s.API, rights.ListInvites)
+	list, err := restclient.Get(r.Context(), s.API, rights.ListInvites)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (s *Server) mayInvite(r *http.Request, v *view) (bool, error) {
 	if v.IsAdmin() || !v.Writes() {
 		return v.IsAdmin(), nil
 	}
-	list, err := client.Get(r.Context(), s.API, rights.ListInvites)
+	list, err := restclient.Get(r.Context(), s.API, rights.ListInvites)
 	return len(list.Roles) > 0, err
 }
 
@@ -113,7 +113,7 @@ func (s *Server) createInvite(r *http.Request) (*notice, error) {
 	if err1 != nil || err2 != nil {
 		return nil, pinset.Invalid("say how many people can join, and for how long")
 	}
-	invite, err := client.Call(r.Context(), s.API, rights.Invite, rights.InviteOptions{
+	invite, err := restclient.Call(r.Context(), s.API, rights.Invite, rights.InviteOptions{
 		Uses: uses, ExpireIn: expireIn, Role: r.PostForm.Get("role"), Note: r.PostForm.Get("note"),
 	})
 	if err == nil {
@@ -123,5 +123,5 @@ func (s *Server) createInvite(r *http.Request) (*notice, error) {
 }
 
 func (s *Server) closeInvite(r *http.Request) (*notice, error) {
-	return &notice{Text: "Closed the invite"}, client.Do(r.Context(), s.API, rights.CloseInvite, rights.ByInvite{ID: r.PostForm.Get("id")})
+	return &notice{Text: "Closed the invite"}, restclient.Do(r.Context(), s.API, rights.CloseInvite, rights.ByInvite{ID: r.PostForm.Get("id")})
 }

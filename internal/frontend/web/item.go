@@ -13,11 +13,11 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -98,7 +98,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.addVersions(&it.Pin, versions, v.Now)
-	policy, err := client.Get(r.Context(), s.API, rights.GetPolicy)
+	policy, err := restclient.Get(r.Context(), s.API, rights.GetPolicy)
 	if err != nil {
 		return "", err
 	}

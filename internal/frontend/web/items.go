@@ -13,11 +13,11 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -87,7 +87,7 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	page, err := client.Call(r.Context(), s.API, overview.ListItems, ask)
+	page, err := restclient.Call(r.Context(), s.API, overview.ListItems, ask)
 	if err != nil {
 		return "", err
 	}
@@ -213,7 +213,7 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, error) {
 	var out []history.Removed
 	q := overview.ItemQuery{Search: search}
-	for it, err := range client.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
+	for it, err := range restclient.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -435,7 +435,7 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 	var restored []string
 	var worst history.Restored
-	for back, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
+	for back, err := range restclient.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
 		if err != nil {
 			return nil, err
 		}

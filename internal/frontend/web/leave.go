@@ -7,10 +7,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,7 +22,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 		err = s.checkLeave(r)
 	}
 	if err == nil {
-		_, err = client.Call(r.Context(), s.API, api.LeaveCluster, api.LeaveQuery{KeepTrash: isRemote(r)})
+		_, err = restclient.Call(r.Context(), s.API, api.LeaveCluster, api.LeaveQuery{KeepTrash: isRemote(r)})
 	}
 	if err != nil {
 		s.display(w, r, http.StatusUnprocessableEntity, s.computer, err)
@@ -45,7 +45,7 @@ func (s *Server) checkLeave(r *http.Request) error {
 		return err
 	}
 
-	agreement, err := client.Get(r.Context(), s.API, members.GetAgreement)
+	agreement, err := restclient.Get(r.Context(), s.API, members.GetAgreement)
 	if err != nil || agreement.Members < 2 { // the peer decides whether the last member can leave
 		return err
 	}
@@ -67,7 +67,7 @@ func (s *Server) checkLeave(r *http.Request) error {
 // evictFormer keeps a former member from returning. A current member needs the checks of
 // memberActions.
 func (s *Server) evictFormer(r *http.Request) (*notice, error) {
-	list, err := client.Get(r.Context(), s.API, rights.ListInvites)
+	list, err := restclient.Get(r.Context(), s.API, rights.ListInvites)
 	if err != nil {
 		return nil, err
 	}

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -58,7 +58,7 @@ func newListRow(it *overview.Item, added string) itemRow {
 }
 
 func (s *Server) listNamed(ctx context.Context, list lists.ByName) (lists.List, error) {
-	all, err := client.Get(ctx, s.API, lists.All)
+	all, err := restclient.Get(ctx, s.API, lists.All)
 	if err != nil {
 		return lists.List{}, err
 	}
@@ -94,7 +94,7 @@ func (s *Server) listItem(r *http.Request, v *view, list lists.ByName) (string, 
 	}
 
 	var rows []lists.Row
-	for row, err := range client.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: list}) {
+	for row, err := range restclient.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: list}) {
 		if err != nil {
 			return "", err
 		}
@@ -157,7 +157,7 @@ func (s *Server) removeLists(r *http.Request) (names, undo []string, err error) 
 			continue
 		}
 
-		removed, err := client.Call(r.Context(), s.API, lists.Remove, lists.RemoveQuery{ByName: list})
+		removed, err := restclient.Call(r.Context(), s.API, lists.Remove, lists.RemoveQuery{ByName: list})
 		if pinset.KindOf(err) == pinset.KindRefused {
 			err = pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("to remove it anyway, choose “Lists”")
 		}

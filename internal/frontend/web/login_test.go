@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/frontend/httpapi"
 	"github.com/pinfold/pinfold/internal/frontend/web"
+	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // visitor is a browser that sends the headers a test chooses.
@@ -73,7 +73,7 @@ func newVisitor(t *testing.T, a *archive) (*visitor, *web.Server) {
 	rest := httptest.NewServer(a)
 	t.Cleanup(rest.Close)
 	var address string
-	page := web.New(web.Config{API: client.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: func() []string { return []string{address} }, ID: "test", Log: slog.New(slog.DiscardHandler)})
+	page := web.New(web.Config{API: restclient.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: func() []string { return []string{address} }, ID: "test", Log: slog.New(slog.DiscardHandler)})
 	server, err := httpapi.New(httpapi.Config{Listen: []string{"127.0.0.1:0"}}, httpapi.Deps{Authorise: a.authorise, Web: page})
 	if err != nil {
 		t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -70,7 +70,7 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), folderTime)
 	defer cancel()
 
-	page, err := client.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+	page, err := restclient.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
 	if err != nil {
 		return "", err
 	}
@@ -117,7 +117,7 @@ func (s *Server) moveFile(r *http.Request) (*notice, error) {
 		q.Into = &into
 	}
 
-	made, err := client.Call(r.Context(), s.API, cluster.MoveInFolder, q)
+	made, err := restclient.Call(r.Context(), s.API, cluster.MoveInFolder, q)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (s *Server) makeFolder(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	q := cluster.NewFolderQuery{CID: ref.CID, Owner: ref.Owner, Path: cleanPath(r.URL.Query().Get("file")), Name: strings.TrimSpace(r.PostForm.Get("name"))}
-	made, err := client.Call(r.Context(), s.API, cluster.MakeFolder, q)
+	made, err := restclient.Call(r.Context(), s.API, cluster.MakeFolder, q)
 	if err != nil {
 		return nil, err
 	}

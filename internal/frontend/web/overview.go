@@ -9,7 +9,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -18,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -73,7 +73,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 
 	d.MoreFetches = max(0, o.Counts[pinset.StateFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
 	if !o.Reading {
-		page, err := client.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxNewest})
+		page, err := restclient.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxNewest})
 		if err != nil && pinset.KindOf(err) != pinset.KindUnavailable { // before the first sync, the problems say what is missing
 			return "", err
 		}
@@ -208,7 +208,7 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 		d.MoreMembers = true
 	}
 
-	capacity, err := client.Get(r.Context(), s.API, cluster.GetCapacity)
+	capacity, err := restclient.Get(r.Context(), s.API, cluster.GetCapacity)
 	if err != nil {
 		return err
 	}

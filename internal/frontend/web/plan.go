@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 type planData struct {
@@ -37,7 +37,7 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 	d := newPlanData(r.URL.Query(), v.Members)
 	v.Data = d
 	p, err := s.plans.get(d.change()+v.membersKey(), 10*time.Minute, func() (plan.Plan, error) {
-		return client.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
+		return restclient.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
 	})
 	if err != nil {
 		v.Problem = v.problem("plan", err)

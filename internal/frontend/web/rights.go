@@ -9,9 +9,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,7 +21,7 @@ import (
 // dryRun returns what a change of rights would do.
 func (s *Server) dryRun(r *http.Request, c rights.Change) (rights.Outcome, error) {
 	c.DryRun = true
-	return client.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
+	return restclient.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
 }
 
 // rightsPlan is what a change of rights would do.
@@ -63,7 +63,7 @@ func (s *Server) changeRights(r *http.Request, c rights.Change) (rights.Outcome,
 	if plan.Loss != "" && !c.Force {
 		return plan, pinset.Errorf(pinset.KindRefused, "nothing was changed, because items could be lost").WithHint("drain the member and wait, or tick the box")
 	}
-	return client.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
+	return restclient.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
 }
 
 func (s *Server) confirmGuest(r *http.Request) (*notice, error) {
@@ -92,7 +92,7 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 	if !slices.Contains([]string{"give", "claim", "claimed", "accept", "again"}, d.Do) {
 		return nil, nil
 	}
-	if d.Steward, err = client.Get(r.Context(), s.API, rights.GetSteward); err != nil {
+	if d.Steward, err = restclient.Get(r.Context(), s.API, rights.GetSteward); err != nil {
 		return nil, err
 	}
 
@@ -146,7 +146,7 @@ func stewardChange(r *http.Request) (c rights.Change, err error) {
 
 func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 	if r.PostForm.Get("steward") == "again" {
-		_, err := client.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
+		_, err := restclient.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
 		return &notice{Text: "pinfold restarts, and fetches the cluster’s list anew"}, err
 	}
 
@@ -175,7 +175,7 @@ func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 // restoreRemovedBy brings back the items that some keys have removed since a time.
 func (s *Server) restoreRemovedBy(r *http.Request, keys []peer.ID, from time.Time) error {
 	for _, id := range keys {
-		for _, err := range client.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: history.Query{By: id, Since: from}}) {
+		for _, err := range restclient.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: history.Query{By: id, Since: from}}) {
 			if err != nil {
 				return err
 			}

@@ -16,13 +16,13 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -31,7 +31,7 @@ type Service struct{ Name, Address string }
 
 // Config contains what a Server needs from the daemon.
 type Config struct {
-	API       *client.Client         // client of this peer's REST API with full access
+	API       *restclient.Client     // client of this peer's REST API with full access
 	Authorise httpserver.Authorise   // checks the token of a session
 	Addrs     func() []string        // returns the URLs under which browsers reach the page, without a slash at the end
 	ID        string                 // a name for the cookie that differs between the peers on a computer

@@ -12,9 +12,9 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -52,7 +52,7 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 
 // sharesOf returns the links into all versions of an item.
 func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []cluster.Version, now time.Time) (*sharesData, error) {
-	list, err := client.Get(r.Context(), s.API, gateway.ListShares)
+	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
 	d := &sharesData{Open: open, reachData: s.newReachData(r, list.Reach)}
 	isVersion := map[cid.Cid]bool{pinset.V1(item.CID): true}
 	for _, v := range versions {
@@ -91,7 +91,7 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 		if err != nil {
 			return nil, pinset.Wrap(pinset.KindInvalid, err, "end the share link")
 		}
-		_, err = client.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
+		_, err = restclient.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
 		return &notice{Text: "Ended the share link for others. This computer may still open it"}, err
 	}
 
@@ -117,14 +117,14 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 		q.Owner = &it.Pin.Owner
 	}
 
-	_, err = client.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
+	_, err = restclient.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
 	return &notice{Text: "Made the share link"}, err
 }
 
 // stillReadable continues the notice of an eviction. It names the links through which that member
 // can read future versions, or returns "".
 func (s *Server) stillReadable(r *http.Request) string {
-	list, _ := client.Get(r.Context(), s.API, gateway.ListShares) // the member is evicted even if this fails
+	list, _ := restclient.Get(r.Context(), s.API, gateway.ListShares) // the member is evicted even if this fails
 	names := list.NamesOfLatest()
 	if len(names) == 0 {
 		return ""
@@ -140,7 +140,7 @@ func (s *Server) stillReadable(r *http.Request) string {
 func (s *Server) stillShared(r *http.Request, removed ...gateway.RemovedData) string {
 	var names []string
 	for _, data := range removed {
-		list, _ := client.Call(r.Context(), s.API, gateway.ListShowing, data) // the removal has succeeded anyway
+		list, _ := restclient.Call(r.Context(), s.API, gateway.ListShowing, data) // the removal has succeeded anyway
 		for _, share := range list.Shares {
 			names = append(names, "“"+share.Name+"”")
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,13 +22,13 @@ func (s *Server) massRemovals(r *http.Request, v *view) ([]history.MassRemoval, 
 	if !slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == history.MassRemovalCode }) {
 		return nil, nil
 	}
-	return client.Get(r.Context(), s.API, history.ListMassRemovals)
+	return restclient.Get(r.Context(), s.API, history.ListMassRemovals)
 }
 
 // undoRemoval restores all pins that a member has removed since a certain time.
 func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
 	if old := r.PostForm.Get("replication"); old != "" {
-		_, err := client.Call(r.Context(), s.API, rights.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
+		_, err := restclient.Call(r.Context(), s.API, rights.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
 		return &notice{Text: "Items get as many copies as before"}, err
 	}
 	by, err := peer.Decode(r.PostForm.Get("by"))
@@ -41,7 +41,7 @@ func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
 
 // emptyTrash deletes the data of all removed items.
 func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
-	emptied, err := client.Call(r.Context(), s.API, history.EmptyTrash, history.EmptyQuery{All: true, Ask: isRemote(r)})
+	emptied, err := restclient.Call(r.Context(), s.API, history.EmptyTrash, history.EmptyQuery{All: true, Ask: isRemote(r)})
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (s *Server) acceptEmptying(r *http.Request) (*notice, error) {
 	if isRemote(r) {
 		return nil, errRemote()
 	}
-	freed, err := client.Get(r.Context(), s.API, history.AcceptEmptying)
+	freed, err := restclient.Get(r.Context(), s.API, history.AcceptEmptying)
 	return &notice{Text: "Freed " + size(freed.Bytes)}, err
 }
 

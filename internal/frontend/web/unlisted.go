@@ -6,9 +6,9 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // onlyUnlisted is the answer if the list of items is empty, but the disk is not.
@@ -28,7 +28,7 @@ func (v *view) unlistedData() *health.Finding {
 }
 
 func (s *Server) pinUnlisted(r *http.Request) (*notice, error) {
-	done, err := client.Call(r.Context(), s.API, unlisted.Pin, unlisted.Selection{})
+	done, err := restclient.Call(r.Context(), s.API, unlisted.Pin, unlisted.Selection{})
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (s *Server) deleteUnlisted(r *http.Request) (*notice, error) {
 	if isRemote(r) {
 		return nil, errRemote()
 	}
-	done, err := client.Call(r.Context(), s.API, unlisted.Delete, unlisted.Selection{})
+	done, err := restclient.Call(r.Context(), s.API, unlisted.Delete, unlisted.Selection{})
 	if err != nil {
 		return nil, err
 	}

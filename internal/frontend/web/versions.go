@@ -8,9 +8,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,7 +24,7 @@ type versionRow struct {
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
 func (s *Server) versionsOf(r *http.Request, p *pinset.Pin, compare time.Duration) ([]cluster.Version, error) {
-	return client.Call(r.Context(), s.API, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
+	return restclient.Call(r.Context(), s.API, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
 }
 
 // comparedVersions is like versionsOf, and also says which files have changed. It remembers that,
@@ -115,7 +115,7 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 	}
 
 	if !r.PostForm.Has("anyway") {
-		files, err := client.Call(r.Context(), s.API, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: id, Owner: &owner})
+		files, err := restclient.Call(r.Context(), s.API, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: id, Owner: &owner})
 		if err != nil {
 			return nil, err
 		}

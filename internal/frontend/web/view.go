@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -183,7 +183,7 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 func (s *Server) load(r *http.Request, v *view) error {
 	self, err := s.API.Self(r.Context())
 	if err == nil {
-		v.Overview, err = client.Get(r.Context(), s.API, overview.Get)
+		v.Overview, err = restclient.Get(r.Context(), s.API, overview.Get)
 	}
 	if err != nil {
 		return err

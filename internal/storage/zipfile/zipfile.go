@@ -35,7 +35,7 @@ const (
 // ErrTooMany means that an archive has more entries than Writer.MaxMemory allows.
 var ErrTooMany = errors.New("the folder has too many files for one ZIP archive")
 
-// Source reads data, as client.Client does. Its error is KindNotFound if an archive should go on
+// Source reads data, as restclient.Client does. Its error is KindNotFound if an archive should go on
 // without that data.
 type Source interface {
 	List(ctx context.Context, path string) iter.Seq2[api.Link, error]

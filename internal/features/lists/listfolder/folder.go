@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,7 +26,7 @@ const parallelRows = 8 // number of rows whose first blocks are read at the same
 
 // folder is a list as it was at one time.
 type folder struct {
-	api    *client.Client
+	api    *restclient.Client
 	asCARs bool
 	files  []file
 	names  names
@@ -37,7 +37,7 @@ type folder struct {
 	described map[string]api.Link // by name
 }
 
-func newFolder(c *client.Client, rows iter.Seq2[lists.Row, error], asCARs bool) (*folder, error) {
+func newFolder(c *restclient.Client, rows iter.Seq2[lists.Row, error], asCARs bool) (*folder, error) {
 	f := &folder{api: c, asCARs: asCARs, described: map[string]api.Link{}}
 	var all []lists.Row
 	var report bytes.Buffer
@@ -63,7 +63,7 @@ func newFolder(c *client.Client, rows iter.Seq2[lists.Row, error], asCARs bool) 
 }
 
 // Describe returns the entries for some rows of a list. After an error, the others are still valid.
-func Describe(ctx context.Context, c *client.Client, rows []lists.Row) ([]api.Link, error) {
+func Describe(ctx context.Context, c *restclient.Client, rows []lists.Row) ([]api.Link, error) {
 	f := &folder{api: c, described: map[string]api.Link{}}
 	f.files, f.names = nameRows(rows)
 	return f.describeAll(ctx, f.files)
@@ -157,7 +157,7 @@ func (f *folder) describe(ctx context.Context, e file) (_ api.Link, extension st
 
 	l, err := f.api.Stat(ctx, e.CID)
 	switch {
-	case client.IsOtherData(err):
+	case restclient.IsOtherData(err):
 		return car, ".car", nil
 	case err != nil, l.Dir, len(l.Target) > 0:
 		return l, "", err
@@ -168,14 +168,14 @@ func (f *folder) describe(ctx context.Context, e file) (_ api.Link, extension st
 }
 
 // FileName returns a safe name for a row that is a file. It can lack the extension if the file cannot be read.
-func FileName(ctx context.Context, c *client.Client, row lists.Row) string {
+func FileName(ctx context.Context, c *restclient.Client, row lists.Row) string {
 	files, _ := nameRows([]lists.Row{row})
 	extension, _ := files[0].missingExtension(ctx, c)
 	return files[0].name + extension
 }
 
 // missingExtension returns "" if the name has an extension, and otherwise that of the path or the content.
-func (e file) missingExtension(ctx context.Context, c *client.Client) (string, error) {
+func (e file) missingExtension(ctx context.Context, c *restclient.Client) (string, error) {
 	if extensionOf(e.name) != "" {
 		return "", nil
 	}

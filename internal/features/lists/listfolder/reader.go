@@ -13,8 +13,8 @@ import (
 	"sync"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,18 +28,18 @@ func ListOf(path string) (_ lists.ByName, ok bool) {
 	return lists.ByName{Name: name}, ok
 }
 
-// Reader has the methods of client.Client that read data, and also takes the paths of lists. It reads
+// Reader has the methods of restclient.Client that read data, and also takes the paths of lists. It reads
 // the rows of a list once, so make one for each download. It is safe for concurrent use.
 type Reader struct {
 	AsCARs bool // whether all rows are CAR files
 
-	api     *client.Client
+	api     *restclient.Client
 	mu      sync.Mutex
 	folders map[lists.ByName]*folder
 }
 
 // NewReader returns a Reader.
-func NewReader(c *client.Client) *Reader {
+func NewReader(c *restclient.Client) *Reader {
 	return &Reader{api: c, folders: map[lists.ByName]*folder{}}
 }
 
@@ -62,7 +62,7 @@ func (r *Reader) open(ctx context.Context, list lists.ByName) (*folder, error) {
 		return f, nil
 	}
 
-	f, err := newFolder(r.api, client.Stream(ctx, r.api, lists.Show, lists.ShowQuery{ByName: list}), r.AsCARs)
+	f, err := newFolder(r.api, restclient.Stream(ctx, r.api, lists.Show, lists.ShowQuery{ByName: list}), r.AsCARs)
 	r.folders[list] = f
 	return f, err
 }

@@ -1,4 +1,4 @@
-package client
+package restclient
 
 import (
 	"bufio"
@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -60,7 +61,7 @@ func (c *Client) RemovePeer(ctx context.Context, id peer.ID) error {
 }
 
 // Health lists all current problems. ok is false if `pinfold health` fails.
-func (c *Client) Health(ctx context.Context) (ok bool, entries []api.Finding, err error) {
+func (c *Client) Health(ctx context.Context) (ok bool, entries []health.Finding, err error) {
 	h, err := c.Verdict(ctx)
 	return h.OK, h.Entries, err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Pinner is a client.Client, or a type that embeds one.
+// Pinner is a restclient.Client, or a type that embeds one.
 type Pinner interface {
 	PinWith(ctx context.Context, path string, options url.Values) (api.Pin, error)
 }

@@ -1,0 +1,124 @@
+package client
+
+import (
+	"context"
+	"io"
+	"io/fs"
+	"path"
+	"strconv"
+	"time"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Add stores the bytes of r as a file, pins it, and returns its CID. That is the CID which `pinfold add` gives
+// the same bytes. Add does not close r. It needs the scope add.
+//
+// Add returns once the item has its minimum of copies, or has one and no other is coming now. This is the sloppy
+// quorum, so Add also works during a network partition. Call [Client.Wait] before you delete the original.
+//
+// The error is [ErrNoSpace] if the data does not fit. A file that is too large for one member is kept in parts, but only
+// if r has a method Stat or Len that tells its size. The error is [ErrInvalid] for a wrong option, and if r fails;
+// it then wraps the error of r. If the CID is defined despite an error, the item is pinned, and only its copies are awaited.
+//
+// Add returns when ctx ends, even if r is silent. One call of r.Read can then still be waiting.
+func (c *Client) Add(ctx context.Context, r io.Reader, o Options) (cid.Cid, error) {
+	var size int64
+	switch r := r.(type) {
+	case interface{ Len() int }:
+		size = int64(r.Len())
+	case fs.File:
+		if info, err := r.Stat(); err == nil {
+			size = info.Size()
+		}
+	}
+	return c.add(ctx, files.NewReaderFile(io.NopCloser(r)), size, o)
+}
+
+// AddFS is like [Client.Add] for a folder. It stores all files, folders and symbolic links of fsys, also the hidden
+// ones, without their times and permissions. For a folder on a disk, pass [os.DirFS].
+//
+// The error is also [ErrInvalid] if fsys has an entry of another type, such as a socket. Nothing is pinned then.
+func (c *Client) AddFS(ctx context.Context, fsys fs.FS, o Options) (cid.Cid, error) {
+	size, err := totalSize(ctx, fsys)
+	var root files.Node
+	if err == nil {
+		root, err = openNode(fsys, ".", fs.ModeDir)
+	}
+
+	switch {
+	case ctx.Err() != nil:
+		return cid.Undef, restclient.Public(ctx.Err())
+	case err != nil:
+		return cid.Undef, restclient.Public(pinset.Wrap(pinset.KindInvalid, err, "read the files to add"))
+	}
+	return c.add(ctx, root, size, o)
+}
+
+// rootName is the name of the file or folder in a request. The item does not get it.
+const rootName = "item"
+
+// add uploads a file or folder. size is the expected number of bytes, or 0.
+func (c *Client) add(ctx context.Context, node files.Node, size int64, o Options) (root cid.Cid, err error) {
+	q := o.query()
+	q.Set("unnamed", "true")
+	q.Set("wait", "sloppy")
+	q.Set("wait-timeout", noLimit.String())
+	if size >= folder.LargeFile {
+		q.Set("size", strconv.FormatInt(size, 10))
+	}
+
+	for added, err := range c.peer().Add(ctx, files.NewMapDirectory(map[string]files.Node{rootName: node}), q) {
+		if err == nil && added.CID != nil && added.Name == rootName {
+			root, err = cid.Decode(*added.CID)
+		}
+		if err != nil {
+			return root, restclient.Public(err)
+		}
+	}
+
+	if !root.Defined() {
+		return root, restclient.Public(pinset.Errorf(pinset.KindUnavailable, "add the data: the answer has no CID"))
+	}
+	return root, nil
+}
+
+func totalSize(ctx context.Context, fsys fs.FS) (size int64, err error) {
+	err = fs.WalkDir(fsys, ".", func(_ string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+
+		size += info.Size()
+		return ctx.Err()
+	})
+	return size, err
+}
+
+// openNode opens an entry of a file system. The entries of a folder are opened when the upload reaches them.
+func openNode(fsys fs.FS, name string, kind fs.FileMode) (files.Node, error) {
+	switch kind {
+	case 0:
+		f, err := fsys.Open(name)
+		return files.NewReaderFile(f), err
+	case fs.ModeSymlink:
+		target, err := fs.ReadLink(fsys, name)
+		return files.NewSymlinkFile(target, time.Time{}), err
+	case fs.ModeDir:
+		entries, err := fs.ReadDir(fsys, name)
+		return folder.Lazy(len(entries), func(i int) (string, files.Node, error) {
+			node, err := openNode(fsys, path.Join(name, entries[i].Name()), entries[i].Type())
+			return entries[i].Name(), node, err
+		}), err
+	}
+	return nil, pinset.Invalid("%s is neither a file, a folder nor a symbolic link", name)
+}
