@@ -9,7 +9,7 @@ var Watch = Stream[None, WatchEvent]{Method: "GET", Path: "/watch", Scope: pinse
 
 // WatchEvent is a line of the response to Watch.
 type WatchEvent struct {
-	Type WatchType    `json:"type"`           // reset: forget all pins, because a new list begins. change: these are the pins of a CID. synced: the list is complete. alive: nothing has happened
+	Type WatchType    `json:"type"`           // reset: forget all pins, because a new list begins. change: these are the pins of a CID. synced: the list is complete. alive: nothing has happened. The last line can be a Problem, whose type is that of an error. Ignore other types
 	CID  string       `json:"cid,omitempty"`  // only in a change; always a CIDv1, whatever version its pins have
 	Pins []pinset.Pin `json:"pins,omitempty"` // all present pins of the CID; missing if it has none. A change can repeat what the client knows
 }

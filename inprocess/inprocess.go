@@ -147,7 +147,7 @@ func (p *Peer) awaitMembership(ctx context.Context) error {
 	}
 }
 
-// Client returns the peer's client, which has the rights of an admin. It is always the same one.
+// Client returns the peer's client, which has the rights of an admin. It is always the same one, so do not close it.
 //
 // While the peer restarts, new requests wait for it. Those that are under way fail with
 // [client.ErrUnavailable], as all do once the peer has stopped. A watch outlasts a restart, and ends with the peer.

@@ -19,6 +19,9 @@ import (
 // Add stores the bytes of r as a file, pins it, and returns its CID. That is the CID which `pinfold add` gives
 // the same bytes. Add does not close r. It needs the scope add.
 //
+// Equal bytes have the same CID, and an owner has one pin of a CID. So adding them again changes that pin, as
+// [Client.Pin] does, and can lower its copies. Only the expiry never gets earlier, and without ExpireIn it is removed.
+//
 // Add returns once the item has its minimum of copies, or has one and no other is coming now. This is the sloppy
 // quorum, so Add also works during a network partition. Call [Client.Wait] before you delete the original.
 //

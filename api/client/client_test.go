@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
@@ -77,7 +79,7 @@ func TestEachErrorHasOneKind(t *testing.T) {
 		"look up what is not pinned":   {errorOf(c.Lookup(ctx, unpinned)), client.ErrNotFound, fs.ErrNotExist},
 		"status of what is not pinned": {errorOf(c.Status(ctx, unpinned)), client.ErrNotFound, fs.ErrNotExist},
 		"wait for what is not pinned":  {c.Wait(ctx, unpinned), client.ErrNotFound, fs.ErrNotExist},
-		"unpin what is not pinned":     {c.Unpin(ctx, unpinned), client.ErrNotFound, fs.ErrNotExist},
+		"unpin what is not pinned":     {c.Unpin(ctx, client.Pin{CID: unpinned}), client.ErrNotFound, fs.ErrNotExist},
 		"open a name that is missing":  {errorOf(c.FS(ctx, folder).Open("b")), client.ErrNotFound, fs.ErrNotExist},
 		"open a name below a file":     {errorOf(c.FS(ctx, folder).Open("a/b")), client.ErrNotFound, fs.ErrNotExist},
 		"ask a peer that is off":       {errorOf(stopped.Lookup(ctx, folder)), client.ErrUnavailable, nil},
@@ -90,6 +92,8 @@ func TestEachErrorHasOneKind(t *testing.T) {
 		"pin no CID":                   {c.Pin(ctx, cid.Undef, client.Options{}), client.ErrInvalid, fs.ErrInvalid},
 		"open a folder as a file":      {errorOf(c.Open(ctx, folder)), client.ErrInvalid, nil},
 		"a maximum below the minimum":  {c.SetPolicy(ctx, client.Policy{MinCopies: 3, MaxCopies: 2}), client.ErrInvalid, nil},
+		"a maximum alone":              {c.SetPolicy(ctx, client.Policy{MaxCopies: 5}), client.ErrInvalid, nil},
+		"a minimum beside all members": {c.SetPolicy(ctx, client.Policy{MinCopies: 2, MaxCopies: client.Everywhere}), client.ErrInvalid, nil},
 		"a conflict":                   {restclient.Public(pinset.Errorf(pinset.KindConflict, "no")), client.ErrConflict, nil},
 		"a mass removal": {restclient.Public(api.NewProblem(pinset.Errorf(pinset.KindRefused, "no").WithCause(pinset.ErrMassRemoval), 0).Err()),
 			client.ErrNotAllowed, nil},
@@ -197,6 +201,60 @@ func TestAddEndsWithItsContextAndLeavesItsReaderOpen(t *testing.T) {
 	}
 }
 
+func TestPolicyReadsAsItWasSet(t *testing.T) {
+	c := connect(t)
+	before := must(c.Policy(t.Context()))
+	for _, want := range []client.Policy{
+		{MinCopies: client.PerRegion, MaxCopies: client.PerRegion, Trash: time.Hour},
+		{MinCopies: client.Everywhere, MaxCopies: client.Everywhere, Trash: 90 * time.Second},
+		before,
+	} {
+		must(0, errors.Join(c.SetPolicy(t.Context(), want), c.SetPolicy(t.Context(), client.Policy{})))
+		if got := must(c.Policy(t.Context())); got != want {
+			t.Errorf("policy = %+v, want %+v", got, want)
+		}
+	}
+}
+
+// addAsCommand adds a file as `pinfold add` does, which makes versions, and keeps items with equal content apart.
+func addAsCommand(t *testing.T, name, content string) {
+	whole := restclient.New(os.Getenv("PINFOLD_API"), "")
+	defer whole.Close()
+	file := files.NewMapDirectory(map[string]files.Node{name: files.NewBytesFile([]byte(content))})
+	must(0, lastError(whole.Add(t.Context(), file, url.Values{"from": {name}})))
+}
+
+func listed(t *testing.T, c *client.Client, name string) (pins []client.Pin) {
+	for p, err := range c.List(t.Context(), client.Filter{Name: name}) {
+		pins = append(pins, must(p, err))
+	}
+	return pins
+}
+
+func TestUnpinRemovesTheListedPinAndNotItsTwin(t *testing.T) {
+	c := connect(t)
+	addAsCommand(t, "twin a", "the same bytes")
+	addAsCommand(t, "twin b", "the same bytes")
+
+	must(0, c.Unpin(t.Context(), listed(t, c, "twin b")[0]))
+	if left := listed(t, c, "twin *"); len(left) != 1 || left[0].Name != "twin a" {
+		t.Errorf("left are %+v, want twin a", left)
+	}
+}
+
+func TestVersionsShareTheirItem(t *testing.T) {
+	c := connect(t)
+	addAsCommand(t, "thesis", "first draft")
+	first := listed(t, c, "thesis")[0]
+	addAsCommand(t, "thesis", "second draft")
+
+	for _, p := range listed(t, c, "thesis") {
+		if p.Item != first.Item || p.CID != first.CID && p.Version <= first.Version {
+			t.Errorf("%+v is no later version of %+v", p, first)
+		}
+	}
+}
+
 // untilSynced starts a watch, and reads its list.
 func untilSynced(t *testing.T, c *client.Client) (next func() (client.Change, error)) {
 	pull, stop := iter.Pull2(c.Watch(t.Context()))
@@ -229,7 +287,7 @@ func TestWatchNamesACIDAsItWasPinned(t *testing.T) {
 	must(0, c.Pin(t.Context(), v1, client.Options{}))
 	await(id, 0)
 	await(v1, 1)
-	must(0, c.Unpin(t.Context(), id))
+	must(0, c.Unpin(t.Context(), client.Pin{CID: id}))
 	await(v1, 0)
 }
 

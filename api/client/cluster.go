@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
@@ -193,7 +194,7 @@ type Policy struct {
 	Trash time.Duration // how long the members keep the data of a removed pin, in whole seconds
 }
 
-// PerRegion is a number of copies. It means one copy in each of the members' regions.
+// PerRegion is a number of copies that only a Policy can have. It means one copy in each of the members' regions.
 const PerRegion = -2
 
 // Policy returns the cluster's policy. It needs the scope read.
@@ -216,17 +217,16 @@ func (c *Client) Policy(ctx context.Context) (Policy, error) {
 	return Policy{MinCopies: copies.Min, MaxCopies: copies.Max, Trash: trash}, restclient.Public(err)
 }
 
-// SetPolicy changes those rules of the policy that are not zero in p, for all members. If you set only one of
-// MinCopies and MaxCopies, both get that value. It needs the scope admin.
+// SetPolicy changes those rules of the policy that are not zero in p, for all members. MinCopies and MaxCopies are
+// one rule: without MaxCopies, both get the value of MinCopies. It needs the scope admin.
 //
 // The error is [ErrInvalid] for a wrong value, and [ErrNotAllowed] unless the peer is an admin. Nothing changes then.
 func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
 	rules := map[string]string{}
-	copies := pinset.Replication{Min: cmp.Or(p.MinCopies, p.MaxCopies), Max: cmp.Or(p.MaxCopies, p.MinCopies)}
-	if err := copies.Validate(); err != nil { // its text would hide a minimum that does not fit Everywhere
-		return restclient.Public(err)
-	}
-	if !copies.IsDefault() {
+	switch copies := (pinset.Replication{Min: p.MinCopies, Max: cmp.Or(p.MaxCopies, p.MinCopies)}); {
+	case copies.Min != copies.Max:
+		rules["replication"] = fmt.Sprintf("%d..%d", copies.Min, copies.Max) // String would hide a minimum beside Everywhere
+	case !copies.IsDefault():
 		rules["replication"] = copies.String()
 	}
 	if p.Trash != 0 {

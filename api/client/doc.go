@@ -3,7 +3,7 @@
 //
 //	c := client.New("127.0.0.1:9094", token)
 //	id, err := c.Add(ctx, strings.NewReader("buy milk"), client.Options{Name: "note", Copies: 2})
-//	err = c.Wait(ctx, id) // now you can delete the original
+//	err = c.Wait(ctx, id) // until two members have it, if the cluster has two
 //
 // An item is a file or a folder, and its CID is computed from its content. A [Pin] tells the
 // cluster to keep an item. Every peer has the list of all pins, the pinset, which [Client.Watch] follows.
@@ -16,7 +16,8 @@
 //	pinfold token add my-program --scope read --scope pin --scope add
 //
 // A CID can have one pin for each owner. "Your pin" is that of the owner in your token. Most tokens name
-// none, and so share their pins with the command line. A followed folder or a list has pins of its own.
+// none, and so share their pins with each other, with the other members and with the command line. A followed folder
+// or a list has an owner of its own, and so has a second item that the command line adds with the same content.
 //
 // # Errors
 //

@@ -121,7 +121,7 @@ func ExampleClient_Unpin() {
 		log.Fatal(err)
 	}
 
-	if err := c.Unpin(ctx, id); err != nil {
+	if err := c.Unpin(ctx, client.Pin{CID: id}); err != nil {
 		log.Fatal(err)
 	}
 	_, err = c.Lookup(ctx, id)

@@ -22,8 +22,9 @@ import (
 // Open opens an item that is one file. The peer reads what it lacks from the other members, without storing it.
 // ctx also limits all reads of the file, and the caller must close it. Open needs the scope read.
 //
-// The error is [ErrInvalid] if the item is no file; use [Client.FS] for a folder. If the data cannot be found,
-// Open and Read fail with [ErrUnavailable] for a pinned CID, and with [ErrNotFound] for any other.
+// The error is [ErrInvalid] if the item is no file; use [Client.FS] for a folder. If no member sends the data of a pinned item,
+// Open and Read fail with [ErrUnavailable] after about 20 seconds. For a CID that nobody has pinned, the peer searches
+// the IPFS network until ctx ends, so ask [Client.Status] first, or set a deadline.
 func (c *Client) Open(ctx context.Context, id cid.Cid) (io.ReadSeekCloser, error) {
 	it := &item{ctx: ctx, peer: c.peer(), root: id}
 	e, err := it.stat(id.String())
@@ -31,7 +32,7 @@ func (c *Client) Open(ctx context.Context, id cid.Cid) (io.ReadSeekCloser, error
 		err = pinset.Invalid("%s is a folder, and not a file", id)
 	}
 	if err != nil {
-		return nil, it.public(err)
+		return nil, readError(err)
 	}
 	return &file{handle: handle{item: it, name: id.String(), entry: e}}, nil
 }
@@ -43,7 +44,7 @@ func (c *Client) Open(ctx context.Context, id cid.Cid) (io.ReadSeekCloser, error
 // if that name is empty or has a slash.
 //
 // Each file is an [io.Seeker]. Symbolic links are not followed: they read as their target, as in a ZIP archive, and
-// the file system is an [io/fs.ReadLinkFS]. An entry whose data is missing has the type [io/fs.ModeIrregular].
+// the file system is an [io/fs.ReadLinkFS]. An entry whose type is not known, because its data is missing, is [io/fs.ModeIrregular].
 func (c *Client) FS(ctx context.Context, id cid.Cid) fs.FS {
 	return &item{ctx: ctx, peer: c.peer(), root: id}
 }
@@ -61,7 +62,7 @@ type item struct {
 func (it *item) Open(name string) (fs.File, error) {
 	e, err := it.find(name)
 	if err != nil {
-		return nil, it.pathError("open", name, err)
+		return nil, pathError("open", name, err)
 	}
 
 	h := handle{item: it, name: name, entry: e}
@@ -74,7 +75,7 @@ func (it *item) Open(name string) (fs.File, error) {
 func (it *item) Lstat(name string) (fs.FileInfo, error) {
 	e, err := it.find(name)
 	if err != nil {
-		return nil, it.pathError("lstat", name, err)
+		return nil, pathError("lstat", name, err)
 	}
 	return e, nil
 }
@@ -84,7 +85,7 @@ func (it *item) ReadLink(name string) (string, error) {
 	if err == nil && e.Mode().Type() != fs.ModeSymlink {
 		err = pinset.Invalid("not a symbolic link")
 	}
-	return string(e.link.Target), it.pathError("readlink", name, err)
+	return string(e.link.Target), pathError("readlink", name, err)
 }
 
 func (it *item) find(name string) (entry, error) {
@@ -145,14 +146,17 @@ func (it *item) list(folder entry) (entries []fs.DirEntry, err error) {
 		return []fs.DirEntry{fs.FileInfoToDirEntry(only)}, err
 	}
 
+	// A stranger can make a folder with any names. Some could lead out of the item, or hide another entry.
+	isTaken := map[string]bool{}
 	for link, listErr := range it.peer.List(it.ctx, folder.address) {
 		name := cmp.Or(string(link.RawName), link.Name)
 		switch {
 		case listErr != nil:
 			err = listErr
-		case !isFileName(name): // a stranger can make a folder with any names, and this one could lead out of the item
-			err = pinset.Invalid("the entry %q has no valid name", name)
+		case !isFileName(name) || isTaken[name]:
+			err = pinset.Invalid("the entry %q has no valid name of its own", name)
 		default:
+			isTaken[name] = true
 			entries = append(entries, fs.FileInfoToDirEntry(entry{name: name, link: link}))
 		}
 	}
@@ -165,24 +169,21 @@ func isFileName(name string) bool {
 	return name != "" && name != "." && name != ".." && !strings.Contains(name, "/")
 }
 
-// public is like restclient.Public. The peer calls data that it cannot get "not found", but a program must
+// readError is like restclient.Public. The peer calls data that it cannot get "not found", but a program must
 // not conclude that a file does not exist while its holders are offline.
-func (it *item) public(err error) error {
-	if pinset.KindOf(err) != pinset.KindNotFound || errors.Is(err, pinset.ErrNoSuchPath) {
-		return restclient.Public(err)
-	}
-	if s, statusErr := it.peer.Status(it.ctx, it.root, true); statusErr != nil || len(s.Pins) > 0 {
+func readError(err error) error {
+	if pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrNoSuchPath) {
 		err = pinset.Errorf(pinset.KindUnavailable, "%w", err)
 	}
 	return restclient.Public(err)
 }
 
 // pathError returns nil if err is nil.
-func (it *item) pathError(op, name string, err error) error {
+func pathError(op, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &fs.PathError{Op: op, Path: name, Err: it.public(err)}
+	return &fs.PathError{Op: op, Path: name, Err: readError(err)}
 }
 
 // entry is the fs.FileInfo of a file, folder or symbolic link.
@@ -237,14 +238,14 @@ type dir struct {
 func (d *dir) Close() error { return nil }
 
 func (d *dir) Read([]byte) (int, error) {
-	return 0, d.item.pathError("read", d.name, pinset.Invalid("is a folder"))
+	return 0, pathError("read", d.name, pinset.Invalid("is a folder"))
 }
 
 func (d *dir) ReadDir(n int) ([]fs.DirEntry, error) {
 	if !d.isListed {
 		entries, err := d.item.list(d.entry)
 		d.rest = entries
-		d.err = d.item.pathError("readdir", d.name, err)
+		d.err = pathError("readdir", d.name, err)
 		d.isListed = true
 	}
 
@@ -277,7 +278,7 @@ func (f *file) Read(p []byte) (n int, err error) {
 		return 0, io.EOF
 	case f.body == nil:
 		if f.body, err = f.item.peer.ReadEntry(f.item.ctx, f.entry.address, f.entry.link.CID, f.offset); err != nil {
-			return 0, f.item.pathError("read", f.name, err)
+			return 0, pathError("read", f.name, err)
 		}
 	}
 
@@ -290,9 +291,9 @@ func (f *file) Read(p []byte) (n int, err error) {
 	f.dropBody()
 	switch {
 	case err != io.EOF:
-		return n, f.item.pathError("read", f.name, err)
+		return n, pathError("read", f.name, err)
 	case f.offset < f.entry.Size():
-		return n, f.item.pathError("read", f.name, io.ErrUnexpectedEOF)
+		return n, pathError("read", f.name, io.ErrUnexpectedEOF)
 	}
 	return n, io.EOF
 }
@@ -308,7 +309,7 @@ func (f *file) Seek(offset int64, whence int) (int64, error) {
 		offset = -1
 	}
 	if offset < 0 {
-		return 0, f.item.pathError("seek", f.name, pinset.Invalid("no such position"))
+		return 0, pathError("seek", f.name, pinset.Invalid("no such position"))
 	}
 
 	if offset != f.offset {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,11 +20,12 @@ import (
 const Everywhere = -1
 
 // Options describe a pin. If you have pinned the CID already, the fields that you leave zero keep their values.
+// [Client.Add] has an exception for ExpireIn.
 type Options struct {
-	Name     string            // for people; at most 200 bytes. Several pins can have the same name
-	Copies   int               // both the minimum and the maximum, or Everywhere; 0 means the cluster's Policy
-	Metadata map[string]string // your own keys and values, which all members can read
-	ExpireIn time.Duration     // time after which the pin is removed, at least a second; 0 means never
+	Name     string            // for people; at most 200 bytes. Several CIDs can have the same name
+	Copies   int               // both the minimum and the maximum, or Everywhere; by default, the cluster's Policy decides
+	Metadata map[string]string // your own keys and values, which all members can read; they replace all earlier ones
+	ExpireIn time.Duration     // at least a second; by default, a pin stays. See Pin.Expires
 }
 
 func (o Options) query() url.Values {
@@ -45,13 +47,21 @@ func (o Options) query() url.Values {
 
 // Pin is an entry of the pinset. It tells the cluster to keep an item.
 type Pin struct {
-	CID      cid.Cid // in the version, 0 or 1, in which it was pinned
-	Name     string  // as `pinfold pin ls` shows it; can be ""
+	CID      cid.Cid // as CIDv0 or CIDv1, whichever was pinned last
 	Owner    string  // tells the pins of one CID apart; usually ""
+	Name     string  // as `pinfold pin ls` shows it; can be ""
 	Size     int64   // of the item's blocks in bytes, so a little more than its files have; 0 until it is known
 	Metadata map[string]string
-	Created  time.Time
-	Expires  time.Time // zero means never
+	Created  time.Time // in whole seconds
+
+	// Expires is zero for a pin that stays. The members remove a pin some minutes after this time, and
+	// it is listed until then.
+	Expires time.Time
+
+	// The command line and followed folders make versions. These have the same Item, and a
+	// later one has a higher Version. Each pin that this package makes is an item of its own.
+	Item    string
+	Version int64
 
 	// MinCopies and MaxCopies are as in Policy. They are 0 if the policy decides.
 	MinCopies, MaxCopies int
@@ -60,6 +70,7 @@ type Pin struct {
 func newPin(p pinset.Pin) Pin {
 	return Pin{
 		CID: p.CID, Name: p.Title(), Owner: p.Owner, Size: int64(p.Size), Metadata: p.Metadata,
+		Item: fmt.Sprintf("%016x%s", uint64(p.ID()), p.ItemKey().User), Version: int64(p.Number),
 		Created: p.Created, Expires: p.ExpireAt, MinCopies: p.Replication.Min, MaxCopies: p.Replication.Max,
 	}
 }
@@ -77,14 +88,15 @@ func (c *Client) Pin(ctx context.Context, id cid.Cid, o Options) error {
 	return restclient.Public(err)
 }
 
-// Unpin removes your pin of a CID. The members keep the data for the time in [Policy].Trash, or for as long as it has
-// another pin. It needs the scope pin.
+// Unpin removes a pin that [Client.List], [Client.Watch] or [Client.Lookup] has returned. Only its CID and Owner
+// matter, so Pin{CID: id} names your pin. The members keep the data for the time in [Policy].Trash, or for as long as it
+// has another pin. Unpin needs the scope pin.
 //
-// The error is [ErrNotFound] if you have no such pin, and [ErrConflict] for a version whose changes no other version has.
-// It is [ErrNotAllowed] if too many pins are removed at once. By default, that is more than 20 pins and a fifth of
+// The error is [ErrNotFound] if there is no such pin, and [ErrConflict] for one of two versions that were made at the
+// same time. It is [ErrNotAllowed] if too many pins are removed at once. By default, that is more than 20 pins and a fifth of
 // the pinset within ten minutes. Pins of the last day do not count.
-func (c *Client) Unpin(ctx context.Context, id cid.Cid) error {
-	_, err := c.peer().Unpin(ctx, pinset.Removal{CID: id})
+func (c *Client) Unpin(ctx context.Context, p Pin) error {
+	_, err := c.peer().Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner})
 	return restclient.Public(err)
 }
 
@@ -125,14 +137,31 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[Pin, error] {
 
 // Wait returns once the item of your pin has its minimum of copies, so that you can delete the original. This is the
 // strict quorum: if a member is offline and no other can take its place, Wait goes on until it returns or ctx ends.
-// It needs the scope read, and also pin or add.
+// A copy that a member has made still counts while that member is offline. But Wait also goes on while no copy is online,
+// or while the peer hears no other member. It needs the scope read, and also pin or add.
 //
 // If the cluster has fewer members who can hold the item than it needs copies, a copy on each of them is enough.
-// [Status].Missing then says how many are lacking.
+// So with one member, Wait returns at one copy. [Status].Missing then says how many are lacking.
 //
 // The error is [ErrNotFound] if you have no such pin or it is removed, and [ErrNoSpace] if no member has room. After
-// the deadline of ctx, it says who is awaited. No error removes the pin.
+// the deadline of ctx, it says what is awaited. No error removes the pin.
 func (c *Client) Wait(ctx context.Context, id cid.Cid) error {
+	backoff := wait.Backoff{First: 50 * time.Millisecond, Max: 10 * time.Second}
+	for {
+		s, err := c.waitStrictly(ctx, id)
+		if err != nil || s.State != pinset.StateUnknown && !s.State.IsOutOfReach() {
+			return restclient.Public(err)
+		}
+
+		// The quorum rests on old reports, and their members may be gone for good.
+		if wait.Sleep(ctx, backoff.Next()) != nil {
+			err = pinset.Errorf(pinset.KindUnavailable, "%w: members have reported the copies of %s, but its state is now %q", ctx.Err(), id, s.State.Words())
+			return restclient.Public(err)
+		}
+	}
+}
+
+func (c *Client) waitStrictly(ctx context.Context, id cid.Cid) (pinset.Summary, error) {
 	limit := noLimit
 	if deadline, ok := ctx.Deadline(); ok {
 		// Only the peer knows who is awaited, so its wait must end a moment before the context does.
@@ -141,23 +170,23 @@ func (c *Client) Wait(ctx context.Context, id cid.Cid) error {
 	}
 
 	began := time.Now()
-	_, err := c.peer().StatusWith(ctx, id, url.Values{"wait": {"pinned"}, "wait-timeout": {limit.String()}})
+	s, err := c.peer().StatusWith(ctx, id, url.Values{"wait": {"pinned"}, "wait-timeout": {limit.String()}})
 	if err != nil && ctx.Err() == nil && time.Since(began) >= limit {
 		<-ctx.Done()
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	return restclient.Public(err)
+	return s, err
 }
 
 // noLimit is the timeout of a wait that only its context ends. The API has no word for that.
 const noLimit = 100 * 365 * 24 * time.Hour
 
-// Change is what [Client.Watch] yields. It is a sign if Reset or Synced is set, and otherwise it is about one CID.
+// Change is what [Client.Watch] yields. If Reset or Synced is set, the other fields are empty.
 type Change struct {
 	Reset  bool // a new list begins, so forget all pins
 	Synced bool // the list is complete; changes follow
 
-	CID  cid.Cid // that of the first pin, or of the last Change if there is none; undefined in a sign
+	CID  cid.Cid // the key for your map; the same as Pins[0].CID
 	Pins []Pin   // all present pins of the CID; none if it is gone
 }
 
@@ -167,9 +196,10 @@ type Change struct {
 //
 // Watch begins again with Reset if you read too slowly, or if the connection breaks. It never holds up the peer.
 // While the peer is not available, Watch is silent and keeps trying, so call [Client.ClusterStatus] to learn that.
+// That also says if the peer is cut off or was evicted. Its pinset then lacks the changes of the others.
 //
-// The last element is always an error. It is that of ctx, or [ErrUnavailable] after [Client.Close], or [ErrNotAllowed] once
-// the token is revoked. Watch needs the scope read, and a token without an owner.
+// The last element is always an error. It is that of ctx, [ErrUnavailable] after [Client.Close], [ErrNotAllowed] once
+// the token is revoked, or [ErrInvalid] for an address that is no address. Watch needs the scope read, and a token without an owner.
 func (c *Client) Watch(ctx context.Context) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		peer := c.peer()

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -30,7 +31,7 @@ func watchPins(c *cli.Context, running *restclient.Client) error {
 	isBroken := false
 	retrying := func(err error) {
 		if !isBroken {
-			printProblem(c.App.ErrWriter, "warning", pinset.Message(err)+". Trying again")
+			fmt.Fprintln(c.App.ErrWriter, "waiting, because "+pinset.Message(err))
 		}
 		isBroken = true
 	}
@@ -50,7 +51,10 @@ func watchPins(c *cli.Context, running *restclient.Client) error {
 // watchLines has the pins of each CID that a watch has shown, so that it can name those that go.
 type watchLines map[string][]watchedPin
 
-type watchedPin struct{ owner, text string }
+type watchedPin struct {
+	owner, text string
+	value       string // the encoded pin, in which more can change than the text shows
+}
 
 // apply returns the lines for an event.
 func (shown watchLines) apply(e api.WatchEvent) string {
@@ -74,11 +78,15 @@ func (shown watchLines) apply(e api.WatchEvent) string {
 
 	for _, p := range e.Pins {
 		text := fmt.Sprintf("%-*s  %8s  %s\n", nameColumn, pinName(p), cmp.Or(size(p.Size), "-"), shownAddress(p))
-		shown[e.CID] = append(shown[e.CID], watchedPin{p.Owner, text})
-		if gone[p.Owner] {
-			out.WriteString("changed  " + text)
-		} else {
+		value, _ := p.Encode() // the peer has stored it, so it is valid
+		now := watchedPin{p.Owner, text, string(value)}
+		shown[e.CID] = append(shown[e.CID], now)
+
+		switch {
+		case !gone[p.Owner]:
 			out.WriteString("pinned   " + text)
+		case !slices.Contains(before, now):
+			out.WriteString("changed  " + text)
 		}
 		delete(gone, p.Owner)
 	}

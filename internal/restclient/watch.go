@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/stream"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,11 +24,10 @@ import (
 func (c *Client) Watch(ctx context.Context, retrying func(error)) iter.Seq2[api.WatchEvent, error] {
 	return func(yield func(api.WatchEvent, error) bool) {
 		backoff := wait.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
-		q := request{method: http.MethodGet, path: api.Watch.Path}
 		for {
 			var failure error = pinset.Errorf(pinset.KindUnavailable, "pinfold at %s has ended the watch", c.address)
 			known := knownPins{}
-			for line, err := range eachLine(ctx, c, q, decodeWatchLine) {
+			for line, err := range c.watchLines(ctx) {
 				if err != nil {
 					failure = err
 					break
@@ -54,6 +54,19 @@ func (c *Client) Watch(ctx context.Context, retrying func(error)) iter.Seq2[api.
 				return
 			}
 		}
+	}
+}
+
+// watchSilence is the time without a line after which a connection counts as broken. The peer sends one every few seconds.
+const watchSilence = 30 * time.Second
+
+// watchLines yields the lines of one request.
+func (c *Client) watchLines(ctx context.Context) iter.Seq2[watchLine, error] {
+	return func(yield func(watchLine, error) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		lines := eachLine(ctx, c, request{method: http.MethodGet, path: api.Watch.Path}, decodeWatchLine)
+		stream.WithIdleTimeout(watchSilence, cancel, lines)(yield)
 	}
 }
 

@@ -407,7 +407,7 @@ func (s *pinScene) callClient(ctx context.Context, methods []string) (err error)
 		case method == "PinNamed":
 			err = c.Pin(ctx, s.item, client.Options{Name: newName})
 		case method == "UnpinOld":
-			err = c.Unpin(ctx, s.old)
+			err = c.Unpin(ctx, client.Pin{CID: s.old})
 		case method == "Wait":
 			err = c.Wait(ctx, s.item)
 		case method == "Add":

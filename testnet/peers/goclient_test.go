@@ -112,6 +112,37 @@ func TestAddIsSloppyAndWaitIsStrict(t *testing.T) {
 	})
 }
 
+func TestWaitTrustsNoOldReportAlone(t *testing.T) {
+	t.Parallel()
+	for name, happen := range map[string]func(r *daemontest.Rig){
+		"the only holder is off": func(r *daemontest.Rig) { r.End(r.Peers[0]) },
+		"all others are off":     func(r *daemontest.Rig) { r.End(r.Peers[0]); r.End(r.Peers[2]) },
+		"the peer is evicted": func(r *daemontest.Rig) {
+			daemontest.Must(0, r.Peers[0].RemovePeer(r.T.Context(), r.Peers[1].Daemon.Network().ID()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 3, nil)
+				r.PinAt(r.Peers[1], 1, r.Peers[0].ID(t))
+				c := r.Peers[1].Public(t)
+				daemontest.NoError(t, c.Wait(t.Context(), daemontest.SimulatedCID(1)))
+				time.Sleep(time.Minute)
+
+				r.World.SimulatedDAG = nil // no stand-in finds the data
+				happen(r)
+				time.Sleep(10 * time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				if err := c.Wait(ctx, daemontest.SimulatedCID(1)); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("Wait = %v, want the deadline", err)
+				}
+			})
+		})
+	}
+}
+
 func TestEvictedPeerIsNotAmongItsMembers(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,7 +42,7 @@ type watcher struct {
 	isSynced bool
 	resets   int
 	pause    time.Duration // before it takes the next change; only once
-	conn     net.Conn
+	conn     *bufferedConn
 }
 
 // startWatcher starts a watcher, which must be stopped before the test ends.
@@ -52,8 +53,9 @@ func startWatcher(t *testing.T, p *daemontest.Peer) (w *watcher, stop func()) {
 		if err != nil {
 			return nil, err
 		}
-		w.with(func() { w.conn = conn })
-		return newBufferedConn(conn), nil
+		buffered := newBufferedConn(conn)
+		w.with(func() { w.conn = buffered })
+		return buffered, nil
 	}, "")
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -82,6 +84,7 @@ type bufferedConn struct {
 	net.Conn
 	received chan []byte
 	rest     []byte
+	isDeaf   atomic.Bool // whether it drops what it receives, as a stuck tunnel does
 }
 
 func newBufferedConn(conn net.Conn) *bufferedConn {
@@ -94,7 +97,9 @@ func newBufferedConn(conn net.Conn) *bufferedConn {
 			if err != nil {
 				return
 			}
-			c.received <- data[:n]
+			if !c.isDeaf.Load() {
+				c.received <- data[:n]
+			}
 		}
 	}()
 	return c
@@ -223,8 +228,10 @@ func watchRandomLife(t *testing.T, random *rand.Rand) {
 			disturbed.with(func() { disturbed.pause = time.Duration(random.IntN(200)) * time.Second })
 		default:
 			disturbed.with(func() {
-				if disturbed.conn != nil {
+				if disturbed.conn != nil && n%2 == 0 {
 					disturbed.conn.Close()
+				} else if disturbed.conn != nil {
+					disturbed.conn.isDeaf.Store(true)
 				}
 			})
 		}
