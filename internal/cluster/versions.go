@@ -297,8 +297,11 @@ func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) 
 	return p.After(append(slices.Clone(known.Versions), unseen), a.c.self, a.c.cfg.Clock.Now()), nil
 }
 
-// asVersion makes a new pin the newest version of its item, if there is one. old is the owner's
-// existing pin of the same CID, or zero.
+// asVersion returns the pin to store for an added root p. If the add continues an item (see itemToContinue) with other
+// data, the result is the next version of that item. Otherwise p keeps its options and its number. old is the owner's
+// existing pin of the same CID, or zero. findVersions must have run for the name. asVersion stores nothing.
+//
+// The result records from where its item was added, because that is how the next add from there finds the item.
 func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 	item, found := a.itemToContinue(p.Name)
 	if !found {
@@ -309,16 +312,20 @@ func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
 	}
 
 	last := item.Newest()
-	if last.Key() == p.Key() {
+	if last.Key() == p.Key() { // the data has not changed, so it makes no new version
 		return withFrom(p, a.from, last.AddedFrom())
 	}
 
+	// A version inherits the options of the last one, except those that the request names. An expired one counts
+	// as removed, and so leaves nothing.
 	next := p
 	if !last.Expired(a.c.cfg.Clock.Now()) {
 		next = a.applyTo(last.WithoutFormerMembers(a.c.members.IsMember).ForCID(p.CID), p).AddedBy(p.By).WithOmitted(0)
 		next.ExpireAt = p.ExpireAt // each version has its own end
 		next.Rescued = p.Rescued
 	}
+
+	// With the same placement key, the same members hold both versions, and store their common blocks once.
 	next = next.After(item.Versions, a.c.self, a.c.cfg.Clock.Now())
 	next.PlacementKey = allocation.PlacementKeyOf(last)
 	return withFrom(next, a.from, last.AddedFrom())

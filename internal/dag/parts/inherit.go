@@ -95,12 +95,17 @@ func (p *oldPart) links() ([]ipld.Link, error) {
 	return links, nil
 }
 
-// Inherit lets blocks stay in the parts of a predecessor. It must be called before the first block is
-// added. It skips holes, and parts whose own blocks cannot be read.
+// Inherit tells the Cutter in which part the last version has each block, so that the block can stay there, and its
+// holders need not fetch it again. It must be called before the first block is added.
+//
+// Inherit reads only the parts' own blocks, which list their links, and emits nothing. It cannot fail: it skips holes,
+// parts whose own blocks cannot be read, and what is left when ctx ends. Their blocks then count as new, which
+// costs traffic, but loses no data.
 func (c *Cutter) Inherit(ctx context.Context, from Predecessor) {
 	h := &c.old
 	*h = heritage{rank: map[cid.Cid]int{}, progress: from.Progress, heldLimit: maxHeldBlocks}
 
+	// The last listing is the manifest itself, which each version makes anew.
 	var reads errgroup.Group
 	reads.SetLimit(parallelLoads)
 	for i, l := range from.Listed[:len(from.Listed)-1] {
@@ -116,6 +121,7 @@ func (c *Cutter) Inherit(ctx context.Context, from Predecessor) {
 	}
 	_ = reads.Wait() // the functions return no errors
 
+	// Each link becomes an entry, by which stay finds its part. A part that is light may later take new blocks.
 	entries := make([][]oldEntry, len(h.parts))
 	for i, p := range h.parts {
 		if p.load == nil {
@@ -140,6 +146,7 @@ func (c *Cutter) Inherit(ctx context.Context, from Predecessor) {
 		p.wasLight = c.hasRoom(p, weight)
 	}
 
+	// A block can be in several parts. It stays in the first, so that every peer makes the same choice.
 	h.entries = slices.Concat(entries...)
 	slices.SortFunc(h.entries, func(a, b oldEntry) int {
 		if a.key != b.key {
@@ -254,7 +261,12 @@ func (h *heritage) holdingWithout(p *oldPart) []*oldPart {
 
 func (e Entry) memory() int { return entryMemory + len(e.Data) }
 
-// succeed emits what has become of an old part, unless that is empty or was done before.
+// succeed emits the successor of an old part: the part with those of its entries that stay, and then those that have
+// joined it. The successor has the old placement key, so the same members hold it. If no entry has changed, it also
+// has the old CID.
+//
+// succeed does nothing if no entry is left, or if it has run before, so callers need not keep track. Once the successor
+// is emitted, no further block can stay in the part. It fails if the old part's own block cannot be read a second time.
 func (c *Cutter) succeed(old *oldPart) error {
 	if old.load == nil || old.weight == 0 {
 		return nil
@@ -265,6 +277,7 @@ func (c *Cutter) succeed(old *oldPart) error {
 		return fmt.Errorf("read part %s of the last version again: %w", old.CID, err)
 	}
 
+	// Only a part that is out of reach has kept the data of its entries. For others, the links are enough.
 	entries := make([]Entry, 0, len(links)+len(old.joined))
 	for i, l := range links {
 		if old.stays[i] {
@@ -289,6 +302,8 @@ func (c *Cutter) succeed(old *oldPart) error {
 	p.Index = old.Index
 	p.Opaque = p.Opaque || old.Opaque
 	p.Unread = c.mayHaveGaps(entries)
+
+	// The holders take the entries that stay from the old part, its base. So those can have gaps only if it could.
 	if old.inReach {
 		p.Base = old.CID
 		p.Unread = p.Unread && old.Unread || c.mayHaveGaps(old.joined)

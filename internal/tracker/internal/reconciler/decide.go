@@ -276,6 +276,13 @@ func (st stay) keep(e ledger.Entry) action {
 	return action{verb: actKeep, entry: e, at: st.end, kept: st.why}
 }
 
+// useOurPin decides about a CID that pinfold's own pin holds at least to the depth target. Usually it records the copy
+// in the ledger, and leaves the node alone. If the copy is more than this peer is assigned, it stays for the time in st.
+//
+// It unpins for two reasons:
+//   - The copy exceeds the disk quota, and the ledger has not recorded it as complete. It has just arrived, or it is
+//     larger than the space that was reserved for it. It counts as garbage.
+//   - The whole DAG is pinned, and only its root block is needed. why is the verdict that allows that. A later pass pins the root.
 func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deletion.Verdict) action {
 	e := &f.entry
 	due := target == f.assigned.Depth
@@ -285,7 +292,8 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 	unrecorded := due && e.Actual == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
 	fresh := f.fetched && (due || e.Actual < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
 	mustStay := f.sharedPin || e.Fallback >= f.node.depth
-	if fresh && !mustStay && f.space.Over(e.Size) {
+	exceedsQuota := fresh && !mustStay && f.space.Over(e.Size)
+	if exceedsQuota {
 		e.Expected = max(e.Expected, e.Size)
 		e.Partial = max(e.Partial, e.Size)
 		e.MaxPartial = 0
@@ -307,8 +315,10 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 	e.External = ledger.Nothing
 	e.ExternalName = ""
 	clearFailure(e)
-	if target == f.assigned.Depth && f.node.depth > target && !f.heldElsewhere && !f.sharedPin {
-		return unpinOurs(now, f, why) // only the root block is assigned, but the whole DAG is pinned
+
+	needsOnlyRoot := due && f.node.depth > target && !f.heldElsewhere && !f.sharedPin
+	if needsOnlyRoot {
+		return unpinOurs(now, f, why)
 	}
 
 	e.SetState(pinset.StatusPinned, now)
