@@ -19,13 +19,13 @@ import (
 var scenes = map[string]func(*reader){
 	"README": func(r *reader) {
 		r.alice.env = slices.DeleteFunc(r.alice.env, func(v string) bool { return v == "PINFOLD_NAME=alice" }) // it would name all peers of the testnet
-		r.threePeers()
 		r.before("pinfold join")
 		r.at = r.bob
 		r.through("pinfold up")
 		r.bob.await("pinfold status holiday")
 		r.through("pinfold status")
 		r.withKubo()
+		r.onThreeHosts()
 		r.alice.run("pinfold config set name alice")
 		r.bob.await("pinfold peers | grep alice")
 		r.at = r.bob
@@ -195,7 +195,7 @@ var scenes = map[string]func(*reader){
 	},
 }
 
-// threePeers runs the README's script beside Alice's peer and a Kubo, and again without the command ipfs.
+// threePeers runs the script in the guide to shared secrets beside a Kubo, and again without the command ipfs.
 func (r *reader) threePeers() {
 	tiertest.Program(r.t, "openssl")
 	tiertest.Program(r.t, "curl")
@@ -223,6 +223,23 @@ func (r *reader) withKubo() {
 	r.find(`Kubo has 1 pin(?s:.*)follow add node`, r.at.run("pinfold status"))
 	r.through("pinfold follow add node")
 	r.at.stopPeer()
+}
+
+// onThreeHosts runs the README's command for a shared secret on three new computers.
+func (r *reader) onThreeHosts() {
+	r.before("PINFOLD_SECRET=")
+	command := strings.NewReplacer("=SECRET", "="+testnettest.NewSecret(), "host1,host2,host3", "localhost:7000,localhost:7001,localhost:7002").Replace(r.left[0])
+	r.left = r.left[1:]
+
+	var hosts []*computer
+	for i := range 3 {
+		hosts = append(hosts, r.newHost(i))
+		hosts[i].stopPeer = hosts[i].start("env "+command, "pinfold is starting")
+	}
+	hosts[0].await("pinfold status | grep '3 online'")
+	for _, h := range hosts {
+		h.stopPeer()
+	}
 }
 
 // withSecret runs the commands for a shared secret on three new computers, and stays at the first.
@@ -260,6 +277,7 @@ func (r *reader) newHost(i int) *computer {
 // replaceHosts runs the recipes of the guide to shared secrets.
 func (r *reader) replaceHosts() {
 	hosts := r.withSecret()
+	r.threePeers()
 	steward := hosts[0]
 	settles := func(members int) {
 		steward.await(fmt.Sprintf("pinfold peers | grep '%d members' && pinfold health && pinfold status | grep 'Everything is all right'", members))
