@@ -43,19 +43,19 @@ func agreedInvite(answers []hostAnswer) (*identity.Invite, []Obstacle) {
 		switch {
 		case a.state == identity.SecretClosed:
 			vetoes = append(vetoes, a.obstacle("the secret is closed there, or one of the two hosts was evicted",
-				"ask an admin for a new secret. Remove evicted hosts from PINFOLD_PEERS. An evicted host can return only with another name or key seed"))
+				"ask an admin for a new secret. Remove evicted hosts from the setting peers. An evicted host can return only with another name or key seed"))
 		case a.state == keyInUse:
 			vetoes = append(vetoes, a.obstacle("another running computer has the key of this one",
-				"give each host its own PINFOLD_NAME. If this host replaces the other one, stop that"))
+				"give each host its own name. If this host replaces the other one, stop that"))
 		case a.invite == nil:
 		case first.invite == nil:
 			first = a
 		case a.invite.Cluster != first.invite.Cluster:
 			vetoes = append(vetoes, a.obstacle("it is in another cluster than "+first.String(),
-				"find out which cluster is yours, and list only its hosts in PINFOLD_PEERS"))
+				"find out which cluster is yours, and list only its hosts in the setting peers"))
 		case !haveSameHistory(a.invite, first.invite):
 			vetoes = append(vetoes, a.obstacle("it knows another history of the cluster than "+first.String(),
-				"wait until these hosts are in sync. If one of them was evicted, remove it from PINFOLD_PEERS"))
+				"wait until these hosts are in sync. If one of them was evicted, remove it from the setting peers"))
 		}
 	}
 
@@ -92,9 +92,9 @@ func obstaclesToFounding(self peer.ID, answers []hostAnswer) (out []Obstacle) {
 		same := answers[slices.IndexFunc(answers, func(b hostAnswer) bool { return b.peer.ID == a.peer.ID })]
 		switch {
 		case errors.Is(a.err, errOtherSecret):
-			out = append(out, a.obstacle(a.err.Error(), "give all hosts the same PINFOLD_SECRET"))
+			out = append(out, a.obstacle(a.err.Error(), "give all hosts the same secret"))
 		case a.err != nil:
-			out = append(out, a.obstacle(a.err.Error(), "start all hosts in PINFOLD_PEERS, and check their names and ports"))
+			out = append(out, a.obstacle(a.err.Error(), "start all hosts in the setting peers, and check their names and ports"))
 		case same.host != a.host:
 			out = append(out, a.obstacle("it is the same member as "+same.String(), "give each host its own name, port and directory, and list it once"))
 		case a.isSelf:
@@ -107,7 +107,7 @@ func obstaclesToFounding(self peer.ID, answers []hostAnswer) (out []Obstacle) {
 			out = append(out, a.obstacle("it is the first host, and founds the cluster once all others have answered it",
 				"if that lasts, read the log of the first host"))
 		case first == self && a.state == otherFirst:
-			out = append(out, a.obstacle("it has not found this computer at its first host yet", "if that lasts, check that all hosts have the same list in PINFOLD_PEERS"))
+			out = append(out, a.obstacle("it has not found this computer at its first host yet", "if that lasts, check that all hosts have the same list in the setting peers"))
 		}
 	}
 	return out
@@ -121,7 +121,7 @@ func findsOnlyItself(answers []hostAnswer) bool {
 
 var (
 	noOtherHost = Obstacle{"another host", "the list leads only to this computer, and the others may have a cluster",
-		"start the other hosts, and list each of them in PINFOLD_PEERS. To found a cluster alone, start once with PINFOLD_PEERS=localhost"}
+		"start the other hosts, and list each of them in the setting peers. To found a cluster alone, start once with localhost as the only one"}
 	noMemberFound = Obstacle{"a member with the same secret", "a secret alone founds no cluster",
-		"name the hosts in PINFOLD_PEERS. If there is no cluster yet, one of you starts once with PINFOLD_PEERS=localhost"}
+		"name the hosts in the setting peers. If there is no cluster yet, one of you starts once with localhost as the only one"}
 )

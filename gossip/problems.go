@@ -24,7 +24,7 @@ var (
 		Code: "host-not-a-member", Severity: health.Warning, For: health.TenMinutes,
 		Title:  "the listed host {host} is no member of this cluster",
 		Detail: "it cannot join, or it is in another cluster. It can keep new hosts from joining",
-		Cure:   pinset.Advise("if it should not be a member, remove it from PINFOLD_PEERS on all hosts. Otherwise run this there: %s", pinset.DoHealth.Elsewhere()),
+		Cure:   pinset.Advise("if it should not be a member, remove it from the setting peers on all hosts. Otherwise run this there: %s", pinset.DoHealth.Elsewhere()),
 	})
 
 	kindSnapshotLacksRights = health.Declare(health.Kind{

@@ -3,6 +3,8 @@ package pinset
 import (
 	"fmt"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // Percent returns the share of a split pin that has at least the given number of copies. It
@@ -33,13 +35,13 @@ func (a *SplitStatus) Levels() (copies []int) {
 func (a *SplitStatus) Layout(size uint64) string {
 	switch {
 	case !a.Complete:
-		return fmt.Sprintf("%s in %s so far", FormatSize(a.Bytes), counted(a.Parts, "part", "parts"))
+		return fmt.Sprintf("%s in %s so far", FormatSize(a.Bytes), english.Plural(a.Parts, "part", "parts"))
 	case a.Gaps > 0:
-		return "what exists takes " + FormatSize(a.Bytes) + " in " + counted(a.Parts, "part", "parts")
+		return "what exists takes " + FormatSize(a.Bytes) + " in " + english.Plural(a.Parts, "part", "parts")
 	case a.Raid != 0:
 		return fmt.Sprintf("%s, stored as %s in %s", FormatSize(size), a.Raid, FormatSize(a.Bytes))
 	}
-	return FormatSize(size) + " in " + counted(a.Parts, "part", "parts")
+	return FormatSize(size) + " in " + english.Plural(a.Parts, "part", "parts")
 }
 
 // Coverage says how safe a split pin is, as in "100 % has 1 copy or more, 62 % has 2".
@@ -55,7 +57,7 @@ func (a *SplitStatus) Coverage() string {
 	for i, n := range a.Levels() {
 		text := fmt.Sprint(n)
 		if i == 0 {
-			text = counted(n, "copy", "copies") + " or more"
+			text = english.Plural(n, "copy", "copies") + " or more"
 		}
 		shares = append(shares, fmt.Sprintf("%d %% has %s", a.Percent(n), text))
 	}
@@ -69,7 +71,7 @@ func (a *SplitStatus) Coverage() string {
 
 // FormatCopies returns a text such as "2 copies", or "2 of 3 copies, 1 online".
 func FormatCopies(copies, missing, online int) string {
-	text := counted(copies, "copy", "copies")
+	text := english.Plural(copies, "copy", "copies")
 	if missing > 0 {
 		text = fmt.Sprintf("%d of %d copies", copies, copies+missing)
 	}
@@ -93,10 +95,7 @@ func (a *SplitStatus) tolerance() string {
 		}
 	}
 
-	back := strings.Join(offline, ", ") + " is back"
-	if len(offline) > 1 {
-		back = strings.Join(offline, ", ") + " are back"
-	}
+	theyAre := strings.Join(offline, ", ") + english.PluralWord(max(len(offline), 1), " is", " are")
 
 	switch {
 	case a.Copies == 0 && len(a.Whole) > 0:
@@ -104,11 +103,9 @@ func (a *SplitStatus) tolerance() string {
 	case a.Copies == 0: // the data shards that are left can still be read
 		return fmt.Sprintf("up to %d %% of it cannot be read, because the members have confirmed too few shards", 100-a.Percent(1))
 	case a.Online == 0:
-		return "some of it cannot be read until " + back
+		return "some of it cannot be read until " + theyAre + " back"
 	case a.Copies > a.Online:
-		return fmt.Sprintf("%s (survives %d when %s)", SurvivesMore(a.Online), a.Copies-1, back)
-	case a.Short > 0:
-		return SurvivesMore(a.Online)
+		return Survives(a.Copies) + ", and " + theyAre + " offline now"
 	}
 	return Survives(a.Online)
 }
@@ -118,22 +115,7 @@ func Survives(copies int) string {
 	if copies <= 1 {
 		return "does not survive the loss of a member"
 	}
-	return "survives the loss of " + counted(copies-1, "member", "members")
-}
-
-// SurvivesMore is like Survives, for data of which some holders are missing already.
-func SurvivesMore(copies int) string {
-	if copies <= 1 {
-		return "does not survive the loss of another member"
-	}
-	return "survives the loss of " + counted(copies-1, "more member", "more members")
-}
-
-func counted(n int, one, several string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, several)
+	return "survives the loss of " + english.Plural(copies-1, "member", "members")
 }
 
 // SplitSize returns the size of a split pin's DAG, or of its parts while that is not known.

@@ -120,7 +120,7 @@ var reasons = [numReasons]reasonInfo{
 		cure: "ask another member to lend more", action: DoConfigSetGive.With("SIZE").Elsewhere()},
 
 	ReasonOffline: {name: "offline", member: "is offline",
-		cure: "start the computer and pinfold, or check the network"},
+		cure: "start pinfold, or check the network"},
 	ReasonUnreported: {name: "unreported", member: "has not confirmed a copy yet"},
 	ReasonDisputed: {name: "disputed", member: "could not send a part of the data when asked for it",
 		cure: "check the copies", action: DoVerify.With()},
@@ -188,7 +188,7 @@ func (r Reason) Cure(other string) Todo {
 	}
 
 	if other != "" && info.member != "" {
-		cure = "ask " + other + " to " + cure
+		cure = "on the computer of " + other + ", " + cure // among hosts, that computer is the reader's own
 		action = action.Elsewhere()
 	}
 	if action.Kind == "" {

@@ -206,10 +206,11 @@ type HoldingReport struct {
 
 // Usage describes how much of this peer's IPFS node the cluster uses.
 type Usage struct {
-	Used    uint64 // disk space that the pins use, in bytes
-	Queued  uint64 // number of pins that wait to be fetched
-	Trash   uint64 // the part of Used that the data of removed pins uses, in bytes
-	Traffic string // how much of its traffic limits this peer has used, as text; "" if there are no limits
+	Used     uint64 // disk space that the pins use, in bytes
+	Queued   uint64 // number of pins that wait to be fetched
+	Unbacked uint64 // how much more the peer lends than its disk has space for, in bytes
+	Trash    uint64 // the part of Used that the data of removed pins uses, in bytes
+	Traffic  string // how much of its traffic limits this peer has used, as text; "" if there are no limits
 }
 
 // StateInfo describes the replicated state of a peer. The history of the state is divided

@@ -188,9 +188,11 @@ func countHolders(views []View, name string) (n int) {
 	return n
 }
 
-// contentOf returns the content of a file in the story. It has several blocks.
+// contentOf returns the content of a file in the story. Those that stay have several blocks. Those that are removed
+// are small, because to remove a fifth of all bytes is a mass removal, about which the members rightly warn.
 func contentOf(name string) []byte {
-	return bytes.Repeat(fmt.Appendf(nil, "This is the %s.\n", name), 50_000)
+	fewLines := map[string]int{"map": 5000, "film": 5000}
+	return bytes.Repeat(fmt.Appendf(nil, "This is the %s.\n", name), cmp.Or(fewLines[name], 50_000))
 }
 
 func (s *Story) add(ctx context.Context, names ...string) error {

@@ -79,7 +79,7 @@ func (ins inputs) printSummary(c *cli.Context) error {
 		fmt.Fprintf(c.App.ErrWriter, "Stored %s.\n", strings.Join(stored, " and "))
 		mayAddFlag := !c.IsSet("preserve-mtime") && !c.IsSet("to")
 		if mayAddFlag && c.Bool("recursive") && onTerminal(c.App.ErrWriter) {
-			fmt.Fprintln(c.App.ErrWriter, "The dates of the files were not stored. To store them, add --preserve-mtime.")
+			fmt.Fprintln(c.App.ErrWriter, "The files' modification times were not stored. To store them, add --preserve-mtime.")
 		}
 	}
 

@@ -83,14 +83,9 @@ func createInvite(c *cli.Context, running *restclient.Client) error {
 
 const inviteTime = "2006-01-02 15:04"
 
-// printInviteNotes explains an invite. Only the command that closes it is typed on this computer.
+// printInviteNotes explains an invite, with only the advice that applies to it. Only the command that closes it is
+// typed on this computer.
 func printInviteNotes(out io.Writer, invite pinset.Invite, newcomer, closeCommand string) {
-	if invite.LocalOnly == "" {
-		fmt.Fprintln(out, "Friends can join with this invite from anywhere.")
-	} else {
-		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
-	}
-
 	who := "any number of " + newcomer + "s"
 	until := "you close it"
 	if invite.Uses > 0 {
@@ -100,13 +95,17 @@ func printInviteNotes(out io.Writer, invite pinset.Invite, newcomer, closeComman
 		until = invite.Expires.Local().Format(inviteTime)
 	}
 
-	fmt.Fprintf(out, "It lets %s join, until %s.\nTo close it: %s\n", who, until, closeCommand)
-	if invite.OnlyHere {
-		fmt.Fprintln(out, "Keep pinfold running, because no other writer knows this invite yet.")
+	fmt.Fprintln(out, "Send this invite in a private message, because anyone who has it can join.")
+	fmt.Fprintf(out, "It lets %s join with `pinfold join`, until %s.\n", who, until)
+	if invite.Uses != 1 || invite.Expires.IsZero() { // others end by themselves
+		fmt.Fprintln(out, "To close it:", closeCommand)
 	}
-
-	fmt.Fprintln(out, "The invite is a secret, because anyone who has it can join. Send it in a\n"+
-		"private message. Your friend runs `pinfold join` and pastes it there.")
+	if invite.OnlyHere {
+		fmt.Fprintln(out, "Keep pinfold running until they have joined.")
+	}
+	if invite.LocalOnly != "" {
+		fmt.Fprintln(out, wrap("Only friends in your local network can join with this invite: "+invite.LocalOnly+".", 0))
+	}
 }
 
 func printInvites(c *cli.Context, l rights.InviteList) {

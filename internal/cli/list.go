@@ -88,7 +88,7 @@ func listNamed(c *cli.Context) lists.ByName { return lists.ByName{Name: c.Args()
 
 func printAddressLists(c *cli.Context, all []lists.List) {
 	if len(all) == 0 {
-		fmt.Fprintln(c.App.Writer, inCluster(c.App, "there are no lists; to add one: pinfold list add --help\nTo list items: pinfold pin ls"))
+		fmt.Fprintln(c.App.Writer, inCluster(c.App, "there are no lists; to add one: pinfold list add --help\nTo list the items: pinfold ls"))
 		return
 	}
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipfs/go-cid"
 	logging "github.com/ipfs/go-log/v2"
 	"github.com/libp2p/go-libp2p/gologshim"
 	"github.com/urfave/cli/v2"
@@ -42,9 +43,19 @@ func logger(c *cli.Context) *slog.Logger {
 	case c.Bool("verbose"):
 		return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	case c.Bool("json"):
-		return slog.New(slog.NewJSONHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		return slog.New(slog.NewJSONHandler(out, logOptions(slog.LevelWarn)))
 	}
 	return slog.New(sentenceHandler{out: out, level: slog.LevelInfo, wraps: onTerminal(out)})
+}
+
+// logOptions makes a log write each CID as a string. As JSON, a CID would be the object {"/": "Qm…"}.
+func logOptions(level slog.Leveler) *slog.HandlerOptions {
+	return &slog.HandlerOptions{Level: level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if k, isCID := a.Value.Any().(cid.Cid); isCID {
+			return slog.String(a.Key, k.String())
+		}
+		return a
+	}}
 }
 
 // sentenceHandler prints a log for people. Unless its level is debug, it prints only warnings, errors,

@@ -49,3 +49,9 @@ func TestLibrariesAreSilent(t *testing.T) {
 		t.Errorf("error = %v, want success and no noise in the output: %s", err, out)
 	}
 }
+
+func TestJSONLogWritesACIDAsAString(t *testing.T) {
+	var out strings.Builder
+	slog.New(slog.NewJSONHandler(&out, logOptions(slog.LevelInfo))).With("root", longCID).Info("pinned", "cid", longCID)
+	contains(t, "the log", out.String(), `"root":"`+longCID.String()+`","cid":"`+longCID.String()+`"`)
+}

@@ -108,6 +108,9 @@ func printPeers(c *cli.Context, running *restclient.Client, peers []pinset.Peer)
 	}
 
 	printCoded(out, plan.BeforeAfter{Before: capacity.Coded, After: capacity.Coded})
+	if capacity.Free > 0 || capacity.Unbacked > 0 {
+		fmt.Fprintln(out, wrap(capacity.Room(), 0))
+	}
 	printServingStrangers(c, peers)
 	printOutdated(c, peers)
 	printClaimInTheWay(c, running, agreement)
@@ -339,8 +342,8 @@ func mirrorCommand() *cli.Command {
 			"others. A full peer drops mirrored copies to make room for under-replicated\npins.\n\nExample: pinfold mirror add bob",
 		Subcommands: []*cli.Command{
 			change("add", "mirror a member, or with --all the whole cluster", "mirror all items of the cluster",
-				"This computer now makes the copies that fit. `pinfold mirror ls` shows the progress.",
-				"\nA member's own pins on Kubo are included only after that member has typed:\n  pinfold follow add node", members.AddMirror),
+				"This computer now copies the items, as far as the space that it lends allows.\n`pinfold mirror ls` shows the progress.",
+				"\nIf that member has pins of their own on Kubo, they are included once they type:\n  pinfold follow add node", members.AddMirror),
 			{Name: "ls", Usage: "list all mirrors, and what they still have to fetch", Action: shows(cluster.ListMirrors, printMirrors)},
 			change("rm", "stop mirroring a member, or with --all the whole cluster", "stop mirroring all items of the cluster",
 				"This computer keeps its own share. It deletes the other copies once their\nholders have confirmed theirs.", "", members.RemoveMirror),

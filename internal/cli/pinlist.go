@@ -17,6 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -118,13 +119,7 @@ func pinList(c *cli.Context, running *restclient.Client, add func(*pinTable, api
 	out := c.App.Writer
 	rest := ""
 	filter.Set("newest", newestOnly(c))
-	sortsHere := false
-	unsafe := unsafeItems{}
-	lacksStates := false
-	if !c.Bool("json") && !c.Bool("quiet") {
-		sortsHere = len(cids) == 0 && orderByName(filter)
-		lacksStates = unsafe.load(c.Context, running, cids) != nil
-	}
+	sortsHere := !c.Bool("json") && !c.Bool("quiet") && len(cids) == 0 && orderByName(filter)
 
 	needsHolders := c.Bool("json") || c.Bool("wide") && !c.Bool("quiet")
 	filter.Set("allocations", strconv.FormatBool(needsHolders))
@@ -134,9 +129,13 @@ func pinList(c *cli.Context, running *restclient.Client, add func(*pinTable, api
 		pins = pinsOf(c, running, cids)
 	}
 
-	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, columns: terminalWidth(out), isInConflict: conflictMarks(c, running), unsafe: unsafe}
+	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, columns: terminalWidth(out), isInConflict: conflictMarks(c, running)}
+	table.states = func() (unsafeItems, error) {
+		unsafe := unsafeItems{}
+		return unsafe, unsafe.load(c.Context, running, cids)
+	}
 	if c.Bool("wide") {
-		table.wide = &wideColumns{names: namesOf(c, running)}
+		table.wide = &wideColumns{names: namesOf(c, running), policy: defaultCopies(c, running)}
 	}
 	listed, err := forEach(pins, func(p api.Pin) (err error) {
 		switch {
@@ -145,13 +144,16 @@ func pinList(c *cli.Context, running *restclient.Client, add func(*pinTable, api
 		case c.Bool("quiet"):
 			_, err = fmt.Fprintln(out, p.CID)
 		default:
+			if table.wide != nil && c.Bool("all-versions") && !c.Args().Present() { // see unsafeItems.load
+				cids = append(cids, p.CID)
+			}
 			err = add(table, p)
 		}
 		return err
 	})
 
 	err = cmp.Or(err, table.flush())
-	if lacksStates && listed > 0 {
+	if table.lacksStates {
 		printProblem(c.App.ErrWriter, "note", advise(c, "some states are missing, so other items may not be safe either. To check: %s", pinset.DoStatus))
 	}
 
@@ -165,6 +167,15 @@ func pinList(c *cli.Context, running *restclient.Client, add func(*pinTable, api
 		_, err = fmt.Fprintf(c.App.ErrWriter, "for more items, add --cursor %s\n", rest)
 	}
 	return err
+}
+
+// defaultCopies returns the number of copies in the policy, such as 2..3.
+func defaultCopies(c *cli.Context, running *restclient.Client) string {
+	rules, _ := restclient.Get(c.Context, running, rights.GetPolicy) // the list is useful without it
+	if i := slices.IndexFunc(rules, func(r pinset.Rule) bool { return r.Key == "replication" }); i >= 0 {
+		return rules[i].Value
+	}
+	return "default"
 }
 
 // orderByName makes a list go by name, unless its filter has an order already. It reports whether

@@ -24,18 +24,11 @@ const (
 var errTooManyStates = errors.New("too many items are not safe")
 
 // unsafeItems has the states of the items that are not safe, by stateKey, or by the owner of a list.
+// It can have safe ones, too. Under the key "", it has the state of all other items, which can be unknown.
 type unsafeItems map[string]pinset.State
 
 // stateKey is the same for both versions of a CID.
 func stateKey(k cid.Cid) string { return cid.NewCidV1(k.Type(), k.Hash()).KeyString() }
-
-// mark returns what stands in front of an item's CID. Scripts expect the CID at the end of the line.
-func (u unsafeItems) mark(key string) string {
-	if state, isUnsafe := u[key]; isUnsafe {
-		return "  " + state.Words()
-	}
-	return ""
-}
 
 // load asks for the states of some CIDs, or of all items if there are none. It reads the peer's last
 // count, because asking the members about each item would be slow. After an error, some are missing.
@@ -44,26 +37,30 @@ func (u unsafeItems) load(ctx context.Context, running *restclient.Client, cids 
 	defer cancel()
 
 	o, err := restclient.Get(ctx, running, overview.Get)
-	if err != nil || o.State == pinset.StateSafe {
+	if err != nil {
 		return err
 	}
 
-	if len(cids) == 0 {
-		return u.find(ctx, running, overview.ItemQuery{Rows: true}, o.CutOff)
-	}
+	// A CID can be an older version. The overview and the list of items leave those out, even if they lack files.
 	for _, k := range cids {
-		if err := u.find(ctx, running, overview.ItemQuery{Search: k.String()}, o.CutOff); err != nil {
+		it, err := restclient.Call(ctx, running, overview.GetItem, overview.OneItem{CID: k})
+		if err != nil {
 			return err
 		}
+		u[stateKey(k)] = judge.Proven(it.State, !o.CutOff)
 	}
-	return nil
+
+	if len(cids) == 0 && o.State != pinset.StateSafe {
+		err = u.find(ctx, running, o.CutOff)
+	}
+	u[""] = judge.OfTheRest(len(cids) == 0 && err == nil && !o.CutOff && !o.Counting && !o.Reading)
+	return err
 }
 
-// find adds those items of a query that are not safe.
-func (u unsafeItems) find(ctx context.Context, running *restclient.Client, q overview.ItemQuery, isCutOff bool) error {
+// find adds the items that are not safe.
+func (u unsafeItems) find(ctx context.Context, running *restclient.Client, isCutOff bool) error {
+	q := overview.ItemQuery{Rows: true, Order: overview.ItemsByName, Limit: statesPage}
 	q.States = slices.DeleteFunc(pinset.States(), func(s pinset.State) bool { return s == pinset.StateSafe })
-	q.Order = overview.ItemsByName
-	q.Limit = statesPage
 	for ; q.Offset < maxStates; q.Offset += q.Limit {
 		page, err := restclient.Call(ctx, running, overview.ListItems, q)
 		if err != nil {

@@ -24,42 +24,68 @@ const maxSortedPins = 100_000
 // nameColumn leaves enough space for the size and a CIDv0 in a line of the usual width.
 const nameColumn = 22
 
-// pinTable prints the lines of `pin ls`.
+// pinTable prints the lines of `pin ls`. Its rows wait until flush, because a column is as wide as its widest cell.
 type pinTable struct {
 	out, notes   io.Writer
-	sorts        bool                  // whether rows wait until flush, which sorts them by name
+	sorts        bool                  // whether flush sorts the rows by name
 	wide         *wideColumns          // nil without --wide
 	columns      int                   // width of the terminal, or 0 to print one line for each pin
 	isInConflict func(pinset.Pin) bool // can be nil
-	unsafe       unsafeItems
-	rows         []pinRow
-	lists        map[string]bool // names of the lists that addItem has shown
+
+	// states asks which items are not safe. It runs after the rows are read, so that none is newer than its answer.
+	states      func() (unsafeItems, error)
+	lacksStates bool // whether it has failed
+
+	rows      []pinRow
+	hasHeader bool            // whether the header was printed
+	lists     map[string]bool // names of the lists that addItem has shown
 }
 
-// wideColumns lays out the table with all its columns.
+// wideColumns has what the further columns of --wide need.
 type wideColumns struct {
-	names     func(peer.ID) string
-	hasHeader bool // whether the header was printed
+	names  func(peer.ID) string
+	policy string // the default number of copies
 }
 
-func (*wideColumns) line(name, size, copies, mode, holders, state, address string) string {
-	return fmt.Sprintf("%-30s  %10s  %-7s  %-9s  %-20s  %-15s  %s\n", name, size, copies, mode, holders, state, address)
-}
+// wideFormat lays out the copies, the mode and the holders.
+const wideFormat = "  %-13s  %-9s  %s"
 
-// holders returns the members that are assigned to a pin.
-func (w *wideColumns) holders(p api.Pin) string {
+// of returns the cells of a pin: how many copies it should have, and which members are assigned to it.
+func (w *wideColumns) of(p api.Pin) string {
 	var names []string
 	for _, id := range p.Allocations {
 		names = append(names, oneLine(w.names(id)))
 	}
 	slices.Sort(names)
-	return cmp.Or(strings.Join(names, ","), "-")
+
+	copies := p.Replication.String()
+	if p.Raid != 0 {
+		copies = p.Raid.String()
+	} else if p.Replication.IsDefault() {
+		copies = w.policy
+	}
+	return fmt.Sprintf(wideFormat, copies, p.Mode, cmp.Or(strings.Join(names, ","), "-"))
 }
 
-type pinRow struct{ name, text string }
+// pinRow has the cells of a line. Scripts expect the address at its end.
+type pinRow struct {
+	sortKey, stateKey                string
+	name, size, wide, state, address string
+}
 
-func (t *pinTable) add(p api.Pin) error {
-	return t.addRow(pinRow{p.Name, t.format(p)})
+func (t *pinTable) add(listed api.Pin) error {
+	p := listed.Pin
+	row := pinRow{sortKey: p.Name, stateKey: stateKey(p.CID), name: pinName(p), size: cmp.Or(size(p.Size), "-"), address: shownAddress(p)}
+	if t.isInConflict != nil && t.isInConflict(p) {
+		row.name += " (conflict)"
+	}
+	if end := p.Until(); !end.IsZero() {
+		row.name += " (" + pinset.FormatUntil(end, time.Now()) + ")"
+	}
+	if t.wide != nil {
+		row.wide = t.wide.of(listed)
+	}
+	return t.addRow(row)
 }
 
 // addItem is like add, but all pins of a list share one line, because a list is one item.
@@ -75,64 +101,83 @@ func (t *pinTable) addItem(p api.Pin) error {
 	}
 
 	t.lists[name] = true
+	row := pinRow{sortKey: name, stateKey: p.Owner, name: oneLine(name), size: "-", address: "a list of addresses"}
 	if t.wide != nil {
-		return t.addRow(pinRow{name, t.wide.line(oneLine(name), "-", "-", "-", "-", strings.TrimSpace(t.unsafe.mark(p.Owner)), "a list of addresses")})
+		row.wide = fmt.Sprintf(wideFormat, "-", "-", "-")
 	}
-	return t.addRow(pinRow{name, fmt.Sprintf("%-*s  %8s%s  a list of addresses\n", nameColumn, oneLine(name), "-", t.unsafe.mark(p.Owner))})
+	return t.addRow(row)
 }
 
 func (t *pinTable) addRow(row pinRow) error {
 	t.rows = append(t.rows, row)
-	if t.sorts && len(t.rows) > maxSortedPins {
-		t.sorts = false
-		fmt.Fprintln(t.notes, "this list is not sorted, because it is very long. To sort it anyway, add --sort name")
+	if len(t.rows) <= maxSortedPins {
+		return nil
 	}
 	if t.sorts {
-		return nil
+		t.sorts = false
+		fmt.Fprintln(t.notes, "this list is not sorted, because it is very long. To sort it anyway, add --sort name")
 	}
 	return t.flush()
 }
 
 func (t *pinTable) flush() error {
-	if t.sorts {
-		slices.SortStableFunc(t.rows, func(a, b pinRow) int { return strings.Compare(a.name, b.name) })
+	rows := t.rows
+	t.rows = nil
+	if len(rows) == 0 {
+		return nil
 	}
-	if t.wide != nil && !t.wide.hasHeader && len(t.rows) > 0 {
-		t.wide.hasHeader = true
-		t.rows = slices.Insert(t.rows, 0, pinRow{text: t.wide.line("NAME", "SIZE", "COPIES", "MODE", "HOLDERS", "STATE", "CID")})
+	if t.sorts {
+		slices.SortStableFunc(rows, func(a, b pinRow) int { return strings.Compare(a.sortKey, b.sortKey) })
 	}
 
-	for _, row := range t.rows {
-		if _, err := io.WriteString(t.out, row.text); err != nil {
-			return err
+	header := pinRow{name: "NAME", size: "SIZE", address: "CID"}
+	unsafe, err := t.states()
+	t.lacksStates = t.lacksStates || err != nil
+	for i, row := range rows {
+		state, isKnown := unsafe[row.stateKey]
+		if !isKnown {
+			state = unsafe[""]
+		}
+		if isKnown && state != pinset.StateSafe || t.wide != nil {
+			rows[i].state = "  " + state.Words()
+			header.state = "  STATE"
 		}
 	}
-	t.rows = t.rows[:0]
-	return nil
+
+	if t.wide != nil {
+		header.wide = fmt.Sprintf(wideFormat, "COPIES WANTED", "MODE", "ASSIGNED TO")
+	}
+	if !t.hasHeader && (t.wide != nil || t.columns > 0) {
+		t.hasHeader = true
+		rows = slices.Insert(rows, 0, header)
+	}
+	_, err = io.WriteString(t.out, t.layOut(rows))
+	return err
 }
 
-// format puts the CID on a second line if the terminal is too narrow for one.
-func (t *pinTable) format(listed api.Pin) string {
-	p := listed.Pin
-	name := pinName(p)
-	bytes := cmp.Or(size(p.Size), "-")
-	if t.isInConflict != nil && t.isInConflict(p) {
-		name += " (conflict)"
-	}
-	if end := p.Until(); !end.IsZero() {
-		name += " (" + pinset.FormatUntil(end, time.Now()) + ")"
+// layOut aligns rows. If the terminal is too narrow for the longest, each address gets a line of its own.
+// A name is never cut off, so one that fills the terminal pushes its size to the right.
+func (t *pinTable) layOut(rows []pinRow) string {
+	name, wide, state, address := nameColumn, 0, 0, 0
+	for _, row := range rows {
+		name = max(name, utf8.RuneCountInString(row.name))
+		wide = max(wide, utf8.RuneCountInString(row.wide))
+		state = max(state, len(row.state))
+		address = max(address, len(row.address))
 	}
 
-	state := t.unsafe.mark(stateKey(p.CID))
-	if t.wide != nil {
-		return t.wide.line(name, bytes, replicationText(p.Replication), p.Mode.String(), t.wide.holders(listed), strings.TrimSpace(state), shownAddress(p))
+	const sizeColumn = 2 + 8
+	gap := "  "
+	if t.wide == nil && t.columns > 0 && name+sizeColumn+state+len(gap)+address > t.columns {
+		gap = "\n  "
+		name = min(name, max(nameColumn, t.columns-sizeColumn-state))
 	}
-	start := fmt.Sprintf("%-*s  %8s", nameColumn, name, bytes) + state
-	line := start + "  " + shownAddress(p)
-	if t.columns > 0 && utf8.RuneCountInString(line) > t.columns {
-		line = start + "\n  " + shownAddress(p)
+
+	var text strings.Builder
+	for _, row := range rows {
+		fmt.Fprintf(&text, "%-*s  %8s%-*s%-*s%s%s\n", name, row.name, row.size, wide, row.wide, state, row.state, gap, row.address)
 	}
-	return line + "\n"
+	return strings.Replace(text.String(), "\n  CID\n", "\n", 1) // the header needs no second line
 }
 
 // terminalWidth returns the number of columns of a terminal, and 0 for other streams.

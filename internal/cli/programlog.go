@@ -69,7 +69,7 @@ func (l *programLog) open(outs ...io.Writer) *programLog {
 	}
 	l.out = io.MultiWriter(queues...)
 
-	options := &slog.HandlerOptions{Level: &l.level}
+	options := logOptions(&l.level)
 	formats := formatSwitch{isJSON: &l.isJSON, text: slog.NewTextHandler(l.out, options), json: slog.NewJSONHandler(l.out, options)}
 	if l.isTerminal {
 		formats.text = sentenceHandler{out: l.out, level: &l.level, wraps: true, showsTime: true}

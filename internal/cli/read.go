@@ -64,7 +64,14 @@ func lsCommand() *cli.Command {
 					}
 					return err
 				}
-				entries, err := forEach(source.List(c.Context, path), func(link api.Link) error { return printLink(c, link) })
+				needsHeader := onTerminal(c.App.Writer) && !c.Bool("json") && !c.Bool("wide")
+				entries, err := forEach(source.List(c.Context, path), func(link api.Link) error {
+					if needsHeader {
+						fmt.Fprintf(c.App.Writer, "%9s  NAME\n", "SIZE")
+						needsHeader = false
+					}
+					return printLink(c, link)
+				})
 				if err != nil || entries > 0 {
 					return err
 				}

@@ -20,7 +20,10 @@ func (c *Cluster) Capacity() pinset.Capacity {
 	for _, g := range t.Shared.Groups {
 		out.Shared = append(out.Shared, g.Members)
 	}
-	out.Free = c.free()
+	offline, _ := c.members.OfflineSince()
+	out.Offline = len(offline)
+	out.Free = c.free(slices.Collect(maps.Keys(offline)))
+	out.Unbacked = c.tracker.Usage().Unbacked
 	out.Coded = view.UsableCoded(allocation.Item{Raid: pinset.UsualRaid}) << 20 // the view counts in MiB
 	for n := 1; n <= min(max(view.Replication().Max, 5), out.Members); n++ {
 		out.Usable = append(out.Usable, pinset.Fit{Replication: n, Bytes: view.Usable(n) << 20})
@@ -30,14 +33,17 @@ func (c *Cluster) Capacity() pinset.Capacity {
 
 // free returns how much new data fits on the members that are online, if each pin gets
 // its minimum number of copies.
-func (c *Cluster) free() uint64 {
-	offline, _ := c.members.OfflineSince()
-	view := c.reports.View().Without(slices.Collect(maps.Keys(offline))...)
+func (c *Cluster) free(offline []peer.ID) uint64 {
+	view := c.reports.View().Without(offline...)
 	copies := c.reports.View().Replication().Min
 	online := slices.DeleteFunc(c.members.IDs(), func(id peer.ID) bool { return !view.Has(id) })
 	if copies == pinset.Everywhere {
 		copies = len(online)
 	}
+	if len(offline) > 0 && len(online) < copies { // otherwise the room would grow when a member goes
+		return 0
+	}
+
 	total := view.Usable(copies) << 20
 	used := c.usedTogether(online) / uint64(max(copies, 1))
 	return total - min(total, used)

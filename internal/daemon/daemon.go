@@ -196,7 +196,7 @@ func movedPortsNote(moved []config.MovedPort) string {
 	for _, m := range moved {
 		each = append(each, fmt.Sprintf("%d in place of %d (%s)", m.To, m.From, m.Key))
 	}
-	return "pinfold does not have the usual ports, and keeps these: " + strings.Join(each, ", ")
+	return "the usual ports were taken, so pinfold keeps these: " + strings.Join(each, ", ")
 }
 
 // StartInfo describes this peer and the problems that were found when it started.

@@ -241,7 +241,7 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
 
 // KuboQuestion is for a user whose Kubo would be the first node of a cluster that serves strangers.
 const KuboQuestion = "So far, only members can fetch this cluster's files. Your Kubo would give them to anybody who knows their CIDs, " +
-	"also the files of the other members. pinfold can use its own IPFS node instead. Use Kubo all the same?"
+	"also the files of the other members. pinfold can use its own IPFS node instead. Use Kubo anyway?"
 
 // HasUnaskedKubo reports whether a peer uses a Kubo that nobody has named for it. It then comes from
 // an earlier "auto", or from another cluster.

@@ -34,7 +34,7 @@ func (o Options) futureKey(cfg config.Config) (identity.Key, error) {
 	}
 	if !o.hasChosenName(cfg) { // the name of a container can be random
 		return identity.Key{}, pinset.Invalid("a key seed needs the setting name, because the key follows from both").
-			WithHint("give each host its own PINFOLD_NAME, and never change it")
+			WithHint("give each host its own name, and never change it")
 	}
 	return key, nil
 }

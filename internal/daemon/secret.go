@@ -47,8 +47,8 @@ func (o Options) findClusterBySecret(ctx context.Context, cfg *config.Config) er
 	case err != nil || len(have) > 0 || !usesSecret(*cfg):
 		return err
 	case cfg.Secret == "":
-		return pinset.Invalid("PINFOLD_PEERS names hosts, but there is no secret").
-			WithHint("give all computers the same PINFOLD_SECRET. To make one: openssl rand -hex 32")
+		return pinset.Invalid("the setting peers names hosts, but there is no secret").
+			WithHint("give all computers the same value for the setting secret (PINFOLD_SECRET). To make one: openssl rand -hex 32")
 	case o.Dir.HasLeft():
 		return pinset.Errorf(pinset.KindConflict, "this computer has left its cluster, so it does not use the secret by itself").
 			WithHint("to join again, ask for an invite, and type: %s. Or, if you need no data from it, delete %s", o.Dir.Do(pinset.DoJoin), o.Dir)

@@ -323,7 +323,7 @@ func TestWorkContinuesWhenNodeIsBack(t *testing.T) {
 		}
 		settle(time.Hour)
 		l := r.wantStatus(testCID(1), pinset.StatusQueued)
-		if !strings.Contains(l.Error, "does not work") || l.Attempts != 0 {
+		if l.Reason != pinset.ReasonNodeDown || !strings.Contains(l.Error, "connection refused") || l.Attempts != 0 {
 			t.Errorf("local %+v, want it to say that the node is away, and no attempts", l)
 		}
 		if h := r.Health(); len(h) != 1 || h[0].Code != "ipfs-offline" || h[0].Severity != health.Error {

@@ -35,7 +35,12 @@ func (t *Tracker) Usage() pinset.Usage {
 	s := t.Stats()
 	totals := t.account.Totals()
 	used := s.Used - min(s.Used, t.account.FreshRoom(totals.Fresh.Bytes, t.account.SharedBytes(totals)))
-	return pinset.Usage{Used: used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
+	usage := pinset.Usage{Used: used, Trash: s.Trash.Bytes, Queued: uint64(s.Queued + s.Postponed), Traffic: s.Traffic.Limits()}
+
+	if space := t.account.Space(new(quota.Reservation), 0); space.Known && space.Cluster == "" {
+		usage.Unbacked = space.Lent - min(space.Lent, space.Used+space.Free)
+	}
+	return usage
 }
 
 // Stats counts this peer's replicas, their disk space and the running jobs.

@@ -31,10 +31,10 @@ func inScene(t *testing.T, test func(*reasonScene)) {
 func TestListOfPinsShowsHoldersAndMeasuredSizes(t *testing.T) {
 	inScene(t, func(s *reasonScene) {
 		id := s.item.CID.String()
-		s.expect(s.alice, "NAME SIZE COPIES MODE HOLDERS STATE CID", "pin", "ls", "--wide")
+		s.expect(s.alice, "NAME SIZE COPIES WANTED MODE ASSIGNED TO STATE CID", "pin", "ls", "--wide")
 		for _, args := range [][]string{{"pin", "ls"}, {"pin", "ls", id}} {
 			s.expect(s.alice, "100 MB "+id, args...)
-			s.expect(s.alice, "100 MB 2 recursive p1,p2 "+id, append(args, "--wide")...)
+			s.expect(s.alice, "100 MB 2 recursive p1,p2 safe "+id, append(args, "--wide")...)
 			s.expect(s.alice, s.bob.ID(s.t).String(), append(args, "--json")...)
 		}
 	})
@@ -145,5 +145,22 @@ func TestStatusIsRedrawnUntilItIsInterrupted(t *testing.T) {
 				s.t.Errorf("%q was shown %d times, want it only after a change:\n%s", want, n, out.String())
 			}
 		}
+	})
+}
+
+// The overview leaves out an older version that has its copies, even if it lacks files.
+func TestWideListCallsNoIncompleteVersionSafe(t *testing.T) {
+	inScene(t, func(s *reasonScene) {
+		first := pinset.Pin{CID: daemontest.SimulatedCID(8), Name: "scans", Item: 7}.WithOmitted(1)
+		second := pinset.Pin{CID: daemontest.SimulatedCID(9), Name: "scans", Item: 7, Number: 2}
+		for _, p := range []pinset.Pin{first, second} {
+			daemontest.Must(s.alice.Daemon.State().Commit(s.t.Context(), pinset.Op{Key: p.Key(), Value: daemontest.Must(p.Encode())}))
+		}
+		time.Sleep(time.Minute)
+
+		for _, selector := range []string{"--all-versions", first.CID.String()} {
+			s.expect(s.alice, "partly found "+first.CID.String(), "pin", "ls", "--wide", selector)
+		}
+		s.expect(s.alice, "safe "+second.CID.String(), "pin", "ls", "--wide")
 	})
 }

@@ -160,7 +160,7 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 	}{
 		{"offline", pinset.StatusQueued, "cluster base: none of its members can be reached",
 			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, c.End) }, func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, c.Run) }},
-		{"without IPFS nodes", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: the IPFS node does not work: ",
+		{"without IPFS nodes", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: .*connection refused",
 			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *daemontest.Peer) { fakeOf(p).Stop() }) },
 			func(_ *testing.T, c *clusterBelow) { eachPeer(c.Rig, func(p *daemontest.Peer) { fakeOf(p).Start() }) }},
 		{"without the data", pinset.StatusWaiting, "cluster base: 0 of 2 copies: p.: no provider found; p.: no provider found",

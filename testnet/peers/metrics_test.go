@@ -56,6 +56,7 @@ func TestMonitoringPage(t *testing.T) {
 	}
 
 	resp.Body.Close()
+	p.AddNamed(t, "note", "The only copy of an item is a problem, and an empty cluster has none.")
 
 	var metrics string
 	kubotest.Eventually(t, daemontest.Timeout, "the metrics that begin late are there", func() error {

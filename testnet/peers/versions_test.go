@@ -138,7 +138,7 @@ func TestMembersSeeWhoShouldUpdate(t *testing.T) {
 			}
 		}
 
-		if f := daemontest.Finding(t, newest, "update"); f == nil || !strings.Contains(f.Advice, "ask the owners") {
+		if f := daemontest.Finding(t, newest, "update"); f == nil || !strings.Contains(f.Advice, "on those computers") {
 			t.Errorf("health of another member: %+v", f)
 		}
 		old.Version = "1.10.0"

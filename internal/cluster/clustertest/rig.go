@@ -194,7 +194,8 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 		Checks: p.checks, Probe: func(context.Context) []health.Finding { return nil },
 	})
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
-		Self: key.ID(), Clock: clock, Log: log,
+		HasItems: func() bool { return p.Members.Count().Count > 0 },
+		Self:     key.ID(), Clock: clock, Log: log,
 		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Problems: p.Aggregator,
 		Urgent:   func() []health.Finding { return append(p.Rights.Checker.Urgent(), p.History.LateHealth()...) },

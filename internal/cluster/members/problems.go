@@ -108,14 +108,14 @@ var (
 		Code: "member-too-old", Severity: health.Warning,
 		Title:  "pinfold is too old for this cluster on {members}",
 		Detail: "these members keep their data, but get no new items",
-		Cure:   pinset.Advise("ask their owners to update pinfold"),
+		Cure:   pinset.Advise("update pinfold on those computers"),
 	})
 
 	kindUpdate = health.Declare(health.Kind{
 		Code: "update", Severity: health.Info,
 		Title:  "{members} should update to pinfold {version}",
 		Detail: "another member has that version. Members with different versions work together",
-		Cure:   pinset.Advise("ask the owners to update pinfold. To see the versions: %s", pinset.DoPeersWide),
+		Cure:   pinset.Advise("update pinfold on those computers. To see the versions: %s", pinset.DoPeersWide),
 	})
 )
 

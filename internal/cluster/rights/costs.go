@@ -128,7 +128,7 @@ func (ro *Roles) adviseOnLoss(c Change, holders []peer.ID) pinset.Todo {
 		name := ro.members.NameOf(id)
 		switch record, _ := ro.state.Authority().LastRecord(id); {
 		case !ro.isRunning(id):
-			first = pinset.Advise("%sask %s to switch their computer on\n", first, name)
+			first = pinset.Advise("%son the computer of %s, start pinfold\n", first, name)
 		case record.State != identity.Draining:
 			first = pinset.Advise("%srun: %s\n", first, pinset.DoDrain.With(name))
 		}

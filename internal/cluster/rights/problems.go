@@ -141,7 +141,7 @@ var (
 		Code: "returning", Severity: health.Warning, For: health.TenMinutes, CuredBy: health.Admins,
 		Title:   "{reason}",
 		Detail:  "it may lack an eviction, so it lets nobody in, and does nothing as an admin",
-		Cure:    pinset.Advise("start the other members, and remove hosts that are gone from PINFOLD_PEERS"),
+		Cure:    pinset.Advise("start the other members, and remove hosts that are gone from the setting peers"),
 		Meaning: "this computer has come back with an empty disk, and has not heard enough members yet",
 	})
 
@@ -170,7 +170,7 @@ var (
 		Code: "level-waits", Severity: health.Info,
 		Title:  "the cluster waits for a current pinfold on {members}",
 		Detail: "until then, its history is not compacted, and hosts that join with a shared secret need an admin",
-		Cure:   pinset.Advise("ask the owners to update pinfold and start it. If a computer is gone for good, an admin evicts it, which closes a shared secret: %s", pinset.DoPeersEvict.With("NAME")),
+		Cure:   pinset.Advise("update pinfold on those computers, and start it. If a computer is gone for good, an admin evicts it, which closes a shared secret: %s", pinset.DoPeersEvict.With("NAME")),
 	})
 
 	kindStewardClaim = health.Declare(health.Kind{

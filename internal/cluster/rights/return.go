@@ -121,7 +121,7 @@ func isMajority(heard map[peer.ID]bool, group []peer.ID) bool {
 }
 
 func (r *Return) advice() pinset.Todo {
-	return pinset.Advise("start the other members, and remove hosts that are gone from PINFOLD_PEERS. If half of the members are gone for good, and %q lists nobody who was evicted, delete the file %s, and restart pinfold", pinset.DoPeers, r.file)
+	return pinset.Advise("start the other members, and remove hosts that are gone from the setting peers. If half of the members are gone for good, and %q lists nobody who was evicted, delete the file %s, and restart pinfold", pinset.DoPeers, r.file)
 }
 
 // Health reports a return that lasts.

@@ -11,7 +11,7 @@ var (
 		Code: "member-disk-away", Severity: health.Error, For: health.Day,
 		HiddenBy: []string{"copies-missing", "no-copy-online"},
 		Title:    "the IPFS node or the disk of {member} does not work; their copies do not count",
-		Cure:     pinset.Advise("ask the owner of {member} to start the IPFS node, or to mount or replace the disk"),
+		Cure:     pinset.Advise("on the computer of {member}, start the IPFS node, or mount or replace the disk"),
 	})
 
 	kindMemberCannotWrite = health.Declare(health.Kind{
@@ -19,7 +19,7 @@ var (
 		HiddenBy: []string{"copies-missing"},
 		Title:    "{reason}, and stores nothing new",
 		Detail:   "their old copies still count",
-		Cure:     pinset.Advise("ask the owner to free some disk space, or to check the disk"),
+		Cure:     pinset.Advise("on that computer, free some disk space, or check the disk"),
 		Meaning:  "the disk of another member is full or read-only",
 	})
 

@@ -113,7 +113,7 @@ func (rp *Reporter) shareHolding(s pinset.Summary, m pinset.SplitShare) pinset.H
 		h.Reason = pinset.ReasonOffline
 	case m.Missing > 0 && m.DiskAway:
 		h.Status = pinset.StatusPinError
-		h.Error = cannotServe
+		h.Error = cannotServe(h.Reason)
 	case m.Missing > 0 || !s.Split.Complete:
 		h.Status = pinset.StatusPinning
 	case m.Refused > 0 && s.Split.Short > 0:

@@ -34,6 +34,7 @@ type Config struct {
 	Problems Problems
 	Urgent   func() []health.Finding      // returns at least the findings whose message is sent at once; must be cheap
 	Totals   func() (pinset.Totals, bool) // returns false if the copies have not been counted yet
+	HasItems func() bool                  // must be cheap
 	Space    func() (used, lent uint64)   // returns the disk space of all members in bytes
 	Notify   func() Notify                // returns the settings, which can change at any time
 	Program  func() string                // returns how a command in the log must begin to reach this peer

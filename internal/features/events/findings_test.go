@@ -70,7 +70,8 @@ func TestIdlePeerRarelyComputesFindings(t *testing.T) {
 		var c checks
 		p := clustertest.New(t, 1).Peers[0]
 		log := memberstest.Value(events.New(t.Context(), p.Members, events.Config{
-			Self: p.ID(), Log: slog.New(slog.DiscardHandler),
+			HasItems: func() bool { return true },
+			Self:     p.ID(), Log: slog.New(slog.DiscardHandler),
 			Store:    dssync.MutexWrap(ds.NewMapDatastore()),
 			Problems: &c,
 			Urgent:   c.urgent,

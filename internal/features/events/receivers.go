@@ -56,9 +56,10 @@ func (n Notify) needsDesktop() bool { return n.Desktop && n.Webhook == "" && n.C
 
 func (n Notify) hasReceiver() bool { return n.Desktop || n.Webhook != "" || n.Command != "" }
 
+// tellsNobody reports whether an alarm would reach nobody. That matters only once there is an item to lose.
 func (ev *Log) tellsNobody() bool {
 	n := ev.receivers()
-	return !n.hasReceiver() || len(ev.desktop.Health(n)) > 0
+	return ev.cfg.HasItems() && (!n.hasReceiver() || len(ev.desktop.Health(n)) > 0)
 }
 
 // watchDesktop finds out whether there is a desktop, and says once if nobody will be told.

@@ -68,11 +68,13 @@ func TestAlarmIsDeliveredOrThereIsATip(t *testing.T) {
 		"a desktop":             {Notify{Desktop: true}, fakeDesktop{}, true, false},
 		"no desktop":            {Notify{Desktop: true}, fakeDesktop{checkErr: io.EOF}, false, true},
 		"the desktop fails":     {Notify{Desktop: true}, fakeDesktop{notifyErr: io.EOF}, false, true},
+		"there is no item yet":  {Notify{}, fakeDesktop{}, false, false},
 		"it is turned off":      {Notify{}, fakeDesktop{}, false, true},
 		"a command comes first": {Notify{Desktop: true, Command: "true"}, fakeDesktop{}, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ev := &Log{log: slog.New(slog.DiscardHandler), cfg: Config{Notify: func() Notify { return tc.settings }}, desktop: newDesktopNotifier(tc.desktop)}
+			ev.cfg.HasItems = func() bool { return name != "there is no item yet" }
 			go ev.watchDesktop(t.Context())
 			synctest.Wait()
 

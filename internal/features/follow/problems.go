@@ -79,7 +79,7 @@ var (
 		HiddenBy: []string{"cut-off", "source-inactive"},
 		Title:    `source "{source}" has not been saved for over two weeks`,
 		Detail:   "what has changed since then is only on the computer of {member}",
-		Cure:     pinset.Advise("ask {member} to switch that computer on, or check the network. If its next scan of the source does not end this, its list of problems says why"),
+		Cure:     pinset.Advise("on the computer of {member}, start pinfold, or check the network. If its next scan of the source does not end this, its list of problems says why"),
 	})
 
 	kindIncomplete = health.Declare(health.Kind{

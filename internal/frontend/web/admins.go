@@ -8,6 +8,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -21,9 +22,12 @@ func (v *view) Writes() bool { return v.IsAdmin() || v.Self.Role == "writer" && 
 
 // adminNeeds says what the group needs so that it keeps an admin.
 type adminNeeds struct {
-	OnlyAdmin   bool        // this peer is the only admin
-	KeyNotSaved bool        // this peer is the steward, and its key has no copy
-	Choices     []memberBar // members that can become an admin
+	// Each piece of advice appears once. The overview has the most important one, and the page Members has the others.
+	// These fields have the codes of their findings.
+	First  string
+	Chores []string
+
+	Choices []memberBar // members that can become an admin
 
 	NewComputers []rights.NewComputer
 
@@ -39,8 +43,16 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 	has := func(code string) bool {
 		return slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == code })
 	}
-	n.OnlyAdmin = has("only-admin")
-	n.KeyNotSaved = has("key-not-saved")
+	for _, code := range []string{"guests-wait", "key-not-saved", events.NoReceiverCode, "only-admin"} {
+		switch {
+		case !has(code):
+		case n.First == "":
+			n.First = code
+		case code != events.NoReceiverCode: // it is not about members, and the page This computer has its setting
+			n.Chores = append(n.Chores, code)
+		}
+	}
+
 	n.Choices = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return m.Peer.Role == "admin" })
 	if has("guests-wait") {
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })

@@ -11,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestOnlyAdminAppointsSecondOne(t *testing.T) {
@@ -123,4 +124,38 @@ func TestAdminSaysYesToTheNewComputerOfAMember(t *testing.T) {
 	b.sees("Have you heard this from attic in person?")
 	b.press("Yes, replace it")
 	b.sees("has replaced the old one")
+}
+
+func TestEachPieceOfAdviceAppearsOnce(t *testing.T) {
+	a := harbourStreet()
+	for _, code := range []string{"only-admin", "no-receiver", "key-not-saved"} {
+		a.findings = append(a.findings, health.Finding{Code: code, Severity: health.Info})
+	}
+
+	for path, want := range map[string]string{"/": "Your key has no copy", "/web/members": "You are the only admin"} {
+		text := open(t, a, path, desktop).text("main")
+		for _, advice := range []string{"Your key has no copy", "You are the only admin", "Nobody will be told"} {
+			if got := strings.Contains(text, advice); got != (advice == want) {
+				t.Errorf("%s shows %q: %t", path, advice, got)
+			}
+		}
+	}
+}
+
+func TestMembersShowTheirConnectionAndHowFullTheyAre(t *testing.T) {
+	a := harbourStreet()
+	a.members[1].Connection = pinset.ConnectionRelayed
+	a.members[1].Lent, a.members[1].Used = 1000, 250
+	a.members[2].Connection = pinset.ConnectionLocal
+	b := open(t, a, "/web/members", desktop)
+	b.sees("Connection: relayed")
+	b.sees("Connection: direct")
+
+	widths := "[...document.getElementById('" + a.members[1].ID.String() + "').querySelectorAll('.bar rect')].map(r => r.getAttribute('width')).join()"
+	if got := eval[string](b, widths); got != "100,25" {
+		t.Errorf("the bar and its used part are %s wide, want 100,25", got)
+	}
+	if strings.Contains(b.text("nav"), "Lists") {
+		t.Error("the menu has Lists, although there is no list")
+	}
 }

@@ -326,18 +326,21 @@ func lastKnown(o *overview.Overview) string {
 
 func howSafe(items int, o *overview.Overview) string {
 	it := "Each has at least"
-	worst := "the least safe item"
+	each := "each"
 	copies := o.Fewest
 	if items == 1 {
 		it = "It has"
-		worst = "it"
+		each = "it"
 	}
 
+	offline := copies - o.FewestOnline
 	switch {
-	case o.FewestOnline < copies:
-		return fmt.Sprintf("With the members that are online, %s %s. It survives %d when all are back.", worst, pinset.SurvivesMore(o.FewestOnline), copies-1)
+	case o.Coded && offline > 0:
+		return sentence(fmt.Sprintf("%s %s, and %d %s offline now", each, pinset.Survives(copies), offline, english.PluralWord(offline, "is", "are")))
 	case o.Coded: // shards are no copies
-		return sentence(worst + " " + pinset.Survives(copies))
+		return sentence(each + " " + pinset.Survives(copies))
+	case offline > 0:
+		return fmt.Sprintf("%s %d copies, with %d of them online.", it, copies, o.FewestOnline)
 	case copies == 0: // not counted yet
 		return ""
 	case copies == 2:
@@ -387,8 +390,10 @@ func whatIsLeft(o *overview.Overview) string {
 	switch {
 	case o.Fewest == 0:
 		return "Some data has no confirmed copy at all. "
-	case o.Coded || o.FewestOnline < o.Fewest:
-		return "Nothing is lost. The least safe item " + pinset.SurvivesMore(o.FewestOnline) + ". "
+	case o.Coded:
+		return "Nothing is lost. Right now, the item at most risk " + pinset.Survives(o.FewestOnline) + ". "
+	case o.FewestOnline < o.Fewest:
+		copies += fmt.Sprintf(", with %d online", o.FewestOnline)
 	}
 	return fmt.Sprintf("Nothing is lost: %s still has %s. ", each, copies)
 }

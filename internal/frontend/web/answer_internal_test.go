@@ -28,14 +28,15 @@ func TestAnswerPromisesNoMoreThanIsTrue(t *testing.T) {
 	short := pinset.StateShortOfCopies
 	noDisk := []overview.Obstacle{{MissingCopy: judge.MissingCopy{Cause: judge.CauseDiskAway, Reason: pinset.ReasonNodeDown, Name: "fay"}}}
 	for want, o := range map[string]overview.Overview{
-		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":     {State: safe, Fewest: 3, FewestOnline: 3},
-		"It survives the loss of 2 members.":                                       {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
-		"it survives the loss of 1 more member. It survives 2 when all are back.":  {State: safe, Fewest: 3, FewestOnline: 2, Coded: true},
-		"it does not survive the loss of another member. It survives 1 when all":   {State: safe, Fewest: 2, FewestOnline: 1},
-		"Nothing is lost: it still has 2 copies.":                                  {State: short, Fewest: 2, FewestOnline: 2},
-		"Nothing is lost. The least safe item survives the loss of 1 more member.": {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
-		"It depends on a single member.":                                           {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
-		"does not work. To do there: start the IPFS node.":                         {State: short, Fewest: 1, FewestOnline: 1, Obstacles: noDisk},
+		"It has 3 copies. If any 2 members lose their disks, nothing is lost.":             {State: safe, Fewest: 3, FewestOnline: 3},
+		"It survives the loss of 2 members.":                                               {State: safe, Fewest: 3, FewestOnline: 3, Coded: true},
+		"It survives the loss of 2 members, and 1 is offline now.":                         {State: safe, Fewest: 3, FewestOnline: 2, Coded: true},
+		"It has 2 copies, with 1 of them online.":                                          {State: safe, Fewest: 2, FewestOnline: 1},
+		"Nothing is lost: it still has 2 copies.":                                          {State: short, Fewest: 2, FewestOnline: 2},
+		"Nothing is lost. Right now, the item at most risk survives the loss of 1 member.": {State: short, Fewest: 2, FewestOnline: 2, Coded: true},
+		"Nothing is lost: it still has 2 copies, with 1 online.":                           {State: short, Fewest: 2, FewestOnline: 1},
+		"It depends on a single member.":                                                   {State: safe, Fewest: 1, FewestOnline: 1, Coded: true},
+		"does not work. To do there: start the IPFS node.":                                 {State: short, Fewest: 1, FewestOnline: 1, Obstacles: noDisk},
 		"does not work.":                                {State: pinset.StateNoCopyOnline, Obstacles: noDisk},
 		"This page updates itself.":                     {State: pinset.StateUnknown, Counting: true},
 		"Either they are offline, or this computer is.": {State: pinset.StateUnknown, CutOff: true},

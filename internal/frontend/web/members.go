@@ -23,13 +23,13 @@ import (
 type memberBar struct {
 	ID, Name, Amount string
 	Self, Offline    bool
-	Here             bool                         // whether the browser runs on the member's computer
-	Place            string                       // region and household
-	Role             string                       // what the member may do, in words for people
-	Sync             string                       // whether the member has the same list of items as this computer; "" for this computer
-	Items            int                          // number of copies that the member has, with those of older versions
-	Waiting          int                          // number of items of which the member should have a copy but has none
-	Bar              struct{ Lent, Used float64 } // bars for the lent and the used disk space, in percent of the largest lent disk space in the cluster
+	Here             bool    // whether the browser runs on the member's computer
+	Place            string  // region and household
+	Role             string  // what the member may do, in words for people
+	Sync             string  // whether the member has the same list of items as this computer; "" for this computer
+	Items            int     // number of copies that the member has, with those of older versions
+	Waiting          int     // number of items of which the member should have a copy but has none
+	Full             float64 // how much of the lent disk space is used, in percent
 	Problem          *memberState
 	Peer             pinset.Peer
 }
@@ -51,18 +51,13 @@ func (s *Server) members(r *http.Request, v *view) ([]memberBar, error) {
 	}
 
 	var out []memberBar
-	var largest uint64
 	for p, err := range s.API.KnownPeers(r.Context()) {
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, newMemberBar(p, slices.Contains(agreement.Offline, p.ID), v))
-		largest = max(largest, p.Lent, p.Used)
 	}
 
-	for i := range out {
-		out[i].Bar.Lent, out[i].Bar.Used = percent(out[i].Peer.Lent, largest), percent(out[i].Peer.Used, largest)
-	}
 	slices.SortFunc(out, func(a, b memberBar) int {
 		troubled := func(m memberBar) int {
 			if m.Problem != nil && m.Problem.Class == "short" {
@@ -92,7 +87,7 @@ func (s *Server) addPause(r *http.Request, all []memberBar, now time.Time) error
 func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 	m := memberBar{
 		ID: p.ID.String(), Name: visible(p.Title(), p.ID.String()), Amount: part(p.Used, p.Lent), Self: p.Self, Here: p.Self && !v.Remote, Offline: offline,
-		Place: strings.Trim(p.Region+", "+p.Household, ", "), Items: int(p.Held), Peer: p,
+		Place: strings.Trim(p.Region+", "+p.Household, ", "), Items: int(p.Held), Full: percent(p.Used, max(p.Lent, p.Used)), Peer: p,
 	}
 
 	for _, r := range memberRoles {

@@ -72,7 +72,7 @@ func TestChangeMembers(t *testing.T) {
 	b.do(keytest.Type(kb.ArrowDown)) // from Writer to Storage only
 	b.press("Change role")
 	b.sees("Changed the role of attic")
-	b.sees("attic Kiel Online List of items: in sync 1.3 of 1.5 TB 6 Storage only")
+	b.sees("attic Kiel Online Connection: direct List of items: in sync 1.3 of 1.5 TB 6 Storage only")
 	ask("attic", "Drain this member", "The other members get their")
 	b.press("Start draining")
 	b.sees("Draining: hands the items over")

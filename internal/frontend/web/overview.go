@@ -13,7 +13,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health"
@@ -32,7 +31,6 @@ type overviewData struct {
 	Elsewhere        []health.Finding // problems on the computers of other members
 	Notes            []health.Finding // worth knowing, although nothing is wrong
 	Muted            []health.Finding
-	TellsNobody      bool // whether alarms have no receiver
 	AsksAboutRemoval bool // whether one of the Removals is not muted
 	Removals         []history.MassRemoval
 	Request          *health.Finding // an admin's request to empty the trash, or nil
@@ -113,8 +111,6 @@ func (d *overviewData) addProblems(o *overview.Overview) {
 			d.Muted = append(d.Muted, f)
 		case f.Code == history.MassRemovalCode:
 			d.AsksAboutRemoval = true
-		case f.Code == events.NoReceiverCode:
-			d.TellsNobody = true
 		case f.Severity == health.Info || f.InOverview || slices.Contains(ownSections, f.Code):
 		case slices.Contains(rightsReports, f.Code):
 		case f.Peer != "" && f.Code != health.FirstScanCode:
@@ -218,7 +214,7 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 		d.Room = fmt.Sprintf("A new item is safe once %d members have a copy.", v.Overview.Copies)
 	}
 	if capacity.Free > 0 {
-		d.Room = fmt.Sprintf("There is room for %s of new items.", size(capacity.Free))
+		d.Room = capacity.Room()
 	}
 	if capacity.Coded > 0 {
 		d.Room += fmt.Sprintf(" With erasure coding %s, the disks hold %s in all.", pinset.UsualRaid, size(capacity.Coded))

@@ -29,7 +29,7 @@ type planData struct {
 type planRow struct {
 	Name, Holds, Fetches string
 	Away                 bool
-	Lent, Keeps, Gets    float64 // lengths in the bar that shows the member's disk space, in percent of the longest bar
+	Keeps, Gets          float64 // lengths in the bar that shows the member's disk space, in percent of what the member lends
 }
 
 func (s *Server) plan(r *http.Request, v *view) (string, error) {
@@ -164,10 +164,8 @@ func (d *planData) room(p *plan.Plan, o *overview.Overview) string {
 }
 
 func (d *planData) addRows(p *plan.Plan) {
-	var largest uint64
 	fetching := 0
 	for _, m := range p.Members {
-		largest = max(largest, m.Lent.Before, m.Lent.After, m.Before.Bytes, m.After.Bytes)
 		if m.In.Bytes > 0 {
 			fetching++
 		}
@@ -178,16 +176,16 @@ func (d *planData) addRows(p *plan.Plan) {
 		return cmp.Or(cmp.Compare(b.Note, a.Note), cmp.Compare(max(b.Lent.Before, b.Lent.After), max(a.Lent.Before, a.Lent.After)))
 	})
 	for _, m := range members {
+		disk := max(m.Lent.After, m.After.Bytes)
 		row := planRow{Name: m.Name, Holds: size(m.Before.Bytes), Fetches: size(m.In.Bytes), Away: m.Note == plan.NoteLeaves || m.Note == plan.NoteDraining,
-			Lent: percent(m.Lent.After, largest), Keeps: percent(m.After.Bytes-m.In.Bytes, largest), Gets: percent(m.In.Bytes, largest)}
+			Keeps: percent(m.After.Bytes-m.In.Bytes, disk), Gets: percent(m.In.Bytes, disk)}
 		switch {
 		case m.Note == plan.NoteJoins:
 			row.Name = "New member"
 			row.Holds = "–"
 		case row.Away:
 			row.Fetches = "Leaves"
-			row.Lent = percent(m.Lent.Before, largest)
-			row.Keeps = percent(m.Before.Bytes, largest)
+			row.Keeps = percent(m.Before.Bytes, max(m.Lent.Before, m.Before.Bytes))
 		case m.In.Bytes == 0:
 			row.Fetches = "–"
 		}

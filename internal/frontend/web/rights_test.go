@@ -31,15 +31,17 @@ func TestAdminDecidesAboutGuests(t *testing.T) {
 	a.members[3].Guest = true
 	a.members[3].InvitedBy = a.members[2].ID
 	a.findings = []health.Finding{{Code: "guests-wait", Severity: health.Info}}
-	b := open(t, a, "/web/members", desktop)
-	if strings.Contains(eval[string](b, "document.body.textContent"), "steward") {
-		t.Error("a group with one admin has to learn the word steward")
-	}
-
+	b := open(t, a, "/", desktop)
 	b.sees("attic has invited them")
 	b.press("Confirm")
 	b.sees("now a confirmed member")
 	a.hasMade(t, rights.Change{Action: rights.Confirm, Member: testPeer("yuki 雪")})
+
+	b.press("Members")
+	b.sees("Together they lend")
+	if strings.Contains(eval[string](b, "document.body.textContent"), "steward") {
+		t.Error("a group with one admin has to learn the word steward")
+	}
 
 	a.change(func() { a.outcome.Guests = []rights.Guest{{ID: testPeer("dora"), Name: "dora", InvitedBy: "attic"}} })
 	b.press("Actions for attic")

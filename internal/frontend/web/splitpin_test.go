@@ -22,7 +22,7 @@ func TestItemThatIsKeptInParts(t *testing.T) {
 	it.Copies = 1
 	it.Missing = []judge.MissingCopy{{Cause: judge.CauseFetching, Reason: pinset.ReasonFetching, Peer: slow.ID, Name: slow.Name}}
 	b := open(t, a, "/web/items/"+it.Pin.CID.String(), desktop)
-	b.sees("in 1432 parts")
+	b.sees("in 1,432 parts")
 	b.sees("2 copies or more")
 	b.sees("1998/summer.mkv")
 	b.accessible()

@@ -94,6 +94,9 @@ func Proven(s pinset.State, isCurrent bool) pinset.State {
 	return s
 }
 
+// OfTheRest returns the state of each item that a complete list of the items that are not safe lacks.
+func OfTheRest(isCurrent bool) pinset.State { return Proven(pinset.StateSafe, isCurrent) }
+
 // addPins adds what the pins themselves say: when the data goes, and whether it lacks files.
 func (a *Answer) addPins(pins []pinset.Pin) {
 	stays := false

@@ -42,7 +42,7 @@ var (
 		Code: judge.CodeNoCopyOnline, Severity: health.Error, For: health.Day, CuredBy: health.Anybody, InOverview: true,
 		HiddenBy: []string{"cut-off", "ipfs-offline", "disk-away", "wrong-ipfs-node"},
 		Title:    "{summary}",
-		Cure:     pinset.Advise("ask {member} to switch their computer on, or check the network. To see who is offline: %s", pinset.DoPeers),
+		Cure:     pinset.Advise("on the computer of {member}, start pinfold, or check the network. To see who is offline: %s", pinset.DoPeers),
 		Meaning:  "only members that are offline, or whose disk is away, have some items",
 	})
 	kindNoServerOnline = kindNoCopyOnline.OnServers()

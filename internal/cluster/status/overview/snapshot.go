@@ -186,6 +186,7 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 		s.sum.count(list.State, 1)
 		s.sum.Ending.add(min(list.List.ending.Items, 1), list.List.ending.First)
 	}
+	s.sum.Lists = len(s.lists)
 	s.sum.Short = s.short
 	s.sum.Stalled = s.shortages.stalled
 	s.oneHousehold = households.findings()

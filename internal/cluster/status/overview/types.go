@@ -77,6 +77,7 @@ type Overview struct {
 	Reading   bool                 `json:"reading,omitempty"` // whether the peer is still reading its state after a start
 	At        time.Time            `json:"at"`                // time at which this peer last knew whether the items are safe; earlier than now if it hears no other member
 	Items     int                  `json:"items"`
+	Lists     int                  `json:"lists,omitempty"`         // how many of the items are lists of addresses
 	Counts    map[pinset.State]int `json:"counts"`                  // number of items in each state
 	Here      int                  `json:"here"`                    // number of copies that this computer has, with those of older versions
 	Copies    int                  `json:"copies"`                  // minimum number of copies according to the cluster's policy

@@ -113,7 +113,7 @@ func (s *Scheduler) describe(ctx context.Context, k cid.Cid, e ledger.Entry, wor
 	status := s.node.Status()
 	if status.Offline.Present() && l.Error == "" {
 		l.Reason = status.Reason()
-		l.Error = "the IPFS node does not work: " + pinset.Message(status.Offline.Err)
+		l.Error = pinset.Message(status.Offline.Err)
 	}
 	if unable := status.CannotServe(); unable.Present() && e.State == pinset.StatusPinned {
 		l.Status = pinset.StatusUnexpected
