@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package peers_test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -83,6 +86,7 @@ func (u *rawUpload) expectClosed() {
 // Node takes a broken connection for the end of a response that has said "Connection: close".
 // Without that header, the rest of a body must still never be read as a request.
 func TestUploadClosesItsConnectionOnlyAfterAnUnreadBody(t *testing.T) {
+	tiertest.Second(t, "waits for connections to close, in real time")
 	p := testnettest.StartPeerWith(t, testnettest.Settings("api.listen=127.0.0.1:0", "proxy.listen=127.0.0.1:0"))
 	_, out, _ := p.Run("token", "add", "test", "--scope", "add")
 	auth := "Authorization: Bearer " + regexp.MustCompile(`pinfold-token-\w+`).FindString(out) + "\r\n"
