@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package commands
 
 import (
@@ -74,6 +76,7 @@ func TestAddedFileIsReadableAtEveryPeer(t *testing.T) {
 }
 
 func TestAddedFileSurvivesKill9(t *testing.T) {
+	tiertest.Second(t, "waits for several real peers")
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 2})
 	adder := n.Peers[0]
@@ -146,6 +149,7 @@ func TestPinOnBothSidesOfASplit(t *testing.T) {
 
 // One peer pins without a pause, and is killed again and again.
 func TestAcknowledgedPinsSurviveKill9(t *testing.T) {
+	tiertest.Second(t, "kills a real peer at moments that depend on chance")
 	t.Parallel()
 	n := testnettest.Start(t, testnet.Options{Peers: 2})
 	victim := n.Peers[1]

@@ -70,6 +70,7 @@ func TestRepairsHaveNothingToDoInAHealthyCluster(t *testing.T) {
 }
 
 func TestOnlyAFailedMainPathIsACatchUp(t *testing.T) {
+	tiertest.Second(t, "starts a cluster for each event")
 	t.Parallel()
 	for _, row := range []struct {
 		name  string

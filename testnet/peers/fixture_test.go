@@ -29,6 +29,7 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/sim"
@@ -190,6 +191,7 @@ func checkFixtureAccess(t *testing.T, p *daemontest.Peer, facts fixtureFacts) {
 
 // The embedded nodes connect over real sockets, so this test runs in real time.
 func TestFixtureClusterGoesOn(t *testing.T) {
+	tiertest.Second(t, "waits for several real peers")
 	t.Parallel()
 	eachFixture(t, func(t *testing.T, fixture string) {
 		facts := readJSON[fixtureFacts](t, fixture, "facts.json")

@@ -47,6 +47,7 @@ func metricTable(page string) string {
 // running peer. It also checks that the dashboard, the alert rules and the table for
 // users of ipfs-cluster use only these metrics.
 func TestMonitoringPage(t *testing.T) {
+	tiertest.Second(t, "waits for the metrics that begin late")
 	t.Parallel()
 	r := &daemontest.Rig{T: t}
 	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": "/ip4/127.0.0.1/tcp/0", "proxy.listen": "127.0.0.1:0"})

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package store
 
 import (
@@ -7,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // refusing is a file system that fails to create certain files, or fails to sync
@@ -48,6 +52,7 @@ func (d refusingDir) Sync() error {
 // Pebble writes a new manifest in the background. If the disk refuses it, the process
 // must not exit, and Close must not block.
 func TestPebbleSurvivesFailingDisk(t *testing.T) {
+	tiertest.Second(t, "waits for the retries of Pebble")
 	for _, what := range []string{"MANIFEST-", "marker.manifest", ".log", ".sst", "OPTIONS", "sync"} {
 		t.Run(what, func(t *testing.T) {
 			fs := &refusing{FS: vfs.NewMem()}

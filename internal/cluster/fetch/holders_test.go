@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package fetch_test
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -80,6 +83,7 @@ func (n meteredNetwork) Ping(_ context.Context, id peer.ID) (time.Duration, erro
 }
 
 func TestReadingSpreadsOverTheHolders(t *testing.T) {
+	tiertest.Second(t, "reads 24 MB in each case")
 	const mb = 1 << 20
 	content := make([]byte, 24*mb)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
