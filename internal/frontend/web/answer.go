@@ -353,7 +353,7 @@ func whyLost(o *overview.Overview, now time.Time) string {
 	for _, b := range o.Obstacles {
 		switch b.Cause {
 		case judge.CauseOffline:
-			return "Only members that are offline have the data. " + whoIsOffline(offlineHolders(o, b), now) + " Ask them to switch their computer on, or check the network."
+			return "Only members that are offline have the data. " + whoIsOffline(offlineHolders(o, b), now) + " Start pinfold there, or check the network."
 		case judge.CauseDiskAway:
 			return reasonAndCure(b.MissingCopy)
 		case judge.CauseNoProvider:
@@ -422,7 +422,7 @@ func whatHelps(o *overview.Overview, diskIsFull bool) (string, []action) {
 			help = "ask " + isolate(o.NeedAt[other].Name) + " to lend " + size(o.NeedAt[other].Bytes) + " more, "
 		}
 		if i := slices.IndexFunc(o.Obstacles, func(b overview.Obstacle) bool { return b.Cause == judge.CauseOffline }); i >= 0 {
-			help = "ask " + isolate(o.Obstacles[i].Name) + " to switch their computer on, check the network, " + help
+			help = "start pinfold on the computer of " + isolate(o.Obstacles[i].Name) + ", check the network, " + help
 		}
 		if help != "" {
 			help += "or "

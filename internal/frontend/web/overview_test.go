@@ -48,7 +48,7 @@ func TestFullDiskCannotLendMore(t *testing.T) {
 	a.free = 0
 	a.goOffline("attic", time.Now().Add(-50*time.Hour))
 	b := open(t, a, "/", desktop)
-	b.sees("Ask attic to switch their computer on, check the network, or invite someone.")
+	b.sees("Start pinfold on the computer of attic, check the network, or invite someone.")
 	if strings.Contains(b.text(".answer"), "Lend") {
 		t.Error("the page offers to lend more disk")
 	}

@@ -122,7 +122,7 @@ var (
 		Code: judge.CodeCutOff, Severity: health.Unknown, For: health.ThreeDays, AffectsAll: true, InOverview: true,
 		HiddenBy: []string{"not-a-member", "state-incomplete"},
 		Title:    "this computer hears no other member, so it cannot tell whether your items are safe",
-		Cure:     pinset.Advise("check the network, and ask the others to switch their computers on. To see the members: %s", pinset.DoPeers),
+		Cure:     pinset.Advise("check the network, and start pinfold on the other computers. To see the members: %s", pinset.DoPeers),
 	})
 	kindCutOffFromServers = kindCutOff.OnServers()
 
