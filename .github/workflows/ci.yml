@@ -50,7 +50,7 @@ jobs:
           go-version: "1.26"
           check-latest: true
       - if: runner.os != 'Windows'
-        run: go test ./...
+        run: go test ./... && go test -tags secondtier ./testnet/commands -run 'TestScripts/(add|log|rescue|secret)$'
       - name: Build, and run the tests that pass under Wine
         if: runner.os == 'Windows'
         shell: bash

@@ -45,10 +45,6 @@ func init() {
 	}
 }
 
-// IsSecond reports whether the second tier runs. A test that would do more then calls Second in a
-// subtest instead, because .ci/run repeats only what the first tier has skipped.
-func IsSecond() bool { return isSecond }
-
 // All reports whether the tests run before a release, for a test that does more then.
 func All(testing.TB) bool { return isRelease }
 

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package commands
 
 import (
@@ -18,7 +20,6 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
-	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -46,7 +47,6 @@ func TestScripts(t *testing.T) {
 		Dir:           "testdata/scripts",
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
 		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
-		Condition:     condition,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exit":      exits,
 			"interrupt": interrupt,
@@ -72,14 +72,6 @@ type scriptFailer struct {
 }
 
 func (f scriptFailer) Fatalf(format string, args ...any) { f.script.Fatalf(format, args...) }
-
-// condition adds the condition [all] to scripts. It holds if both tiers of tests run.
-func condition(name string) (bool, error) {
-	if name != "all" {
-		return false, fmt.Errorf("unknown condition %q", name)
-	}
-	return tiertest.IsSecond(), nil
-}
 
 // setUpScript sets environment variables that make peers choose free ports and ignore
 // Kubo. It removes the directory of the peers after all scripts and their daemons have

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package sim_test
 
 import (
@@ -51,8 +53,8 @@ func cells() (all []cell) {
 	return all
 }
 
-// firstTierCells together have every type of pin.
-var firstTierCells = []string{
+// typeCells together have every type of pin.
+var typeCells = []string{
 	"added-split-complete,gc",
 	"path-whole-holes,drains",
 	"list-whole-complete,restore",
@@ -120,7 +122,7 @@ func searched(seed uint64) cell {
 }
 
 func TestEveryKindSurvivesEveryEvent(t *testing.T) {
-	chosen := cellsNamed(firstTierCells)
+	chosen := cellsNamed(typeCells)
 	switch {
 	case *allCells || tiertest.All(t) && !tiertest.Searching():
 		chosen = cells()
@@ -146,10 +148,9 @@ func TestEveryKindSurvivesEveryEvent(t *testing.T) {
 	}
 }
 
-// The second tier adds few cells to those of the first, so that each event and each value of a kind occurs.
+// This test adds few cells to typeCells, so that each event and each value of a kind occurs.
 func TestEveryEventHappensOnce(t *testing.T) {
-	tiertest.Second(t, "each cell takes seconds")
-	first := cellsNamed(firstTierCells)
+	first := cellsNamed(typeCells)
 	for _, c := range covering(append(first, cellsNamed(tellingCells)...))[len(first):] {
 		t.Run(c.String(), func(t *testing.T) {
 			t.Parallel()
@@ -224,7 +225,7 @@ func (s *seenTypes) add(pins []pinset.Pin) {
 func (s *seenTypes) expectAll(t *testing.T) {
 	for half, seen := range map[string][]bool{"role": s.roles[:], "form": s.forms[:]} {
 		if i := slices.Index(seen, false); i >= 0 {
-			t.Errorf("no kind has a pin with the %s number %d: add a way to package kindtest, or a cell to firstTierCells", half, i)
+			t.Errorf("no kind has a pin with the %s number %d: add a way to package kindtest, or a cell to typeCells", half, i)
 		}
 	}
 }

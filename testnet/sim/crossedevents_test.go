@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package sim_test
 
 import (
@@ -174,15 +176,6 @@ func (x *crossing) fillSeats() {
 		x.invite(x.lent)
 	}
 	time.Sleep(5 * time.Second)
-}
-
-func countFunc[T any](all []T, counts func(T) bool) (n int) {
-	for _, v := range all {
-		if counts(v) {
-			n++
-		}
-	}
-	return n
 }
 
 func (x *crossing) setPolicy(key, value string) {

@@ -1,3 +1,5 @@
+//go:build secondtier
+
 package sim_test
 
 import (

@@ -54,7 +54,7 @@
 // TestEveryKindSurvivesEveryEvent (crossed) uses the same daemons. It takes each kind of data of
 // package kindtest through each event that suits it (crossedevents, crossedtrouble and
 // crossedvolunteers). Such a pair is a cell, and only a few cells run by default. The oracle counts
-// the blocks on the nodes (crossedoracle). From them and from what the test did, it derives what the
+// the blocks on the nodes (placement, crossedoracle). From them and from what the test did, it derives what the
 // members must say (crossedtruth), and compares that with every view (crossedviews).
 //
 // Most other files use one of the two kinds of peers for one subject, such as the rights in a group
@@ -66,7 +66,7 @@
 //
 //	go test ./testnet/sim -run 'TestScenarios$' -seed 7
 //	go test ./testnet/sim -run TestDataIsSafe -data.from 7 -data.seeds 1 -data.log
-//	go test ./testnet/sim -run EveryKind/path-whole-holes,drains -crossed.all
+//	go test -tags secondtier ./testnet/sim -run EveryKind/path-whole-holes,drains -crossed.all
 //
 // Add -tags secondtier for a test of the second tier. "./test --search" prints its own command for
 // each failure. A seed fixes the test's random numbers, but not the order of goroutines. So a failure
