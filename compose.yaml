@@ -22,6 +22,7 @@ services:
       PINFOLD_NETWORK_ANNOUNCE:
       TZ:
 
+      # These two choose Kubo, which gives the files of all members to anybody who knows their CIDs.
       PINFOLD_IPFS_NODE: kubo
       PINFOLD_IPFS_API: /dns4/kubo/tcp/5001
       # The web page is not encrypted, so its port is published only to this machine.

@@ -32,7 +32,7 @@ type NewCluster struct {
 	Volunteer string            `json:"volunteer,omitempty"` // /ipns/NAME of a published list, of which the cluster keeps a part
 	Only      []string          `json:"only,omitempty"`      // for a volunteer: keep only these items, such as maps/* or list:art
 	Nickname  string            `json:"nickname,omitempty"`  // for a volunteer: name that the members of the archive see
-	Settings  map[string]string `json:"settings,omitempty"`  // settings of the peer, such as "name" and "give"
+	Settings  map[string]string `json:"settings,omitempty"`  // settings of the peer, such as "name" and "give"; "ipfs.node" can only be "kubo"
 }
 
 // Rename contains the parameters of RenameCluster.

@@ -38,6 +38,7 @@ type Invite struct {
 	Nodes         []ma.Multiaddr  // nodes of the public IPFS network, in case the bootstrap nodes are gone
 	Replaces      peer.ID         // the member for whose new computer the invite is, or ""
 	MembersOnly   bool            // Readers.MembersOnly when the invite was made; only advice
+	StrangersRead bool            // the opposite of MembersOnly; both are false if the invite does not say who can read
 
 	// The newcomer trusts the maker of its invite, and so takes these from it.
 	Stewards Succession // the stewards after the founder
@@ -76,7 +77,8 @@ type inviteBody struct {
 	Snapshot []byte         `cbor:"h,omitempty"`
 	Replaces peer.ID        `cbor:"r,omitempty"`
 
-	MembersOnly bool `cbor:"m,omitempty"`
+	MembersOnly   bool `cbor:"m,omitempty"`
+	StrangersRead bool `cbor:"w,omitempty"`
 }
 
 type invitePeer struct {
@@ -86,7 +88,7 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces, MembersOnly: i.MembersOnly}
+	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces, MembersOnly: i.MembersOnly, StrangersRead: i.StrangersRead}
 	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
@@ -144,6 +146,7 @@ func ParseInvite(text string) (Invite, error) {
 	i.Snapshot = body.Snapshot
 	i.Replaces = body.Replaces
 	i.MembersOnly = body.MembersOnly
+	i.StrangersRead = body.StrangersRead
 	return i, nil
 }
 

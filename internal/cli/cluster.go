@@ -39,7 +39,7 @@ func clusterCommand() *cli.Command {
 			Description: "The cluster gets its own directory, with free ports and the other settings of\n" +
 				"your first cluster. If pinfold runs, the cluster starts at once.\n\n" +
 				"Example: pinfold cluster new family --give 50GB",
-			Flags: append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"},
+			Flags: append(settingFlags(), kuboFlag(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"},
 				&cli.BoolFlag{Name: "isolated", Usage: "keep CIDs and data among the members; this cannot change later"}),
 			Action: newCluster,
 		}, {

@@ -34,7 +34,7 @@ func joinCommand() *cli.Command {
 			"admins and the pinset from the maker of the invite. It keeps its key and\n" +
 			"its data. Use that if `pinfold health` or a new steward tells you to.\n\n" +
 			"If pinfold is not running yet, start it afterwards with `pinfold up`.\n\nExample: pinfold join --name bob --give 500GB",
-		Flags: append(settingFlags(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
+		Flags: append(settingFlags(), kuboFlag(), &cli.BoolFlag{Name: "no-wait", Usage: "give up if no writer is online, instead of trying until one is"},
 			&cli.BoolFlag{Name: "again", Usage: "fetch the state of your cluster anew"}, yesFlag("with --again: do not ask")),
 		Action: func(c *cli.Context) error {
 			options, err := joinOptions(c)
@@ -219,7 +219,10 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		}
 	}
 
-	request := api.Join{Invite: invite, Settings: options.Flags, Embedded: declinesKubo(c, running, invite)}
+	request := api.Join{Invite: invite, Settings: options.Flags}
+	if !c.Bool("kubo") && agreesToKubo(c, running, invite) {
+		request.Settings["ipfs.node"] = "kubo"
+	}
 	if err = options.RetryJoin(c.Context, func() (err error) {
 		joined, err = restclient.Call(c.Context, running, api.JoinCluster, api.BodyOf(request))
 		return err
@@ -233,17 +236,17 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 	return joined, err
 }
 
-// declinesKubo asks the question that a running peer cannot ask itself. It ignores errors, because
+// agreesToKubo asks the question that a running peer cannot ask itself. It ignores errors, because
 // the join reports them.
-func declinesKubo(c *cli.Context, running *restclient.Client, text string) bool {
+func agreesToKubo(c *cli.Context, running *restclient.Client, text string) bool {
 	invite, _ := identity.ParseInvite(text)
-	if !invite.MembersOnly || asker(c) == nil {
+	if invite.StrangersRead || asker(c) == nil {
 		return false
 	}
 	settings, _ := running.Config(c.Context)
 	clusters, _ := restclient.Get(c.Context, running, api.ListClusters)
 	isMember := slices.ContainsFunc(clusters, func(k api.Cluster) bool { return k.ID == string(invite.Cluster) })
-	return !isMember && daemon.HasUnaskedKubo(settings) && !agrees(c, daemon.KuboQuestion)
+	return !isMember && daemon.HasUnaskedKubo(settings) && agrees(c, daemon.KuboQuestion)
 }
 
 func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, cluster string) string {

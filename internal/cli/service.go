@@ -30,7 +30,7 @@ func serviceCommand() *cli.Command {
 			Description: "Saves your options, and the settings in environment variables, in the\n" +
 				"configuration file. The service would not see the environment variables of this\n" +
 				"terminal.\n\nOn macOS and Windows, it starts when you log in.",
-			Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
+			Flags:  append(settingFlags(), kuboFlag(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 			Action: unlessPackaged(installService),
 		}, {
 			Name: "status", Usage: "show whether the service runs, and where its log is",

@@ -27,6 +27,11 @@ func settingFlags() []cli.Flag {
 	}
 }
 
+// kuboFlag is for the commands that can give a peer its first cluster; see namingOptions.
+func kuboFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "kubo", Usage: "keep the data in Kubo, which gives it to anybody who knows a CID"}
+}
+
 // givenSettings converts flags to settings.
 func givenSettings(c *cli.Context, flags []cli.Flag) map[string]string {
 	settings := map[string]string{}

@@ -25,8 +25,8 @@ func upCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "up",
 		Usage: "start pinfold, with its proxy for IPFS tools",
-		Description: "The first start creates a key and a new cluster. Data goes into Kubo if it runs\n" +
-			"on this computer, otherwise into an embedded IPFS node. Unless you use --give,\n" +
+		Description: "The first start creates a key and a new cluster. Data goes into an embedded\n" +
+			"IPFS node, or with --kubo into the Kubo on this computer. Unless you use --give,\n" +
 			"this computer lends half of the free disk space.\n\n" +
 			"If you are in several clusters, this starts all of them. The options then apply\n" +
 			"to the default cluster, or to the one in --cluster.\n\n" +
@@ -42,7 +42,7 @@ func upCommand() *cli.Command {
 			"With --verbose, it also prints the addresses at which members reach it.\n" +
 			"Without a terminal, it writes a log; see the settings log.level and log.format.\n\n" +
 			"All options are saved for the next start.\n\nExample: pinfold up --name alice --give 500GB",
-		Flags:  append(settingFlags(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
+		Flags:  append(settingFlags(), kuboFlag(), &cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: up,
 	}
 }
@@ -102,7 +102,7 @@ func initCommand() *cli.Command {
 		Usage: "create a cluster, without starting pinfold",
 		Description: "`pinfold up` does this by itself at the first start. For a cluster that exists,\n" +
 			"init only saves the options.\n\nExample: pinfold init --name alice --give 500GB",
-		Flags: append(settingFlags(),
+		Flags: append(settingFlags(), kuboFlag(),
 			&cli.StringFlag{Name: "cluster", Usage: "`NAME` of the new cluster"},
 			&cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"}),
 		Action: func(c *cli.Context) error {
@@ -153,8 +153,14 @@ func foundingOptions(c *cli.Context) (daemon.Options, error) {
 func namingOptions(c *cli.Context) (daemon.Options, error) {
 	warnOfVariables(c, func(text string) { printProblem(c.App.ErrWriter, "warning", text) })
 
-	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), Ask: asker(c), AskText: textAsker(c)}
-	o.Agrees = func(question string) bool { return agrees(c, question) }
+	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), AskText: textAsker(c)}
+	if asker(c) != nil {
+		o.Ask = func(question string) bool { return agrees(c, question) }
+	}
+	if c.Bool("kubo") {
+		o.Flags["ipfs.node"] = "kubo"
+	}
+
 	more, err := keyValues("--set", c.StringSlice("set"))
 	if err != nil {
 		return o, err

@@ -28,6 +28,7 @@ func volunteerCommand() *cli.Command {
 			&cli.StringFlag{Name: "give", Usage: "lend `SIZE` of disk space, as in 50GB"},
 			&cli.StringSliceFlag{Name: "only", Usage: "keep only the items that match `PATTERN`, as in 'maps/*' or list:art"},
 			emptiable{&cli.StringFlag{Name: "nickname", Usage: "appear as `NAME` to the members of the archive"}},
+			kuboFlag(),
 			&cli.StringSliceFlag{Name: "set", Usage: "save `KEY=VALUE`; `pinfold config show` lists the keys"},
 		},
 		Action: startVolunteer,

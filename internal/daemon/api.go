@@ -183,10 +183,8 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	joining := pinset.Errorf(pinset.KindUnavailable, "this computer is joining another cluster").WithHint("try again in a few seconds")
 	d.timedState.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
 	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.clusterDir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
-	if err != nil && in.Embedded { // this peer goes on with its Kubo
-		err = cmp.Or(restoreSettings(), err)
-	}
 	if err != nil {
+		err = cmp.Or(restoreSettings(), err) // this peer goes on with its IPFS node
 		d.timedState.refuseCommits(nil)
 		d.replacing.Unlock()
 		if errors.Is(err, errInUse) { // a pin has just arrived
@@ -213,7 +211,9 @@ func (a apiDaemon) joinFurther(ctx context.Context, o Options, invite string) (a
 // or open ports.
 func checkAPISettings(changes map[string]string) error {
 	for _, s := range config.Settings() {
-		if _, ok := changes[s.Key]; ok && !s.Has("live") {
+		value, ok := changes[s.Key]
+		choosesKubo := s.Key == "ipfs.node" && value == "kubo" // the answer to KuboQuestion, which names no address
+		if ok && !s.Has("live") && !choosesKubo {
 			return pinset.Forbidden("%s cannot be changed through the API", s.Key).
 				WithHint("on the computer where pinfold runs, type: %s", pinset.DoConfigSet.With(s.Key, "VALUE"))
 		}
@@ -298,7 +298,7 @@ func (d *Daemon) newWeb(api *restclient.Client) *web.Server {
 		API:      api,
 		AddToken: apiDaemon{d: d}.AddToken, ClusterLogin: apiDaemon{d: d}.ClusterLogin,
 		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: hex.EncodeToString(dir[:4]), Log: d.log,
-		InContainer: d.cfg.LacksLocalIP(), Services: d.services,
+		InContainer: d.cfg.LacksLocalIP(), Services: d.services, HasKubo: d.hasKubo,
 	})
 }
 

@@ -111,7 +111,6 @@ func (o Options) checkGiveFlag(ctx context.Context, cfg config.Config) error {
 	if cfg.IPFS.Node == "auto" {
 		mayChooseKubo := o.Ask != nil
 		o.Ask = func(string) bool { return mayChooseKubo }
-		o.Agrees = o.Ask
 		o.Log = slog.New(slog.DiscardHandler) // the real choice comes later
 		o.chooseNode(ctx, &cfg)
 	}

@@ -33,8 +33,7 @@ type Options struct {
 	Node    ipfsclient.Node  // IPFS node to use in tests; if nil, the daemon opens the node in the configuration
 	Clock   func() time.Time // wrong clock to use in tests, for the dates of pins and messages; time.Now if nil
 	Log     *slog.Logger
-	Ask     func(question string) bool // asks the user a yes-or-no question; nil if the daemon cannot ask the user
-	Agrees  func(question string) bool // like Ask, but Enter means no; used only if Ask is set
+	Ask     func(question string) bool // asks the user a yes-or-no question, to which Enter means no; nil if the daemon cannot ask the user
 
 	// AskText asks the user for a line of text, and returns the suggestion if they only press
 	// Enter. It is nil if the daemon cannot ask the user.
@@ -54,8 +53,10 @@ type Options struct {
 	savedKey      []byte // contents of the key file with which the peer joins; nil for its own key
 	joinsBySecret bool   // whether the peer tries to join again and again, and logs why by itself
 	takesOldName  bool   // whether the peer joins as a new computer, so that it need not ask for a name
-	membersOnly   bool   // whether the peer joins a cluster whose files only members can read so far
-	declinesKubo  bool   // whether the user has answered KuboQuestion with no, at another terminal
+
+	changesCluster bool // whether the peer is about to join or found a cluster, in place of any that it has
+	strangersRead  bool // whether strangers can read the files of that cluster already, so that Kubo needs no question
+	declinesKubo   bool // whether the user wants no Kubo unasked, even then
 
 	unsaved map[string]string // what this start has chosen, and saves once it has succeeded
 

@@ -103,6 +103,7 @@ func (l *featureLayer) replaceFirstCluster(ctx context.Context, o Options) (_ ap
 	if !l.isFirstStart(ctx) { // a pin has just arrived
 		return api.Joined{}, pinset.Errorf(pinset.KindConflict, "%w", errInUse).WithHint("try again, to create a further cluster")
 	}
+	o.changesCluster = true
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return api.Joined{}, err

@@ -2,10 +2,7 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"os"
-	"slices"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -15,10 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
-	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -70,19 +64,19 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 		asked["name"] = name
 	}
 
+	before := cfg
+	if o.chooseNode(ctx, &cfg) {
+		asked["ipfs.node"] = "kubo" // a yes counts as much as the flag
+	}
+	if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
+		return cfg, err
+	}
+
 	chosen := saved
-	isOpen := cfg.IPFS.Node == "auto" && o.Node == nil
-	if isOpen || o.dropsKubo(cfg) {
-		if isOpen {
-			o.chooseNode(ctx, &cfg)
-		} else {
-			cfg.IPFS.Node = "embedded"
-			cfg.IPFS.API = ""
-		}
-		if err := ctx.Err(); err != nil { // Ask also returns false if the user presses Ctrl-C
-			return cfg, err
-		}
-		chosen.IPFS.Node = cfg.IPFS.Node
+	if err := chosen.Apply(config.Diff(before, cfg)); err != nil {
+		return cfg, err
+	}
+	if before.IPFS.Node == "auto" && o.Node == nil { // a later start may lack the variables that have decided
 		chosen.IPFS.API = cfg.IPFS.API
 		chosen.IPFS.Path = cfg.IPFS.Path
 	}
@@ -173,93 +167,6 @@ func (o Options) chooseGive(ctx context.Context, cfg config.Config) (config.Opti
 		return err
 	})
 	return give, nil
-}
-
-// awaitKubo gives a Kubo that starts together with a new peer the time to open its API.
-func (o Options) awaitKubo(ctx context.Context, cfg config.Config) {
-	isOpen := cfg.IPFS.Node == "auto" && o.Node == nil && cfg.IPFS.Path == "" && cfg.IPFS.API == ""
-	if !isOpen || o.IsLibrary || !ipfsclient.IsInstalled() {
-		return
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; pause = time.Second / 4 {
-		if _, err := ipfsclient.Detect(ctx, cfg.IPFS.Auth); !errors.Is(err, ipfsclient.ErrNotRunning) {
-			return
-		}
-		if pause == 0 {
-			o.Logger().Info("Kubo is installed; waiting a few seconds in case it is starting", logs.Event("waiting"))
-		}
-	}
-}
-
-// chooseNode selects Kubo if it runs or the user wants it, and otherwise the embedded
-// node. A library uses only a Kubo that its settings name. If only members can read so far, it
-// takes no Kubo unasked.
-func (o Options) chooseNode(ctx context.Context, cfg *config.Config) {
-	cfg.IPFS.Node = "embedded"
-	if cfg.IPFS.Path != "" {
-		return // the user has set ipfs.path, which only the embedded node uses
-	}
-	if cfg.IPFS.API != "" {
-		cfg.IPFS.Node = "kubo"
-		return
-	}
-	if o.IsLibrary {
-		return
-	}
-
-	found, err := ipfsclient.Detect(ctx, cfg.IPFS.Auth)
-	isStopped := errors.Is(err, ipfsclient.ErrNotRunning) && ipfsclient.IsInstalled()
-	switch {
-	case o.membersOnly && o.Ask == nil && (err == nil || isStopped):
-		o.Logger().Warn("only members can fetch this cluster's files, so pinfold uses its embedded IPFS node. Your Kubo would give them to anybody who knows their CIDs. " +
-			"To use Kubo all the same, type: " + o.Dir.Do(pinset.DoConfigSet, "ipfs.node", "kubo").String())
-	case o.membersOnly && isStopped:
-		if o.Agrees(KuboQuestion) {
-			cfg.IPFS.Node = "kubo"
-		}
-	case err == nil:
-		if o.membersOnly && !o.Agrees(KuboQuestion) {
-			return
-		}
-		cfg.IPFS.Node = "kubo"
-		if os.Getenv("IPFS_PATH") != "" && found.API != ipfsclient.DefaultAPI {
-			cfg.IPFS.API = found.API // save the address, because the daemon can later be started without the variable IPFS_PATH
-		}
-	case isStopped:
-		if o.Ask == nil {
-			o.Logger().Warn("Kubo is installed but not running, so pinfold uses its embedded IPFS node. To use Kubo, start it, and type: pinfold config set ipfs.node kubo")
-		} else if o.Ask("Kubo is installed on this computer, but it is not running.\nStore the data of the cluster in Kubo?\nOtherwise pinfold uses its own IPFS node.") {
-			cfg.IPFS.Node = "kubo"
-		}
-	case found.API != "" && !errors.Is(err, ipfsclient.ErrNotIPFS):
-		o.Logger().Warn("Kubo is running, but pinfold cannot use it, and uses its embedded IPFS node instead. To use Kubo, first solve this problem, then run: pinfold config set ipfs.node kubo", "err", err, "do", pinset.HintOf(err))
-	}
-}
-
-// KuboQuestion is for a user whose Kubo would be the first node of a cluster that serves strangers.
-const KuboQuestion = "So far, only members can fetch this cluster's files. Your Kubo would give them to anybody who knows their CIDs, " +
-	"also the files of the other members. pinfold can use its own IPFS node instead. Use Kubo anyway?"
-
-// HasUnaskedKubo reports whether a peer uses a Kubo that nobody has named for it. It then comes from
-// an earlier "auto", or from another cluster.
-func HasUnaskedKubo(settings []api.Setting) bool {
-	isKubo := func(s api.Setting) bool { return s.Key == "ipfs.node" && s.Value == "kubo" }
-	namesNode := func(s api.Setting) bool {
-		return (s.Key == "ipfs.node" || s.Key == "ipfs.api") && (s.Source == "file" || s.Source == "environment")
-	}
-	return slices.ContainsFunc(settings, isKubo) && !slices.ContainsFunc(settings, namesNode)
-}
-
-// dropsKubo reports whether the user gives up an unasked Kubo, so that only members can read.
-func (o Options) dropsKubo(cfg config.Config) bool {
-	if !o.membersOnly || o.Flags["ipfs.node"] != "" || o.Flags["ipfs.api"] != "" {
-		return false
-	}
-	settings, _ := o.Dir.Settings(cfg) // whoever has loaded cfg has reported all errors
-	return HasUnaskedKubo(settings) && (o.declinesKubo || o.Ask != nil && !o.Agrees(KuboQuestion))
 }
 
 // createCluster founds a cluster. If the name is "", it asks for one or uses the usual one. It

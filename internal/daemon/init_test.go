@@ -52,7 +52,7 @@ func TestKuboFromEnvironmentIsSaved(t *testing.T) {
 	disktest.TempHome(t)
 	t.Setenv("IPFS_PATH", repo)
 	dir := datadir.Dir(t.TempDir())
-	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir}, ""); err != nil {
+	if _, err := daemon.Init(t.Context(), daemon.Options{Dir: dir, Flags: map[string]string{"ipfs.node": "kubo"}}, ""); err != nil {
 		t.Fatal(err)
 	}
 

@@ -121,7 +121,8 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		return joined, err
 	}
 	o.takesOldName = invite.Replaces != ""
-	o.membersOnly = invite.MembersOnly
+	o.changesCluster = true
+	o.strangersRead = invite.StrangersRead && !o.declinesKubo
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return joined, err
@@ -222,7 +223,7 @@ func (o Options) askReplace(name string, w *gossip.Welcome) bool {
 		text += " since " + w.NamesakeSeen.Format("2006-01-02 15:04")
 	}
 	if o.Ask != nil {
-		return o.Agrees(text + ".\nDoes this computer take its place, for example because the old disk has died?")
+		return o.Ask(text + ".\nDoes this computer take its place, for example because the old disk has died?")
 	}
 	o.Logger().Warn(fmt.Sprintf("%s. If this computer replaces it, start pinfold, and see: %s", text, o.Dir.Do(pinset.DoHealth)))
 	return false

@@ -260,7 +260,7 @@ func (c *computer) up() { c.run("pinfold up") }
 // add adds a sample file or folder, and returns its CID.
 func (c *computer) add(path string) string { return c.run("pinfold add -Qr " + path + " 2>/dev/null") }
 
-// startKubo starts a Kubo for the computer's ipfs command. A peer that starts later uses it.
+// startKubo starts a Kubo for the computer's ipfs command. A peer that starts later finds it.
 func (c *computer) startKubo(change ...kubotest.Config) *kubotest.Daemon {
 	kubo := kubotest.Start(c.r.t, change...)
 	c.env = append(c.env, "IPFS_PATH="+kubo.Repo)

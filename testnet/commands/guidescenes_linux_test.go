@@ -50,7 +50,7 @@ var scenes = map[string]func(*reader){
 	},
 	"add-and-pin": func(r *reader) {
 		r.alice.startKubo()
-		r.alice.up()
+		r.alice.run("pinfold up --kubo")
 		r.alice.run("pinfold policy set replication=1")
 		r.let("OLD", r.alice.add("scans"))
 		r.let("NEW", r.alice.run("ipfs add -Qr --pin=false letters"))
@@ -78,7 +78,7 @@ var scenes = map[string]func(*reader){
 	"follow-a-folder": func(r *reader) {
 		r.alice.startKubo()
 		r.alice.run("ipfs files cp /ipfs/$(ipfs add -Qr holiday) /site")
-		r.alice.up()
+		r.alice.run("pinfold up --kubo")
 		r.before("pinfold get")
 		r.alice.run("mkdir elsewhere")
 		r.let("pinfold get", "cd elsewhere; pinfold get")
@@ -105,13 +105,13 @@ var scenes = map[string]func(*reader){
 		site := "--allow-offline " + r.alice.run("ipfs add -Qr holiday") // this Kubo is alone in its network
 		r.let("CID", site)
 		r.let("docs.example.org", r.alice.run("ipfs name publish -Q "+site)) // there is no DNS here
-		r.alice.up()
+		r.alice.run("pinfold up --kubo")
 	},
 	"follow-a-node": func(r *reader) {
 		r.alice.run("ip address add 192.0.2.7/32 dev lo")
 		r.alice.startKubo(kubotest.Set("Addresses.API", []string{"/ip4/127.0.0.1/tcp/5001", "/ip4/192.0.2.7/tcp/5001"}))
 		r.alice.run("ipfs add -Qr holiday")
-		r.alice.up()
+		r.alice.run("pinfold up --kubo")
 		r.let("NAME", "nas")
 	},
 	"several-clusters": func(r *reader) {
@@ -171,14 +171,14 @@ var scenes = map[string]func(*reader){
 	},
 	"kubo-clients": func(r *reader) {
 		r.alice.startKubo()
-		r.alice.up()
+		r.alice.run("pinfold up --kubo")
 		films := r.alice.run("ipfs add -Qr --pin=false films")
 		r.alice.run("ipfs dag export " + films + " > FILE.car")
 		r.let("CID", films)
 	},
 	"pinning-service": func(r *reader) {
 		r.alice.startKubo()
-		r.alice.up()
+		r.alice.run("pinfold up --kubo")
 		r.alice.run("pinfold policy set replication=1")
 		r.let("CID", r.alice.run("ipfs add -Qr holiday"))
 		token := r.find(`pinfold-token-[\w-]+`, r.through("pinfold token add"))

@@ -72,7 +72,7 @@ func TestUpAsksWhetherToUseKubo(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, tc := range []struct{ answer, node string }{{"y", "Kubo at"}, {"", "Kubo at"}, {"n", "embedded IPFS node"}} {
+	for _, tc := range []struct{ answer, node string }{{"y", "Kubo at"}, {"", "embedded IPFS node"}, {"n", "embedded IPFS node"}} {
 		t.Run(fmt.Sprintf("answer %q", tc.answer), func(t *testing.T) {
 			program, user := openTerminal(t)
 			ctx, stop := context.WithCancel(t.Context())
@@ -135,14 +135,14 @@ func TestTerminalAsksAboutKuboAndNamesTheReaders(t *testing.T) {
 	}
 
 	c := identitytest.New(t, 1)
-	invite := identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), RendezvousKey: c.RendezvousKey, MembersOnly: true}
-	for text, want := range map[string]bool{"": true, "yes": false} {
+	invite := identity.Invite{Cluster: c.Founding.ID(), Name: "test", Key: identitytest.Key(t, 9), RendezvousKey: c.RendezvousKey}
+	for text, want := range map[string]string{"": "", "yes": "kubo"} {
 		out, _ := io.ReadAll(answer(run("join", invite.String()), text)) // a closed terminal is an error
 		if len(requests) == 0 {
 			t.Fatalf("answer %q: no request to join: %s", text, out)
 		}
-		if got := (<-requests).Embedded; got != want {
-			t.Errorf("answer %q: Embedded = %t, want %t", text, got, want)
+		if got := (<-requests).Settings["ipfs.node"]; got != want {
+			t.Errorf("answer %q: ipfs.node = %q, want %q", text, got, want)
 		}
 	}
 

@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -37,8 +38,8 @@ func TestReadersAreThoseOfTheWholeCluster(t *testing.T) {
 			if got := r.Peers[1].Daemon.StartInfo(t.Context()).Readers; !strings.Contains(got, want) {
 				t.Errorf("the line readers is %q, want %q", got, want)
 			}
-			if got := daemontest.Must(identity.ParseInvite(r.Invite())).MembersOnly; got != membersOnly {
-				t.Errorf("with the readers %q, the invite has MembersOnly = %t", want, got)
+			if got := daemontest.Must(identity.ParseInvite(r.Invite())); got.MembersOnly != membersOnly || got.StrangersRead == membersOnly {
+				t.Errorf("with the readers %q, the invite has MembersOnly = %t, StrangersRead = %t", want, got.MembersOnly, got.StrangersRead)
 			}
 		}
 
@@ -72,75 +73,110 @@ func detectableKubo(t *testing.T) {
 	t.Setenv("IPFS_PATH", repo)
 }
 
-func TestJoinTakesNoKuboUnasked(t *testing.T) {
+// Each way to get a cluster meets each history of the computer, and each answer.
+func TestKuboIsUsedOnlyIfChosen(t *testing.T) {
+	tiertest.Second(t, "over a hundred peers get a cluster")
 	detectableKubo(t)
-	r := daemontest.NewOverTCP(t, 1, map[string]string{"ipfs.node": "embedded"})
-	earlierAuto := func(o *daemon.Options) { daemontest.Must(daemon.Init(t.Context(), *o, "")) }
-	otherCluster := func(o *daemon.Options) {
-		daemontest.Must(daemon.Join(t.Context(), *o, withoutAdvice(t, daemontest.NewOverTCP(t, 1, nil).Invite())))
-	}
-	named := func(o *daemon.Options) {
-		daemontest.Must(o.Dir.SaveChange(api.ConfigChange{Set: map[string]string{"ipfs.node": "kubo"}}))
-	}
-	flag := func(o *daemon.Options) { o.Flags = map[string]string{"ipfs.node": "kubo"} }
 
-	for _, tc := range []struct {
-		name    string
-		before  func(*daemon.Options)
-		answer  string // "" if there is no terminal
-		isOld   bool   // whether the invite lacks the advice
-		want    string
-		wantAsk bool
-		wantLog string
-	}{
-		{name: "no terminal", want: "embedded", wantLog: "config set ipfs.node kubo"},
-		{name: "no", answer: "no", want: "embedded", wantAsk: true},
-		{name: "yes", answer: "yes", want: "kubo", wantAsk: true},
-		{name: "an invite without the advice", answer: "no", isOld: true, want: "kubo"},
-		{name: "earlier auto, no terminal", before: earlierAuto, want: "kubo", wantLog: "will give them to strangers"},
-		{name: "earlier auto, no", before: earlierAuto, answer: "no", want: "embedded", wantAsk: true},
-		{name: "earlier auto, yes", before: earlierAuto, answer: "yes", want: "kubo", wantAsk: true},
-		{name: "another cluster, no", before: otherCluster, answer: "no", want: "embedded", wantAsk: true},
-		{name: "named in the file", before: named, answer: "no", want: "kubo"},
-		{name: "named by a flag", before: flag, answer: "no", want: "kubo"},
-	} {
-		o := r.Prepare(map[string]string{"name": "dave", "give": "10MB"}).Options()
-		o.Node = nil
-		if tc.before != nil {
-			tc.before(&o)
+	type way func(*testing.T, daemon.Options) (api.Joined, error)
+	join := func(membersOnly, strangersRead bool) way {
+		return func(t *testing.T, o daemon.Options) (api.Joined, error) {
+			invite := daemontest.Must(identity.ParseInvite(daemontest.NewOverTCP(t, 1, nil).Invite()))
+			invite.MembersOnly, invite.StrangersRead = membersOnly, strangersRead
+			return daemon.Join(t.Context(), o, invite.String())
 		}
+	}
+	const open = "join a cluster that strangers can read"
+	ways := map[string]way{
+		open:                                  join(false, true),
+		"join a cluster for members":          join(true, false),
+		"join by an invite that says nothing": join(false, false),
+		"create": func(t *testing.T, o daemon.Options) (api.Joined, error) {
+			return daemon.NewCluster(t.Context(), o, "second")
+		},
+		"volunteer": func(t *testing.T, o daemon.Options) (api.Joined, error) {
+			o.Volunteer = "/ipns/archive.example.org"
+			return daemon.NewCluster(t.Context(), o, "second")
+		},
+	}
 
-		var log strings.Builder
-		o.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		wasAsked := false
-		if tc.answer != "" {
-			o.Ask = func(string) bool { return true } // Enter must not mean Kubo
-			o.Agrees = func(question string) bool {
-				wasAsked = wasAsked || question == daemon.KuboQuestion
-				return question == daemon.KuboQuestion && tc.answer == "yes"
+	kubo := map[string]string{"ipfs.node": "kubo"}
+	histories := map[string]func(*testing.T, daemon.Options){
+		"new computer": func(*testing.T, daemon.Options) {},
+		"Kubo from an older version": func(t *testing.T, o daemon.Options) {
+			daemontest.Must(daemon.Init(t.Context(), o, ""))
+			if err := o.Dir.Choose(kubo); err != nil {
+				t.Fatal(err)
 			}
-		}
+		},
+		"Kubo chosen for another cluster": func(t *testing.T, o daemon.Options) {
+			o.Flags = kubo
+			daemontest.Must(join(true, false)(t, o))
+		},
+	}
 
-		invite := daemontest.Must(identity.ParseInvite(r.Invite()))
-		invite.MembersOnly = !tc.isOld // an earlier row may have joined with Kubo
-		joined := daemontest.Must(daemon.Join(t.Context(), o, invite.String()))
+	for wayName, get := range ways {
+		for historyName, before := range histories {
+			for _, choice := range []string{"no terminal", "Enter", "yes", "flag"} {
+				t.Run(wayName+"/"+historyName+"/"+choice, func(t *testing.T) {
+					o := daemontest.NewOverTCP(t, 0, nil).Prepare(map[string]string{"name": "dave", "give": "10MB"}).Options()
+					o.Node = nil
+					before(t, o)
 
-		t.Setenv("PINFOLD_IPFS_NODE", "auto") // must not undo the choice at the start
-		cfg := daemontest.Must(datadir.Dir(joined.Directory).LoadConfig(nil))
-		if cfg.IPFS.Node != tc.want || wasAsked != tc.wantAsk {
-			t.Errorf("%s: node = %s, asked = %t; want %s, %t", tc.name, cfg.IPFS.Node, wasAsked, tc.want, tc.wantAsk)
-		}
-		if !strings.Contains(log.String(), tc.wantLog) {
-			t.Errorf("%s: the log is %q, want %q in it", tc.name, &log, tc.wantLog)
+					var log strings.Builder
+					o.Log = slog.New(slog.NewTextHandler(&log, nil))
+					questions := 0
+					if choice != "no terminal" {
+						o.Ask = func(question string) bool {
+							if question == daemon.KuboQuestion {
+								questions++
+							}
+							return choice == "yes"
+						}
+					}
+					if choice == "flag" {
+						o.Flags = kubo
+					}
+					dir := datadir.Dir(daemontest.Must(get(t, o)).Directory)
+
+					want, wantQuestions := "embedded", 0
+					if choice == "yes" || choice == "flag" || wayName == open {
+						want = "kubo"
+					}
+					if (choice == "yes" || choice == "Enter") && wayName != open {
+						wantQuestions = 1
+					}
+					if questions != wantQuestions {
+						t.Errorf("%d questions, want %d", questions, wantQuestions)
+					}
+					if isTold := strings.Contains(log.String(), "--kubo"); isTold != (choice == "no terminal" && want == "embedded") {
+						t.Errorf("the log is %q, with the node %s", &log, want)
+					}
+
+					t.Setenv("PINFOLD_IPFS_NODE", "auto") // must not undo the choice
+					if err := daemon.SaveSettings(t.Context(), daemon.Options{Dir: dir}); err != nil {
+						t.Fatal(err)
+					}
+					if got := daemontest.Must(dir.LoadConfig(nil)).IPFS.Node; got != want {
+						t.Errorf("at the next start, the node is %s, want %s", got, want)
+					}
+				})
+			}
 		}
 	}
 }
 
-func withoutAdvice(t *testing.T, text string) string {
-	t.Helper()
-	invite := daemontest.Must(identity.ParseInvite(text))
-	invite.MembersOnly = false
-	return invite.String()
+// `service install` asks on a terminal, and the service creates the cluster without one.
+func TestYesToKuboLastsUntilTheClusterExists(t *testing.T) {
+	detectableKubo(t)
+	dir := datadir.Dir(disktest.ShortDir(t))
+	if err := daemon.SaveSettings(t.Context(), daemon.Options{Dir: dir, Ask: func(string) bool { return true }}); err != nil {
+		t.Fatal(err)
+	}
+	daemontest.Must(daemon.Init(t.Context(), daemon.Options{Dir: dir}, ""))
+	if got := daemontest.Must(dir.LoadConfig(nil)).IPFS.Node; got != "kubo" {
+		t.Errorf("the node is %s, want kubo", got)
+	}
 }
 
 func TestEmbeddedNodeFollowsTheKuboOfThisComputer(t *testing.T) {

@@ -39,7 +39,6 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 				}
 				o := p.Options()
 				o.Ask = func(text string) bool { question = text; return agrees }
-				o.Agrees = o.Ask
 				if joined, err = daemon.Join(t.Context(), o, inv.Text); err != nil {
 					t.Fatal(err)
 				}

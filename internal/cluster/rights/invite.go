@@ -68,6 +68,7 @@ func (iv *Inviter) inviteAs(ctx context.Context, key identity.Key, replaces peer
 	}
 	invite.Replaces = replaces
 	invite.MembersOnly = iv.state.Authority().Readers().MembersOnly()
+	invite.StrangersRead = !invite.MembersOnly
 	if out.Text = invite.String(); out.Text == "" {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
 	}

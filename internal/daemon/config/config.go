@@ -47,7 +47,7 @@ type Config struct {
 	KeySeed string `key:"key_seed" options:"secret" doc:"second secret, from which a member without a key derives its key and so stays the same member on an empty disk; needs 'name'; hosts with the same seed can act as each other"`
 
 	IPFS struct {
-		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), or 'auto'. At the first start, 'auto' selects Kubo if Kubo is running or 'ipfs.api' is set, and the embedded node otherwise. It takes no Kubo unasked for a cluster whose files only members can read so far"`
+		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), or 'auto'. At the first start, 'auto' selects the embedded node. It selects Kubo if 'ipfs.api' is set, if you say yes to it, or if Kubo runs and you join a cluster that strangers can read already"`
 		API       string   `key:"ipfs.api" default:"Kubo's default" doc:"address of Kubo's RPC API (multiaddress, URL or unix socket)"`
 		Auth      string   `key:"ipfs.auth" options:"secret" doc:"login for Kubo's RPC API: 'bearer:TOKEN' or 'basic:USER:PASSWORD'"`
 		ID        string   `key:"ipfs.id" doc:"peer ID of your IPFS node; change it only when you switch to another IPFS node"`

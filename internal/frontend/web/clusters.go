@@ -28,6 +28,7 @@ func (s *Server) addClusters(v *view) {
 
 func (s *Server) clusterPage(r *http.Request, v *view) (_ string, err error) {
 	v.Title = "Your clusters"
+	v.HasKubo = s.hasKubo(r)
 	v.Data, err = restclient.Get(r.Context(), s.API, api.ListClusters)
 	return "clusters", err
 }

@@ -41,6 +41,9 @@ type Config struct {
 
 	Services func() []Service // may be nil
 
+	// HasKubo reports whether the computer has a Kubo that the user can choose. It may be nil.
+	HasKubo func(context.Context) bool
+
 	InContainer bool // whether pinfold runs in a container, and does not know the address of the computer
 
 	// AddToken and ClusterLogin are like the endpoints with these names, but bypass the REST API. That

@@ -39,8 +39,11 @@ func (s *Server) home(r *http.Request, v *view) (string, error) {
 	}
 
 	*v = view{Title: "Welcome", Self: v.Self, Data: d} // without a cluster, the layout has no navigation
+	v.HasKubo = d.Node == "" && s.hasKubo(r)
 	return "start", nil
 }
+
+func (s *Server) hasKubo(r *http.Request) bool { return s.HasKubo != nil && s.HasKubo(r.Context()) }
 
 // start processes the form of the first start, for static/start.js. It answers with the text of
 // an error, or with the address to poll while the peer restarts.
@@ -86,7 +89,7 @@ func (s *Server) started(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// peerSettings returns the name and the lent space in a form that creates or joins a cluster.
+// peerSettings returns the name, the lent space and the IPFS node in a form that creates or joins a cluster.
 func peerSettings(form url.Values) map[string]string {
 	settings := map[string]string{}
 	if name := strings.TrimSpace(form.Get("member")); name != "" {
@@ -94,6 +97,9 @@ func peerSettings(form url.Values) map[string]string {
 	}
 	if give := strings.TrimSpace(form.Get("give")); give != "" {
 		settings["give"] = give + cmp.Or(form.Get("unit"), "GB")
+	}
+	if form.Has("kubo") {
+		settings["ipfs.node"] = "kubo"
 	}
 	return settings
 }

@@ -45,6 +45,7 @@ type view struct {
 
 	Clusters     []api.Cluster // all clusters of this computer
 	Program      string        // beginning of commands for this cluster, such as "pinfold --cluster family"
+	HasKubo      bool          // whether forms for a new cluster ask about Kubo; set only on their pages
 	LentToOthers uint64        // bytes that this computer lends to its other clusters
 }
 
