@@ -122,7 +122,12 @@ type Caller struct {
 	Local      bool   // whether the request came through the unix socket, and so from the user who runs the peer
 	Owner      string // owner of the pins that the token makes; "" for the default owner
 	NamePrefix string // the token may change only pins whose names begin with this text
+	Cluster    string // value of ClusterHeader, or ""
 }
+
+// ClusterHeader is the header in which a request names its cluster, by name or ID. A volunteer's peer
+// refuses uploads without it.
+const ClusterHeader = "Pinfold-Cluster"
 
 type callerKey struct{}
 

@@ -33,6 +33,12 @@ func NewWithDialer(dial func(context.Context) (net.Conn, error), token string) *
 	return &Client{rest: restclient.NewWithDialer("http://localhost", connect).WithToken(token)}
 }
 
+// WithCluster returns a client that shares c's connections, and names a cluster in its requests, by name or ID.
+// A volunteer's cluster is public, so its peer refuses uploads from clients that do not name it.
+func (c *Client) WithCluster(name string) *Client {
+	return &Client{rest: c.peer().WithCluster(name)}
+}
+
 // peer returns the client that does the work.
 func (c *Client) peer() *restclient.Client {
 	c.once.Do(func() {

@@ -80,7 +80,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 
 	d.api, err = httpapi.New(cfg, httpapi.Deps{
 		Daemon: functions, Pinner: d.pinner, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
-		PinningAPI: pinning.Serve, DAV: d.newDAV().Serve,
+		PinningAPI: pinning.Serve, DAV: d.newDAV().Serve, CheckUpload: d.checkUpload,
 	})
 	if err != nil {
 		return err

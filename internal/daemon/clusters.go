@@ -115,6 +115,11 @@ func (a apiDaemon) ClusterLogin(ctx context.Context, in api.ByCluster) ([]string
 	return r.Daemon.web.LoginLinks(ctx), nil
 }
 
+// checkUpload decides for all front ends whether a request may bring data into the cluster.
+func (l *stateLayer) checkUpload(named string) error {
+	return l.clusterDir.CheckUpload(l.founding, named)
+}
+
 // clusterNames implements web.Config.Clusters.
 func (l *featureLayer) clusterNames() ([]api.Cluster, string) {
 	all := l.opts.Dir.Clusters()

@@ -417,7 +417,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		Status: l.reporter.Status, Reported: l.reporter.ReportedCopies, Answer: status.Answers{Reporter: l.reporter}.Status, Recover: l.reporter.Recover, Reader: l.fetcher.Reader, PlanSplit: l.splitter.Plan, Room: l.cluster.Room,
 		Batches: l.tracker.Batches(), Work: &l.progressBoard, PublishSize: l.fetcher.PublishSize,
 		Removed: l.history.Removed, Predecessors: l.rights.NewComputers.Predecessors,
-		EndStaleLinks: l.late.endStaleLinks, LocalKubo: l.localKubo,
+		EndStaleLinks: l.late.endStaleLinks, LocalKubo: l.localKubo, CheckUpload: l.checkUpload,
 
 		TightenCollector: l.opts.Process.TightenCollector,
 	})

@@ -75,7 +75,7 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	}
 	deps := httpproxy.Deps{
 		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.reporter, d.members, d.aggregator, d.linker, d.tracker}, Node: d.node, Authorise: d.authorise,
-		Pinner: d.pinner,
+		Pinner: d.pinner, CheckUpload: d.checkUpload,
 	}
 	switch n := d.node.Node.(type) {
 	case *ipfsclient.Client:

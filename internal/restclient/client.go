@@ -25,6 +25,7 @@ import (
 type Client struct {
 	base    string // URL of the API in the form scheme://host, without a slash at the end
 	token   string
+	cluster string // value of api.ClusterHeader, or ""
 	address string // address of the daemon as shown in error messages
 	http    *http.Client
 
@@ -62,6 +63,13 @@ func New(address, token string) *Client {
 func (c *Client) WithToken(token string) *Client {
 	other := *c
 	other.token = token
+	return &other
+}
+
+// WithCluster returns a client that has the same connections, and names this cluster in its requests.
+func (c *Client) WithCluster(name string) *Client {
+	other := *c
+	other.cluster = name
 	return &other
 }
 
@@ -113,6 +121,9 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 	r.Header.Set("User-Agent", "pinfold")
 	if c.token != "" {
 		r.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	if c.cluster != "" {
+		r.Header.Set(api.ClusterHeader, c.cluster)
 	}
 	if q.kind != "" {
 		r.Header.Set("Content-Type", q.kind)

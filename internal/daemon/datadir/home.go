@@ -71,7 +71,7 @@ func (d Dir) LocalClusters() (out []LocalCluster) {
 	if i := slices.IndexFunc(out, func(c LocalCluster) bool { return string(c.ID) == string(chosen) }); i > 0 {
 		out = slices.Concat(out[i:i+1], out[:i], out[i+1:])
 	}
-	return out
+	return volunteersLast(out)
 }
 
 // LocalName returns the name of the cluster on this computer. It also finds one if the
@@ -159,6 +159,10 @@ func (d Dir) SetDefault(name string) error {
 	c, err := d.Find(name)
 	if err != nil {
 		return err
+	}
+	if c.isForVolunteer() && !d.LocalClusters()[0].isForVolunteer() {
+		return pinset.Errorf(pinset.KindRefused, "%q is a volunteer's cluster, which is public, so it cannot be the default while you have another", c.Name).
+			WithHint("name it in each command: %s", c.Do(pinset.DoStatus))
 	}
 	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(d.Home().Path(defaultFile), []byte(c.ID)), "save the default cluster")
 }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -18,6 +19,13 @@ import (
 //
 // If the source exists already, AddSource replaces its options. For a folder of an earlier computer, see earlier.go.
 func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, error) {
+	isPublished := Definition{Source: r.Source}.kind() == KindName
+	if check := f.cfg.CheckUpload; check != nil && !isPublished {
+		if err := check(api.CallerOf(ctx).Cluster); err != nil {
+			return Source{}, err
+		}
+	}
+
 	s, err := f.newSource(ctx, r)
 	if err != nil {
 		return Source{}, err

@@ -67,6 +67,9 @@ type Config struct {
 	// LocalKubo returns the address that the source "node" stands for, or "" for Node. It may be nil.
 	LocalKubo func(ctx context.Context, auth string) string
 
+	// CheckUpload returns an error if a caller who has named this cluster, or "", may not bring data into it. It may be nil.
+	CheckUpload func(named string) error
+
 	Batches *batch.Registry
 	Work    *progress.Board
 

@@ -245,7 +245,17 @@ func (c *call) serve() (err error) {
 			return err
 		}
 	}
+	if check := c.s.deps.CheckUpload; check != nil && c.storesData() {
+		if err := check(c.caller().Cluster); err != nil {
+			return err
+		}
+	}
 	return c.route.handle(c)
+}
+
+// storesData reports whether the request brings data into the cluster.
+func (c *call) storesData() bool {
+	return c.route.scope == pinset.ScopeAdd && !c.params.flag("only-hash")
 }
 
 // serveProbe answers GET /health with nothing but its status.
@@ -344,6 +354,7 @@ func (c *call) cid() cid.Cid {
 func (c *call) caller() api.Caller {
 	caller := c.grant.Caller()
 	caller.Local = c.guard.Socket && c.guard.IsLocal(c.r)
+	caller.Cluster = c.r.Header.Get(api.ClusterHeader)
 	return caller
 }
 

@@ -54,6 +54,8 @@ type Deps struct {
 	PinningAPI func(http.ResponseWriter, *http.Request) int
 	// DAV is like PinningAPI, for the requests below /dav.
 	DAV func(http.ResponseWriter, *http.Request) int
+	// CheckUpload returns an error if a request with this value of api.ClusterHeader may not upload. It may be nil.
+	CheckUpload func(named string) error
 	// Requests is called after each response. It may be nil. route is the path of the
 	// endpoint as in docs/openapi.json, or "" for the web page and for unknown paths.
 	Requests func(method, route string, code int, took time.Duration)
