@@ -56,6 +56,16 @@ func ExampleClient_Close() {
 	// Output: watch the items: the client is closed
 }
 
+// A volunteer's cluster is public, so it takes a file only from a client that names it.
+func ExampleClient_WithCluster() {
+	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN")).WithCluster("archive.example.org")
+	defer func() { _ = c.Close() }()
+
+	_, err := c.Add(context.Background(), strings.NewReader("a map for everybody\n"), client.Options{Name: "map"})
+	fmt.Println(err)
+	// Output: <nil>
+}
+
 func ExampleClient_Add() {
 	ctx := context.Background()
 	c := client.New(os.Getenv("PINFOLD_API"), os.Getenv("PINFOLD_TOKEN"))

@@ -54,7 +54,7 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) (saidYes bo
 		cfg.IPFS.Node = "kubo"
 		return true
 	case isInstalled && o.Ask == nil:
-		o.Logger().Info("found Kubo, which serves strangers, so pinfold uses its own IPFS node. To use Kubo, add --kubo")
+		o.Logger().Warn("found Kubo, which gives files to strangers, so pinfold uses its own IPFS node. To use Kubo, add --kubo when you create or join a cluster")
 	}
 
 	cfg.IPFS.Node = "embedded"

@@ -41,7 +41,7 @@ func TestVolunteersClusterIsTheDefaultOnlyIfThereIsNoOther(t *testing.T) {
 
 	create("family", "")
 	wantDefault("family")
-	if err := o.Dir.SetDefault("maps"); pinset.KindOf(err) != pinset.KindRefused {
+	if err := o.Dir.SetDefault("maps"); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("choosing a volunteer's cluster: %v, want a refusal", err)
 	}
 	wantDefault("family")

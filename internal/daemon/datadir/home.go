@@ -161,7 +161,7 @@ func (d Dir) SetDefault(name string) error {
 		return err
 	}
 	if c.isForVolunteer() && !d.LocalClusters()[0].isForVolunteer() {
-		return pinset.Errorf(pinset.KindRefused, "%q is a volunteer's cluster, which is public, so it cannot be the default while you have another", c.Name).
+		return pinset.Errorf(pinset.KindConflict, "%q is a volunteer's cluster, which is public, so it cannot be the default while you have another", c.Name).
 			WithHint("name it in each command: %s", c.Do(pinset.DoStatus))
 	}
 	return pinset.Wrap(pinset.KindUnavailable, disk.WriteFile(d.Home().Path(defaultFile), []byte(c.ID)), "save the default cluster")

@@ -38,7 +38,7 @@ func volunteersLast(all []LocalCluster) []LocalCluster {
 	return append(own, helped...)
 }
 
-// CheckUpload returns an error of KindRefused if c is a volunteer's cluster, and the request has not
+// CheckUpload returns an error of KindConflict if c is a volunteer's cluster, and the request has not
 // named it. f is c's founding record. named is the name or ID in the request, or "".
 func (c Cluster) CheckUpload(f *identity.Founding, named string) error {
 	if !IsForVolunteer(f) {
@@ -49,7 +49,7 @@ func (c Cluster) CheckUpload(f *identity.Founding, named string) error {
 	}
 
 	name := c.LocalName()
-	return pinset.Errorf(pinset.KindRefused, "nothing was added, because %q is a volunteer's cluster, whose files everyone on the Internet can fetch", name).
+	return pinset.Errorf(pinset.KindConflict, "nothing was added, because %q is a volunteer's cluster, whose files everyone on the Internet can fetch", name).
 		WithHint("put your own files into another cluster, or create one: %s\nTo publish them, name this cluster: %s",
 			pinset.DoClusterNew.With("NAME").At(c.Home().Command()), pinset.DoAdd.With("FILE").At(c.Home().Command()+" --cluster "+shortName(name)))
 }

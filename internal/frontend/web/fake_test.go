@@ -49,6 +49,8 @@ import (
 // archive is a fictional cluster. It answers the requests that the web page sends to the
 // REST API, so that tests and screenshots can show every state.
 type archive struct {
+	hasKubo bool // whether the computer has a Kubo; it never changes
+
 	invites []rights.ListedInvite
 
 	onlyAdminsInvite bool
@@ -851,6 +853,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 	}
 
 	page = web.New(web.Config{API: restclient.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: addrs, Clusters: a.clusterNames,
+		HasKubo: func(context.Context) bool { return a.hasKubo },
 		Key: func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)

@@ -134,6 +134,24 @@ func TestCreateFurtherClusters(t *testing.T) {
 	a.expectCreated(t, api.NewCluster{Volunteer: "/ipns/archive.example.org", Settings: map[string]string{"give": "50GB"}})
 }
 
+func TestPageUsesKuboOnlyIfItIsTicked(t *testing.T) {
+	a := twoClusters()
+	a.hasKubo = true
+	b := open(t, a, "/web/clusters", desktop)
+	b.views("clusters-kubo")
+	b.enter("#new [name=name]", "Papers")
+	b.press("Start the cluster")
+	b.sees("You have created “Papers”")
+	a.expectCreated(t, api.NewCluster{Name: "Papers"})
+
+	b.enter("#new [name=name]", "Maps")
+	b.focus("document.querySelector('#new [name=kubo]')")
+	b.do(keytest.Type(" "))
+	b.press("Start the cluster")
+	b.sees("You have created “Maps”")
+	a.expectCreated(t, api.NewCluster{Name: "Maps", Settings: map[string]string{"ipfs.node": "kubo"}})
+}
+
 func TestKeepOutFormerMember(t *testing.T) {
 	a := harbourStreet()
 	a.members = a.members[:3]
