@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/tracker"
@@ -71,7 +72,11 @@ func (d *Daemon) openProxy(context.Context) (err error) {
 	}
 
 	for _, s := range at.Anonymous {
-		cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
+		if s == config.SameUser {
+			cfg.SameUser = true
+		} else {
+			cfg.Anonymous = append(cfg.Anonymous, pinset.Scope(s))
+		}
 	}
 	deps := httpproxy.Deps{
 		Requests: d.metrics.ProxyRequest, Read: d.cluster.NoteRead, Cluster: proxyCluster{d.cluster, d.reporter, d.members, d.aggregator, d.linker, d.tracker}, Node: d.node, Authorise: d.authorise,

@@ -84,7 +84,7 @@ type Config struct {
 		Listen      string   `key:"api.listen" doc:"address of the REST API; empty turns it off"`
 		URL         string   `key:"api.url" doc:"address under which your reverse proxy offers the web page and the APIs, such as 'https://example.org/pinfold'. If it is set, no request over TCP counts as one from this computer"`
 		AllowRemote bool     `key:"api.allow_remote" doc:"allow connections to the REST API from other computers, without encryption"`
-		Anonymous   []string `key:"api.anonymous" options:"sorted" doc:"what programs on this computer may do in the REST API without a token, such as 'read,pin,add,gc'; never web pages, and without effect if api.url is set or other computers reach the address"`
+		Anonymous   []string `key:"api.anonymous" options:"sorted" doc:"what the programs of every user of this computer may do in the REST API without a token, such as 'read,pin,add,gc'; never web pages, and without effect if api.url is set or other computers reach the address"`
 	}
 
 	Pinning struct {
@@ -103,7 +103,7 @@ type Config struct {
 		Listen      string   `key:"proxy.listen" doc:"address of the proxy, which is the API for Kubo clients; empty turns it off"`
 		Socket      string   `key:"proxy.socket" doc:"unix socket for Kubo clients, with full access for your user account"`
 		AllowRemote bool     `key:"proxy.allow_remote" doc:"allow connections of Kubo clients from other computers, without encryption"`
-		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this computer may do without a token; empty by default in an isolated cluster, and without effect if api.url is set"`
+		Anonymous   []string `key:"proxy.anonymous" options:"sorted" doc:"what Kubo clients on this computer may do without a token; with 'same-user' in the list only those of the user who runs pinfold, and otherwise those of every user; empty by default in an isolated cluster, and without effect if api.url is set"`
 		Origins     []string `key:"proxy.origins" doc:"addresses of websites that may use the API for Kubo clients, such as 'https://example.org'"`
 		Hosts       []string `key:"proxy.hosts" doc:"further host names under which Kubo clients and browsers reach this computer"`
 		Members     bool     `key:"proxy.members" doc:"let linked clusters use this API"`
@@ -113,7 +113,7 @@ type Config struct {
 	}
 
 	Gateway struct {
-		Listen string `key:"gateway.listen" doc:"address of the HTTP gateway; empty turns it off. On 127.0.0.1 it shows all items; on other addresses only shared items, or all items of a public cluster"`
+		Listen string `key:"gateway.listen" doc:"address of the HTTP gateway; empty turns it off. On 127.0.0.1 it shows all items to the user who runs pinfold; everybody else gets only shared items, or all items of a public cluster"`
 		URL    string `key:"gateway.url" doc:"address under which other people reach the gateway, such as 'https://files.example.org'; share links begin with it. If it is set, the gateway treats all readers as strangers"`
 	}
 
@@ -164,6 +164,9 @@ type OptionalSize struct {
 // SizeOf returns a size that is set.
 func SizeOf(bytes uint64) OptionalSize { return OptionalSize{bytes, true} }
 
+// SameUser in proxy.anonymous limits the scopes beside it to the user who runs pinfold.
+const SameUser = "same-user"
+
 // Defaults returns the settings of a new peer.
 func Defaults() Config {
 	var c Config
@@ -192,6 +195,7 @@ func Defaults() Config {
 	for _, s := range []pinset.Scope{pinset.ScopeAdd, pinset.ScopeFiles, pinset.ScopeGC, pinset.ScopePin, pinset.ScopeRead} {
 		c.Proxy.Anonymous = append(c.Proxy.Anonymous, string(s))
 	}
+	c.Proxy.Anonymous = append(c.Proxy.Anonymous, SameUser)
 
 	c.State.Store = "badger"
 	c.State.Compact = true
@@ -289,7 +293,7 @@ func (c Config) Validate() error {
 	}
 
 	for _, s := range c.Proxy.Anonymous {
-		if err := oneOf("proxy.anonymous", s, []string{"read", "pin", "add", "files", "gc"}); err != nil {
+		if err := oneOf("proxy.anonymous", s, []string{"read", "pin", "add", "files", "gc", SameUser}); err != nil {
 			return err
 		}
 	}

@@ -49,23 +49,33 @@ type link struct {
 	local bool
 }
 
-// isLocal reports whether a request counts as one from a program on this computer. A foreign
+// isLocal reports whether a request comes from a program of the user who runs this peer. A foreign
 // Host comes from DNS rebinding or from a reverse proxy. A proxy or a tunnel need not leave a trace
-// in a request, so none is local if the settings show that there is one.
-func (g *Gateway) isLocal(rules httpserver.Rules, r *http.Request) bool {
+// in a request, so none is local if the settings show that there is one. The error says why the
+// user is not known.
+func (g *Gateway) isLocal(rules httpserver.Rules, r *http.Request) (bool, error) {
 	if g.cfg.URL != "" || g.cfg.HasProxy {
-		return false
+		return false, nil
 	}
 	host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
 	isOwnHost := audienceOf(host) == Computer || websiteOf(r.Host).Defined()
-	return rules.IsLocal(r) && isOwnHost && r.ProtoAtLeast(1, 1)
+	if !rules.IsLocal(r) || !isOwnHost || !r.ProtoAtLeast(1, 1) {
+		return false, nil
+	}
+
+	err := rules.CheckUser(r)
+	if errors.Is(err, httpserver.ErrOtherUser) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 	cors := boxo.NewHeaders(nil).WithDeprecatedXIpfsPath().ApplyCors()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		maps.Copy(w.Header(), securityHeaders)
-		v := &visit{ResponseWriter: w, g: g, ctx: r.Context(), local: g.isLocal(rules, r), lacksPinset: g.cfg.State.CheckPinset()}
+		v := &visit{ResponseWriter: w, g: g, ctx: r.Context(), lacksPinset: g.cfg.State.CheckPinset()}
+		v.local, v.unknownUser = g.isLocal(rules, r)
 		if r.ContentLength != 0 { // nobody reads the body, so do not wait for it
 			w.Header().Set("Connection", "close")
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(httpserver.HeaderTimeout))
@@ -190,6 +200,9 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 func (v *visit) refuseUnknown(status int) http.Handler {
 	if v.lacksPinset != nil {
 		return refuse(http.StatusServiceUnavailable, "Try again later: "+pinset.Message(v.lacksPinset)+".")
+	}
+	if v.unknownUser != nil {
+		return refuse(status, notServed+" If these are your own files: "+v.unknownUser.Error()+". WebDAV reads them with a token.")
 	}
 	return refuse(status, notServed)
 }

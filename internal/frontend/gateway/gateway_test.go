@@ -155,7 +155,7 @@ func (s *site) expect(who reader, path string, status int, text string) *httptes
 	s.t.Helper()
 	w := httptest.NewRecorder()
 	r := httptest.NewRequest("GET", "http://127.0.0.1:8081"+path, nil)
-	rules := httpserver.Rules{}
+	rules := httpserver.Rules{Socket: true} // the request has no connection whose user the system could name
 	who(r, &rules)
 	s.newHandler(rules).ServeHTTP(w, r)
 	if w.Code != status || !strings.Contains(w.Body.String(), text) {

@@ -38,7 +38,7 @@ func TestOnlyOwnWebsitesGetAnOrigin(t *testing.T) {
 	} {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequest(http.MethodGet, row.address, nil)
-		rules := httpserver.Rules{}
+		rules := httpserver.Rules{Socket: true}
 		r.Header.Set("User-Agent", row.browser)
 		r.Header.Set("Sec-Fetch-Dest", "document")
 		row.who(r, &rules)

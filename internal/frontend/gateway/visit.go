@@ -46,6 +46,7 @@ const (
 // It counts the bytes of the response, because a listing can be much larger than its blocks.
 type visit struct {
 	http.ResponseWriter
+	unknownUser error // why the system cannot say whether the request is local
 	lacksPinset error // the result of State.CheckPinset before the first lookup
 
 	g     *Gateway

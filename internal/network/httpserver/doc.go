@@ -18,6 +18,9 @@
 // request over TCP is local, and only pages from there may send forwarded requests. See
 // Rules.BehindProxy.
 //
+// Every user of the computer reaches a port on loopback. Rules.CheckUser asks the system whose
+// connection it is.
+//
 // A listener that other machines reach has a limit of connections, which one address cannot
 // use up for the others.
 //

@@ -216,7 +216,7 @@ func (ls Listeners) Serve(ctx context.Context, log *slog.Logger, newHandler func
 	for i, l := range ls {
 		servers[i] = &http.Server{
 			Handler: limitWrites(l.Rules.BehindProxy(newHandler(l.Rules))), ReadHeaderTimeout: HeaderTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: MaxHeader,
-			BaseContext: func(net.Listener) context.Context { return ctx }, ErrorLog: errorLog(log),
+			BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: ConnContext, ErrorLog: errorLog(log),
 		}
 		if most := l.Rules.MaxConnections; most > 0 {
 			servers[i].ConnState = newConnections(most).note
