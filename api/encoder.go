@@ -172,8 +172,7 @@ func (e *Encoder) hasRareFields(p pinset.Pin) bool {
 	p.Salt = 0
 	p.Rescued = false
 	p.Had = false
-	p.By = nil // is not in the JSON
-	e.rest = p
+	e.rest = p.WithoutUnlisted()
 	return !reflect.ValueOf(&e.rest).Elem().IsZero()
 }
 

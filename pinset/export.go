@@ -83,15 +83,16 @@ type ExportDigest struct {
 
 // Add adds the next pin to the digest. The pins must be sorted by key.
 func (d *ExportDigest) Add(p Pin) error {
-	p.extra = nil // the lines of an export contain only the fields that this version knows
-	p.By = nil    // and they do not say who has added a pin
-	value, err := p.Encode()
+	value, err := p.WithoutUnlisted().Encode()
 	if err != nil {
 		return err
 	}
 
 	if p.Had {
 		value = append(value, 1)
+	}
+	if p.Uploaded {
+		value = append(value, 2)
 	}
 
 	key := p.Key()

@@ -208,7 +208,10 @@ type Pin struct {
 
 	Had bool `cbor:"-" json:"had,omitempty"` // only in an export: whether a member has ever had the data
 
-	extra cbor.Extra // fields that a newer version of pinfold has added
+	Uploaded bool `cbor:"-" json:"uploaded,omitempty"` // only in an export: whether the pin came with all its data, although notes.from is empty
+
+	upload string     // the bytes of the field "upload"; see IsUploaded
+	extra  cbor.Extra // fields that a newer version of pinfold has added
 }
 
 // Key returns the key under which peers store the pin.
@@ -228,7 +231,7 @@ func (p Pin) ForCID(to cid.Cid) Pin {
 	p.Address = ""
 	p.AlsoAt = nil
 	p.Linked = ""
-	return p.WithNotes((*Notes).keepForNextVersion).AsNewItem(0)
+	return p.WithNotes((*Notes).keepForNextVersion).WithUploaded(false).AsNewItem(0)
 }
 
 // WithoutFormerMembers returns a copy of the pin that names only members. A new or inherited pin may name no
@@ -288,6 +291,10 @@ func (p Pin) InPlaceOf(old Pin) Pin {
 	p.Rescued = old.Rescued || p.Rescued && p.IsDerived() // a user's pin keeps its value; a derived pin can be shared with a rescued version
 	p.Salt = old.Salt
 	p.extra = p.extraInPlaceOf(old)
+	p.upload = cmp.Or(p.upload, old.upload)
+	if old.IsUploaded() && !p.IsUploaded() {
+		p = p.WithUploaded(true)
+	}
 	return p.AddedBy(old.By)
 }
 

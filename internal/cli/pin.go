@@ -41,6 +41,7 @@ func pinCommand() *cli.Command {
 				fromFlag(),
 				originsFlag(),
 				&cli.BoolFlag{Name: "adopt", Usage: "let pinfold manage the pin that you made on this IPFS node"},
+				&cli.BoolFlag{Name: "search", Usage: "let this computer ask strangers for the CID, although a member has uploaded it"},
 				&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies; the same as --wait alone), pinned:N (N copies) or seen:N (N members know the item)"},
 				optionalDurationFlag("wait-timeout", "2 minutes", "with --wait, give up after this `TIME`, as in 10m")),
 			Action: withPeer(pinAdd),
@@ -431,7 +432,7 @@ func pinAdd(c *cli.Context, running *restclient.Client) error {
 		options.Set("mode", pinset.Direct.String())
 	}
 
-	for _, name := range []string{"adopt", "wait", "wait-timeout"} {
+	for _, name := range []string{"adopt", "search", "wait", "wait-timeout"} {
 		if c.IsSet(name) {
 			options.Set(name, fmt.Sprint(c.Value(name)))
 		}

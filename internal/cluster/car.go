@@ -293,7 +293,7 @@ func (a *adder) adoptIncomplete(ctx context.Context, uploads *pinset.PendingUplo
 		err = nil
 	}
 	if err == nil {
-		err = a.write(ctx, pins, func(p pinset.Pin) pinset.Pin { return p })
+		err = a.write(ctx, pins, func(p pinset.Pin) pinset.Pin { return p.WithUploaded(false) })
 	}
 	if err != nil || !found.Root.Defined() {
 		return 0, err

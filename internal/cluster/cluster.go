@@ -52,6 +52,9 @@ type Config struct {
 	// block, and may be nil.
 	Announce func(root cid.Cid)
 
+	// HasUpload reports whether a client has stored all of a DAG on the embedded node. It may be nil.
+	HasUpload func(ctx context.Context, root cid.Cid) bool
+
 	// Settings is the node whose import settings apply; see ipfsclient.WithImportSettings. It may be nil.
 	Settings ipfsclient.Node
 }

@@ -341,7 +341,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 	}
 
 	model := last.WithoutFormerMembers(f.cluster.members.IsMember)
-	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.cfg.Clock.Now())
+	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.cfg.Clock.Now()).WithUploaded(true)
 	size, err := f.storeVersion(ctx, e, next, item)
 	if err != nil {
 		return api.NewVersion{}, 0, err

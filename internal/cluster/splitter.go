@@ -203,7 +203,7 @@ func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string,
 		},
 		Write: func(ctx context.Context, describe func(pinset.Pin) pinset.Pin) (pinset.Pin, error) {
 			pins := []pinset.Pin{a.newPin(root)}
-			err := a.write(ctx, pins, describe)
+			err := a.write(ctx, pins, func(p pinset.Pin) pinset.Pin { return asUploaded(describe(p)) })
 			return pins[0], err
 		},
 	})

@@ -50,12 +50,13 @@ func beginExport(ctx context.Context, state State, key identity.Key, now time.Ti
 	return pinset.Export{Cluster: string(founding.ID()), Name: founding.Name(), By: key.ID(), At: now.UTC().Truncate(time.Second), Records: records}, err
 }
 
-// asExported sets Pin.Had and Pin.Resolution. It adds no sizes, because an import would make a guest's
+// asExported sets Pin.Had, Pin.Uploaded and Pin.Resolution. It adds no sizes, because an import would make a guest's
 // number a trusted one.
 func asExported(ctx context.Context, state State, pins iter.Seq2[pinset.Pin, error]) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		for p, err := range pins {
 			if err == nil {
+				p.Uploaded = p.IsUploaded() && !p.WithoutUnlisted().IsUploaded()
 				p.Had, err = pinset.EverHad(ctx, state, p.CID, p)
 			}
 			if err == nil {
@@ -343,6 +344,9 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	}
 	if l.Foreign && !exists {
 		p.Rescued = true
+	}
+	if p.Uploaded {
+		p = p.WithUploaded(true)
 	}
 
 	op, checked, err := c.pinOp(p, pins)

@@ -163,7 +163,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	sendLimit, strangerLimit := l.node.sendLimits()
 	l.fetcher = fetch.New(ms, fetch.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
-		State: l.timedState, Node: l.node, Network: l.network, SendRate: l.cfg.IPFS.SendRate, FetchRate: l.cfg.IPFS.FetchRate,
+		State: l.timedState, Node: l.node, Network: l.network, Store: l.store, SendRate: l.cfg.IPFS.SendRate, FetchRate: l.cfg.IPFS.FetchRate,
 		Open: l.servesStrangers, Offers: l.late.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
 		Spool: spool.Get, InMemory: spool.InMemory, Repairs: l.late, Newcomers: l.rights.Newcomers.All,
 		Room: l.late.room, Holds: l.late.holds, Job: l.late.job, Yields: l.settings.yields,
@@ -187,7 +187,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	l.cluster = cluster.New(ms, cluster.Config{
 		Clock: l.clock, Log: l.clusterLog,
 		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers,
-		Status: l.reporter.Status, Settings: l.node.Node, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
+		Status: l.reporter.Status, Settings: l.node.Node, HasUpload: l.node.hasUpload, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
 	})
 	l.openSplitter(spool)
 	l.remnants = remnants.New(ms, remnants.Config{

@@ -144,6 +144,15 @@ func (lb *lateBindings) isMembersNode(id peer.ID) (is bool) {
 	return is
 }
 
+func (lb *lateBindings) IsPrivate(ctx context.Context, block cid.Cid) bool {
+	c := lb.core.Load()
+	return c == nil || c.fetcher.IsPrivate(ctx, block)
+}
+
+func (lb *lateBindings) NoteRead(ctx context.Context, block cid.Cid, data []byte) {
+	lb.withCore(func(c *coreLayer) { c.fetcher.NoteRead(ctx, block, data) })
+}
+
 // isOffered reports whether a block on this peer's IPFS node belongs to a pin, and not only to the trash.
 func (lb *lateBindings) isOffered(ctx context.Context, block cid.Cid) (is bool) {
 	lb.withCore(func(c *coreLayer) { is = c.pinnedBlocks.Has(ctx, block) })

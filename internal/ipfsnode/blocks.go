@@ -30,6 +30,8 @@ func (n *Node) Block(ctx context.Context, c cid.Cid) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	n.cfg.noteRead(ctx, c, b.RawData())
 	return b.RawData(), nil
 }
 
@@ -138,7 +140,7 @@ func (n *Node) MFS(ctx context.Context) (ipld.Node, ipld.DAGService, error) {
 	}
 
 	// If the root is missing, return an error instead of waiting for other nodes.
-	root, err := newBlockDAG(blockservice.New(n.store, nil)).Get(ctx, c)
+	root, err := newBlockDAG(n.cfg, blockservice.New(n.store, nil)).Get(ctx, c)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read MFS root: %w", err)
 	}

@@ -28,8 +28,8 @@ type blockDAG struct {
 	reader ipld.NodeGetter
 }
 
-func newBlockDAG(service blockservice.BlockService) blockDAG {
-	return blockDAG{merkledag.NewDAGService(service), service, readerOf(service)}
+func newBlockDAG(cfg Config, service blockservice.BlockService) blockDAG {
+	return blockDAG{merkledag.NewDAGService(service), service, readerOf(cfg, service)}
 }
 
 func (d blockDAG) Get(ctx context.Context, c cid.Cid) (ipld.Node, error) { return d.reader.Get(ctx, c) }
@@ -38,12 +38,13 @@ func (d blockDAG) GetMany(ctx context.Context, cs []cid.Cid) <-chan *ipld.NodeOp
 	return d.reader.GetMany(ctx, cs)
 }
 
-func readerOf(source blockservice.BlockGetter) ipld.DAGService {
+func readerOf(cfg Config, source blockservice.BlockGetter) ipld.DAGService {
 	return unixfs.NewReader(maxParallelFetches, func(ctx context.Context, c cid.Cid) ([]byte, error) {
 		b, err := source.GetBlock(ctx, c)
 		if err != nil {
 			return nil, err
 		}
+		cfg.noteRead(ctx, c, b.RawData())
 		return b.RawData(), nil
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 	"time"
 
@@ -61,4 +62,39 @@ func TestDelegatedRouterFindsProvider(t *testing.T) {
 	if n.LacksNetwork(ctx, n.cfg.Allowed) {
 		t.Error("the router's answer does not count as the public network")
 	}
+}
+
+func TestRouterHearsOfNoPrivateBlock(t *testing.T) {
+	tiertest.Second(t, "waits in real time")
+	t.Parallel()
+	provider := testNode(t)
+	private := add(t, provider, file(noise(1, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
+	public := add(t, provider, file(noise(2, 1000)), pinset.AddOptions{CIDVersion: 1}, "")
+	asked := make(chan string, 100)
+	router := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		asked <- r.URL.Path
+		http.NotFound(w, r)
+	}))
+	defer router.Close()
+
+	bootstrap := testNode(t)
+	n := testNode(t, func(c *Config) {
+		c.Nodes = publicnodes.New(peer.AddrInfo{ID: bootstrap.swarm.host.ID(), Addrs: bootstrap.swarm.host.Addrs()})
+		c.Records = dssync.MutexWrap(ds.NewMapDatastore())
+		c.Delegated = []string{router.URL}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // a search begins after one second
+	defer cancel()
+	if err := n.Pin(pinset.MembersOnly(ctx), private, pinset.PinOptions{}); err == nil {
+		t.Fatal("the node has found the private block")
+	}
+
+	ctx, cancel = context.WithCancel(t.Context())
+	var pinning sync.WaitGroup
+	pinning.Go(func() { _ = n.Pin(ctx, public, pinset.PinOptions{}) })
+	if got, want := <-asked, "/routing/v1/providers/"+public.String(); got != want {
+		t.Errorf("the first request is %s, want %s", got, want)
+	}
+	cancel()
+	pinning.Wait()
 }

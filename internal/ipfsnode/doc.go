@@ -9,6 +9,7 @@
 //     reported while all its blocks are on disk.
 //   - Blocks never take more disk space than Config.StorageMax.
 //   - It never returns damaged data.
+//   - It asks no stranger and no router for a private block; see Privacy and pinset.MembersOnly.
 //   - Garbage collection does not interrupt adds and pins.
 //   - It never collects blocks that it has found in its block folder without a pin; see Unlisted.
 //   - A walk over a DAG needs about 20 MB of memory for a million blocks.

@@ -31,6 +31,7 @@ const (
 // cancelled (github.com/ipfs/boxo/issues/1064).
 type fetcher struct {
 	exchange.SessionExchange
+	searches   *searches
 	limiter    *rate.Limiter
 	retryAfter time.Duration
 
@@ -39,8 +40,8 @@ type fetcher struct {
 }
 
 // newFetcher returns a fetcher that receives at most bytesPerSecond, where 0 means no limit.
-func newFetcher(bitswap exchange.SessionExchange, bytesPerSecond uint64) *fetcher {
-	return &fetcher{SessionExchange: bitswap, limiter: newLimiter(bytesPerSecond), retryAfter: retryAfter, wants: map[cid.Cid]*want{}}
+func newFetcher(bitswap exchange.SessionExchange, searches *searches, bytesPerSecond uint64) *fetcher {
+	return &fetcher{SessionExchange: bitswap, searches: searches, limiter: newLimiter(bytesPerSecond), retryAfter: retryAfter, wants: map[cid.Cid]*want{}}
 }
 
 // want is shared by all callers that wait for one block. They must give up and ask again at the
@@ -120,6 +121,7 @@ func (s fetchSession) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, er
 	for {
 		start, deadline := s.f.attempt(w)
 		time.Sleep(time.Until(start))
+		s.f.searches.decide(ctx, c)
 		limited, cancel := context.WithDeadline(ctx, deadline)
 		b, err := s.bitswap.GetBlock(limited, c)
 		expired := limited.Err() != nil

@@ -55,7 +55,7 @@ func TestFetcherRepeatsLostRequests(t *testing.T) {
 		{"lost twice", 2, time.Second, 3*retryAfter + 2*cancelTime + time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFetcher(&lossyBitswap{loses: tc.loses, delay: tc.delay, block: nd}, 0)
+			f := newFetcher(&lossyBitswap{loses: tc.loses, delay: tc.delay, block: nd}, newSearches(Config{}), 0)
 			start := time.Now()
 			if b, err := f.GetBlock(t.Context(), nd.Cid()); err != nil || !b.Cid().Equals(nd.Cid()) {
 				t.Errorf("%s: GetBlock = %v, %v; want %s", tc.name, b, err, nd.Cid())
@@ -93,7 +93,7 @@ func (x *forgetfulBitswap) GetBlock(ctx context.Context, _ cid.Cid) (blocks.Bloc
 func TestFetcherRepeatsLostRequestOfTwoCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nd := merkledag.NewRawNode([]byte("x"))
-		f := newFetcher(&forgetfulBitswap{block: nd}, 0)
+		f := newFetcher(&forgetfulBitswap{block: nd}, newSearches(Config{}), 0)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*retryAfter)
 		defer cancel()
 

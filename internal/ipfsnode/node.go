@@ -56,6 +56,7 @@ type Config struct {
 	PortMap    bool                                // ask the router to forward the node's ports, so that nodes on the Internet can connect
 	BlockLost  func(cid.Cid)                       // called when a block is damaged or unreadable; must return quickly; may be nil
 	Tracker    Tracker                             // may be nil
+	Privacy    Privacy                             // if nil, only a context can keep strangers from being asked; see pinset.MembersOnly
 	Log        *slog.Logger
 
 	FewConnections bool // keep fewer connections to strangers, for a weak router

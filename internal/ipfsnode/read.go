@@ -36,7 +36,7 @@ func (n *Node) List(ctx context.Context, path string) iter.Seq2[pinset.Link, err
 // Reader returns a DAG service for reading. If this node does not have a block, the
 // service fetches it from other IPFS nodes. It fetches all blocks in one bitswap session.
 func (n *Node) Reader(ctx context.Context) ipld.DAGService {
-	return readerOf(blockservice.NewSession(ctx, n.swarm.dag.blocks))
+	return readerOf(n.cfg, blockservice.NewSession(ctx, n.swarm.dag.blocks))
 }
 
 // Resolve returns the CID of the file or directory at a path.

@@ -50,6 +50,7 @@ type swarm struct {
 	bitswap   *bitswap.Bitswap
 	send      *rate.Limiter
 	strangers *strangerServer
+	searches  *searches
 	fetcher   *fetcher
 	peering   *peering.PeeringService // keeps the node connected to the IPFS nodes of members
 	dag       blockDAG
@@ -67,7 +68,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		return nil, err
 	}
 
-	s := &swarm{cfg: cfg, key: key, gater: cut, send: newLimiter(cfg.SendRate), bandwidth: metrics.NewBandwidthCounter(), started: make(chan struct{})}
+	s := &swarm{cfg: cfg, key: key, gater: cut, searches: newSearches(cfg), send: newLimiter(cfg.SendRate), bandwidth: metrics.NewBandwidthCounter(), started: make(chan struct{})}
 	if s.host, err = s.newHost(); err != nil {
 		return nil, err
 	}
@@ -82,7 +83,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 			return nil, errors.Join(err, s.host.Close())
 		}
 		s.routers = delegatedClients(cfg)
-		providers = withDelegated(s.dht, s.routers)
+		providers = filteredRouter{withDelegated(s.dht, s.routers), s.searches}
 	}
 
 	exchange, err := s.newNetwork()
@@ -91,7 +92,7 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		return nil, errors.Join(err, s.dht.Close(), s.host.Close())
 	}
 
-	s.strangers = newStrangerServer(cfg, exchange, limitedStore{st, s.send})
+	s.strangers = newStrangerServer(cfg, filteredNetwork{exchange, s.searches}, limitedStore{st, s.send})
 	s.bitswap = bitswap.New(context.Background(), s.strangers.network(), providers, limitedStore{st, s.send},
 		bitswap.WithPeerBlockRequestFilter(func(p peer.ID, c cid.Cid) bool { return cfg.Allowed(p) || cfg.isOffered(st, c) }),
 		bitswap.EngineBlockstoreWorkerCount(8), bitswap.EngineTaskWorkerCount(4), bitswap.TaskWorkerCount(4),
@@ -99,8 +100,8 @@ func newSwarm(cfg Config, key crypto.PrivKey, st *store.Store) (*swarm, error) {
 		bitswap.WithClientOption(client.WithDontHaveTimeoutConfig(dontHaveTimeout())), bitswap.WithClientOption(client.BroadcastControlEnable(cfg.usesPublicNetwork())),
 	)
 
-	s.fetcher = newFetcher(s.bitswap, cfg.FetchRate)
-	s.dag = newBlockDAG(blockservice.New(st, s.fetcher))
+	s.fetcher = newFetcher(s.bitswap, s.searches, cfg.FetchRate)
+	s.dag = newBlockDAG(cfg, blockservice.New(st, s.fetcher))
 	s.peering = peering.NewPeeringService(s.host)
 	if err := s.peering.Start(); err != nil {
 		return nil, errors.Join(err, s.close())

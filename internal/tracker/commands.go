@@ -224,6 +224,9 @@ func (t *Tracker) RecoverAll(context.Context) error {
 	return nil
 }
 
+// RestartFetches begins all fetches again, so that they decide anew whom to ask. They keep what has arrived.
+func (t *Tracker) RestartFetches(ctx context.Context) error { return t.scheduler.RestartFetches(ctx) }
+
 // AwaitUnpins waits at most ten seconds until the IPFS node has unpinned everything that
 // was removed from the cluster. A garbage collection can then delete this data.
 func (t *Tracker) AwaitUnpins(ctx context.Context) {

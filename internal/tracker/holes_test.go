@@ -28,6 +28,10 @@ func (h *holeyDAG) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) e
 	return h.halfDeadNode.Pin(ctx, c, opts)
 }
 
+func (*holeyDAG) Confine(ctx context.Context, _ cid.Cid, _ []pinset.Pin) context.Context {
+	return ctx
+}
+
 func (*holeyDAG) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
 func (*holeyDAG) CopySources(context.Context, cid.Cid, pinset.PinOptions, []peer.ID) ([]peer.ID, bool) {

@@ -477,6 +477,10 @@ func (*stuckConnector) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOpti
 	return nil
 }
 
+func (*stuckConnector) Confine(ctx context.Context, _ cid.Cid, _ []pinset.Pin) context.Context {
+	return ctx
+}
+
 func (s *stuckConnector) ConnectHolders(ctx context.Context, _ cid.Cid, holders []peer.ID) {
 	s.calls.Add(int64(len(holders)))
 	<-ctx.Done()
@@ -510,6 +514,10 @@ func TestHoldersAreConnectedDuringFetch(t *testing.T) {
 
 // copyingConnector receives data every second, which the IPFS node does not report.
 type copyingConnector struct{ node *ipfsclienttest.Fake }
+
+func (copyingConnector) Confine(ctx context.Context, _ cid.Cid, _ []pinset.Pin) context.Context {
+	return ctx
+}
 
 func (copyingConnector) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 

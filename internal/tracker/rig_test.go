@@ -277,6 +277,10 @@ func (*sets) CopySources(context.Context, cid.Cid, pinset.PinOptions, []peer.ID)
 
 func (*sets) Copy(context.Context, cid.Cid, []peer.ID, pinset.CopyOptions) error { return nil }
 
+func (*sets) Confine(ctx context.Context, _ cid.Cid, _ []pinset.Pin) context.Context {
+	return ctx
+}
+
 func (s *sets) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
 func (s *sets) PublishSize(_ cid.Cid, bytes uint64, _ int) { s.set(func() { s.published = bytes }) }

@@ -54,6 +54,10 @@ func (m *mixedList) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) 
 	return ctx.Err()
 }
 
+func (*mixedList) Confine(ctx context.Context, _ cid.Cid, _ []pinset.Pin) context.Context {
+	return ctx
+}
+
 func (*mixedList) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
 func (m *mixedList) CopySources(ctx context.Context, c cid.Cid, opts pinset.PinOptions, _ []peer.ID) (from []peer.ID, needed bool) {

@@ -176,7 +176,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	}))
 	p.Fetcher = fetch.New(p.Members, fetch.Config{
 		Self: key.ID(), Clock: clock, Log: log,
-		State: state, Node: p.Node, Network: net,
+		State: state, Node: p.Node, Network: net, Store: p.Store,
 	})
 	p.Reporter = status.New(p.Members, status.Config{
 		Self: key.ID(), Clock: clock, Log: log,

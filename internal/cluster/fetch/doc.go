@@ -8,6 +8,8 @@
 // the blocks that the node lacks (membercopy.go), and imports them. It goes past blocks that nobody sends
 // (holes.go), and its last source is a gateway that the pin names (gateway.go and gatewaycopy.go).
 //
+// The embedded node asks only members for what a member has uploaded (private.go).
+//
 // A sender spares its uplink: it sends no block twice while it is busy (send.go), and yields to the household
 // (pace.go and pacer.go).
 //

@@ -53,7 +53,7 @@ func (ft *Fetcher) CountingReader(ctx context.Context, root cid.Cid, fetched fun
 }
 
 func (ft *Fetcher) newReading(ctx context.Context, root cid.Cid) *reading {
-	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root)}
+	r := &reading{ft: ft, root: root, pinned: ft.isPinned(ctx, root), private: ft.IsPrivate(ctx, root)}
 	r.network = sync.OnceValue(func() ipld.DAGService {
 		ft.ConnectForReading(ctx, root)
 		return ft.node.Reader(ctx)
@@ -142,6 +142,7 @@ type reading struct {
 	ft        *Fetcher
 	root      cid.Cid
 	pinned    bool
+	private   bool
 	linked    bool                   // whether the IPFS node is another cluster
 	searches  bool                   // whether the read also waits for what the holders have searched for in vain
 	network   func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
@@ -150,7 +151,9 @@ type reading struct {
 	missed    atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
 }
 
-func (r *reading) block(ctx context.Context, k cid.Cid) ([]byte, error) {
+func (r *reading) block(ctx context.Context, k cid.Cid) (data []byte, err error) {
+	defer func() { r.ft.NoteRead(ctx, k, data) }()
+
 	// If the IPFS node is another cluster, it needs a long time to find out that it lacks a block. So r.fetch asks
 	// it only when the members have failed or are slow.
 	if !r.linked {
@@ -243,6 +246,9 @@ func (r *reading) scope() scope {
 }
 
 func (r *reading) askNode(ctx context.Context, network ipld.NodeGetter, k cid.Cid) fetched {
+	if r.private {
+		ctx = pinset.MembersOnly(ctx)
+	}
 	nd, err := network.Get(ctx, k)
 	switch {
 	case err == nil && r.onFetch != nil:

@@ -26,6 +26,7 @@ const shardsTime = 5 * time.Minute
 type SplitPins interface {
 	SplitPins(ctx context.Context) ([]pinset.Pin, error)
 	PartsOf(ctx context.Context, parent pinset.Pin) ([]cid.Cid, error)
+	ParentsOf(ctx context.Context, part pinset.Pin) []cid.Cid
 	LacksOnlyHoles(ctx context.Context, parent pinset.Pin) bool
 	ReportedCopies(ctx context.Context, k cid.Cid) (pinset.Summary, error)
 }

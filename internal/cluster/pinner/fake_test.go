@@ -101,6 +101,8 @@ func (f *fakeTracker) recorded() []string {
 	return slices.Clone(f.calls)
 }
 
+func (f *fakeTracker) RestartFetches(context.Context) error { return nil }
+
 func (f *fakeTracker) Adopt(context.Context, cid.Cid) error {
 	f.record("adopt")
 	return nil

@@ -44,6 +44,7 @@ type Request struct {
 	Name     string
 
 	Adopt   bool        // take over the pin that the owner of the IPFS node has made; needs an admin
+	Search  bool        // let this peer ask strangers for the CID, although a member has uploaded it; needs an admin
 	Records []pinset.Op // are stored in the same delta as the pin
 }
 
@@ -64,6 +65,9 @@ type Result struct {
 func (pn *Pinner) Pin(ctx context.Context, r Request) (done Result, err error) {
 	if r.Adopt && !r.By.Admin {
 		return done, pinset.Forbidden("%s may not use adopt=true: this needs scope %s", r.By.Name, pinset.ScopeAdmin)
+	}
+	if r.Search && !r.By.Admin {
+		return done, pinset.Forbidden("%s may not use search=true: this needs scope %s", r.By.Name, pinset.ScopeAdmin)
 	}
 	inherited, err := pn.inherited(ctx, r)
 	if err != nil {
@@ -87,6 +91,9 @@ func (pn *Pinner) Pin(ctx context.Context, r Request) (done Result, err error) {
 	if err == nil && r.Adopt {
 		err = pn.cfg.Tracker.Adopt(ctx, r.CID)
 	}
+	if err == nil && r.Search {
+		err = pn.search(ctx, r.CID)
+	}
 	if err != nil {
 		return Result{}, err
 	}
@@ -96,6 +103,14 @@ func (pn *Pinner) Pin(ctx context.Context, r Request) (done Result, err error) {
 		done.Changed = api.ChangedOptions(before, done.Pin)
 	}
 	return done, nil
+}
+
+// search restarts all fetches, because the data of a split pin has other CIDs.
+func (pn *Pinner) search(ctx context.Context, k cid.Cid) error {
+	if err := pn.cluster.AllowSearch(ctx, k); err != nil {
+		return err
+	}
+	return pn.cfg.Tracker.RestartFetches(ctx)
 }
 
 // continues reports whether a request changes the current pin, which can be zero, instead of making it anew.

@@ -48,6 +48,7 @@ type Status interface {
 // Tracker pins content on this peer's IPFS node; see package tracker.
 type Tracker interface {
 	Adopt(ctx context.Context, k cid.Cid) error
+	RestartFetches(ctx context.Context) error
 	AddFallback(ctx context.Context, k cid.Cid) error
 	RequireFallback(ctx context.Context, k cid.Cid) error
 	OwnersPin(ctx context.Context, k cid.Cid) (isCopy, hasFallback bool, err error)

@@ -423,6 +423,17 @@ func (rp *Reporter) IsListedPart(ctx context.Context, part pinset.Pin) bool {
 	return found
 }
 
+// ParentsOf returns the CIDs of the split pins to which a part can belong. It returns none after an error.
+func (rp *Reporter) ParentsOf(ctx context.Context, part pinset.Pin) (parents []cid.Cid) {
+	_ = rp.withSets(ctx, func(x *partSets) {
+		s, _ := x.setOf(part.Owner)
+		for _, v := range s.versions {
+			parents = append(parents, v.pin.CID)
+		}
+	})
+	return parents
+}
+
 // findPart looks for a part in the versions whose manifests were read, and returns the other finished ones.
 func (rp *Reporter) findPart(ctx context.Context, part pinset.Pin) (found bool, unread []pinset.Pin) {
 	_, isShared := pinset.SetOfOwner(part.Owner)

@@ -74,7 +74,7 @@ func TestEveryFieldIsListedOrExcluded(t *testing.T) {
 	expectFields(t, publicPin,
 		`CID Owner Name Metadata Size Created ExpireAt Item Number Seen Address AlsoAt Resolution Linked Mode Replication
 		Tags Priority Salt PlacementKey Split Raid Scale Parts Manifest PartSet Rescued Had Notes`,
-		"Include By Origins Gateway Shard extra")
+		"Include By Origins Gateway Shard Uploaded upload extra")
 	expectFields(t, publicNotes,
 		"From ReplacedBy Parent Kept Locked Compared Loss Damaged Ends Earlier IPNS Record",
 		"LinkName Index Root List Archive Items Digest Manifest Volunteers")

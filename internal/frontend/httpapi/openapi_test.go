@@ -68,6 +68,7 @@ var endpointDocs = map[string]endpointDoc{
 // parameterDocs documents the parameters by name. An entry for one endpoint has a name such
 // as "GET /audit since". The options of a pin are documented in pinset.Pin.
 var parameterDocs = map[string]string{
+	"search":              "boolean: whether this peer may ask strangers for the CID, although a member has uploaded it; this needs scope admin",
 	"adopt":               "boolean: whether to hand over a pin of the IPFS node's owner to the cluster; this needs scope admin",
 	"allocations":         "boolean: whether to include the assigned members; true by default",
 	"all-versions":        "boolean: the user has agreed to remove all versions of the item, so remove this one even if it is in conflict with another",

@@ -63,7 +63,7 @@ func (c *call) checkSeen(members int) error {
 // pinRequest reads a request to pin, and resolves its address.
 func (c *call) pinRequest() (r pinner.Request, err error) {
 	p := c.params
-	r = pinner.Request{By: c.caller(), Owner: c.requestOwner(), Name: p.Get("name"), Separate: p.flag("separate"), Adopt: p.flag("adopt"), Options: c.setOptions}
+	r = pinner.Request{By: c.caller(), Owner: c.requestOwner(), Name: p.Get("name"), Separate: p.flag("separate"), Adopt: p.flag("adopt"), Search: p.flag("search"), Options: c.setOptions}
 	switch {
 	case p.flag("merge"):
 		r.Keep = pinner.KeepAll

@@ -27,6 +27,7 @@ func TestPinRequestsAreRead(t *testing.T) {
 		{name: "a client of ipfs-cluster", agent: "curl", want: pinner.Request{Keep: pinner.KeepUnknown}},
 		{name: "merge", query: "merge=true&owner=bob", want: pinner.Request{Keep: pinner.KeepAll, Owner: "bob"}},
 		{name: "separate", query: "merge=true&separate=true&name=n", want: pinner.Request{Separate: true, Name: "n"}},
+		{name: "search", query: "merge=true&search=true", want: pinner.Request{Search: true}},
 		{name: "adopt", query: "merge=true&adopt=true", want: pinner.Request{Adopt: true}},
 		{name: "a wait for the minimum", query: "merge=true&wait=pinned", goal: pinner.Goal{Quorum: pinner.Strict}},
 		{name: "a wait with numbers", query: "merge=true&wait=seen:2,pinned:3&wait-timeout=5s", goal: pinner.Goal{Seen: 2, Quorum: pinner.Count, Copies: 3, Limit: 5 * time.Second}},

@@ -35,7 +35,7 @@ var (
 )
 
 func changes() []string {
-	return slices.Concat(pinQuery, []string{"merge", "separate", "lookup", "pin-update", "unpin", "adopt"})
+	return slices.Concat(pinQuery, []string{"merge", "separate", "lookup", "pin-update", "unpin", "adopt", "search"})
 }
 
 // routes returns the endpoints that need handlers of their own: those of ipfs-cluster, uploads

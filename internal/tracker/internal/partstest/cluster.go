@@ -107,6 +107,10 @@ func (c *Cluster) Absent() map[peer.ID]bool {
 
 // No member sends data, so the node fetches everything itself.
 
+func (*Cluster) Confine(ctx context.Context, _ cid.Cid, _ []pinset.Pin) context.Context {
+	return ctx
+}
+
 func (c *Cluster) ConnectHolders(context.Context, cid.Cid, []peer.ID) {}
 
 func (c *Cluster) CopySources(context.Context, cid.Cid, pinset.PinOptions, []peer.ID) (from []peer.ID, needed bool) {

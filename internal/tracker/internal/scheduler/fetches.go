@@ -172,6 +172,21 @@ func (s *Scheduler) PauseRareFetches(ctx context.Context) (others map[cid.Cid]bo
 	return others, nil
 }
 
+// RestartFetches pauses the running fetches, and then makes them and all postponed jobs ready.
+func (s *Scheduler) RestartFetches(ctx context.Context) error {
+	defer s.Hold()()
+	for l := range s.fetches() {
+		select {
+		case <-s.pause(l.CID()):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+
+	s.RetryAll()
+	return nil
+}
+
 // Preempt takes the lease of a DAG and claims its family: the DAG and its remnants, of which only one
 // is fetched at a time. Unlike TryAcquireFamily, it pauses the fetch that is in the way, and waits.
 // Call Hold first, because the next attempt would begin at once.

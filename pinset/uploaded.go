@@ -1,0 +1,54 @@
+package pinset
+
+import (
+	"context"
+
+	"github.com/pinfold/pinfold/internal/cbor"
+)
+
+// uploadRecord returns the value of the field "upload". It names its CID, because members of version 1
+// pass the field on to later versions. They accept any value in it, so it is only ever compared.
+func (p Pin) uploadRecord(isUploaded bool) string {
+	raw, _ := cbor.Marshal([]any{V1(p.CID).Bytes(), isUploaded}) // cannot fail for bytes and a bool
+	return string(raw)
+}
+
+// IsUploaded reports whether a pin came with all its data. Strangers may never have heard of
+// its CID, so nobody asks them for it. A pin that does not say is judged by Notes.From.
+func (p Pin) IsUploaded() bool {
+	switch p.upload {
+	case "":
+	case p.uploadRecord(true):
+		return true
+	case p.uploadRecord(false):
+		return false
+	}
+	return p.AddedFrom() != "" || p.IsPlaceholder()
+}
+
+// WithUploaded returns a copy of p for which IsUploaded gives the answer. Set the CID and the notes first.
+func (p Pin) WithUploaded(isUploaded bool) Pin {
+	p.upload = ""
+	if isUploaded || p.IsUploaded() {
+		p.upload = p.uploadRecord(isUploaded)
+	}
+	return p
+}
+
+// WithoutUnlisted returns p without the stored fields that its JSON object lacks.
+func (p Pin) WithoutUnlisted() Pin {
+	p.extra = nil
+	p.upload = ""
+	p.By = nil
+	return p
+}
+
+type membersOnlyKey struct{}
+
+// MembersOnly returns a context with which the embedded IPFS node asks no stranger for a block.
+func MembersOnly(ctx context.Context) context.Context {
+	return context.WithValue(ctx, membersOnlyKey{}, true)
+}
+
+// IsMembersOnly reports whether ctx comes from MembersOnly.
+func IsMembersOnly(ctx context.Context) bool { return ctx.Value(membersOnlyKey{}) != nil }
