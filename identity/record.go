@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/record"
 
 	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // MemberState determines whether a member takes new data.
@@ -56,8 +57,20 @@ type Record struct {
 	OpenNode    bool        `cbor:"open,omitempty"`      // whether the IPFS node gives data to others than the members, whatever the policy says
 	Version     string      `cbor:"ver,omitempty"`       // version of pinfold, such as 1.0.0; only for people, and it can be any text
 
+	ShareKeys pinset.Lenient[string] `cbor:"sharekeys,omitzero"` // see ServesShareKeys
+
 	extra cbor.Extra
 }
+
+// WithShareKeys returns the record of a member whose gateway serves /share/KEY. The field repeats
+// Version, because a member that returns to an older program keeps the fields that it does not know.
+func (r Record) WithShareKeys() Record {
+	r.ShareKeys = pinset.LenientOf("pinfold " + r.Version)
+	return r
+}
+
+// ServesShareKeys reports whether the member's gateway serves /share/KEY.
+func (r Record) ServesShareKeys() bool { return r.ShareKeys == r.WithShareKeys().ShareKeys }
 
 // Domains returns the member's region and household, of which one can be "". It returns nil if the
 // member has neither.

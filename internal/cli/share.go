@@ -22,10 +22,11 @@ func shareCommand() *cli.Command {
 	return &cli.Command{
 		Name: "share", Usage: "make a share link that opens a file or folder in a browser", ArgsUsage: "NAME[/PATH]",
 		Description: "A share link opens only this file or folder. People need no account or IPFS.\n" +
+			"Sharing it again gives the same link, whose end changes only with --expire-in.\n" +
 			"For an item that has the name of a command below, type: pinfold share -- open\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
+			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days for a new link", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
 			versionFlag(),
 			&cli.BoolFlag{Name: "latest", Usage: "always show the newest version"},
 			&cli.StringFlag{Name: "reuse", Usage: "with --latest, let a `LINK` that has ended work again"},
@@ -74,8 +75,11 @@ func addShare(c *cli.Context, running *restclient.Client) error {
 		path = pins[0].CID.String()
 	}
 
-	q := gateway.ShareRequest{Path: path, ExpireIn: uint32(d / time.Second), Latest: c.Bool("latest"), Reuse: c.String("reuse")}
-	if q.Latest && len(versions) > 0 {
+	q := gateway.ShareRequest{Path: path, DefaultExpireIn: uint32(d / time.Second), Latest: c.Bool("latest"), Reuse: c.String("reuse")}
+	if c.IsSet("expire-in") {
+		q.ExpireIn = &q.DefaultExpireIn
+	}
+	if len(versions) > 0 {
 		q.Owner = &versions[len(versions)-1].Owner
 	}
 
@@ -89,13 +93,19 @@ func addShare(c *cli.Context, running *restclient.Client) error {
 
 	own := made.Shares[0]
 	fmt.Fprintf(c.App.Writer, "%s\n\nends: %s\n", cmp.Or(own.URL, own.Path), endText(own.Expires))
+	if before := made.Before; before != nil && before.Expires.Equal(own.Expires) {
+		fmt.Fprintln(c.App.Writer, "this share link existed already; to change its end, add --expire-in")
+	} else if before != nil {
+		fmt.Fprintf(c.App.Writer, "this share link existed already; its end was: %s\n", endText(before.Expires))
+	}
 	if note := whatItShows(own); note != "" {
 		fmt.Fprintln(c.App.Writer, note)
 	}
 	for _, s := range made.Shares[1:] {
-		fmt.Fprintf(c.App.Writer, "%s has made the same share link (ends: %s); it works until the last end\n", oneLine(s.MakerName), endText(s.Expires))
+		fmt.Fprintf(c.App.Writer, "%s has made the same share link\n", oneLine(s.MakerName))
 	}
 
+	printTooOld(c, made)
 	printReach(c, made.Reach)
 	if len(versions) > 0 {
 		printEnd(c, "the item itself", versions[len(versions)-1].ExpireAt)
@@ -116,6 +126,12 @@ func whatItShows(s gateway.Share) string {
 		return "shows an older version; for later changes, share the newest one"
 	}
 	return ""
+}
+
+func printTooOld(c *cli.Context, list gateway.Shares) {
+	if len(list.TooOld) > 0 {
+		fmt.Fprintln(c.App.Writer, wrap("the gateways of these members are too old for links with /share/: "+oneLine(strings.Join(list.TooOld, ", ")), 2))
+	}
 }
 
 const publicShares = "the cluster is public, so everybody who knows a CID can read it without a share link, and after one has ended"
@@ -160,6 +176,7 @@ func printShares(c *cli.Context, list gateway.Shares) {
 	}
 
 	fmt.Fprintln(c.App.Writer)
+	printTooOld(c, list)
 	printReach(c, list.Reach)
 }
 
@@ -208,7 +225,8 @@ func sharesNamed(all []gateway.Share, arg string) []gateway.Share {
 	var named, renamed []gateway.Share
 	for _, s := range all {
 		hasCID := id.Defined() && s.CID == pinset.V1(id)
-		if hasCID || slices.Contains(s.Names, name) || strings.HasSuffix(arg, s.Path) {
+		hasData := id.Defined() && s.Data == pinset.V1(id) && !strings.Contains(arg, "/") // a URL names only its own link
+		if hasCID || hasData || slices.Contains(s.Names, name) || strings.HasSuffix(arg, s.Path) {
 			named = append(named, s)
 		} else if s.MadeAs == name {
 			renamed = append(renamed, s)

@@ -58,6 +58,16 @@ func (s gatewayState) Policy() identity.Policy { return s.Authority().Policy() }
 
 func (s gatewayState) IsEntitled(id peer.ID) bool { return s.Authority().IsEntitled(id) }
 
+func (s gatewayState) OldGateways() (names []string) {
+	for _, m := range s.Authority().Members() {
+		if !m.ServesShareKeys() {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // openGateway creates the HTTP gateway, which also keeps the share links.
 func (d *Daemon) openGateway(context.Context) (err error) {
 	d.gateway, err = gateway.New(gateway.Config{

@@ -143,7 +143,8 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 	b.open(inFolder + "/index.html?filename=a.mp4") // a page must not get the origin of a film
 	b.check("a page in disguise", `if (typeof broken !== 'undefined') return 'its script runs'`)
 
-	p.Expect(testnettest.Command{Args: "share site"})
+	_, shared, _ := p.Run("share", "site")
+	site, _, _ = strings.Cut(shared, "/\n")
 	b.showsSite(site+"/", "storage")
 	b.plays(site + "/film.webm")
 }

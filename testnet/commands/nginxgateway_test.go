@@ -28,13 +28,13 @@ func TestGatewayBehindNginx(t *testing.T) {
 		p.Expect(testnettest.Command{Args: "add -r " + folder}, testnettest.Command{Args: "pin add bafkqablimvwgy3y"})
 		_, out, errs := p.Run("share", "holiday")
 		link, _, _ := strings.Cut(out, "\n")
-		if !strings.HasPrefix(link, public+"/ipfs/") {
+		if !strings.HasPrefix(link, public+"/share/") {
 			t.Fatalf("pinfold share prints %s%s", out, errs)
 		}
 
 		b.open(strings.TrimSuffix(link, "/") + "/beach") // the gateway redirects to the path with a slash
 		b.sees("letter.txt")
-		b.check("links", `for (const a of document.links) if (a.hostname === location.hostname && !a.href.startsWith('`+public+`/ipfs/')) return a.href`)
+		b.check("links", `for (const a of document.links) if (a.hostname === location.hostname && !a.href.startsWith('`+public+`/share/')) return a.href`)
 		b.check("open the file", `[...document.links].find(a => a.querySelector('bdi')?.innerText === 'letter.txt').click()`)
 		b.sees("Dear all")
 		b.open(public + "/ipfs/bafkqablimvwgy3y") // pinned, but not shared

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +59,9 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		_, out, _ := bob.Run("--json", "share", "ls")
 		return json.Unmarshal([]byte(out), &list) == nil && len(list.Shares) == 1
 	})
+	if len(list.TooOld) > 0 {
+		t.Errorf("%q count as too old", list.TooOld)
+	}
 	answers := func(host, path string, status int, text string) func() bool {
 		return func() bool {
 			r, _ := http.NewRequestWithContext(t.Context(), "GET", list.Reach.URL+path, nil)
@@ -81,14 +85,20 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		testnettest.Command{Args: "share rm holiday/film.txt", Code: 3},
 	)
 
-	until("the link has ended", answers("example.org", list.Shares[0].Path, 404, ""))
+	until("the link has ended", answers("localhost", list.Shares[0].Path, 404, ""))
 
 	carol := testnettest.StartPeerIn(t, testnettest.NewDir(t), alice.Invite(), map[string]string{"name": "carol"})
+	var link string // without a host, because her gateway is off
 	until("carol shares the folder", func() bool {
-		code, _, _ := carol.Run("share", "holiday")
+		code, out, _ := carol.Run("share", "holiday")
+		link = regexp.MustCompile(`/share/\w+`).FindString(out) // the slash is missing if she cannot read the folder yet
 		return code == 0
 	})
-	until("a stranger reads the diary", answers("example.org", folder+"/diary.txt", 200, "dear diary"))
+	carol.Expect(
+		testnettest.Command{Args: "share holiday", Text: []string{link, "to change its end, add --expire-in"}},
+		testnettest.Command{Args: "share holiday --expire-in 0", Text: []string{link, "its end was"}},
+	)
+	until("a stranger reads the diary", answers("example.org", link+"/diary.txt", 200, "dear diary"))
 	until("alice knows the link", func() bool {
 		_, out, _ := alice.Run("share", "ls")
 		return strings.Contains(out, "made by carol")
@@ -98,7 +108,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		testnettest.Command{Args: "peers evict carol --force", Text: []string{"Ended 1 share link", `carol can still read new versions of "holiday"`}},
 		testnettest.Command{Args: "share rm holiday"},
 	)
-	until("carol's link has ended", answers("example.org", folder+"/diary.txt", 404, "ask them for a new one"))
+	until("carol's link has ended", answers("example.org", link+"/diary.txt", 404, "ask them for a new one"))
 
 	alice.Expect(
 		testnettest.Command{Args: "share holiday/diary.txt"},

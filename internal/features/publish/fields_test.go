@@ -88,7 +88,7 @@ func TestEveryFieldIsListedOrExcluded(t *testing.T) {
 
 	// The IDs of steward and admins come from the charter. The crossed test looks for members in the blocks.
 	expectFields(t, nothing[identity.Record], "",
-		"Peer Name Lent InPerDay Region Household Tags Mirrors State Incarnation IPFSPeer Seq Level Replaces IPFSProof OpenNode Version extra")
+		"Peer Name Lent InPerDay Region Household Tags Mirrors State Incarnation IPFSPeer Seq Level Replaces IPFSProof OpenNode Version ShareKeys extra")
 	expectFields(t, nothing[identity.Policy], "",
 		"Writers Min Max Algo FillDays Absent Grace MassRemoval Retention Trash Public AdminsInvite Isolated extra")
 }

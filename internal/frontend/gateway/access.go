@@ -23,7 +23,7 @@ import (
 
 // securityHeaders are part of every response. The sandbox gives each page an origin of its own.
 // Without it, the page would be on the same site as pinfold's page, because cookies ignore ports.
-// The CID is the secret in a link, so it must not reach other websites as the referrer.
+// A link is a secret, so it must not reach other websites as the referrer.
 var securityHeaders = http.Header{
 	"Content-Security-Policy": {pageSandbox},
 	"Referrer-Policy":         {"no-referrer"},
@@ -143,10 +143,12 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 		return refuse(http.StatusMethodNotAllowed, "This gateway is read-only.")
 	case strings.HasPrefix(r.URL.Path, "/ipns/"):
 		return g.routeName(v, r)
+	case strings.HasPrefix(r.URL.Path, fixedPrefix):
+		return g.routeKey(v, r, fixedPrefix)
 	case strings.HasPrefix(r.URL.Path, latestPrefix):
-		return g.routeLatest(v, r)
+		return g.routeKey(v, r, latestPrefix)
 	case !strings.HasPrefix(r.URL.Path, "/ipfs/"):
-		return refuse(http.StatusNotFound, "This is a pinfold gateway. Its links begin with /ipfs/ or /latest/.")
+		return refuse(http.StatusNotFound, "This is a pinfold gateway. Its links begin with /ipfs/, /share/ or /latest/.")
 	}
 
 	p, err := parsePath(r.URL.Path) // removes "..", as boxo does
@@ -176,9 +178,6 @@ func (g *Gateway) route(v *visit, r *http.Request) http.Handler {
 	}
 
 	switch {
-	case errors.Is(err, errUnsure):
-		g.cfg.Log.Debug("the gateway cannot check a share link", "err", err)
-		return refuse(http.StatusGatewayTimeout, errUnavailable.Error())
 	case err != nil:
 		return g.refuseUnread(err)
 	case v.access == refused && r.Header.Get("Cache-Control") == "only-if-cached":
@@ -207,8 +206,12 @@ func (v *visit) refuseUnknown(status int) http.Handler {
 	return refuse(status, notServed)
 }
 
-// refuseUnread returns the handler for an error of the state.
+// refuseUnread returns the handler for an error of the state, or errUnsure.
 func (g *Gateway) refuseUnread(err error) http.Handler {
+	if errors.Is(err, errUnsure) {
+		g.cfg.Log.Debug("the gateway cannot check a share link", "err", err)
+		return refuse(http.StatusGatewayTimeout, errUnavailable.Error())
+	}
 	g.cfg.Log.Debug("the gateway cannot read the list of pins", "err", err)
 	return refuse(http.StatusServiceUnavailable, "The gateway cannot read its list of files.")
 }
@@ -282,13 +285,13 @@ func (g *Gateway) authorise(v *visit) error {
 		return nil
 	}
 
-	shared, err := g.isShared(v.ctx, v.root)
+	_, sharedIn, err := g.workingShare(v.ctx, cidPrefix, v.root)
 	if errors.Is(err, errUnsure) && (v.local || g.public()) { // these readers need no link
 		err = nil
 	}
 
 	switch {
-	case shared:
+	case sharedIn.Defined():
 		v.access = forLink
 	case pinned && g.public():
 		v.access = forEveryone

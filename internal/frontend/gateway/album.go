@@ -62,20 +62,19 @@ func (g *Gateway) newAlbum(v *visit, share madeShare, below []string) *album {
 // routeAlbum returns the handler for a request that may read p. That is boxo's, unless p begins
 // with a share, and the request is for a part of its album.
 func (g *Gateway) routeAlbum(v *visit, r *http.Request, p path.ImmutablePath) http.Handler {
-	share, found := g.workingShare(v.ctx, p.RootCid())
-	if !found || v.root != p.RootCid() || v.onlyRoot {
+	share, version, _ := g.workingShare(v.ctx, cidPrefix, p.RootCid()) // the request may read p in any case
+	if !version.Defined() || v.root != p.RootCid() || v.onlyRoot {
 		return g.handler
 	}
-	return g.newAlbum(v, share, p.Segments()[2:]).route(r)
+	return g.newAlbum(v, share, p.Segments()[2:]).route(r, g.handler)
 }
 
-// route returns the handler for a request. It leaves to boxo what is no part of the album.
-func (a *album) route(r *http.Request) http.Handler {
-	g := a.v.g
+// route returns the handler for a request. It leaves to plain what is no part of the album.
+func (a *album) route(r *http.Request, plain http.Handler) http.Handler {
 	a.v.Header().Add("Vary", "Accept")
 	serve := a.handlerFor(r)
 	if serve == nil {
-		return g.handler
+		return plain
 	}
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // reads blocks only when it is the request's turn
@@ -84,25 +83,11 @@ func (a *album) route(r *http.Request) http.Handler {
 			err = serve(r)
 		}
 		if errors.Is(err, errNoAlbum) {
-			g.handler.ServeHTTP(w, r)
+			plain.ServeHTTP(w, r)
 		} else if err != nil {
 			a.fail(err)
 		}
 	})
-}
-
-// workingShare returns a share that makes the link to a CID work now.
-func (g *Gateway) workingShare(ctx context.Context, c cid.Cid) (_ madeShare, found bool) {
-	shares, err := g.sharesOf(ctx, c, false)
-	if err != nil || g.isolated() {
-		return madeShare{}, false
-	}
-	for _, s := range shares {
-		if root, _ := g.keptIn(ctx, s, searchTime); root.Defined() {
-			return s, true
-		}
-	}
-	return madeShare{}, false
 }
 
 // titleOf returns the last part of a share's name, because the folders around it are not shared.
@@ -115,7 +100,7 @@ func titleOf(name string) string {
 	return title
 }
 
-// errNoAlbum means that boxo has to answer a request.
+// errNoAlbum means that a request gets the plain file or listing.
 var errNoAlbum = errors.New("this is no part of an album")
 
 // handlerFor returns the method that answers a request, or nil.
@@ -176,17 +161,20 @@ func (a *album) checkNoWebsite(ctx context.Context, at string) error {
 
 // serveThumbnail responds with an icon if there is no thumbnail, so that the browser shows no broken picture.
 func (a *album) serveThumbnail(r *http.Request) error {
-	err := a.serveCopy(r, partThumbnail, a.pictures.Get)
-	if err == nil {
-		return nil
+	if err := a.serveCopy(r, partThumbnail, a.pictures.Get); err != nil {
+		a.serveIcon(err)
 	}
+	return nil
+}
+
+// serveIcon responds to a request for a thumbnail that has failed.
+func (a *album) serveIcon(err error) {
 	a.setType("image/svg+xml")
 	if !errors.Is(err, thumbnail.ErrUnusable) {
 		status, _ := explain(err)
 		a.v.WriteHeader(status)
 	}
 	_, _ = a.v.Write(fileview.NoPicture)
-	return nil
 }
 
 // servePicture leaves a file that it cannot convert to boxo, because some browsers can show it.

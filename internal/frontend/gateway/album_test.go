@@ -128,7 +128,7 @@ func TestAlbumReachesNothingOutsideTheShare(t *testing.T) {
 	link, family, secret := s.shareAlbum(map[string]cid.Cid{"beach.txt": s.beach, "..": s.beach, "../" + s.private.String(): s.beach})
 	s.expect(member, at(family, "/secret.jpg"), 200, "") // what members have read gives strangers nothing
 	own := s.share(family.String()+"/secret.jpg", 0)
-	s.expect(stranger, at(secret, "?album=thumbnail"), 200, "") // nor does a cached thumbnail
+	s.expect(stranger, "/share/"+own.CID.String()+"?album=thumbnail", 200, "") // nor does a cached thumbnail
 	if err := s.RemoveShare(t.Context(), own.CID); err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func TestAlbumEndsWithItsLink(t *testing.T) {
 	for _, part := range parts {
 		before := s.charged
 		w := s.expect(visitor, link.Path+part, 200, "")
-		if s.charged-before < w.Body.Len() || w.Header().Get("Cache-Control") != "private, no-cache" {
+		if s.charged-before < w.Body.Len() || w.Header().Get("Cache-Control") != "private, no-store" {
 			t.Errorf("%q: counted %d of %d bytes, and the header is %v", part, s.charged-before, w.Body.Len(), w.Header())
 		}
 	}
@@ -191,7 +191,7 @@ func TestOnlyBrowsersWithALinkGetAnAlbum(t *testing.T) {
 	if !isAlbum(visitor, link.Path) {
 		t.Error("a share in a public cluster is no album")
 	}
-	if isAlbum(stranger, link.Path) || isAlbum(visitor, link.Path+"?format=tar") || isAlbum(visitor, link.Path+"beach.txt") {
+	if isAlbum(stranger, link.Path) || isAlbum(visitor, link.Path+"?download=true") || isAlbum(visitor, link.Path+"beach.txt") {
 		t.Error("a program gets an album")
 	}
 }
@@ -202,7 +202,7 @@ func TestSharedWebsiteIsNoAlbum(t *testing.T) {
 	link, _, _ := s.shareAlbum(pages)
 	s.expect(visitor, link.Path, 200, "<p>welcome")
 	s.expect(visitor, link.Path+"?album=zip&view=1", 200, "<p>welcome")
-	s.expect(visitor, link.Path+"files/", 200, s.beach.String()) // boxo's listing
+	s.expect(visitor, link.Path+"files/", 200, `href="./beach.txt"`)
 
 	link, _, _ = s.shareAlbum(map[string]cid.Cid{"site": s.folder(pages)})
 	s.expect(visitor, link.Path, 200, "Download all")

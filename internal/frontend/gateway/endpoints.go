@@ -19,9 +19,9 @@ var (
 	ListShowing = api.Endpoint[RemovedData, Shares]{Method: "GET", Path: "/shares/{cid}", Scope: pinset.ScopeRead,
 		Doc: "List the share links that still show a removed version, or a file or folder that was removed from it."}
 	AddShare = api.Endpoint[api.Body[ShareRequest], Shares]{Method: "POST", Path: "/shares", Scope: pinset.ScopeAdmin,
-		Doc: "Share an item, or a file or folder in it. The answer lists this share, and then those that other members have made of the same content."}
+		Doc: "Share an item, or a file or folder in it. If that has a link already, you get the same one. The answer lists this share, and then those of other members with the same link."}
 	RemoveShare = api.Endpoint[api.ByCID, api.None]{Method: "DELETE", Path: "/shares/{cid}", Scope: pinset.ScopeAdmin,
-		Doc: "End a share link, whoever has made it."}
+		Doc: "End the share link with this key, or else those to the data with this CID, whoever has made them."}
 	OpenSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/open", Scope: pinset.ScopeAdmin,
 		Doc: "Let other computers reach the share links, and ask the router to forward the port. Only through the unix socket."}
 	CloseSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/close", Scope: pinset.ScopeAdmin,
@@ -36,11 +36,12 @@ type RemovedData struct {
 
 // ShareRequest says what to share.
 type ShareRequest struct {
-	Path     string `json:"path"`                        // CID of a pin, or CID/PATH
-	ExpireIn uint32 `json:"expire_in_seconds,omitempty"` // time after which the link ends; 0 means never
+	Path            string  `json:"path"`                                // CID of a pin, or CID/PATH
+	ExpireIn        *uint32 `json:"expire_in_seconds,omitempty"`         // time after which the link ends; 0 means never. Without it, a link that exists keeps its end
+	DefaultExpireIn uint32  `json:"default_expire_in_seconds,omitempty"` // the same for a new link, if expire_in_seconds is absent
 
 	Latest bool    `json:"latest,omitempty"` // lead to the same path in the newest version of the pin's item
-	Owner  *string `json:"owner,omitempty"`  // owner of that pin; needed with latest if several items have the CID
+	Owner  *string `json:"owner,omitempty"`  // owner of that pin. If several items have the CID, latest needs it, and another link has no name without it
 	Reuse  string  `json:"reuse,omitempty"`  // with latest, a link to the same item and path that has ended, and is to work again
 }
 
@@ -48,6 +49,9 @@ type ShareRequest struct {
 type Shares struct {
 	Shares []Share `json:"shares"`
 	Reach  Reach   `json:"reach"`
+
+	TooOld []string `json:"too_old,omitempty"` // members whose gateways are too old for the links that begin with /share/
+	Before *Share   `json:"before,omitempty"`  // after sharing something that had a link already, that link with its earlier end
 }
 
 // NamesOfLatest returns the names of the links that also show future versions, each name once.
@@ -62,7 +66,8 @@ func (list Shares) NamesOfLatest() (names []string) {
 
 // Share is a file or folder that everybody with the link may read.
 type Share struct {
-	CID      cid.Cid   `json:"cid"`                // the shared file or folder; with latest, the key of the link
+	CID      cid.Cid   `json:"cid"`                // the key of the link; the same as data if the link begins with /ipfs/
+	Data     cid.Cid   `json:"data,omitzero"`      // the shared file or folder; absent with latest
 	Root     cid.Cid   `json:"root"`               // the pin that contains it
 	Name     string    `json:"name"`               // present name of the item, followed by the path below it
 	Names    []string  `json:"names"`              // that name, and the same for other items with this data

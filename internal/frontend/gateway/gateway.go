@@ -75,6 +75,7 @@ type State interface {
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Policy() identity.Policy
 	IsEntitled(id peer.ID) bool
+	OldGateways() []string // returns the names of the members that do not serve /share/KEY
 }
 
 // Members knows this peer's role, and the names of the members; see package members.

@@ -169,11 +169,19 @@ func (s *site) expect(who reader, path string, status int, text string) *httptes
 
 func (s *site) share(path string, seconds uint32) Share {
 	s.t.Helper()
-	made, err := s.AddShare(s.t.Context(), ShareRequest{Path: path, ExpireIn: seconds})
+	made, err := s.AddShare(s.t.Context(), ShareRequest{Path: path, ExpireIn: &seconds})
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	return made.Shares[0]
+}
+
+// storedLink writes the record of a link that has the CID in place of a key.
+func (s *site) storedLink(c cid.Cid, seconds uint32) Share {
+	r := record{Root: recordID(s.holiday), Name: "holiday", Dir: c == s.holiday, Expire: s.endAfter(seconds)}
+	op, _ := records.Set(s.ownID(r, c), r)
+	_, _ = s.Commit(s.t.Context(), op)
+	return madeShare{record: r, cid: c}.share("", true)
 }
 
 func at(c cid.Cid, below string) string { return "/ipfs/" + c.String() + below }
@@ -331,6 +339,18 @@ func TestLinksEnd(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
 			link := s.share(s.holiday.String(), 3600)
+			s.expect(stranger, link.Path+"diary.txt", 200, "dear diary")
+			s.expect(stranger, at(s.holiday, "/"), 404, notServed)
+			s.expect(stranger, at(s.diary, ""), 404, notServed)
+			end(s)
+			s.expect(stranger, link.Path, 404, notServed)
+			s.expect(member, link.Path, 404, notServed)
+		})
+
+		t.Run(name+" with a CID", func(t *testing.T) {
+			s := newSite(t)
+			link := s.storedLink(s.holiday, 3600)
+			s.expect(visitor, link.Path, 200, "Download all")
 			s.expect(stranger, link.Path, 200, "diary.txt")
 			s.expect(stranger, at(s.diary, "?format=raw"), 200, "dear diary")
 			end(s)

@@ -14,81 +14,87 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A link to the newest version is /latest/KEY. The key consists of a random salt, and of a hash of
-// that salt, the item and the path. So nobody can guess it, and no record can lead it to other data.
-// It is written as a CID, and takes the place of the shared CID in the ID of a record.
+// A link is one of these prefixes, followed by a key. The key consists of a random salt, and of a
+// hash of that salt and what the link shows. So nobody can guess it, and no record can lead it to
+// other data. It is written as a CID.
 const (
-	latestPrefix = "/latest/"
-	saltSize     = 16
-	keyHashSize  = 16
+	fixedPrefix  = "/share/"  // the link shows one file or folder, without later changes
+	latestPrefix = "/latest/" // the link shows a path in the newest version of an item
+	cidPrefix    = "/ipfs/"   // the link has the shared CID in place of a key; such links are served, but not made
 )
 
-// keyWith returns the key for a salt. The record must have one item.
+const (
+	saltSize    = 16
+	keyHashSize = 16
+)
+
+// prefix returns the beginning of the record's link.
+func (r record) prefix() string {
+	switch {
+	case r.Latest:
+		return latestPrefix
+	case r.Data != "":
+		return fixedPrefix
+	}
+	return cidPrefix
+}
+
+// keyWith returns the key for a salt. A record with Latest must have one item.
 func (r record) keyWith(salt []byte) cid.Cid {
-	item := r.Items[0]
-	data := append([]byte("pinfold latest "), salt...)
-	data = binary.BigEndian.AppendUint64(data, uint64(item.ID))
-	data = binary.BigEndian.AppendUint64(data, uint64(len(item.User)))
-	sum := sha256.Sum256(append(data, item.User+r.Path...))
+	data := slices.Concat([]byte("pinfold fixed "), salt, []byte(r.Data))
+	if r.Latest {
+		item := r.Items[0]
+		data = append([]byte("pinfold latest "), salt...)
+		data = binary.BigEndian.AppendUint64(data, uint64(item.ID))
+		data = binary.BigEndian.AppendUint64(data, uint64(len(item.User)))
+		data = append(data, item.User+r.Path...)
+	}
+	sum := sha256.Sum256(data)
 
 	inline, _ := multihash.Encode(slices.Concat(salt, sum[:keyHashSize]), multihash.IDENTITY) // never fails
 	return cid.NewCidV1(cid.Raw, inline)
 }
 
-// hasKey reports whether a key was made for the item and the path of the record.
+// hasKey reports whether a key was made for what the record shows.
 func (r record) hasKey(key cid.Cid) bool {
 	inline, err := multihash.Decode(key.Hash())
-	if err != nil || len(inline.Digest) < saltSize || len(r.Items) != 1 {
+	if err != nil || len(inline.Digest) < saltSize || r.Latest && len(r.Items) != 1 {
 		return false
 	}
 	return r.keyWith(inline.Digest[:saltSize]) == key
 }
 
-// asLatest turns the record of one version into that of a link to the newest one, and returns its key.
-func (g *Gateway) asLatest(ctx context.Context, r record, q ShareRequest) (cid.Cid, record, error) {
-	pin, err := g.chosenPin(ctx, q)
-	if err != nil {
-		return cid.Undef, r, err
-	}
-
-	r.Latest = true
-	r.Items = []sharedItem{sharedItem(pin.ItemKey())}
-	if pin.Name != "" {
-		r.Name = strings.TrimSuffix(pin.Name+"/"+r.Path, "/")
-	}
-
-	key, err := g.chooseKey(ctx, r, q.Reuse)
-	return key, r, err
+// showsSame reports whether two records share the same thing. Equal bytes in another item or at
+// another path are not the same, because their link has another name.
+func (r record) showsSame(o record) bool {
+	return r.Latest == o.Latest && r.Data == o.Data && r.Path == o.Path && slices.Equal(r.Items, o.Items)
 }
 
-// chosenPin returns the pin whose item a request means. Several items can have the same CID now,
-// and different data later.
-func (g *Gateway) chosenPin(ctx context.Context, q ShareRequest) (pinset.Pin, error) {
-	p, err := parseSharedPath(q.Path)
+// chosenItems returns the items that a request means, of those that have a version with a CID. There
+// can be several, or none for a derived pin, unless the request has an owner or is for the newest version.
+func (g *Gateway) chosenItems(ctx context.Context, c cid.Cid, q ShareRequest) ([]pinset.Item, error) {
+	pins, err := g.cfg.State.PinsOf(ctx, c)
 	if err != nil {
-		return pinset.Pin{}, err
-	}
-	pins, err := g.cfg.State.PinsOf(ctx, p.RootCid())
-	if err != nil {
-		return pinset.Pin{}, err
+		return nil, err
 	}
 
 	items := pinset.GroupItems(slices.DeleteFunc(slices.Clone(pins), func(pin pinset.Pin) bool {
 		isOthers := q.Owner != nil && pin.Owner != *q.Owner
-		return isOthers || pin.IsPlaceholder() || pin.Expired(g.cfg.Clock.Now())
+		isWhole := pin.Mode == pinset.Recursive && !pin.IsPlaceholder()
+		return isOthers || !isWhole || pin.Expired(g.cfg.Clock.Now())
 	}))
-	switch len(items) {
-	case 0:
-		return pinset.Pin{}, pinset.NotFound("%s is no finished version of an item", p.RootCid())
-	case 1:
-		return items[0].Newest(), nil
+	switch {
+	case len(items) == 0 && (q.Latest || q.Owner != nil):
+		return nil, pinset.NotFound("%s is no finished version of an item", c)
+	case len(items) > 1 && q.Latest: // they can have different data later
+		return nil, pinset.Errorf(pinset.KindConflict, "%s is a version of %d items", c, len(items)).
+			WithHint("name the one that you mean: %s", pinset.DoShare.With("NAME", "--latest"))
 	}
-	return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "%s is a version of %d items", p.RootCid(), len(items)).
-		WithHint("name the one that you mean: %s", pinset.DoShare.With("NAME", "--latest"))
+	return items[:min(len(items), maxSharedItems)], nil
 }
 
 // chooseKey returns the key of the link old, if that is not "". Otherwise it returns the key of a
-// link to the same data that has not ended, or a new one.
+// link to the same thing that has not ended, preferably this member's, or a new one.
 func (g *Gateway) chooseKey(ctx context.Context, r record, old string) (cid.Cid, error) {
 	if old != "" {
 		address, _, _ := strings.Cut(old, "?")
@@ -104,10 +110,10 @@ func (g *Gateway) chooseKey(ctx context.Context, r record, old string) (cid.Cid,
 	if err != nil {
 		return cid.Undef, err
 	}
-	for _, s := range shares {
-		if s.Latest && r.hasKey(s.cid) {
-			return s.cid, nil
-		}
+	shares = slices.DeleteFunc(shares, func(s madeShare) bool { return !r.showsSame(s.record) })
+	if len(shares) > 0 {
+		own := slices.IndexFunc(shares, func(s madeShare) bool { return s.maker == g.cfg.Self })
+		return shares[max(own, 0)].cid, nil
 	}
 
 	salt := make([]byte, saltSize)
@@ -121,16 +127,19 @@ func (g *Gateway) newestOf(ctx context.Context, s madeShare) (cid.Cid, error) {
 	if err != nil || len(versions) == 0 {
 		return cid.Undef, err
 	}
+	return g.dataOf(ctx, versions[len(versions)-1])
+}
 
-	newest := versions[len(versions)-1]
-	root, err := pinset.DataOf(ctx, g.cfg.State, newest.CID)
-	if err != nil || newest.Mode != pinset.Recursive || pinset.IsAliasCID(root) {
+// dataOf returns the root of a version's data, or cid.Undef if the version does not keep all of it.
+func (g *Gateway) dataOf(ctx context.Context, version pinset.Pin) (cid.Cid, error) {
+	root, err := pinset.DataOf(ctx, g.cfg.State, version.CID)
+	if err != nil || version.Mode != pinset.Recursive || pinset.IsAliasCID(root) {
 		return cid.Undef, err
 	}
 	return pinset.V1(root), nil
 }
 
-// EndStaleLinks ends all links to the newest version of an item, unless it has a version. Call it
+// EndStaleLinks ends all links with a key to an item, unless it has a version. Call it
 // before an item begins whose key comes from a name, because an unrelated one can have had that key.
 func (g *Gateway) EndStaleLinks(ctx context.Context, key pinset.ItemKey) error {
 	item := []sharedItem{sharedItem(key)}
@@ -141,7 +150,7 @@ func (g *Gateway) EndStaleLinks(ctx context.Context, key pinset.ItemKey) error {
 
 	var ops []pinset.Op
 	for id, r := range records.Decode(entries) {
-		if r.Latest && slices.Equal(r.Items, item) {
+		if r.prefix() != cidPrefix && slices.Equal(r.Items, item) {
 			ops = append(ops, records.Remove(id))
 		}
 	}

@@ -21,19 +21,15 @@ const (
 
 var errNoSuchPath = pinset.NotFound("the path leads to nothing inside the shared folder")
 
-// routeLatest returns the handler for a path that begins with latestPrefix.
-func (g *Gateway) routeLatest(v *visit, r *http.Request) http.Handler {
-	text, below, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, latestPrefix), "/")
+// routeKey returns the handler for a path that begins with a prefix and a key.
+func (g *Gateway) routeKey(v *visit, r *http.Request, prefix string) http.Handler {
+	text, below, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, prefix), "/")
 	key, err := cid.Decode(text)
-	if err != nil || g.isolated() {
+	if err != nil {
 		return refuse(http.StatusNotFound, notServed)
 	}
 
-	var version cid.Cid
-	shares, err := g.sharesOf(v.ctx, key, true)
-	if len(shares) > 0 {
-		version, err = g.newestOf(v.ctx, shares[0])
-	}
+	share, version, err := g.workingShare(v.ctx, prefix, key)
 	if err != nil {
 		return g.refuseUnread(err)
 	}
@@ -43,17 +39,24 @@ func (g *Gateway) routeLatest(v *visit, r *http.Request) http.Handler {
 
 	v.access = forLink
 	v.byAddress = true
-	a := g.newAlbum(v, shares[0], namesIn(below))
+	a := g.newAlbum(v, share, namesIn(below))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // reads blocks only when it is the request's turn
 		found, err := a.locate(r.Context(), version)
+		if err != nil && r.URL.Query().Get("album") == partThumbnail {
+			a.serveIcon(err)
+			return
+		}
 		if err != nil {
-			g.cfg.Log.Debug("the gateway cannot find a path in the newest version", "err", err)
+			g.cfg.Log.Debug("the gateway cannot find a path below a share link", "err", err)
 			refuse(explain(err)).ServeHTTP(w, r)
 			return
 		}
 
+		v.mask = newMask(share.cid, found.CID)
 		r = a.requestFor(r, found)
-		a.route(r).ServeHTTP(w, r)
+		v.mask.reveal(r.Header)
+		keepToOneVersion(r, found)
+		a.route(r, a.plainHandler(found)).ServeHTTP(w, r)
 	})
 }
 
@@ -63,8 +66,11 @@ func (a *album) locate(ctx context.Context, version cid.Cid) (pinset.Link, error
 	defer cancel()
 	dag := a.newReader(errAway, maxPageLinks)
 
-	// The path of a record is cleaned, because ".." in it could name another CID.
-	top, err := entryAt(ctx, dag, version, gopath.Clean("/"+a.share.Path))
+	start, path := a.share.data(), ""
+	if a.share.Latest { // the path of a record is cleaned, because ".." in it could name another CID
+		start, path = version, gopath.Clean("/"+a.share.Path)
+	}
+	top, err := entryAt(ctx, dag, start, path)
 	if err != nil {
 		return top, err
 	}
@@ -133,7 +139,7 @@ func namesIn(path string) []string {
 }
 
 // requestFor returns a request for the result of locate, with a path below /ipfs/. boxo v0.43.0 takes the
-// addresses in its listings and redirects from RequestURI, which stays.
+// addresses in its redirects from RequestURI, which stays.
 func (a *album) requestFor(original *http.Request, found pinset.Link) *http.Request {
 	r := original.Clone(original.Context())
 	r.URL.RawPath = ""
@@ -146,18 +152,20 @@ func (a *album) requestFor(original *http.Request, found pinset.Link) *http.Requ
 	}
 
 	// The name decides the content type.
-	if query := r.URL.Query(); !found.Dir && !query.Has("filename") && !query.Has("format") {
+	if query := r.URL.Query(); !found.Dir && query.Get("filename") == "" {
 		query.Set("filename", a.name())
 		r.URL.RawQuery = query.Encode()
 	}
+	return r
+}
 
-	// boxo v0.43.0 expects that a path never changes. But a newer file can have an older date, and a download
-	// must not go on in the middle of another file.
+// keepToOneVersion decides the conditions of a request, because boxo v0.43.0 expects that a path never changes.
+// But a newer file can have an older date, and a download must not go on in the middle of another file.
+func keepToOneVersion(r *http.Request, found pinset.Link) {
 	r.Header.Del("If-Modified-Since")
 	sameFile := []string{"", `"` + found.CID.String() + `"`, found.ModTime.UTC().Format(http.TimeFormat)}
 	if !slices.Contains(sameFile, r.Header.Get("If-Range")) {
 		r.Header.Del("Range")
 	}
 	r.Header.Del("If-Range")
-	return r
 }

@@ -49,7 +49,7 @@ func TestLatestLinkShowsTheNewestVersionAndOpensNoCID(t *testing.T) {
 	s.pins[s.holiday] = first
 
 	s.expect(stranger, file.Path, 200, "rain")
-	s.expect(stranger, folder.Path, 200, folder.Path+"beach.txt")
+	s.expect(stranger, folder.Path, 200, `href="./beach.txt"`)
 	s.expect(strangerWith(http.Header{"Accept": {"text/html"}}), folder.Path, 200, "Download all")
 	s.expect(stranger, strings.TrimSuffix(folder.Path, "/"), 301, folder.Path)
 	s.expect(stranger, folder.Path+"diary.txt", 404, "no such file")
@@ -58,7 +58,7 @@ func TestLatestLinkShowsTheNewestVersionAndOpensNoCID(t *testing.T) {
 	}
 
 	s.policy.Public = true
-	if h := s.expect(stranger, file.Path, 200, "rain").Header(); !strings.Contains(h.Get("Cache-Control"), "no-cache") {
+	if h := s.expect(stranger, file.Path, 200, "rain").Header(); !strings.Contains(h.Get("Cache-Control"), "no-store") {
 		t.Errorf("a cache may keep the file: %v", h)
 	}
 
@@ -81,7 +81,7 @@ func TestLatestLinkFollowsSymbolicLinksInsideTheShare(t *testing.T) {
 	root := s.replace(s.holiday, map[string]cid.Cid{"shared": shared, "diary.txt": s.diary})
 	link := s.shareLatest(ShareRequest{Path: root.String() + "/shared"})
 
-	s.expect(stranger, link.Path+"current/", 200, link.Path+"current/a.css")
+	s.expect(stranger, link.Path+"current/", 200, `href="./a.css"`)
 	if h := s.expect(stranger, link.Path+"current/a.css", 200, "sand and sea").Header(); !strings.HasPrefix(h.Get("Content-Type"), "text/css") {
 		t.Errorf("the type does not follow from the name: %v", h)
 	}
@@ -121,7 +121,7 @@ func TestNoRecordLeadsAKeyElsewhere(t *testing.T) {
 		{Latest: true},
 		{Items: itemOf(other), Root: other.String()},
 	} {
-		op, _ := records.Set(s.ownID(link.CID), r)
+		op, _ := records.Set(s.ownID(record{}, link.CID), r)
 		s.records[op.Key] = op.Value
 		s.expect(stranger, link.Path, 404, notServed)
 	}
@@ -135,7 +135,7 @@ func TestKeyIsNewAfterItsLinkHasEnded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			q := ShareRequest{Path: s.holiday.String(), ExpireIn: 60}
+			q := ShareRequest{Path: s.holiday.String(), DefaultExpireIn: 60}
 			old := s.shareLatest(q)
 			end(s, old)
 

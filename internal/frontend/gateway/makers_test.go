@@ -15,6 +15,7 @@ type makers struct {
 }
 
 func (m *makers) LastNameOf(id peer.ID) string { return string(id) }
+func (m *makers) OldGateways() []string        { return []string{"attic"} }
 func (m *makers) IsEntitled(id peer.ID) bool   { return id != m.evicted }
 
 func (m *makers) Origin(_ context.Context, key string) (peer.ID, uint64, error) {
@@ -49,7 +50,7 @@ func TestEvictionEndsOnlyTheLinksOfThatMember(t *testing.T) {
 
 func TestNobodyCanShareInTheNameOfAnother(t *testing.T) {
 	s := newSite(t)
-	for _, id := range []string{s.ownID(s.diary), recordID(s.diary)} {
+	for _, id := range []string{s.ownID(record{}, s.diary), recordID(s.diary)} {
 		op, err := records.Set(id, record{Root: recordID(s.holiday)})
 		if err != nil {
 			t.Fatal(err)
@@ -65,15 +66,15 @@ func TestNobodyCanShareInTheNameOfAnother(t *testing.T) {
 
 func TestLinkOfTwoMembersEndsForBoth(t *testing.T) {
 	s := newSite(t)
-	s.share(s.holiday.String(), 0)
+	link := s.share(s.holiday.String(), 0)
 	s.cfg.Self = "bob"
-	made, err := s.AddShare(t.Context(), ShareRequest{Path: s.holiday.String(), ExpireIn: 60})
+	made, err := s.AddShare(t.Context(), ShareRequest{Path: s.holiday.String()})
 	if err != nil || len(made.Shares) != 2 || made.Shares[0].MakerName != "bob" {
 		t.Fatalf("got %+v (%v), want the link of bob and then that of alice", made, err)
 	}
-	if err := s.RemoveShare(t.Context(), s.holiday); err != nil {
+	if err := s.RemoveShare(t.Context(), link.CID); err != nil {
 		t.Fatal(err)
 	}
 	s.expectMakers()
-	s.expect(stranger, at(s.holiday, "/"), 404, notServed)
+	s.expect(stranger, link.Path, 404, notServed)
 }

@@ -28,7 +28,7 @@ func TestLinkSaysThatItShowsAnOlderVersion(t *testing.T) {
 		t.Fatalf("ListShares = %+v, %v; want 3 links", list, err)
 	}
 	for _, share := range list.Shares {
-		if isUnchanged := share.CID == s.beach; share.Older == isUnchanged {
+		if isUnchanged := share.Data == s.beach; share.Older == isUnchanged {
 			t.Errorf("%s: older is %v", share.Name, share.Older)
 		}
 	}

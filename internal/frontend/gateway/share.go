@@ -19,8 +19,12 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// records contains one record for each shared file or folder, and each member who shares it; see ownID.
+// records contains one record for each link, and each member who has made it; see ownID.
 const records = pinset.RecordKind[record]("share")
+
+// endedKeys contains the keys of the links that somebody has ended. Removing their records is not
+// enough, because a member who has not heard of that can share the same thing, and write the key again.
+const endedKeys = pinset.RecordKind[bool]("endedshare")
 
 // maxShareName is the maximum length of a share's name, in bytes.
 const maxShareName = 1024
@@ -35,7 +39,9 @@ type record struct {
 	Items []sharedItem `cbor:"items,omitempty"` // the items of which Root is a version
 	Path  string       `cbor:"path,omitempty"`  // path of the data below Root
 
-	Latest bool `cbor:"latest,omitempty"` // whether the link leads to Path in the newest version of the only item; see latest.go
+	// A link with a key has one of these fields; see key.go.
+	Data   string `cbor:"data,omitempty"`   // CID of the shared data
+	Latest bool   `cbor:"latest,omitempty"` // whether the link leads to Path in the newest version of the only item
 }
 
 func (r record) expired(now time.Time) bool { return r.Expire != 0 && now.Unix() >= r.Expire }
@@ -57,28 +63,28 @@ func (g *Gateway) pinOf(ctx context.Context, c cid.Cid) (best pinset.Pin, found 
 	return best, found, err
 }
 
-// isShared reports whether the link to a CID works now. The error is errUnsure if that
-// depends on a version that cannot be read.
-func (g *Gateway) isShared(ctx context.Context, c cid.Cid) (bool, error) {
-	shares, err := g.sharesOf(ctx, c, false)
+// workingShare returns a share that makes a link work now, and the version that has its data, or
+// cid.Undef. The error is errUnsure if that depends on a version that cannot be read.
+func (g *Gateway) workingShare(ctx context.Context, prefix string, key cid.Cid) (_ madeShare, version cid.Cid, _ error) {
+	shares, err := g.sharesOf(ctx, prefix, key)
 	if err != nil || g.isolated() {
-		return false, err
+		return madeShare{}, cid.Undef, err
 	}
 
 	var failed error
 	for _, s := range shares {
 		root, err := g.keptIn(ctx, s, searchTime)
 		if root.Defined() {
-			return true, nil
+			return s, root, nil
 		}
 		failed = cmp.Or(failed, err)
 	}
-	return false, failed
+	return madeShare{}, cid.Undef, failed
 }
 
-// AddShare lets everybody who has the link read a file or folder, on the gateways of all
-// members. If this member shares it already, the new expiry time replaces the old one. The error is
-// KindNotFound if the path does not begin with a pin, and KindRefused in an isolated cluster.
+// AddShare lets everybody who has the link read a file or folder, on the gateways of all members.
+// If the same thing has a link already, it returns that one. The error is KindNotFound if the path
+// does not begin with a pin, and KindRefused in an isolated cluster.
 func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) {
 	if g.isolated() {
 		return Shares{}, pinset.Errorf(pinset.KindRefused, "this cluster is isolated, so only its members can read its files").
@@ -91,73 +97,107 @@ func (g *Gateway) AddShare(ctx context.Context, q ShareRequest) (Shares, error) 
 		return Shares{}, pinset.Invalid("only a share link to the newest version can get an earlier address")
 	}
 
-	target, r, err := g.describe(ctx, q)
-	if err == nil && q.Latest {
-		target, r, err = g.asLatest(ctx, r, q)
-	}
+	r, err := g.describe(ctx, q)
 	if err != nil {
 		return Shares{}, err
 	}
-	if q.ExpireIn > 0 {
-		r.Expire = g.cfg.Clock.Now().Unix() + int64(q.ExpireIn)
+	key, err := g.chooseKey(ctx, r, q.Reuse)
+	if err != nil {
+		return Shares{}, err
+	}
+	existing, err := g.sharesOf(ctx, r.prefix(), key)
+	if err != nil {
+		return Shares{}, err
 	}
 
-	op, err := records.Set(g.ownID(target), r)
+	var before *Share
+	r.Expire = g.endAfter(q.DefaultExpireIn)
+	if len(existing) > 0 {
+		last := lastToEnd(existing)
+		r.Expire = last.Expire
+		before = new(last.share("", true))
+	}
+	if q.ExpireIn != nil {
+		r.Expire = g.endAfter(*q.ExpireIn)
+	}
+
+	id := g.ownID(r, key)
+	op, err := records.Set(id, r)
 	if err != nil {
 		return Shares{}, err
 	}
-	if err := g.commit(ctx, op); err != nil {
+	ops := []pinset.Op{op}
+	for _, s := range existing {
+		if s.id != id && s.outlasts(r) { // a link works until its last record ends
+			ops = append(ops, records.Remove(s.id))
+		}
+	}
+	if q.Reuse != "" {
+		ops = append(ops, endedKeys.Remove(recordID(key)))
+	}
+	if err := g.commit(ctx, ops...); err != nil {
 		return Shares{}, err
 	}
 
 	g.awaitRouter(ctx)
-	own := madeShare{r, g.ownID(target), pinset.V1(target), g.cfg.Self}
-	others, err := g.sharesOf(ctx, target, q.Latest)
-	if err != nil {
-		return Shares{}, err
-	}
-
-	others = slices.DeleteFunc(others, func(s madeShare) bool { return s.id == own.id })
-	return g.listed(ctx, append([]madeShare{own}, others...))
+	others := slices.DeleteFunc(existing, func(s madeShare) bool { return s.id == id || s.outlasts(r) })
+	made, err := g.listed(ctx, append([]madeShare{{r, id, key, g.cfg.Self}}, others...))
+	made.Before = before
+	return made, err
 }
 
-// describe returns the CID at a path below a pin, and its record without an expiry time.
-func (g *Gateway) describe(ctx context.Context, q ShareRequest) (cid.Cid, record, error) {
+// endAfter returns record.Expire for a link that lasts so many seconds from now, or forever for 0.
+func (g *Gateway) endAfter(seconds uint32) int64 {
+	if seconds == 0 {
+		return 0
+	}
+	return g.cfg.Clock.Now().Unix() + int64(seconds)
+}
+
+// describe returns the record for a request, without an expiry time.
+func (g *Gateway) describe(ctx context.Context, q ShareRequest) (record, error) {
 	p, err := parseSharedPath(q.Path)
 	if err != nil {
-		return cid.Undef, record{}, err
+		return record{}, err
 	}
 
 	below := p.Segments()[2:]
 	root, err := pinset.DataOf(ctx, g.cfg.State, p.RootCid())
 	if err != nil {
-		return cid.Undef, record{}, err
+		return record{}, err
 	}
 	if pinset.IsAliasCID(root) {
-		return cid.Undef, record{}, pinset.NotFound("the members have not found this address yet").WithHint("%s", pinset.DoStatus.With(root))
+		return record{}, pinset.NotFound("the members have not found this address yet").WithHint("%s", pinset.DoStatus.With(root))
 	}
 
 	pin, found, err := g.pinOf(ctx, root)
 	if err != nil {
-		return cid.Undef, record{}, err
+		return record{}, err
 	}
 	if !found && len(below) > 0 {
-		return cid.Undef, record{}, pinset.NotFound("the cluster no longer has this version of the folder, or never had it").
+		return record{}, pinset.NotFound("the cluster no longer has this version of the folder, or never had it").
 			WithHint("open the newest version, and share from there")
 	}
 	if !found || pin.Mode != pinset.Recursive {
-		return cid.Undef, record{}, pinset.NotFound("the cluster has no recursive item with the CID %s", root).
+		return record{}, pinset.NotFound("the cluster has no recursive item with the CID %s", root).
 			WithHint("to share a file in a folder, name the folder too: %s", pinset.DoShare.With("FOLDER/FILE"))
 	}
 
-	r := record{Root: recordID(root), Name: strings.Join(append([]string{cmp.Or(pin.Name, root.String())}, below...), "/")}
-	if len(r.Name) > maxShareName {
-		return cid.Undef, record{}, pinset.Invalid("the path has %d bytes, and the limit is %d", len(r.Name), maxShareName)
+	items, err := g.chosenItems(ctx, p.RootCid(), q)
+	if err != nil {
+		return record{}, err
+	}
+	name := root.String() // readers do not see this, and must not get the name of an item that was not meant
+	if len(items) == 1 {
+		name = cmp.Or(items[0].Name, items[0].Newest().Address, name)
 	}
 
-	r.Path = strings.Join(below, "/")
-	if r.Items, err = g.itemsOf(ctx, root); err != nil {
-		return cid.Undef, record{}, err
+	r := record{Root: recordID(root), Name: strings.Join(append([]string{name}, below...), "/"), Path: strings.Join(below, "/"), Latest: q.Latest}
+	if len(r.Name) > maxShareName {
+		return record{}, pinset.Invalid("the path has %d bytes, and the limit is %d", len(r.Name), maxShareName)
+	}
+	for _, item := range items {
+		r.Items = append(r.Items, sharedItem(item.Key))
 	}
 
 	link, err := unixfs.Stat(ctx, unixfs.NewReader(1, func(ctx context.Context, c cid.Cid) ([]byte, error) {
@@ -168,15 +208,21 @@ func (g *Gateway) describe(ctx context.Context, q ShareRequest) (cid.Cid, record
 		return b.RawData(), nil
 	}), "/ipfs/"+root.String()+"/"+r.Path)
 
-	if q.Latest && link.Target != "" {
-		return cid.Undef, record{}, pinset.Invalid("%s is a symbolic link", r.Name).WithHint("share a folder that contains both the link and its target")
+	if link.Target != "" {
+		return record{}, pinset.Invalid("%s is a symbolic link", r.Name).WithHint("share a folder that contains both the link and its target")
+	}
+
+	if len(below) == 0 {
+		link.CID = root // a whole pin can be shared before its data has arrived
+	} else if err != nil {
+		return record{}, err
 	}
 
 	r.Dir = link.Dir
-	if len(below) == 0 {
-		return root, r, nil // a whole pin can be shared before its data has arrived
+	if !q.Latest {
+		r.Data = recordID(link.CID)
 	}
-	return link.CID, r, err
+	return r, nil
 }
 
 // parseSharedPath parses ShareRequest.Path.
@@ -215,7 +261,8 @@ func (g *Gateway) commit(ctx context.Context, ops ...pinset.Op) error {
 	return err
 }
 
-// RemoveShare ends the link with a CID or key, whoever has made it. The error is KindNotFound if the CID is not shared.
+// RemoveShare ends the link with a key, or else the links to a CID, whoever has made them. The error is
+// KindNotFound if there are none.
 func (g *Gateway) RemoveShare(ctx context.Context, c cid.Cid) error {
 	if err := g.cfg.Members.CheckWriter(); err != nil {
 		return err
@@ -240,22 +287,21 @@ func (g *Gateway) ListShares(ctx context.Context) (Shares, error) {
 	return g.listed(ctx, shares)
 }
 
-func (r record) share(c cid.Cid, gatewayURL string, kept bool) Share {
-	address := "/ipfs/" + c.String()
-	if r.Latest {
-		address = latestPrefix + c.String()
+func (m madeShare) share(gatewayURL string, kept bool) Share {
+	s := Share{CID: m.cid, Data: m.data(), Name: m.Name, Path: m.prefix() + m.cid.String(), Latest: m.Latest, Unpinned: !kept}
+	s.Root, _ = cid.Decode(m.Root) // a share with an invalid root is not kept
+	title := titleOf(m.Name)
+	if m.Dir {
+		s.Path += "/"
+	} else if title != "" {
+		s.Path += "?" + url.Values{"filename": {title}}.Encode()
 	}
 
-	s := Share{CID: c, Name: r.Name, Path: address + "/", Latest: r.Latest, Unpinned: !kept}
-	s.Root, _ = cid.Decode(r.Root) // a share with an invalid root is not kept
-	if !r.Dir {
-		s.Path = address + "?" + url.Values{"filename": {gopath.Base(r.Name)}}.Encode()
-	}
 	if gatewayURL != "" {
 		s.URL = gatewayURL + s.Path
 	}
-	if r.Expire != 0 {
-		s.Expires = time.Unix(r.Expire, 0).UTC()
+	if m.Expire != 0 {
+		s.Expires = time.Unix(m.Expire, 0).UTC()
 	}
 	return s
 }

@@ -57,7 +57,7 @@ func (g *Gateway) ListShowing(ctx context.Context, q RemovedData) (Shares, error
 func (g *Gateway) shows(ctx context.Context, s madeShare, q RemovedData, items []sharedItem) bool {
 	removed := pinset.V1(q.CID)
 	isOfItem := slices.ContainsFunc(s.Items, func(item sharedItem) bool { return slices.Contains(items, item) })
-	isOfVersion := s.Root == removed.String() || s.cid == removed
+	isOfVersion := s.Root == removed.String() || s.data() == removed
 	if !isOfItem && !isOfVersion || !Overlap(s.Path, q.Path) {
 		return false
 	}

@@ -76,22 +76,30 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, timeout time.Duration
 		return cid.Undef, nil // any writer can store any record
 	}
 
-	p, found, err := g.pinOf(ctx, root)
-	if err != nil {
-		return cid.Undef, err
-	}
-	if found && p.Mode == pinset.Recursive {
-		return root, nil
+	// A link with a key belongs to its items, so that it stays closed when somebody adds the same data again.
+	if s.prefix() == cidPrefix || len(s.Items) == 0 {
+		p, found, err := g.pinOf(ctx, root)
+		if err != nil {
+			return cid.Undef, err
+		}
+		if found && p.Mode == pinset.Recursive {
+			return root, nil
+		}
 	}
 
 	versions, err := g.versionsOf(ctx, s.Items)
 	if err != nil {
 		return cid.Undef, err
 	}
+	for _, v := range versions {
+		if data, err := g.dataOf(ctx, v); err != nil || data == root {
+			return data, err
+		}
+	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return g.versions.find(ctx, versions, s.cid, s.Path)
+	return g.versions.find(ctx, versions, s.data(), s.Path)
 }
 
 // showsOlder reports whether the newest version of a shared item has other data at the shared path,
@@ -106,7 +114,10 @@ func (g *Gateway) showsOlder(ctx context.Context, s madeShare, timeout time.Dura
 		return false
 	}
 
-	newest := pinset.V1(versions[len(versions)-1].CID)
+	newest, _ := g.dataOf(ctx, versions[len(versions)-1])
+	if !newest.Defined() {
+		return false
+	}
 	if newest.String() == s.Root || s.Path == "" {
 		return newest.String() != s.Root
 	}
@@ -117,7 +128,7 @@ func (g *Gateway) showsOlder(ctx context.Context, s madeShare, timeout time.Dura
 	if err != nil {
 		return pinset.KindOf(err) == pinset.KindNotFound
 	}
-	return pinset.V1(link.CID) != s.cid
+	return pinset.V1(link.CID) != s.data()
 }
 
 // versionSearch finds shared data in folders. A folder never changes, so the results stay true, and

@@ -61,6 +61,9 @@ type visit struct {
 	onlyRoot  bool // whether no other block than root may be read, as for a direct pin
 	byAddress bool // whether the path begins with root's address or with the key of a link, so that it opens no CID on its way
 
+	mask        *mask // nil unless the path begins with the key of a link
+	hidesErrors bool  // whether the texts of errors are dropped, because boxo's contain CIDs
+
 	isWebsite bool // whether it asks for a file of a website at the website's own host name
 
 	begun      atomic.Bool  // whether the header was sent
@@ -96,9 +99,22 @@ func (v *visit) WriteHeader(status int) {
 	if v.access != forEveryone || status >= http.StatusBadRequest { // a cache must not serve a link that has ended
 		h.Set("Cache-Control", "private, no-cache")
 	}
+	if v.mask != nil {
+		v.mask.hide(h)
+		h.Set("Cache-Control", "private, no-store") // a browser's Back button ignores no-cache
+	}
 	if status == http.StatusInternalServerError && v.missed.Load() { // GetBlocks cannot tell boxo v0.43.0 why it has failed
 		v.replaced.Store(true)
 		http.Error(v.ResponseWriter, errUnavailable.Error(), http.StatusGatewayTimeout)
+		return
+	}
+	if status >= http.StatusBadRequest && v.hidesErrors {
+		text := http.StatusText(status)
+		if v.missed.Load() {
+			text = errUnavailable.Error()
+		}
+		v.replaced.Store(true)
+		http.Error(v.ResponseWriter, text, status)
 		return
 	}
 	if status == http.StatusOK && strings.HasSuffix(h.Get("Content-Type"), "; charset=utf-8") {

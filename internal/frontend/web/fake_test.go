@@ -512,7 +512,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "DELETE /sources/docs":
 		a.sources = a.sources[:len(a.sources)-1]
 	case "GET /shares":
-		lines = append(lines, gateway.Shares{Shares: a.shares, Reach: a.reach()})
+		lines = append(lines, gateway.Shares{Shares: a.shares, Reach: a.reach(), TooOld: []string{"attic"}})
 	case "POST /shares/open", "POST /shares/close":
 		a.reachable = strings.HasSuffix(r.URL.Path, "open")
 		lines = append(lines, a.reach())
@@ -520,7 +520,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var ask gateway.ShareRequest
 		_ = json.NewDecoder(r.Body).Decode(&ask)
 		id := pinset.V1(a.items[0].Pin.CID)
-		a.shares = append(a.shares, gateway.Share{CID: testCID(a.files[ask.Path]), Root: id, Name: ask.Path, MakerName: "attic", URL: "http://127.0.0.1:8081/ipfs/" + id.String(), Expires: time.Now().Add(time.Duration(ask.ExpireIn) * time.Second)})
+		key := testCID("key of " + ask.Path)
+		name := a.items[0].Pin.Name + strings.TrimPrefix(ask.Path, a.items[0].Pin.CID.String())
+		a.shares = append(a.shares, gateway.Share{CID: key, Data: testCID(a.files[ask.Path]), Root: id, Name: ask.Path, Names: []string{name}, MakerName: "attic",
+			URL: "http://127.0.0.1:8081/share/" + key.String(), Expires: time.Now().Add(time.Duration(ask.DefaultExpireIn) * time.Second)})
 		lines = append(lines, gateway.Shares{Shares: a.shares})
 	case "GET /rules":
 		lines = append(lines, a.rules)

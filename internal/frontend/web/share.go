@@ -22,7 +22,8 @@ import (
 type sharesData struct {
 	Open *openData // the file or folder that the page shows
 
-	Links []shareRow
+	Links  []shareRow
+	TooOld []string // members whose gateways cannot open the links
 	reachData
 }
 
@@ -53,7 +54,7 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 // sharesOf returns the links into all versions of an item.
 func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []cluster.Version, now time.Time) (*sharesData, error) {
 	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
-	d := &sharesData{Open: open, reachData: s.newReachData(r, list.Reach)}
+	d := &sharesData{Open: open, TooOld: list.TooOld, reachData: s.newReachData(r, list.Reach)}
 	isVersion := map[cid.Cid]bool{pinset.V1(item.CID): true}
 	for _, v := range versions {
 		isVersion[pinset.V1(v.Pin.CID)] = true
@@ -62,11 +63,12 @@ func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, ver
 	for _, share := range list.Shares {
 		// After its version was removed, only the name says to which item a link belonged.
 		hasLostVersion := share.Unpinned && strings.HasPrefix(share.Name+"/", item.Name+"/")
-		if !isVersion[share.Root] && !isVersion[share.CID] && !hasLostVersion {
+		if !isVersion[share.Root] && !isVersion[share.Data] && !hasLostVersion {
 			continue
 		}
-		followsOpen := share.Latest && share.Root == pinset.V1(item.CID) && share.Name == path.Join(item.Name, open.Path)
-		if (share.CID == open.cid || followsOpen) && !share.Unpinned {
+		hasName := item.Name == "" || slices.Contains(share.Names, path.Join(item.Name, open.Path)) // other items can have the same data
+		showsOpen := share.Data == open.cid || share.Latest && share.Root == pinset.V1(item.CID)
+		if hasName && showsOpen && !share.Unpinned {
 			open.Link = share.URL
 		}
 
@@ -92,33 +94,34 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 			return nil, pinset.Wrap(pinset.KindInvalid, err, "end the share link")
 		}
 		_, err = restclient.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
-		return &notice{Text: "Ended the share link for others. This computer may still open it"}, err
+		return &notice{Text: "Ended the share link"}, err
 	}
 
-	days, err := strconv.ParseUint(r.PostForm.Get("days"), 10, 15)
-	if err != nil {
-		return nil, pinset.Invalid("%q is not a number of days", r.PostForm.Get("days"))
-	}
-
-	ref, err := parseRef(r.PathValue("cid"))
+	it, err := s.shownItem(r)
 	if err != nil {
 		return nil, err
 	}
 
+	const day = 24 * 60 * 60
 	open := cleanPath(r.URL.Query().Get("file"))
 	typed := cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
-	q := gateway.ShareRequest{Path: path.Join(ref.CID.String(), open, typed), ExpireIn: uint32(days) * 24 * 60 * 60}
-	if r.PostForm.Get("shows") == "latest" {
-		it, err := s.shownItem(r)
+	q := gateway.ShareRequest{Path: path.Join(it.Pin.CID.String(), open, typed), Owner: &it.Pin.Owner, DefaultExpireIn: 7 * day, Latest: r.PostForm.Get("shows") == "latest"}
+	if text := r.PostForm.Get("days"); text != "" {
+		days, err := strconv.ParseUint(text, 10, 15)
 		if err != nil {
-			return nil, err
+			return nil, pinset.Invalid("%q is not a number of days", text)
 		}
-		q.Latest = true
-		q.Owner = &it.Pin.Owner
+		q.ExpireIn = new(uint32(days) * day)
 	}
 
-	_, err = restclient.Call(r.Context(), s.API, gateway.AddShare, api.Body[gateway.ShareRequest]{Value: q})
-	return &notice{Text: "Made the share link"}, err
+	made, err := restclient.Call(r.Context(), s.API, gateway.AddShare, api.BodyOf(q))
+	switch {
+	case made.Before == nil:
+		return &notice{Text: "Made the share link"}, err
+	case q.ExpireIn == nil:
+		return &notice{Text: "This has a share link already, which keeps its end"}, err
+	}
+	return &notice{Text: "This has a share link already. Changed its end"}, err
 }
 
 // stillReadable continues the notice of an eviction. It names the links through which that member
