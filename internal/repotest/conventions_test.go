@@ -82,6 +82,8 @@ var contextValues = map[string]string{
 	"internal/ipfsnode/fetcher.go":           "that a read is offline, which passes through boxo's DAG service",
 	"internal/dag/unixfs/file.go":            "that a block is read ahead, which passes through boxo's DAG service",
 	"pinset/upload.go":                       "who waits for an upload, which passes through boxo's importer",
+	"pinset/uploaded.go":                     "that a fetch asks only members, which passes through boxo's block service",
+	"internal/network/httpserver/user.go":    "the connection of a request, which net/http passes on in no other way",
 	"internal/frontend/web/session.go":       "the session prefix with which a request has come",
 }
 

@@ -81,9 +81,10 @@ func (ft *Fetcher) NoteRead(ctx context.Context, block cid.Cid, data []byte) {
 	}
 	root, isReached := ft.reached.Get(pinset.V1(block))
 	if !isReached {
-		if root = block; !ft.IsPrivate(ctx, block) {
+		if !ft.IsPrivate(ctx, block) {
 			return
 		}
+		root = block
 	}
 
 	for _, l := range links {

@@ -98,6 +98,7 @@ func TestMemberReturnsWithItsLastRecord(t *testing.T) {
 				rec.Replaces = other
 				rec.OpenNode = true
 				rec.Version = "1.0.0"
+				*rec = rec.WithShareKeys()
 			}
 		})
 		id := r.IDs.ID(4)

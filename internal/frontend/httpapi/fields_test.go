@@ -98,7 +98,8 @@ func TestEveryPinFieldSurvivesEveryEncoding(t *testing.T) {
 	var want pinset.Pin
 	fill(t, reflect.ValueOf(&want).Elem())
 	want.CID = testCID("x")
-	want.Had = false // only exports have it
+	want.Had = false // only exports have these two
+	want.Uploaded = false
 	want.Address = want.CID.String() + "/x"
 	want.AlsoAt = []string{want.CID.String() + "/y"}
 	want.Mode = pinset.Recursive // a split pin is recursive, and no shard
