@@ -123,6 +123,7 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoStewardClaim:    {"--old": true},
 	DoClusterNew:      {"--isolated": false},
 	DoFollowAdd:       {"--name": true},
+	DoFollowLs:        {"--wide": false},
 	DoFollowSyncForce: {"--renews": true},
 	DoGet:             {"--all": false, "--disk": true, "-o": true, "--version": true},
 	DoListRm:          {"--force": false},

@@ -54,7 +54,7 @@ func backUp(t *testing.T, folder string, kubo ...string) {
 		t.Logf("%4.0f s: %s; %s", time.Since(began).Seconds(), what, regexp.MustCompile(`VmHWM:.*`).Find(status))
 	}
 
-	source := follow.SourceRequest{Source: folder, Folder: follow.FolderOptions{Hidden: true}}
+	source := follow.SourceRequest{Source: folder, Folder: follow.FolderOptions{Hidden: new(true)}}
 	for _, percent := range []uint64{25, 50, 75} {
 		note("killed while " + scanUntil(t, p, source, percent).String())
 		must(t, p.Kill())

@@ -37,11 +37,12 @@ func followCommand() *cli.Command {
 			Description: "SOURCE is a folder on this computer, /ipns/NAME, mfs:/PATH, node (all that\n" +
 				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
 				"For list:/ipns/NAME, see `pinfold volunteer --help`.\n" +
-				"To change the options of a source, add it again with all of them.\n" +
+				"Adding a source again changes only the options that you give.\n" +
 				"On your new computer, a folder first gets the files that it lacks, and then\n" +
 				"goes on with its old options. No file is overwritten.\n" +
 				"A folder keeps its last 3 versions, and one for each of the last 7 days,\n" +
-				"12 months and all years. With any --keep option, only those you give apply.\n\n" +
+				"12 months and all years. A new source with any --keep option gets only those\n" +
+				"that you give. Later, each changes its own period, and 0 removes that.\n\n" +
 				"Example: pinfold follow add ~/Photos",
 			Flags: append([]cli.Flag{
 				&cli.StringFlag{Name: "name", Usage: "name the source and its versions `NAME`"},
@@ -136,6 +137,8 @@ func folderFlags() []cli.Flag {
 		return slices.Contains([]string{"wrap-with-directory", "only-hash", "preserve-mtime", "preserve-mode"}, f.Names()[0])
 	})
 	return slices.Concat(readFlags(), flags, []cli.Flag{
+		&cli.GenericFlag{Name: "unignore", Value: &patterns{}, Usage: "remove a `PATTERN` of --ignore; can be repeated"},
+		&cli.BoolFlag{Name: "unignore-all", Usage: "remove all earlier patterns, also those of an earlier computer"},
 		&cli.BoolFlag{Name: "preserve-mtime", Value: true, Usage: "store the dates in a folder, unless you add =false"},
 		&cli.BoolFlag{Name: "preserve-mode", Value: true, Usage: "store the permissions in a folder, unless you add =false"},
 		&cli.BoolFlag{Name: "ignore-ctime", Usage: "do not read a file again only because its ctime or its permissions have changed"},
@@ -144,14 +147,19 @@ func folderFlags() []cli.Flag {
 }
 
 func folderOptions(c *cli.Context) follow.FolderOptions {
-	o := follow.FolderOptions{Hidden: c.Bool("hidden"), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c),
-		NoMtime: !c.Bool("preserve-mtime"), NoMode: !c.Bool("preserve-mode"), Chunker: c.String("chunker"),
-		IgnoreCtime: c.Bool("ignore-ctime"), IgnoreInode: c.Bool("ignore-inode")}
+	// given returns whether a switch has the value, or nil if the command does not name the switch.
+	given := func(name string, value bool) *bool {
+		if !c.IsSet(name) {
+			return nil
+		}
+		return new(c.Bool(name) == value)
+	}
+
+	o := follow.FolderOptions{Hidden: given("hidden", true), Dereference: given("dereference-symlinks", true), Ignore: ignorePatterns(c),
+		NoMtime: given("preserve-mtime", false), NoMode: given("preserve-mode", false), Chunker: c.String("chunker"),
+		RawLeaves: given("raw-leaves", true), IgnoreCtime: given("ignore-ctime", true), IgnoreInode: given("ignore-inode", true)}
 	if c.IsSet("cid-version") {
 		o.CIDVersion = new(c.Int("cid-version"))
-	}
-	if c.IsSet("raw-leaves") {
-		o.RawLeaves = new(c.Bool("raw-leaves"))
 	}
 	return o
 }
@@ -191,6 +199,9 @@ func followAdd(c *cli.Context, running *restclient.Client) error {
 	has := count(s.Pins, "item")
 	if len(s.Versions) > 0 {
 		has = "now " + s.Versions[0].CID.String()
+	}
+	for _, change := range s.Changes {
+		has += "\nchanged: " + oneLine(change.String())
 	}
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
@@ -248,7 +259,8 @@ func askAboutEarlier(c *cli.Context, running *restclient.Client, r *follow.Sourc
 		return "", err
 	}
 	e := sources[i].Earlier
-	if e.Waits != "" || len(e.Versions) == 0 { // the peer refuses, or writes nothing
+	lacksPatterns := len(r.Folder.Ignore) < int(e.Ignored) && !r.UnignoreAll
+	if e.Waits != "" || lacksPatterns || len(e.Versions) == 0 { // the peer refuses, or writes nothing
 		return "", nil
 	}
 
@@ -268,8 +280,7 @@ func askAboutEarlier(c *cli.Context, running *restclient.Client, r *follow.Sourc
 }
 
 func earlierOptions(e *follow.Earlier) string {
-	return strings.TrimSpace(e.Warning+"\nits options: "+oneLine(cmp.Or(e.Options, "the defaults"))) +
-		"\npatterns of --ignore do not carry over; if it had any, give them again"
+	return strings.TrimSpace(e.Warning + "\nits options: " + oneLine(cmp.Or(e.Options, "the defaults")))
 }
 
 // broughtBack returns the lines that say what a folder has got.
@@ -292,7 +303,7 @@ func broughtBack(c *cli.Context, s follow.Source, path string) string {
 
 func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	r = follow.SourceRequest{Source: c.Args().First(), Name: c.String("name"), Options: map[string]string{},
-		Folder: folderOptions(c), Once: c.Bool("once"), Force: c.Bool("force")}
+		Folder: folderOptions(c), Unignore: *c.Generic("unignore").(*patterns), UnignoreAll: c.Bool("unignore-all"), Once: c.Bool("once"), Force: c.Bool("force")}
 	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
 	case prefix == follow.KindNode:
 		r.Auth = secretOption(c, "auth", "PINFOLD_NODE_AUTH")
@@ -357,7 +368,9 @@ func periodFlag(name, periods, byDefault string) cli.Flag {
 }
 
 func schedule(c *cli.Context) (s follow.Schedule, err error) {
-	if c.IsSet("keep-within") {
+	if c.String("keep-within") == "0" {
+		s.Within = follow.Never
+	} else if c.IsSet("keep-within") {
 		if s.Within, err = parseWithin(c.String("keep-within")); err != nil {
 			return s, err
 		}
@@ -370,8 +383,10 @@ func schedule(c *cli.Context) (s follow.Schedule, err error) {
 		case !c.IsSet(name):
 		case text == "unlimited":
 			*field = follow.Unlimited
-		case err != nil || n == 0:
-			return s, pinset.Invalid("--%s %s: want a number from 1 on, or unlimited", name, text)
+		case err != nil:
+			return s, pinset.Invalid("--%s %s: want a number, or unlimited", name, text)
+		case n == 0:
+			*field = follow.None
 		default:
 			*field = int32(n)
 		}
@@ -422,7 +437,7 @@ func printSources(c *cli.Context, sources []follow.Source) {
 	}
 
 	t := newTable(c, "NAME", "SOURCE", "VERSIONS", "CHANGED", "SAVED", "STATE")
-	var notes []string
+	var notes, options []string
 	for _, s := range sources {
 		source := s.Source
 		versions := fmt.Sprint(s.Pins)
@@ -446,9 +461,15 @@ func printSources(c *cli.Context, sources []follow.Source) {
 
 		t.Row(s.Name, source, versions, changed, saved, string(s.State))
 		notes = append(notes, sourceNotes(c.App, s)...)
+		if c.Bool("wide") && len(s.Options) > 0 {
+			options = append(options, oneLine(s.Name+": "+s.Options.String()))
+		}
 	}
 
 	t.Flush()
+	for _, line := range options {
+		fmt.Fprintln(c.App.Writer, line) // not wrapped, so that people can paste it
+	}
 	for _, note := range notes {
 		fmt.Fprintln(c.App.Writer, wrap(note, 2))
 	}

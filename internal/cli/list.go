@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -137,6 +138,10 @@ func addToList(c *cli.Context, running *restclient.Client) error {
 		options.Origins = new(c.String("origins"))
 	}
 
+	if options != (lists.Options{}) {
+		defer showListChanges(c, running, list.Name)()
+	}
+
 	send := listSender(c, running)
 	if c.NArg() == 1 {
 		if options == (lists.Options{}) {
@@ -153,6 +158,31 @@ func addToList(c *cli.Context, running *restclient.Client) error {
 		err = nil
 	}
 	return printTally(c, total, err)
+}
+
+// showListChanges notes the options of a list. The result prints those that have changed since.
+func showListChanges(c *cli.Context, running *restclient.Client, name string) func() {
+	read := func() (set follow.Options, exists bool) {
+		all, _ := restclient.Get(c.Context, running, lists.All) // the command itself reports a peer that fails
+		i := slices.IndexFunc(all, func(l lists.List) bool { return l.Name == name })
+		if i < 0 {
+			return nil, false
+		}
+		set = follow.Options{{Name: "replication", Value: all[i].Replication}, {Name: "from", Value: all[i].Gateway}, {Name: "origins", Value: all[i].Origins}}
+		return slices.DeleteFunc(set, func(o follow.Option) bool { return o.Value == "" }), true
+	}
+
+	before, existed := read()
+	return func() {
+		if !existed || c.Bool("json") {
+			return
+		}
+		if after, exists := read(); exists {
+			for _, change := range before.ChangesTo(after) {
+				fmt.Fprintln(c.App.Writer, "changed:", oneLine(change.String()))
+			}
+		}
+	}
 }
 
 // addRecords is lists.AddAll with progress. It reads all records first, to know their number.

@@ -16,7 +16,7 @@ func ruleCommand() *cli.Command {
 	return &cli.Command{
 		Name: "rule", Usage: "give items more copies by name, size, age or demand",
 		Subcommands: []*cli.Command{{
-			Name: "add", Usage: "add or replace a rule", ArgsUsage: "RULE",
+			Name: "add", Usage: "add a rule, or change what you name in one", ArgsUsage: "RULE",
 			Description: "An item must meet all conditions of the rule. A rule only adds copies.\n\n" +
 				"Example: pinfold rule add news --name 'news/*' --younger 90d --replication 5\n" +
 				"         pinfold rule add popular --reads 10 --replication 4",
@@ -72,7 +72,12 @@ func addRule(c *cli.Context, running *restclient.Client) (err error) {
 	if err != nil {
 		return err
 	}
-	return printResult(c, added, fmt.Sprintf("rule %s gives %s more copies now", added.ID, amount(added.Pins, "item", added.Bytes)))
+
+	text := fmt.Sprintf("rule %s gives %s more copies now", added.ID, amount(added.Pins, "item", added.Bytes))
+	if change := added.Change(); change != "" {
+		text += "\nchanged: " + oneLine(change)
+	}
+	return printResult(c, added, text)
 }
 
 // parseAge returns the seconds of a time such as 12h or 90d.

@@ -153,7 +153,7 @@ func (d *Data) importCAR(ctx context.Context, a Author) error {
 // FollowRequest returns the request to follow a folder with the sample's form.
 func (d *Data) FollowRequest(dir, name string) follow.SourceRequest {
 	r := follow.SourceRequest{Source: dir, Name: name, Options: map[string]string{}}
-	r.Folder = follow.FolderOptions{NoMtime: true, NoMode: true, CIDVersion: new(1), Chunker: d.chunker()}
+	r.Folder = follow.FolderOptions{NoMtime: new(true), NoMode: new(true), CIDVersion: new(1), Chunker: d.chunker()}
 	for key, values := range d.options(name) {
 		r.Options[key] = values[0]
 	}

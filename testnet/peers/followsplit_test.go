@@ -114,7 +114,7 @@ func TestSplitFolderIsMendedFromItsOriginals(t *testing.T) {
 func TestSplitFolderGetsNewPermissionsWithIgnoreCtime(t *testing.T) {
 	tiertest.Second(t, "waits for parts in real time")
 	t.Parallel()
-	r, dir, _ := splitFolder(t, follow.FolderOptions{IgnoreCtime: true})
+	r, dir, _ := splitFolder(t, follow.FolderOptions{IgnoreCtime: new(true)})
 	adder := r.Peers[0]
 	file := filepath.Join(dir, "0")
 	syncSource(t, adder, "films") // files that were new in the first pass are now in the index

@@ -441,7 +441,7 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 		}
 		member.Follow(t, follow.SourceRequest{
 			Source: dir, Name: "mirror", Keep: 1, Hold: 1, Every: follow.Never, Options: map[string]string{"split": "true"},
-			Folder: follow.FolderOptions{NoMtime: true, NoMode: true},
+			Folder: follow.FolderOptions{NoMtime: new(true), NoMode: new(true)},
 		})
 		change := func(hour int) {
 			write(hour*74%600+1, daemontest.Noise(byte(hour+2), 500))

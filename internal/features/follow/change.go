@@ -17,7 +17,7 @@ import (
 // AddSource makes the first pass of a source, which stores its definition once the source has proved
 // readable. The pass goes on if ctx ends, unless r.Once is set.
 //
-// If the source exists already, AddSource replaces its options. For a folder of an earlier computer, see earlier.go.
+// If the source exists already, AddSource changes the options that r names. For a folder of an earlier computer, see earlier.go.
 func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, error) {
 	isPublished := Definition{Source: r.Source}.kind() == KindName
 	if check := f.cfg.CheckUpload; check != nil && !isPublished {
@@ -30,19 +30,14 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	if err != nil {
 		return Source{}, err
 	}
-	old, err := f.findEarlier(ctx, r)
-	switch {
-	case old != nil:
-		s.name = old.name
-		s.watcher = old.watcher
-	case err == nil && r.Name == "" && s.def.Peer != "" && s.def.hasVersions():
-		s, err = s.withFreeName(ctx)
-	}
-	if err != nil {
+	if s.name, err = s.chooseName(ctx, r); err != nil {
 		return Source{}, err
 	}
+	s.watcher = f.watcherOf(s.name)
 
-	if known := f.local.get(s.name); known.Path == s.at.Path && !reflect.DeepEqual(known.FolderOptions, s.at.FolderOptions) {
+	known := f.local.get(s.name)
+	next, _, err := s.withKnownOptions(ctx, r) // prepare reports the error
+	if err == nil && !r.Once && known.Path == s.at.Path && !reflect.DeepEqual(known.FolderOptions, next.at.FolderOptions) {
 		s.interrupt("the folder was added again with other options")
 	}
 	unlock, err := s.lock(ctx)
@@ -72,12 +67,32 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	described.Freed = freed()
 	described.IsFirst = added.IsFirst
 	described.Earlier = added.Earlier
+	described.Changes = added.Changes
 	return described, err
 }
 
-// prepare returns the source as it goes on, and the fields IsFirst and Earlier of the answer.
+// chooseName returns the name of the source that a request means.
+func (s source) chooseName(ctx context.Context, r SourceRequest) (string, error) {
+	if name, err := s.knownName(ctx); err != nil || name != "" && r.Name == "" {
+		return name, err
+	}
+
+	old, err := s.findEarlier(ctx, r)
+	switch {
+	case old != nil:
+		return old.name, err
+	case err == nil && r.Name == "" && s.def.Peer != "" && s.def.hasVersions():
+		s, err = s.withFreeName(ctx)
+	}
+	return s.name, err
+}
+
+// prepare returns the source as it goes on, and the fields IsFirst, Earlier and Changes of the answer.
 func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added Source, err error) {
 	if err := s.checkNameIsFree(ctx); err != nil {
+		return s, added, err
+	}
+	if s, added.Changes, err = s.withKnownOptions(ctx, r); err != nil {
 		return s, added, err
 	}
 	if s, added.Earlier, err = s.goOn(ctx, r); err != nil {
@@ -118,7 +133,7 @@ func (s source) ask(ctx context.Context, unlock func(), work func(context.Contex
 		WithHint("a source that %q lists goes on after the next start", pinset.DoFollowLs)
 }
 
-// goOn returns the source with what it takes over from an existing one of its name.
+// goOn returns the source with what it takes over from an earlier computer.
 func (s source) goOn(ctx context.Context, r SourceRequest) (source, *Earlier, error) {
 	r.Name = s.name
 	old, err := s.findEarlier(ctx, r) // another request can have had the turn before
@@ -130,19 +145,7 @@ func (s source) goOn(ctx context.Context, r SourceRequest) (source, *Earlier, er
 	case r.From.Defined():
 		return s, nil, pinset.Invalid("%q is not a folder of your earlier computer, so there is nothing to bring back", s.name)
 	}
-
-	s, err = s.withKnownRenews(ctx)
-	return s, nil, err
-}
-
-// withKnownRenews returns a source that keeps its value of --renews, which `follow sync` can have set.
-func (s source) withKnownRenews(ctx context.Context) (source, error) {
-	defs, err := s.definitions(ctx)
-	if def, exists := defs[s.name]; exists && s.def.Renews == 0 {
-		s.def.Renews = s.source(s.name, def).def.Renews
-		s.at.Renews = s.def.Renews
-	}
-	return s, err
+	return s, nil, nil
 }
 
 // start makes the first pass, and defines the source unless that finds it unreadable.
@@ -188,7 +191,7 @@ func (s source) endPasses() {
 func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, error) {
 	text, at, name, err := parseSource(r.Source, f.members.NameOf(f.cfg.Self))
 	name = cmp.Or(r.Name, shorten(name, maxName))
-	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule, Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
+	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule.withoutNone(), Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
 	_, optionsErr := def.Template()
 	if err := cmp.Or(err, checkName(name), optionsErr, CheckRenews(r.Renews), f.members.CheckWriter()); err != nil {
 		return source{}, err
@@ -207,6 +210,7 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 	}
 
 	def.Format = r.Folder.format()
+	def.Ignored = uint32(len(r.Folder.Ignore))
 	at.FolderOptions = r.Folder
 	at.Auth = r.Auth
 	at.Keep = def.Keep

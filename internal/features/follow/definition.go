@@ -5,13 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
-	"maps"
 	"math"
 	"net/url"
 	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -21,7 +19,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -47,6 +44,9 @@ type Definition struct {
 
 	Format Format `cbor:"format,omitzero"`
 
+	// Ignored is the number of patterns in FolderOptions.Ignore. They can name secrets, so only the watcher has them.
+	Ignored uint32 `cbor:"ignored,omitempty"`
+
 	// Fetched is a version that was brought back into a folder which had some of its files with other content.
 	// Its retention lock looks like that of a high-water mark, so the other members need this to raise no alarm.
 	Fetched cid.Cid `cbor:"fetched,omitzero"`
@@ -62,27 +62,7 @@ type Format struct {
 }
 
 func (o FolderOptions) format() Format {
-	return Format{Chunker: o.Chunker, CIDVersion: o.CIDVersion, RawLeaves: o.RawLeaves, NoMtime: o.NoMtime, NoMode: o.NoMode}
-}
-
-// options is like Definition.keepOptions.
-func (f Format) options() (text string) {
-	if f.Chunker != "" {
-		text += " --chunker " + shell.Word(f.Chunker)
-	}
-	if f.CIDVersion != nil {
-		text += " --cid-version " + strconv.Itoa(*f.CIDVersion)
-	}
-	if f.RawLeaves != nil {
-		text += " --raw-leaves=" + strconv.FormatBool(*f.RawLeaves)
-	}
-	if f.NoMtime {
-		text += " --preserve-mtime=false"
-	}
-	if f.NoMode {
-		text += " --preserve-mode=false"
-	}
-	return text
+	return Format{Chunker: o.Chunker, CIDVersion: o.CIDVersion, RawLeaves: o.RawLeaves, NoMtime: isOn(o.NoMtime), NoMode: isOn(o.NoMode)}
 }
 
 // MaxRenews is the highest value of Definition.Renews.
@@ -128,47 +108,6 @@ func (d Definition) hold() time.Duration {
 
 func (d Definition) every() time.Duration {
 	return cmp.Or(time.Duration(d.Every)*time.Second, intervals[d.kind()], time.Hour)
-}
-
-// timeOptions is like keepOptions, for --hold, --renews and --every.
-func (d Definition) timeOptions() (text string) {
-	asArgument := func(d time.Duration) string { return strconv.Quote(pinset.FormatDuration(d)) }
-	if d.Hold > 0 {
-		text = " --hold " + asArgument(d.hold())
-	}
-	if d.Renews > 0 {
-		text += " --renews " + strconv.Itoa(int(d.Renews))
-	}
-	switch d.Every {
-	case 0:
-		return text
-	case Never:
-		return text + " --every never"
-	}
-	return text + " --every " + asArgument(d.every())
-}
-
-// pinOptions is like keepOptions, for the options of new pins.
-func (d Definition) pinOptions() (text string) {
-	if _, err := d.Template(); err != nil {
-		return ""
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(d.Options)) {
-		value := d.Options[name]
-		switch key, isMeta := strings.CutPrefix(name, "meta-"); {
-		case isMeta:
-			text += " --meta " + shell.Word(key+"="+value)
-		case name == "origins": // only the API has this option
-		case name == "user-allocations":
-			text += " --on " + shell.Word(value)
-		case name == "split" && value == "true":
-			text += " --split"
-		default:
-			text += " " + shell.Word("--"+name) + "=" + shell.Word(value)
-		}
-	}
-	return text
 }
 
 // Template returns a pin without a CID that has the options of the definition.

@@ -52,8 +52,11 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	if s.members.IsMember(d.Peer) {
 		d.Source += " at " + s.members.NameOf(d.Peer)
 	}
+	d.Options = s.def.AsOptions(FolderOptions{})
+	d.Ignored = s.def.Ignored
 	if api.CallerOf(ctx).Local && d.Kind != KindNode {
 		d.Path = s.at.Path
+		d.Options = s.def.AsOptions(s.at.FolderOptions)
 	}
 	if len(pins) > 0 {
 		last := pins[len(pins)-1]
@@ -199,7 +202,8 @@ func (s source) reviveAdvice() pinset.Todo {
 // addAgain returns the command that goes on with the source under its name.
 func (s source) addAgain() pinset.Action {
 	what := cmp.Or(map[string]string{KindFolder: "FOLDER", KindMFS: "mfs:/PATH", KindNode: "node"}[s.def.kind()], "SOURCE")
-	return pinset.DoFollowAdd.With(what, "--name", shell.Quote(s.name)+shell.Text(s.def.keepOptions()+s.def.timeOptions()+s.def.pinOptions()))
+	options := strings.TrimRight(" "+s.def.AsOptions(s.at.FolderOptions).String(), " ")
+	return pinset.DoFollowAdd.With(what, "--name", shell.Quote(s.name)+shell.Text(options))
 }
 
 // takeOverAdvice says how this member, with its role, can go on with the source of another one.
@@ -211,7 +215,7 @@ func (s source) takeOverAdvice() pinset.Todo {
 	} else if s.checkMayStop() != nil {
 		first = pinset.Advise("ask an admin to run: %s", stop.Elsewhere())
 	}
-	return pinset.Advise("To take the source over from %s, %s\nIts versions stay. Then add it here, and repeat options such as --ignore or --chunker if it had any: %s",
+	return pinset.Advise("To take the source over from %s, %s\nIts versions stay. Then add it here, and repeat --ignore and --hidden if it had them: %s",
 		s.members.NameOf(cmp.Or(s.waitsFor(), s.def.Peer)), first, s.addAgain())
 }
 

@@ -38,6 +38,7 @@ type Earlier struct {
 	Keeps   string `json:"keeps"`             // which versions will stay, for people
 	Options string `json:"options,omitempty"` // the options with which it goes on, as on the command line
 	Warning string `json:"warning,omitempty"` // why these are not the old options
+	Ignored uint32 `json:"ignored,omitempty"` // number of its patterns for files to leave out, which a request must repeat or waive
 
 	Versions []SourceVersion `json:"versions,omitempty"` // those to fetch from, the best first
 	Doubt    string          `json:"doubt,omitempty"`    // why a person must choose the version
@@ -144,14 +145,14 @@ func (f *Follower) findEarlier(ctx context.Context, r SourceRequest) (*source, e
 
 // describeEarlier describes a source of an earlier computer.
 func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Earlier {
-	e := &Earlier{Folder: s.folderName()}
+	e := &Earlier{Folder: s.folderName(), Ignored: s.def.Ignored}
 	if _, waits := s.isEarlier(); waits != nil {
 		e.Waits = pinset.Message(waits)
 		e.Todo = pinset.TodoOf(waits)
 	}
 
 	def, isKnown := s.oldOptions(ctx)
-	e.showOptions(def)
+	e.showOptions(def, FolderOptions{})
 	if !isKnown {
 		e.Warning = "its old options do not apply, because another member may have changed them"
 	}
@@ -186,9 +187,9 @@ func (s source) newestRemoved(ctx context.Context) (newest pinset.Pin) {
 	return newest
 }
 
-func (e *Earlier) showOptions(d Definition) {
+func (e *Earlier) showOptions(d Definition, o FolderOptions) {
 	e.Keeps = d.retention().String()
-	e.Options = strings.TrimSpace(d.keepOptions() + d.timeOptions() + d.pinOptions() + d.Format.options())
+	e.Options = d.AsOptions(o).String()
 }
 
 // DateLayout shows the date of a version.
@@ -225,28 +226,6 @@ func (s source) oldOptions(ctx context.Context) (def Definition, isKnown bool) {
 	return def, true
 }
 
-// orOptionsOf fills in the options that a request does not give.
-func (r SourceRequest) orOptionsOf(d Definition) SourceRequest {
-	if r.Keep == 0 && r.Schedule == (Schedule{}) {
-		r.Keep = d.Keep
-		r.Schedule = d.Schedule
-	}
-	if len(r.Options) == 0 {
-		r.Options = d.Options
-	}
-	r.Hold = cmp.Or(r.Hold, d.Hold)
-	r.Every = cmp.Or(r.Every, d.Every)
-	r.Renews = cmp.Or(r.Renews, d.Renews)
-
-	o := &r.Folder
-	o.Chunker = cmp.Or(o.Chunker, d.Format.Chunker)
-	o.CIDVersion = cmp.Or(o.CIDVersion, d.Format.CIDVersion)
-	o.RawLeaves = cmp.Or(o.RawLeaves, d.Format.RawLeaves)
-	o.NoMtime = o.NoMtime || d.Format.NoMtime
-	o.NoMode = o.NoMode || d.Format.NoMode
-	return r
-}
-
 // bringBack fetches what the folder of a request lacks. It returns the source that goes on with s.
 func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e *Earlier, err error) {
 	versions, err := s.pins(ctx)
@@ -256,10 +235,10 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	e = s.describeEarlier(ctx, versions)
 
 	old, _ := s.oldOptions(ctx)
-	if next, err = s.newSource(ctx, r.orOptionsOf(old)); err != nil {
+	if next, err = s.newSource(ctx, r.Over(old, FolderOptions{})); err != nil {
 		return next, nil, err
 	}
-	e.showOptions(next.def)
+	e.showOptions(next.def, next.at.FolderOptions)
 	if len(versions) == 0 {
 		return next, e, nil
 	}
@@ -285,10 +264,10 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	e.Fetched = version.Created
 	e.Differing = differing
 	next.at.CIDVersion = cmp.Or(next.at.CIDVersion, new(int(root.Version()))) // the IPFS node can have another default
-	next.at.Hidden = next.at.Hidden || hasHidden
-	if next.at.Hidden {
-		e.Options = strings.TrimSpace(e.Options + " --hidden")
+	if hasHidden {
+		next.at.Hidden = cmp.Or(next.at.Hidden, new(true))
 	}
+	e.showOptions(next.def, next.at.FolderOptions)
 	return next, e, nil
 }
 

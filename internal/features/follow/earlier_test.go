@@ -36,7 +36,7 @@ func newDeadLaptop(t *testing.T) *deadLaptop {
 	r.GiveRole(1, identity.RoleWriter)
 	d := &deadLaptop{member: newMember(t, r.Peers[1]), rig: r, old: newMember(t, r.Peers[1]), oldDir: newFolder(t, "a long photo"), path: filepath.Join(t.TempDir(), "Photos")}
 	d.write(d.oldDir, "sub/.notes", "who is who")
-	options := FolderOptions{Hidden: true, Chunker: "size-4", CIDVersion: new(1), RawLeaves: new(false), NoMtime: true, NoMode: true}
+	options := FolderOptions{Hidden: new(true), Chunker: "size-4", CIDVersion: new(1), RawLeaves: new(false), NoMtime: new(true), NoMode: new(true)}
 	memberstest.Value(d.old.AddSource(d.ctx, SourceRequest{Source: d.oldDir, Keep: 50, Folder: options}))
 	d.version = d.versions()[0]
 	return d

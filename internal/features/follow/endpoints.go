@@ -17,29 +17,32 @@ var (
 	List = api.Endpoint[api.None, []Source]{Method: "GET", Path: "/sources", Scope: pinset.ScopeRead,
 		Doc: "List the sources that the cluster follows."}
 	Add = api.Endpoint[api.Body[SourceRequest], Source]{Method: "POST", Path: "/sources", Scope: pinset.ScopeAdmin,
-		Doc: "Follow a source, and wait for the first pass, which goes on if the client leaves. A folder of an earlier computer first gets the files that it lacks. All sources but IPNS names need the unix socket."}
+		Doc: "Follow a source, or change the options that the request names. Wait for the first pass, which goes on if the client leaves. A folder of an earlier computer first gets the files that it lacks. All sources but IPNS names need the unix socket."}
 	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Scan a source now."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Stop following a source. Only an admin can stop that of another member."}
 )
 
-// SourceRequest describes a source to follow. Zero values stand for the defaults.
+// SourceRequest describes a source to follow. An option that it does not name stays as it is, or has its default.
 type SourceRequest struct {
 	Source  string            `json:"source"`                  // /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS, or list:/ipns/NAME
 	Name    string            `json:"name,omitempty"`          // name of the source and of its versions
 	Keep    uint32            `json:"keep,omitempty"`          // number of newest versions that do not expire
 	Hold    uint32            `json:"hold_seconds,omitempty"`  // how long a pin stays after the source no longer needs it
 	Every   uint32            `json:"every_seconds,omitempty"` // time between two passes; 4294967295 means that only requests start one
-	Options map[string]string `json:"options,omitempty"`       // options of new pins, named like the query parameters of POST /pins
+	Options map[string]string `json:"options,omitempty"`       // options of new pins, named like the query parameters of POST /pins; an empty value removes one
 	Auth    string            `json:"auth,omitempty"`          // secret for the API of a node
 	Once    bool              `json:"once,omitempty"`          // make one pass, and do not store the source
 	Force   bool              `json:"force,omitempty"`         // accept what the source has lost
 	Renews  uint32            `json:"renews,omitempty"`        // number of files that the source ordinarily replaces in a day
 
-	Schedule Schedule `json:"schedule,omitzero"` // further versions that do not expire; the default applies only without this and keep
+	Schedule Schedule `json:"schedule,omitzero"` // further versions that do not expire; a new source gets the default only without this and keep
 
 	Folder FolderOptions `json:"folder,omitzero"` // only for a folder
+
+	Unignore    []string `json:"unignore,omitempty"`     // patterns to remove from folder.ignore
+	UnignoreAll bool     `json:"unignore_all,omitempty"` // remove all earlier patterns, also those of an earlier computer
 
 	From cid.Cid `json:"from,omitzero"` // for a folder of an earlier computer: the version to bring back, instead of the newest
 }
@@ -73,6 +76,10 @@ type Source struct {
 	Versions []SourceVersion `json:"versions,omitempty"` // the newest first
 	Changed  time.Time       `json:"changed,omitzero"`   // when the newest pin was made
 	Scanned  time.Time       `json:"looked,omitzero"`    // when this peer last scanned the source
+
+	Options Options  `json:"options,omitempty"` // those that are set; how a folder is read, only on the unix socket of the peer that watches it
+	Ignored uint32   `json:"ignored,omitempty"` // number of patterns for files to leave out
+	Changes []Change `json:"changes,omitempty"` // only in the answer to adding a source again
 
 	Keeps string    `json:"keeps,omitempty"` // which versions stay, or how much of a list, for people
 	Saved time.Time `json:"saved,omitzero"`  // when a folder was last found to equal its newest version; other members learn it up to 6 hours late

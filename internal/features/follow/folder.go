@@ -29,17 +29,17 @@ import (
 // FolderOptions say how a folder is read. They mean the same as the options of `pinfold add`, and
 // the last two as those of restic.
 type FolderOptions struct {
-	Hidden      bool     `json:"hidden,omitempty"`               // include names that begin with a dot
-	Dereference bool     `json:"dereference_symlinks,omitempty"` // store the data behind symbolic links
-	Ignore      []string `json:"ignore,omitempty"`               // what to leave out, with the syntax of .gitignore
-	NoMtime     bool     `json:"no_mtime,omitempty"`             // do not store when entries were last changed
-	NoMode      bool     `json:"no_mode,omitempty"`              // do not store permissions
+	Hidden      *bool    `json:"hidden,omitempty"`               // include names that begin with a dot
+	Dereference *bool    `json:"dereference_symlinks,omitempty"` // store the data behind symbolic links
+	Ignore      []string `json:"ignore,omitempty"`               // what to leave out, with the syntax of .gitignore; a request adds to the patterns
+	NoMtime     *bool    `json:"no_mtime,omitempty"`             // do not store when entries were last changed
+	NoMode      *bool    `json:"no_mode,omitempty"`              // do not store permissions
 	CIDVersion  *int     `json:"cid_version,omitempty"`
 	RawLeaves   *bool    `json:"raw_leaves,omitempty"` // true needs no_mtime and no_mode
 	Chunker     string   `json:"chunker,omitempty"`
 
-	IgnoreCtime bool `json:"ignore_ctime,omitempty"` // do not read a file again only because its ctime or its permissions have changed
-	IgnoreInode bool `json:"ignore_inode,omitempty"` // like ignore_ctime, and also if the inode has changed
+	IgnoreCtime *bool `json:"ignore_ctime,omitempty"` // do not read a file again only because its ctime or its permissions have changed
+	IgnoreInode *bool `json:"ignore_inode,omitempty"` // like ignore_ctime, and also if the inode has changed
 }
 
 // addOptions returns the options of the import, without those that come from Kubo's settings.
@@ -50,9 +50,9 @@ func (o FolderOptions) addOptions() (pinset.AddOptions, error) {
 		opts.Given.CIDVersion = true
 	}
 
-	opts.Layout.KeepMtime = !o.NoMtime
-	opts.Layout.KeepMode = !o.NoMode
-	if o.NoMtime && o.NoMode {
+	opts.Layout.KeepMtime = !isOn(o.NoMtime)
+	opts.Layout.KeepMode = !isOn(o.NoMode)
+	if isOn(o.NoMtime) && isOn(o.NoMode) {
 		return opts, nil
 	}
 	if o.RawLeaves != nil && *o.RawLeaves {
@@ -155,8 +155,8 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 
 	p.opts.NodeDefaults = false // the index must describe the options that the import uses
 	p.tree, err = folder.Scan(ctx, s.at.Path, folder.Options{
-		Hidden: s.at.Hidden, Dereference: s.at.Dereference, Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
-		IgnoreCtime: s.at.IgnoreCtime, IgnoreInode: s.at.IgnoreInode,
+		Hidden: isOn(s.at.Hidden), Dereference: isOn(s.at.Dereference), Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
+		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode),
 	})
 	if err == nil {
 		err = p.tree.Err()

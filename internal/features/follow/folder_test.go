@@ -173,11 +173,11 @@ func TestOptionsSpareReadingAfterChmodOrANewMount(t *testing.T) {
 		reads   bool
 	}{
 		{"chmod", FolderOptions{}, chmod, true},
-		{"chmod, ignoring the ctime", FolderOptions{IgnoreCtime: true}, chmod, false},
-		{"chmod, ignoring the inode", FolderOptions{IgnoreInode: true}, chmod, false},
-		{"mount, ignoring the ctime", FolderOptions{IgnoreCtime: true}, mount, hasInodes},
-		{"mount, ignoring the inode", FolderOptions{IgnoreInode: true}, mount, false},
-		{"edit, ignoring the inode", FolderOptions{IgnoreInode: true}, edit, true},
+		{"chmod, ignoring the ctime", FolderOptions{IgnoreCtime: new(true)}, chmod, false},
+		{"chmod, ignoring the inode", FolderOptions{IgnoreInode: new(true)}, chmod, false},
+		{"mount, ignoring the ctime", FolderOptions{IgnoreCtime: new(true)}, mount, hasInodes},
+		{"mount, ignoring the inode", FolderOptions{IgnoreInode: new(true)}, mount, false},
+		{"edit, ignoring the inode", FolderOptions{IgnoreInode: new(true)}, edit, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMember(t, clustertest.New(t, 1).Peers[0])

@@ -45,7 +45,7 @@ type location struct {
 
 // definition returns the replicated part of a source that the given member watches.
 func (l location) definition(self peer.ID) Definition {
-	return Definition{Source: l.Kind, Peer: self, Keep: l.Keep, Schedule: l.Schedule, Hold: l.Hold, Every: l.Every, Options: l.Options, Renews: l.Renews, Format: l.format(), Fetched: l.Fetched.Root}
+	return Definition{Source: l.Kind, Peer: self, Keep: l.Keep, Schedule: l.Schedule, Hold: l.Hold, Every: l.Every, Options: l.Options, Renews: l.Renews, Format: l.format(), Ignored: uint32(len(l.Ignore)), Fetched: l.Fetched.Root}
 }
 
 // localFile stores the locations of this peer's sources.

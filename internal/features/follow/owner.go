@@ -21,7 +21,7 @@ import (
 // stopped the source, and reports a source that it cannot go on with.
 
 // restoreDefinitions writes the records of this peer's sources again if others have removed or
-// changed them, and updates defs. f.defining must be held.
+// changed them, or if they lack Definition.Ignored. It updates defs. f.defining must be held.
 func (f *Follower) restoreDefinitions(ctx context.Context, defs map[string]Definition) {
 	for name, at := range f.local.all() {
 		if at.Unpinned.Defined() || !f.needsRestoring(ctx, name, defs[name], at) {
@@ -37,7 +37,9 @@ func (f *Follower) restoreDefinitions(ctx context.Context, defs map[string]Defin
 			continue
 		}
 
-		f.cfg.Log.Warn("a source of this computer goes on, although another member has removed or changed it", "source", name)
+		if old := defs[name]; old.Source != def.Source || old.StoppedBy != "" {
+			f.cfg.Log.Warn("a source of this computer goes on, although another member has removed or changed it", "source", name)
+		}
 		defs[name] = def
 	}
 }
@@ -51,7 +53,7 @@ func (f *Follower) needsRestoring(ctx context.Context, name string, def Definiti
 	case def.Peer != f.cfg.Self:
 		return def.Source == "" // two members must not take a name from each other for ever
 	case def.StoppedBy == "":
-		return def.Source != at.Kind
+		return def.Source != at.Kind || def.Ignored == 0 && len(at.Ignore) > 0
 	}
 	author, _, err := f.cfg.State.Origin(ctx, Records.Key(name))
 	return err == nil && f.members.Authority().Role(author) != identity.RoleAdmin
@@ -87,7 +89,7 @@ func (f *Follower) orphans(ctx context.Context) (out []health.Finding) {
 			why = "a source of another member has taken its name"
 		}
 
-		s := source{Follower: f, name: name, def: at.definition(f.cfg.Self)}
+		s := source{Follower: f, name: name, def: at.definition(f.cfg.Self), at: at}
 		advice := s.reviveAdvice()
 		if exists {
 			advice = pinset.Advise("forget it on this computer: %s\nUnless that member has taken it over from you, add it again under another name: %s",
@@ -138,7 +140,7 @@ func (s source) rememberUnpinned(newest cid.Cid) error {
 	if s.at.Kind == "" || !s.def.hasVersions() {
 		return nil
 	}
-	return s.local.set(s.name, location{Kind: s.at.Kind, Keep: s.at.Keep, Schedule: s.at.Schedule, Unpinned: newest})
+	return s.local.set(s.name, location{Kind: s.at.Kind, Keep: s.at.Keep, Schedule: s.at.Schedule, FolderOptions: s.at.FolderOptions, Unpinned: newest})
 }
 
 // ownName returns the name that a source of this member gets if another member has the plain one.

@@ -64,7 +64,7 @@ func TestAdviceToAddAgainKeepsTheOptionsOfPins(t *testing.T) {
 	options := map[string]string{"split": "true", "replication": "5", "meta-by": "Ann's $(job)"}
 	s := source{name: "mirror", def: Definition{Source: KindFolder, Options: options}}
 
-	want := `pinfold follow add FOLDER --name "mirror" --meta 'by=Ann'\''s $(job)' --replication=5 --split`
+	want := `pinfold follow add FOLDER --name "mirror" --meta 'by=Ann'\''s $(job)' --replication 5 --split`
 	if got := s.addAgain().String(); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -1,7 +1,9 @@
 package follow
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -12,15 +14,44 @@ import (
 // Unlimited is a number in a Schedule that keeps a version for every period.
 const Unlimited = -1
 
+// None removes a period from the Schedule of an existing source, and Never removes Schedule.Within.
+// Only requests contain them.
+const None = math.MinInt32
+
 // Schedule says which versions stay besides the newest ones. Its fields mean the same as the
 // options of `restic forget`. Periods without a version do not count.
 type Schedule struct {
-	Hourly  int32  `cbor:"hourly,omitempty" json:"hourly,omitempty"` // number of hours of which the last version stays; -1 for all
+	Hourly  int32  `cbor:"hourly,omitempty" json:"hourly,omitempty"` // number of hours of which the last version stays; -1 for all; in a request, -2147483648 for none
 	Daily   int32  `cbor:"daily,omitempty" json:"daily,omitempty"`
 	Weekly  int32  `cbor:"weekly,omitempty" json:"weekly,omitempty"`
 	Monthly int32  `cbor:"monthly,omitempty" json:"monthly,omitempty"`
 	Yearly  int32  `cbor:"yearly,omitempty" json:"yearly,omitempty"`
-	Within  uint32 `cbor:"within,omitempty" json:"within_seconds,omitempty"` // all versions stay that are less than this much older than the newest
+	Within  uint32 `cbor:"within,omitempty" json:"within_seconds,omitempty"` // all versions stay that are less than this much older than the newest; in a request, 4294967295 for none
+}
+
+// over returns old with the fields that s names.
+func (s Schedule) over(old Schedule) Schedule {
+	return Schedule{
+		Hourly:  cmp.Or(s.Hourly, old.Hourly),
+		Daily:   cmp.Or(s.Daily, old.Daily),
+		Weekly:  cmp.Or(s.Weekly, old.Weekly),
+		Monthly: cmp.Or(s.Monthly, old.Monthly),
+		Yearly:  cmp.Or(s.Yearly, old.Yearly),
+		Within:  cmp.Or(s.Within, old.Within),
+	}
+}
+
+// withoutNone returns the schedule of a request as it is stored.
+func (s Schedule) withoutNone() Schedule {
+	for _, count := range []*int32{&s.Hourly, &s.Daily, &s.Weekly, &s.Monthly, &s.Yearly} {
+		if *count == None {
+			*count = 0
+		}
+	}
+	if s.Within == Never {
+		s.Within = 0
+	}
+	return s
 }
 
 // period is one rule of a Schedule.
@@ -88,26 +119,25 @@ func (r retention) String() string {
 	return strings.Replace(strings.Join(rules, ", "), "a hour", "an hour", 1)
 }
 
-// keepOptions returns the options of `pinfold follow add` that choose the same versions, each after
-// a space.
-func (d Definition) keepOptions() (text string) {
+// keepOptions returns the options of `pinfold follow add` that choose the same versions.
+func (d Definition) keepOptions() (all Options) {
 	if d.Keep > 0 {
-		text = fmt.Sprintf(" --keep-last %d", d.Keep)
+		all = append(all, Option{"keep-last", fmt.Sprint(d.Keep)})
 	}
 	for _, p := range d.Schedule.periods() {
-		option := " --keep-" + strings.Replace(p.unit, "day", "dai", 1) + "ly "
+		name := "keep-" + strings.Replace(p.unit, "day", "dai", 1) + "ly"
 		if p.count < 0 {
-			text += option + "unlimited"
+			all = append(all, Option{name, "unlimited"})
 		} else if p.count > 0 {
-			text += option + fmt.Sprint(p.count)
+			all = append(all, Option{name, fmt.Sprint(p.count)})
 		}
 	}
 
 	if d.Schedule.Within > 0 {
 		hours := (uint64(d.Schedule.Within) + 3599) / 3600
-		text += fmt.Sprintf(" --keep-within %dd%dh", hours/24, hours%24)
+		all = append(all, Option{"keep-within", fmt.Sprintf("%dd%dh", hours/24, hours%24)})
 	}
-	return text
+	return all
 }
 
 func counted(n int, noun string) string {

@@ -41,6 +41,7 @@ func (f *Follower) source(name string, def Definition) source {
 		def.Schedule = at.Schedule
 		def.Renews = at.Renews
 		def.Format = at.format()
+		def.Ignored = uint32(len(at.Ignore))
 		def.Fetched = at.Fetched.Root
 	}
 	return source{f, f.watcherOf(name), name, def, at}

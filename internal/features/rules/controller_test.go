@@ -132,3 +132,17 @@ func TestPinsOfRemovedRuleGoWithinAnHour(t *testing.T) {
 		r.expect("after an hour", 0)
 	})
 }
+
+func TestAddingARuleAgainChangesOnlyWhatIsNamed(t *testing.T) {
+	withRule(t, Rule{Name: "news/*", Smaller: 1000}, func(t *testing.T, r *rig) {
+		got := memberstest.Value(r.rules.SetRule(t.Context(), "r", Rule{Min: 6, Max: 6}))
+		if want := (Rule{Name: "news/*", Smaller: 1000, Min: 6, Max: 6}); got.Rule != want || got.Was.Min != 5 {
+			t.Errorf("got %+v, want %+v after 5 copies", got, want)
+		}
+
+		got = memberstest.Value(r.rules.SetRule(t.Context(), "r", Rule{Smaller: 2000}))
+		if want := "named news/*, smaller than 1 kB: 6 copies → named news/*, smaller than 2 kB: 6 copies"; got.Change() != want {
+			t.Errorf("got %q, want %q", got.Change(), want)
+		}
+	})
+}

@@ -17,7 +17,7 @@ var (
 	List = api.Endpoint[api.None, []Listed]{Method: "GET", Path: "/rules", Scope: pinset.ScopeRead,
 		Doc: "List the rules that give items more copies."}
 	Set = api.Endpoint[Change, Listed]{Method: "POST", Path: "/rules/{id}", Scope: pinset.ScopeAdmin,
-		Doc: "Add or replace a rule, and apply it."}
+		Doc: "Add a rule, or change the fields of one that are not zero. Apply it."}
 	Remove = api.Endpoint[ByID, api.None]{Method: "DELETE", Path: "/rules/{id}", Scope: pinset.ScopeAdmin,
 		Doc: "Remove a rule. The members delete its extra copies after the grace time."}
 )
@@ -39,6 +39,16 @@ type Listed struct {
 	Rule  Rule   `json:"rule"`
 	Pins  uint64 `json:"pins"`  // number of CIDs to which the rule gives more copies now
 	Bytes uint64 `json:"bytes"` // their total size, without those of unknown size
+
+	Was Rule `json:"was,omitzero"` // only in the answer to changing a rule: what it was before
+}
+
+// Change says for people how a request has changed the rule, or returns "".
+func (l Listed) Change() string {
+	if l.Was == (Rule{}) || l.Was == l.Rule {
+		return ""
+	}
+	return fmt.Sprintf("%s: %s copies → %s: %s copies", l.Was.Conditions(), l.Was.Replication(), l.Rule.Conditions(), l.Rule.Replication())
 }
 
 // Conditions returns the conditions of a rule as text for people.

@@ -7,6 +7,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -36,6 +37,20 @@ const demandPeriod = 7 * 24 * time.Hour
 
 // Replication returns the number of copies that the rule asks for.
 func (r Rule) Replication() pinset.Replication { return pinset.Replication{Min: r.Min, Max: r.Max} }
+
+// over returns old with the fields that r names.
+func (r Rule) over(old Rule) Rule {
+	copies := r.Replication().Or(old.Replication())
+	return Rule{
+		Name:    cmp.Or(r.Name, old.Name),
+		Smaller: cmp.Or(r.Smaller, old.Smaller),
+		Larger:  cmp.Or(r.Larger, old.Larger),
+		Younger: cmp.Or(r.Younger, old.Younger),
+		Reads:   cmp.Or(r.Reads, old.Reads),
+		Min:     copies.Min,
+		Max:     copies.Max,
+	}
+}
 
 func (r Rule) validate(id string) error {
 	switch {

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -91,11 +92,15 @@ func (rs *Rules) NoteRead(root cid.Cid, path string) {
 	}
 }
 
-// SetRule adds or replaces a rule, and applies it at once.
+// SetRule adds a rule, or changes what r names in one. It applies the rule at once.
 func (rs *Rules) SetRule(ctx context.Context, id string, r Rule) (Listed, error) {
-	if err := r.validate(id); err != nil {
+	entries, err := rs.cfg.State.Records(ctx, Records.Prefix())
+	old := Records.Decode(entries)[id]
+	r = r.over(old)
+	if err := cmp.Or(err, r.validate(id)); err != nil {
 		return Listed{}, err
 	}
+
 	op, err := Records.Set(id, r)
 	if err == nil {
 		err = rs.change(ctx, op)
@@ -104,11 +109,13 @@ func (rs *Rules) SetRule(ctx context.Context, id string, r Rule) (Listed, error)
 		return Listed{}, err
 	}
 
+	set := Listed{ID: id, Rule: r}
 	all, err := rs.ListRules(ctx)
 	if i := slices.IndexFunc(all, func(l Listed) bool { return l.ID == id }); i >= 0 {
-		return all[i], nil
+		set, err = all[i], nil
 	}
-	return Listed{ID: id, Rule: r}, err
+	set.Was = old
+	return set, err
 }
 
 // RemoveRule removes a rule and its pins. The extra copies go after the grace time. The error

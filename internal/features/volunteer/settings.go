@@ -117,6 +117,10 @@ func (o sourceOptions) definition() follow.Definition {
 	return follow.Definition{Hold: o.Hold, Options: o.Options, Renews: o.Renews}
 }
 
+func (o sourceOptions) asOptions() follow.Options {
+	return follow.Definition{Hold: o.Hold, Every: o.Every, Options: o.Options, Renews: o.Renews}.AsOptions(follow.FolderOptions{})
+}
+
 func (o sourceOptions) template() (pinset.Pin, error) {
 	return o.definition().Template()
 }

@@ -50,8 +50,7 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 	}
 
 	fl := a.Follower
-	def := sourceOptions{Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
-	_, optionsErr := def.template()
+	_, optionsErr := sourceOptions{Options: r.Options}.template()
 	if err := cmp.Or(optionsErr, follow.CheckRenews(r.Renews)); err != nil {
 		return follow.Source{}, err
 	}
@@ -63,14 +62,21 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 	}
 
 	wasActive := fl.IsVolunteer()
+	before := fl.remembered().Source.asOptions()
 	err := fl.edit(ctx, func(m *memory) error {
 		if m.isActive() && m.Address != address {
 			return pinset.Errorf(pinset.KindConflict, "this cluster already helps %s", m.Address).
 				WithHint("help the other archive in a cluster of its own: %s", pinset.DoWithCluster.With("NAME", "volunteer", address, "--give", "SIZE"))
 		}
+		old := follow.Definition{Renews: m.Source.Renews}
+		if m.isActive() {
+			r.Name = cmp.Or(r.Name, m.Name)
+			old = m.Source.definition()
+			old.Every = m.Source.Every
+		}
+		r = r.Over(old, follow.FolderOptions{})
 		m.Name = cleanName(r.Name)
-		def.Renews = cmp.Or(def.Renews, m.Source.Renews)
-		m.Source = def
+		m.Source = sourceOptions{Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
 		return fl.apply(m, Settings{Address: address, Only: m.Only, Nickname: m.Nickname})
 	})
 	if err != nil {
@@ -80,6 +86,9 @@ func (a AllSources) AddSource(ctx context.Context, r follow.SourceRequest) (foll
 	added, err := fl.syncSource(ctx, follow.SyncQuery{Force: r.Force})
 	if !wasActive && (r.Once || err != nil) {
 		err = cmp.Or(err, fl.Stop(context.WithoutCancel(ctx), false, false))
+	}
+	if wasActive {
+		added.Changes = before.ChangesTo(added.Options)
 	}
 	return added, err
 }
@@ -135,6 +144,7 @@ func (fl *Follower) asSource(ctx context.Context) (follow.Source, error) {
 	}
 
 	s.Renews = fl.remembered().Source.Renews
+	s.Options = fl.remembered().Source.asOptions()
 	s.Kept = seen.surplus.Kept(follow.Acceptance{Source: share.Source})
 	if share.Total == 0 {
 		s.State = follow.StateCopying

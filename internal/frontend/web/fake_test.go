@@ -857,7 +857,7 @@ func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 
 	page = web.New(web.Config{API: restclient.New(rest.URL, ""), Authorise: a.authorise, AddToken: a.addToken, Addrs: addrs, Clusters: a.clusterNames,
 		HasKubo: func(context.Context) bool { return a.hasKubo },
-		Key: func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
+		Key:     func() ([]byte, error) { return []byte("the key"), nil }, KeyFile: "pinfold-test.key", ID: "test", Log: slog.New(slog.DiscardHandler)})
 	both := http.NewServeMux()
 	both.Handle("/", page)
 	both.HandleFunc("/favicon.ico", func(http.ResponseWriter, *http.Request) {}) // the browser asks for it some time after it has opened a file

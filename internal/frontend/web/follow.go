@@ -160,7 +160,7 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	if name := followedAs(all, path); name != "" { // adding it again would reset its options, such as the files to leave out
+	if name := followedAs(all, path); name != "" {
 		return &notice{Text: "Already following " + isolate(name)}, nil
 	}
 

@@ -151,6 +151,8 @@ func (s *Server) bringBack(r *http.Request) (*notice, error) {
 	}
 
 	request := follow.SourceRequest{Source: path, Name: r.PostForm.Get("source")}
+	request.UnignoreAll = r.PostForm.Has("unignore-all")
+	request.Folder.Ignore = strings.FieldsFunc(r.PostForm.Get("ignore"), func(r rune) bool { return r == '\r' || r == '\n' })
 	request.From, _ = cid.Decode(r.PostForm.Get("from")) // without it, the peer chooses, or refuses
 	return s.startFollowing(request, request.Name, "The files of "+isolate(request.Name)+" are back")
 }

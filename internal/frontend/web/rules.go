@@ -76,5 +76,9 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 	}
 
 	added, err := restclient.Call(ctx, s.API, rules.Set, rules.Change{ByID: rules.ByID{ID: form.Get("id")}, Rule: rule})
-	return &notice{Text: items(int(added.Pins), "gets", "get") + " more copies"}, err
+	text := items(int(added.Pins), "gets", "get") + " more copies"
+	if change := added.Change(); change != "" {
+		text += ". Changed: " + isolate(change)
+	}
+	return &notice{Text: text}, err
 }

@@ -44,7 +44,7 @@ func (s *Server) sources(r *http.Request, v *view) (string, error) {
 // begin with /ipns/, whatever the browser has sent.
 func (s *Server) followName(r *http.Request) (*notice, error) {
 	keep, err := strconv.ParseUint(r.PostForm.Get("keep"), 10, 31)
-	if err != nil || keep == 0 {
+	if r.PostForm.Get("keep") != "" && (err != nil || keep == 0) {
 		return nil, pinset.Invalid("keep at least one version")
 	}
 	request := follow.SourceRequest{Source: "/ipns/" + parseName(r.PostForm.Get("address")), Name: strings.TrimSpace(r.PostForm.Get("name")), Keep: uint32(keep)}
@@ -52,7 +52,12 @@ func (s *Server) followName(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &notice{Text: "Following " + isolate(added.Name)}, nil
+
+	text := "Following " + isolate(added.Name)
+	for _, change := range added.Changes {
+		text += ". Changed: " + change.String()
+	}
+	return &notice{Text: text}, nil
 }
 
 // parseName returns what follows /ipns/ in a name, a path, or the address of a page.
