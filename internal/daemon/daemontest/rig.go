@@ -76,17 +76,19 @@ func (r *Rig) Elsewhere() *Rig { return &Rig{T: r.T, World: r.World, Net: r.Net}
 // Peer is a peer of a Rig, and a client of its REST API.
 type Peer struct {
 	*restclient.Client
-	api    localAPI
-	proxy  localAPI
-	Host   *sim.HostConfig // nil means TCP on loopback
-	Dir    datadir.Dir
-	Node   ipfsclient.Node
-	Daemon *daemon.Daemon
-	Cancel context.CancelFunc
-	Done   chan error
+	api     localAPI
+	proxy   localAPI
+	gateway localAPI
+	Host    *sim.HostConfig // nil means TCP on loopback
+	Dir     datadir.Dir
+	Node    ipfsclient.Node
+	Daemon  *daemon.Daemon
+	Cancel  context.CancelFunc
+	Done    chan error
 
-	Version  string // version of pinfold that the peer claims to have
-	HasProxy bool   // whether the peer opens the IPFS proxy for Proxy; its Node must be an EmbeddedNode
+	Version    string // version of pinfold that the peer claims to have
+	HasProxy   bool   // whether the peer opens the IPFS proxy for Proxy; its Node must be an EmbeddedNode
+	HasGateway bool   // whether the peer opens its gateway for Gateway, in place of the port in gateway.listen
 }
 
 // EmbeddedNode is a simulated node for which the IPFS proxy works, except for the commands
@@ -243,6 +245,9 @@ func (p *Peer) Options() daemon.Options {
 	if p.HasProxy {
 		o.Proxy = p.proxy.listen()
 	}
+	if p.HasGateway {
+		o.Gateway = p.gateway.listen()
+	}
 	if p.Host != nil {
 		o.API = p.api.listen()
 		o.Network = func(c *gossip.Config) {
@@ -396,6 +401,11 @@ func (p *Peer) HTTP() *http.Client {
 // Proxy is like HTTP for the peer's IPFS proxy; see HasProxy. It also works in real time.
 func (p *Peer) Proxy() *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: p.proxy.dial, DisableKeepAlives: true}}
+}
+
+// Gateway is like Proxy for the peer's gateway; see HasGateway.
+func (p *Peer) Gateway() *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: p.gateway.dial, DisableKeepAlives: true}}
 }
 
 // Public returns the client that other modules get, for the peer's socket. It is closed when the test ends.
