@@ -169,7 +169,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 		}
 		o.savedKey = []byte(in.Key)
 	}
-	if unreadable == nil && parsed.Cluster != d.clusterDir.ID && (checkEmpty(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
+	if unreadable == nil && parsed.Cluster != d.clusterDir.ID && (checkReplaceable(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)
 	}
 	restoreSettings, err := o.Dir.BackUpSettings()
@@ -182,7 +182,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 
 	joining := pinset.Errorf(pinset.KindUnavailable, "this computer is joining another cluster").WithHint("try again in a few seconds")
 	d.timedState.refuseCommits(joining) // this peer will forget its current cluster, so a new pin would be lost
-	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.clusterDir}, func(datadir.Cluster) error { return checkEmpty(d.state) })
+	joined, err := o.joinAs(ctx, invite, []datadir.Cluster{d.clusterDir}, func(datadir.Cluster) error { return checkReplaceable(d.state) })
 	if err != nil {
 		err = cmp.Or(restoreSettings(), err) // this peer goes on with its IPFS node
 		d.timedState.refuseCommits(nil)

@@ -262,11 +262,19 @@ func checkStoppedEmpty(ctx context.Context, c datadir.Cluster, log *slog.Logger)
 		return err
 	}
 	defer s.Close()
-	return checkEmpty(s)
+	return checkReplaceable(s)
 }
 
 // errInUse means that another cluster must not replace this one.
 var errInUse = errors.New("the cluster has items or other members")
+
+// checkReplaceable is like checkEmpty. A volunteer's cluster is in use before its first item arrives.
+func checkReplaceable(s *crdtstate.State) error {
+	if datadir.IsForVolunteer(s.Authority().Founding()) {
+		return errInUse
+	}
+	return checkEmpty(s)
+}
 
 func checkEmpty(s *crdtstate.State) error {
 	if s.Summary().Count > 0 || len(s.Authority().Members()) > 1 {
