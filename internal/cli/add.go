@@ -15,6 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -60,7 +62,9 @@ func readFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
 		&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
-		&cli.GenericFlag{Name: "ignore", Value: &patterns{}, Usage: "leave out what matches `PATTERN`, as in .gitignore; can be repeated"},
+		&cli.GenericFlag{Name: "ignore", Value: &patterns{}, Usage: "leave out what matches `PATTERN`, as in .gitignore, from now on; can be repeated"},
+		&cli.GenericFlag{Name: "unignore", Value: &patterns{}, Usage: "remove a `PATTERN` of --ignore; can be repeated"},
+		&cli.BoolFlag{Name: "unignore-all", Usage: "remove all earlier patterns of the folder"},
 	}
 }
 
@@ -244,9 +248,31 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 		return in, err
 	}
 
+	if info.IsDir() {
+		if opts.Ignore, err = folderPatterns(c, in.path); err != nil {
+			return in, err
+		}
+	}
+
 	in.name = folder.Name(in.path)
 	in.tree, err = folder.Scan(c.Context, arg, opts)
 	return in, err
+}
+
+// folderPatterns returns the patterns of this and of earlier commands for a folder. The peer on this computer
+// remembers them. A peer elsewhere must not learn them.
+func folderPatterns(c *cli.Context, path string) ([]string, error) {
+	running, err := connect(c)
+	if err != nil || c.String("api") != "" {
+		return ignorePatterns(c), err
+	}
+	if c.Bool("only-hash") { // changes nothing
+		known, err := restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path}))
+		return append(known, ignorePatterns(c)...), err
+	}
+
+	change := follow.PatternChange{Path: path, Ignore: ignorePatterns(c), Unignore: *c.Generic("unignore").(*patterns), UnignoreAll: c.Bool("unignore-all")}
+	return restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(change))
 }
 
 // readable leaves out the inputs of which nothing can be stored.

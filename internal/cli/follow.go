@@ -137,8 +137,6 @@ func folderFlags() []cli.Flag {
 		return slices.Contains([]string{"wrap-with-directory", "only-hash", "preserve-mtime", "preserve-mode"}, f.Names()[0])
 	})
 	return slices.Concat(readFlags(), flags, []cli.Flag{
-		&cli.GenericFlag{Name: "unignore", Value: &patterns{}, Usage: "remove a `PATTERN` of --ignore; can be repeated"},
-		&cli.BoolFlag{Name: "unignore-all", Usage: "remove all earlier patterns, also those of an earlier computer"},
 		&cli.BoolFlag{Name: "preserve-mtime", Value: true, Usage: "store the dates in a folder, unless you add =false"},
 		&cli.BoolFlag{Name: "preserve-mode", Value: true, Usage: "store the permissions in a folder, unless you add =false"},
 		&cli.BoolFlag{Name: "ignore-ctime", Usage: "do not read a file again only because its ctime or its permissions have changed"},
@@ -259,7 +257,7 @@ func askAboutEarlier(c *cli.Context, running *restclient.Client, r *follow.Sourc
 		return "", err
 	}
 	e := sources[i].Earlier
-	lacksPatterns := len(r.Folder.Ignore) < int(e.Ignored) && !r.UnignoreAll
+	lacksPatterns := len(r.Folder.Ignore) < e.Ignored && !r.UnignoreAll
 	if e.Waits != "" || lacksPatterns || len(e.Versions) == 0 { // the peer refuses, or writes nothing
 		return "", nil
 	}
@@ -463,6 +461,9 @@ func printSources(c *cli.Context, sources []follow.Source) {
 		notes = append(notes, sourceNotes(c.App, s)...)
 		if c.Bool("wide") && len(s.Options) > 0 {
 			options = append(options, oneLine(s.Name+": "+s.Options.String()))
+		}
+		if c.Bool("wide") && s.Ignored > 0 && s.Path == "" {
+			notes = append(notes, s.Name+": it has "+count(int(s.Ignored), "pattern")+" of --ignore, which only its computer knows")
 		}
 	}
 

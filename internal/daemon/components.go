@@ -459,7 +459,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		l.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", run: linkWatch.Run, routes: link.Routes(l.linker), health: linkWatch.Health},
-		{name: "follow", run: l.follower.Run, routes: follow.Routes(l.allSources()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
+		{name: "follow", run: l.follower.Run, routes: append(follow.Routes(l.allSources()), l.follower.PatternRoute()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
 		{name: "volunteer", run: l.volunteer.Run, routes: volunteer.FollowerRoutes(l.volunteer), health: l.volunteer.Health},
 	}...)
 	return l, nil

@@ -264,7 +264,11 @@ func (s source) define(ctx context.Context) error {
 	s.defining.Lock()
 	defer s.defining.Unlock()
 	if s.def.kind() != KindName {
-		if err := s.local.set(s.name, s.at); err != nil {
+		err := s.local.set(s.name, s.at)
+		if err == nil && s.def.kind() == KindFolder {
+			err = s.rememberPatterns(s.at.Path, s.at.Ignore)
+		}
+		if err != nil {
 			return fmt.Errorf("save the location of %q: %w", s.name, err)
 		}
 	}

@@ -38,7 +38,7 @@ type Earlier struct {
 	Keeps   string `json:"keeps"`             // which versions will stay, for people
 	Options string `json:"options,omitempty"` // the options with which it goes on, as on the command line
 	Warning string `json:"warning,omitempty"` // why these are not the old options
-	Ignored uint32 `json:"ignored,omitempty"` // number of its patterns for files to leave out, which a request must repeat or waive
+	Ignored int    `json:"ignored,omitempty"` // number of its patterns for files to leave out, which a request must repeat or waive
 
 	Versions []SourceVersion `json:"versions,omitempty"` // those to fetch from, the best first
 	Doubt    string          `json:"doubt,omitempty"`    // why a person must choose the version
@@ -145,7 +145,7 @@ func (f *Follower) findEarlier(ctx context.Context, r SourceRequest) (*source, e
 
 // describeEarlier describes a source of an earlier computer.
 func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Earlier {
-	e := &Earlier{Folder: s.folderName(), Ignored: s.def.Ignored}
+	e := &Earlier{Folder: s.folderName(), Ignored: int(s.def.Ignored)}
 	if _, waits := s.isEarlier(); waits != nil {
 		e.Waits = pinset.Message(waits)
 		e.Todo = pinset.TodoOf(waits)
@@ -235,7 +235,7 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	e = s.describeEarlier(ctx, versions)
 
 	old, _ := s.oldOptions(ctx)
-	if next, err = s.newSource(ctx, r.Over(old, FolderOptions{})); err != nil {
+	if next, err = s.newSource(ctx, r.Over(old, FolderOptions{Ignore: s.patternsOf(r.Source)})); err != nil {
 		return next, nil, err
 	}
 	e.showOptions(next.def, next.at.FolderOptions)

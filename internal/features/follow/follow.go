@@ -129,6 +129,7 @@ type Follower struct {
 	cfg     Config
 	members *members.Members
 	local   *localFile
+	former  *localFile  // see former.go
 	asked   *wait.Tasks // the work that requests have begun, and that outlasts them
 
 	defining sync.Mutex // locked while the definitions and the local file are changed or compared
@@ -143,8 +144,12 @@ func New(ms *members.Members, cfg Config) (*Follower, error) {
 	if err != nil {
 		return nil, err
 	}
+	former, err := openLocations(cfg.Dir, "former")
+	if err != nil {
+		return nil, err
+	}
 
-	f := &Follower{cfg: cfg, members: ms, local: local, asked: wait.NewTasks(), watchers: map[string]*watcher{}}
+	f := &Follower{cfg: cfg, members: ms, local: local, former: former, asked: wait.NewTasks(), watchers: map[string]*watcher{}}
 	f.keepBatches()
 	return f, nil
 }

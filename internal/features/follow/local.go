@@ -41,6 +41,7 @@ type location struct {
 
 	Fetched  fetched `json:"fetched,omitzero"`
 	Unpinned cid.Cid `json:"unpinned,omitzero"` // set if the user has removed the source with its pins; the newest of them
+	Lacking  uint32  `json:"lacking,omitempty"` // see source.rememberRemoved
 }
 
 // definition returns the replicated part of a source that the given member watches.
@@ -50,14 +51,16 @@ func (l location) definition(self peer.ID) Definition {
 
 // localFile stores the locations of this peer's sources.
 type localFile struct {
-	dir string
+	dir, name string
 
 	mu        sync.Mutex
 	locations map[string]location // by the name of the source
 }
 
-func openLocal(dir string) (*localFile, error) {
-	l := &localFile{dir: dir}
+func openLocal(dir string) (*localFile, error) { return openLocations(dir, "locations") }
+
+func openLocations(dir, name string) (*localFile, error) {
+	l := &localFile{dir: dir, name: name}
 	raw, err := os.ReadFile(l.path())
 	if err == nil {
 		err = json.Unmarshal(raw, &l.locations)
@@ -69,7 +72,7 @@ func openLocal(dir string) (*localFile, error) {
 	return l, nil
 }
 
-func (l *localFile) path() string { return filepath.Join(l.dir, "locations") }
+func (l *localFile) path() string { return filepath.Join(l.dir, l.name) }
 
 // indexPath returns the path of the file with the index of a folder.
 func (l *localFile) indexPath(name string) string {

@@ -141,14 +141,8 @@ func (r SourceRequest) Over(d Definition, o FolderOptions) SourceRequest {
 	r.Renews = cmp.Or(r.Renews, d.Renews)
 	r.Options = pinOptionsOver(r.Options, d)
 
-	if r.UnignoreAll {
-		o.Ignore = nil
-	}
-	isRemoved := func(pattern string) bool { // the order of patterns matters, so one that is given again moves to the end
-		return slices.Contains(r.Unignore, pattern) || slices.Contains(r.Folder.Ignore, pattern)
-	}
 	f := &r.Folder
-	f.Ignore = append(slices.DeleteFunc(slices.Clone(o.Ignore), isRemoved), f.Ignore...)
+	f.Ignore = r.patternChange().over(o.Ignore)
 	f.Hidden = cmp.Or(f.Hidden, o.Hidden)
 	f.Dereference = cmp.Or(f.Dereference, o.Dereference)
 	f.IgnoreCtime = cmp.Or(f.IgnoreCtime, o.IgnoreCtime)
@@ -164,6 +158,10 @@ func (r SourceRequest) Over(d Definition, o FolderOptions) SourceRequest {
 		f.NoMode = cmp.Or(f.NoMode, new(true))
 	}
 	return r
+}
+
+func (r SourceRequest) patternChange() PatternChange {
+	return PatternChange{Ignore: r.Folder.Ignore, Unignore: r.Unignore, UnignoreAll: r.UnignoreAll}
 }
 
 // pinOptionsOver changes the options of a source's pins. An empty value removes one.
@@ -195,11 +193,30 @@ func (s source) withKnownOptions(ctx context.Context, r SourceRequest) (_ source
 	}
 
 	known := s.source(s.name, defs[s.name])
+	if removed := s.former.get(s.name); known.at.Kind == "" && removed.Kind != "" {
+		versions, err := s.pins(ctx)
+		if err != nil {
+			return s, nil, err
+		}
+		if len(versions) > 0 { // its item goes on
+			known.at = removed
+		}
+	}
 	if known.at.Kind != "" { // it counts even if others have removed or stopped the record
 		known.def = known.at.definition(s.cfg.Self)
 	}
+
 	isKnown := known.def.Source == s.def.Source && (known.at.Kind != "" || s.def.kind() == KindName)
-	if err := known.checkPatterns(r); err != nil || !isKnown {
+	if !isKnown && s.def.kind() == KindFolder {
+		r.Folder.Ignore = r.patternChange().over(s.patternsOf(s.at.Path))
+		if err := cmp.Or(r.patternChange().check(s.patternsOf(s.at.Path)), known.checkHasPatterns(r)); err != nil {
+			return s, nil, err
+		}
+		r.Name = s.name
+		s, err = s.newSource(ctx, r)
+		return s, nil, err
+	}
+	if err := r.patternChange().check(known.at.Ignore); err != nil || !isKnown {
 		return s, nil, err
 	}
 
@@ -214,28 +231,24 @@ func (s source) withKnownOptions(ctx context.Context, r SourceRequest) (_ source
 	return next, known.fullOptions().ChangesTo(next.fullOptions()), nil
 }
 
-// fullOptions also has the default --keep options, so that a change of one shows only that one.
+// fullOptions also has the default times and --keep options, so that a change shows the true old value.
 func (s source) fullOptions() Options {
 	kept := s.def.retention()
 	s.def.Keep = uint32(kept.last)
 	s.def.Schedule = kept.Schedule
+	s.def.Hold = uint32(s.def.hold() / time.Second)
+	s.def.Every = uint32(s.def.every() / time.Second)
 	return s.def.AsOptions(s.at.FolderOptions)
 }
 
-// checkPatterns returns an error if a request for the existing source s could add what the user wants left out.
-func (s source) checkPatterns(r SourceRequest) error {
-	for _, pattern := range r.Unignore {
-		if !slices.Contains(s.at.Ignore, pattern) {
-			return pinset.Invalid("%q has no pattern %q", s.name, pattern).WithHint("%s", pinset.DoFollowLs.With("--wide"))
-		}
-	}
-
-	isElsewhere := s.at.Kind == "" && s.def.kind() == KindFolder
-	if !isElsewhere || r.UnignoreAll || len(r.Folder.Ignore) >= int(s.def.Ignored) {
+// checkHasPatterns returns an error if a request lacks patterns that only another computer knows. s is the source of that computer.
+func (s source) checkHasPatterns(r SourceRequest) error {
+	had := max(s.def.Ignored, s.former.get(s.name).Lacking, s.former.get(r.LikelyName()).Lacking)
+	if r.UnignoreAll || len(r.Folder.Ignore) >= int(had) {
 		return nil
 	}
-	return pinset.Errorf(pinset.KindConflict, "%q had %s for files to leave out, which only its earlier computer knows. All members could read those files",
-		s.name, english.Plural(int(s.def.Ignored), "pattern", "")).
+	return pinset.Errorf(pinset.KindConflict, "%q had %s for files to leave out, and you have given %d. Only its earlier computer knows them, and all members could read those files",
+		s.name, english.Plural(int(had), "pattern", ""), len(r.Folder.Ignore)).
 		WithHint("give each again with --ignore PATTERN, or do without the others: --unignore-all")
 }
 

@@ -112,3 +112,49 @@ func TestStoredSourceGetsTheCountOfItsPatterns(t *testing.T) {
 		t.Errorf("taking the source over: %v", err)
 	}
 }
+
+func TestPatternsOutlastTheirSource(t *testing.T) {
+	remove := func(m member, unpin bool) {
+		memberstest.Must(m.t, 0, m.RemoveSource(m.ctx, RemoveQuery{Name: "Photos", Unpin: unpin}))
+	}
+	for name, again := range map[string]func(m member, dir string) SourceRequest{
+		"another name": func(_ member, dir string) SourceRequest { return SourceRequest{Source: dir, Name: "papers"} },
+		"a symbolic link": func(m member, dir string) SourceRequest {
+			if os.Symlink(dir, dir+" link") != nil {
+				m.t.Skip("this system forbids symbolic links")
+			}
+			return SourceRequest{Source: dir + " link"}
+		},
+		"removed with its versions": func(m member, dir string) SourceRequest {
+			remove(m, true)
+			return SourceRequest{Source: dir}
+		},
+		"removed and moved": func(m member, dir string) SourceRequest {
+			remove(m, false)
+			moved := filepath.Join(m.t.TempDir(), "Photos")
+			memberstest.Must(m.t, 0, os.Rename(dir, moved))
+			return SourceRequest{Source: moved}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMember(t, clustertest.New(t, 1).Peers[0])
+			dir := newFolder(t, "letter")
+			memberstest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Folder: FolderOptions{Ignore: []string{"taxes"}}}))
+
+			request := again(m, dir)
+			m.Follower = memberstest.Value(New(m.peer.Members, m.cfg))
+			got := memberstest.Value(m.AddSource(m.ctx, request))
+			if patterns := m.local.get(got.Name).Ignore; !slices.Equal(patterns, []string{"taxes"}) {
+				t.Errorf("%q has the patterns %q", got.Name, patterns)
+			}
+		})
+	}
+}
+
+func TestRemovingTheSourceOfAnEarlierComputerWaivesNoPattern(t *testing.T) {
+	d := newDeadLaptop(t)
+	memberstest.Value(d.old.AddSource(d.ctx, SourceRequest{Source: d.oldDir, Folder: FolderOptions{Ignore: []string{"taxes"}}}))
+	memberstest.Must(t, 0, d.RemoveSource(d.ctx, RemoveQuery{Name: "Photos"}))
+	d.write(d.path, "taxes", "my income")
+	d.expectRefusal("had 1 pattern")
+}

@@ -128,6 +128,10 @@ func (s source) stop(ctx context.Context) error {
 		}
 		return err
 	}
+
+	if err := s.rememberRemoved(); err != nil {
+		return err
+	}
 	if _, err := s.cfg.State.Commit(ctx, Records.Remove(s.name), saves.Remove(s.name), acceptances.Remove(s.name)); err != nil {
 		return err
 	}

@@ -153,6 +153,10 @@ func (s *Server) bringBack(r *http.Request) (*notice, error) {
 	request := follow.SourceRequest{Source: path, Name: r.PostForm.Get("source")}
 	request.UnignoreAll = r.PostForm.Has("unignore-all")
 	request.Folder.Ignore = strings.FieldsFunc(r.PostForm.Get("ignore"), func(r rune) bool { return r == '\r' || r == '\n' })
+	sources, _ := restclient.Get(r.Context(), s.API, follow.List) // the peer checks the patterns, too
+	if i := slices.IndexFunc(sources, request.Continues); i >= 0 && len(request.Folder.Ignore) < sources[i].Earlier.Ignored && !request.UnignoreAll {
+		return nil, pinset.Invalid("type all patterns for files to leave out, or tick that you do without them")
+	}
 	request.From, _ = cid.Decode(r.PostForm.Get("from")) // without it, the peer chooses, or refuses
 	return s.startFollowing(request, request.Name, "The files of "+isolate(request.Name)+" are back")
 }
