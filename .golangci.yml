@@ -7,6 +7,10 @@ run:
 
 linters:
   default: standard
+  settings:
+    errcheck:
+      # Commands print to the terminal with these, and could tell nobody of an error.
+      exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
 
 issues:
   # Only lines that are new since this release count. ./check and .ci/run read this line.
