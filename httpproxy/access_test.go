@@ -128,7 +128,7 @@ func TestRequestOfAnUnknownUserNeedsAToken(t *testing.T) {
 	s.commands = s.commandTable()
 	w := httptest.NewRecorder()
 	handler{s, httpserver.Rules{Port: "9095"}}.ServeHTTP(w, httptest.NewRequest("POST", "http://127.0.0.1:9095/api/v0/pin/ls", nil))
-	if want := "needs a token, because pinfold cannot tell which user"; w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), want) {
+	if want := "need a token, because pinfold cannot tell which user"; w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), want) {
 		t.Errorf("answer = %d %s, want 401 and %q", w.Code, w.Body, want)
 	}
 }
