@@ -134,7 +134,7 @@ func (d *pipeServer) Wait(ctx context.Context, _ pinner.Result, _ pinner.Goal, r
 	}
 }
 
-func (d *pipeServer) PinOf(context.Context, cid.Cid, string) (pinset.Pin, error) {
+func (d *pipeServer) ClientPin(context.Context, cid.Cid, string) (pinset.Pin, error) {
 	return pinset.Pin{}, pinset.NotFound("no pin")
 }
 

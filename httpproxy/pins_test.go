@@ -46,7 +46,7 @@ func (f *fakePinner) Replace(ctx context.Context, r pinner.Request, goal pinner.
 	return f.Pin(ctx, r)
 }
 
-func (f *fakePinner) Remove(_ context.Context, _ api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
+func (f *fakePinner) Remove(_ context.Context, _ api.Caller, _ pinner.Means, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
 	f.removed = append(f.removed, r)
 	return pinset.Pin{}, pinset.ChangeID{}, f.err
 }
@@ -89,10 +89,10 @@ func TestPinCommandsChooseTheirGoal(t *testing.T) {
 		{add, pinner.Goal{Quorum: pinner.Sloppy}, 0},
 		{add + "&pinfold-wait=accepted", pinner.Goal{Quorum: pinner.Later}, 0},
 		{add + "&pinfold-wait=one", pinner.Goal{Quorum: pinner.Count, Copies: 1}, 0},
-		{add + "&pinfold-wait=min", pinner.Goal{Quorum: pinner.Strict}, 0},
+		{add + "&pinfold-wait=min", pinner.Goal{Quorum: pinner.Safe}, 0},
 		{add + "&pinfold-wait=all", pinner.Goal{Quorum: pinner.All}, 0},
 		{update, pinner.Goal{Quorum: pinner.Sloppy}, 1},
-		{update + "&unpin=false&pinfold-wait=min", pinner.Goal{Quorum: pinner.Strict}, 0},
+		{update + "&unpin=false&pinfold-wait=min", pinner.Goal{Quorum: pinner.Safe}, 0},
 	} {
 		f := &fakePinner{progress: pinner.Progress{Done: true}}
 		if w := askLocally(f, pinset.Pin{CID: held}, tc.path); w.Code != 200 {

@@ -18,7 +18,7 @@ type removals struct {
 	Embedded
 }
 
-func (removals) PinOf(_ context.Context, k cid.Cid, _ string) (pinset.Pin, error) {
+func (removals) ClientPin(_ context.Context, k cid.Cid, _ string) (pinset.Pin, error) {
 	return pinset.Pin{CID: k}, nil
 }
 

@@ -171,6 +171,9 @@ func KindOf(err error) Kind {
 	return KindInternal
 }
 
+// ErrPersonal means that a request names only a CID, and would remove a person's item. It has KindConflict.
+var ErrPersonal = errors.New("a person has added the item")
+
 // ErrRecursive means that a request about a direct pin has met a recursive one. It has KindConflict.
 var ErrRecursive = errors.New("the pin is recursive")
 

@@ -18,6 +18,24 @@ func UserOf(owner string) string {
 	return owner
 }
 
+// SharedOwner is the further owner of the pin that the clients of Kubo and ipfs-cluster share, for a CID
+// whose first pin is a person's item. No item has the ID 0.
+const SharedOwner = ItemOwner + "0000000000000000"
+
+// IsPersonal reports whether a person has added the pin's item from files. Only a request that names
+// such an item may change it.
+func (p Pin) IsPersonal() bool { return p.AddedFrom() != "" }
+
+// ClientPin returns the pin that a client finds for its owner among those of a CID, or nil.
+func ClientPin(pins []Pin, owner string) (found *Pin) {
+	for i, p := range pins {
+		if p.Owner == owner && found == nil || p.Owner == SharedOwner && owner == "" {
+			found = &pins[i]
+		}
+	}
+	return found
+}
+
 // IsFollowedFolder reports whether a pin is a version that a source has made of a folder. The
 // default owner can add versions to the same item.
 func (p Pin) IsFollowedFolder() bool {

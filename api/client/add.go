@@ -19,8 +19,10 @@ import (
 // Add stores the bytes of r as a file, pins it, and returns its CID. That is the CID which `pinfold add` gives
 // the same bytes. Add does not close r. It needs the scope add.
 //
-// Equal bytes have the same CID, and an owner has one pin of a CID. So adding them again changes that pin, as
-// [Client.Pin] does, and can lower its copies. Only the expiry never gets earlier, and without ExpireIn it is removed.
+// Equal bytes have the same CID. Under another name they are a second item, and are stored once. Under the same name,
+// or without one, adding them again changes your item, as [Client.Pin] does, and can lower its copies. Only the expiry never
+// gets earlier, and without ExpireIn it is removed. A token with an owner has one item for each CID, which gets the new name.
+// Other members' items stay as they are, and the clients of Kubo and ipfs-cluster cannot change yours.
 //
 // Add returns once the item has its minimum of copies, or has one and no other is coming now. This is the sloppy
 // quorum, so Add also works during a network partition. Call [Client.Wait] before you delete the original.
@@ -70,6 +72,7 @@ const rootName = "item"
 func (c *Client) add(ctx context.Context, node files.Node, size int64, o Options) (root cid.Cid, err error) {
 	q := o.query()
 	q.Set("unnamed", "true")
+	q.Set("own", "true")
 	q.Set("wait", "sloppy")
 	q.Set("wait-timeout", noLimit.String())
 	if size >= folder.LargeFile {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -79,32 +78,40 @@ func newPin(p pinset.Pin) Pin {
 // It returns once the pin is on the peer's disk. The members fetch the data afterwards, so keep it available
 // until [Client.Wait] has returned. It needs the scope pin.
 //
+// If only other members have added the data, options make an item of your own.
+//
 // The error is [ErrInvalid] for an undefined CID or a wrong option, and [ErrNoSpace] if the peer's disk is full.
+// It is [ErrConflict] if you have several items with the CID, and none has the name in o.
 func (c *Client) Pin(ctx context.Context, id cid.Cid, o Options) error {
 	q := o.query()
 	q.Set("merge", "true")
+	q.Set("own", "true")
 	q.Set("mode", "recursive") // a direct pin of the CID keeps only its first block
 	_, err := c.peer().PinWith(ctx, id.String(), q)
 	return restclient.Public(err)
 }
 
-// Unpin removes a pin that [Client.List], [Client.Watch] or [Client.Lookup] has returned. Only its CID and Owner
-// matter, so Pin{CID: id} names your pin. The members keep the data for the time in [Policy].Trash, or for as long as it
+// Unpin removes a pin that [Client.List], [Client.Watch] or [Client.Lookup] has returned. Pin{CID: id} names
+// your pin, and never an item that another member has added. The members keep the data for the time in [Policy].Trash, or for as long as it
 // has another pin. Unpin needs the scope pin.
 //
 // The error is [ErrNotFound] if there is no such pin, and [ErrConflict] for one of two versions that were made at the
-// same time. It is [ErrNotAllowed] if too many pins are removed at once. By default, that is more than 20 pins and a fifth of
+// same time, or if a CID alone names several items or that of another member. It is [ErrNotAllowed] if too many pins are removed at once. By default, that is more than 20 pins and a fifth of
 // the pinset within ten minutes. Pins of the last day do not count.
 func (c *Client) Unpin(ctx context.Context, p Pin) error {
+	if p.Item == "" && p.Owner == "" {
+		return restclient.Public(c.peer().UnpinOwn(ctx, p.CID))
+	}
 	_, err := c.peer().Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner})
 	return restclient.Public(err)
 }
 
-// Lookup returns your pin of a CID. To learn whether anybody has pinned it, use [Client.Status]. It needs the scope read.
+// Lookup returns your pin of a CID, or else any item with it, such as a version of a followed folder. The pins of tokens with
+// another owner do not count; [Client.Status] knows those. It needs the scope read.
 //
-// The error is [ErrNotFound] if you have no such pin.
+// The error is [ErrNotFound] if there is no such pin.
 func (c *Client) Lookup(ctx context.Context, id cid.Cid) (Pin, error) {
-	p, err := c.peer().Allocation(ctx, id, "")
+	p, err := c.peer().OwnAllocation(ctx, id)
 	if err != nil {
 		return Pin{}, restclient.Public(err)
 	}
@@ -135,33 +142,17 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[Pin, error] {
 	}
 }
 
-// Wait returns once the item of your pin has its minimum of copies, so that you can delete the original. This is the
+// Wait returns once the item that [Client.Lookup] finds has its minimum of copies, so that you can delete the original. This is the
 // strict quorum: if a member is offline and no other can take its place, Wait goes on until it returns or ctx ends.
 // A copy that a member has made still counts while that member is offline. But Wait also goes on while no copy is online,
 // or while the peer hears no other member. It needs the scope read, and also pin or add.
 //
-// If the cluster has fewer members who can hold the item than it needs copies, a copy on each of them is enough.
-// So with one member, Wait returns at one copy. [Status].Missing then says how many are lacking.
+// If fewer members can hold the item than you or the [Policy] have asked for, Wait fails at once with [ErrConflict]. Only the
+// default policy adapts, so that with one member, Wait returns at one copy. [Status].Missing then says how many are lacking.
 //
-// The error is [ErrNotFound] if you have no such pin or it is removed, and [ErrNoSpace] if no member has room. After
+// The error is [ErrNotFound] if there is no such pin or it is removed, and [ErrNoSpace] if no member has room. After
 // the deadline of ctx, it says what is awaited. No error removes the pin.
 func (c *Client) Wait(ctx context.Context, id cid.Cid) error {
-	backoff := wait.Backoff{First: 50 * time.Millisecond, Max: 10 * time.Second}
-	for {
-		s, err := c.waitStrictly(ctx, id)
-		if err != nil || s.State != pinset.StateUnknown && !s.State.IsOutOfReach() {
-			return restclient.Public(err)
-		}
-
-		// The quorum rests on old reports, and their members may be gone for good.
-		if wait.Sleep(ctx, backoff.Next()) != nil {
-			err = pinset.Errorf(pinset.KindUnavailable, "%w: members have reported the copies of %s, but its state is now %q", ctx.Err(), id, s.State.Words())
-			return restclient.Public(err)
-		}
-	}
-}
-
-func (c *Client) waitStrictly(ctx context.Context, id cid.Cid) (pinset.Summary, error) {
 	limit := noLimit
 	if deadline, ok := ctx.Deadline(); ok {
 		// Only the peer knows who is awaited, so its wait must end a moment before the context does.
@@ -170,12 +161,12 @@ func (c *Client) waitStrictly(ctx context.Context, id cid.Cid) (pinset.Summary, 
 	}
 
 	began := time.Now()
-	s, err := c.peer().StatusWith(ctx, id, url.Values{"wait": {"pinned"}, "wait-timeout": {limit.String()}})
+	_, err := c.peer().StatusWith(ctx, id, url.Values{"wait": {"pinned"}, "wait-timeout": {limit.String()}})
 	if err != nil && ctx.Err() == nil && time.Since(began) >= limit {
 		<-ctx.Done()
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	return s, err
+	return restclient.Public(err)
 }
 
 // noLimit is the timeout of a wait that only its context ends. The API has no word for that.

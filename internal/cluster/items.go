@@ -6,41 +6,59 @@ import (
 	"crypto/rand"
 	"slices"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Adding never changes another item. If an item has the CID already, the new pin gets a further
-// owner; see pinset.IsFurtherOwner. The functions in this file choose that owner.
+// Adding never changes another item, and a request that names only bytes or a CID never changes one that a
+// person has added. If an item has the CID already, the new pin gets a further owner; see
+// pinset.IsFurtherOwner. The functions in this file choose that owner.
 
-// ItemFor returns p with the owner, the ID and the placement key under which a user of this peer can pin it. That is
-// an existing item if p has no name, or if this member has pinned the CID with this name or none.
-// isOnly is false if p has no name and there are several items.
-func (c *Cluster) ItemFor(ctx context.Context, p pinset.Pin) (_ pinset.Pin, isOnly bool, err error) {
+// SharedItem returns p with the owner and the placement key of the pin that all clients share who name only a CID.
+func (c *Cluster) SharedItem(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
 	existing, err := c.state.PinsOf(ctx, p.CID)
-	if err != nil {
-		return p, false, err
+	return c.asShared(p, existing), err
+}
+
+func (c *Cluster) asShared(p pinset.Pin, existing []pinset.Pin) pinset.Pin {
+	if p.Owner != "" {
+		return p
 	}
 
-	items := c.itemsAmong(existing, p.Owner)
-	if p.Name == "" && len(items) == 0 {
-		return p, true, nil
+	items := c.itemsAmong(existing, "")
+	found := pinset.ClientPin(items, "")
+	if found != nil && (found.IsPersonal() || found.Owner == pinset.SharedOwner) {
+		p.Owner = pinset.SharedOwner
 	}
-	if p.Name == "" {
-		return items[0], len(items) == 1, nil
+	if len(items) > 0 && (found == nil || found.IsPersonal()) { // the same members then hold both, and store the data once
+		p.PlacementKey = cmp.Or(p.PlacementKey, allocation.PlacementKeyOf(items[0]))
 	}
+	return p
+}
 
-	for _, name := range []string{p.Name, ""} {
-		for _, item := range items {
-			if item.Name == name && c.wasWrittenHere(ctx, item) {
-				item.Item = item.ID()
-				return item, true, nil
-			}
+// ItemsOf returns an owner's items with a CID. A user of this peer may change those in own without naming
+// them. Another member has added those in others, or relies on them.
+func (c *Cluster) ItemsOf(ctx context.Context, k cid.Cid, owner string) (own, others []pinset.Pin, err error) {
+	existing, err := c.state.PinsOf(ctx, k)
+	for _, item := range c.itemsAmong(existing, owner) {
+		if owner != "" || !item.IsPersonal() || len(item.By) > 0 && c.members.AsAdder().Includes(item.By) {
+			own = append(own, item)
+		} else {
+			others = append(others, item)
 		}
 	}
+	return own, others, err
+}
 
-	p, err = c.asNewItem(p, existing)
-	return p, true, err
+// NewItem returns p with the owner, the ID and the placement key of an item of its own.
+func (c *Cluster) NewItem(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
+	existing, err := c.state.PinsOf(ctx, p.CID)
+	if err != nil {
+		return p, err
+	}
+	return c.asNewItem(p, existing)
 }
 
 // VersionOwner returns the owner under which a new version can be pinned. That is the owner of a pin
@@ -50,11 +68,12 @@ func (c *Cluster) VersionOwner(ctx context.Context, p pinset.Pin) (string, error
 	if err != nil {
 		return "", err
 	}
-	isUnnamed := func(o pinset.Pin) bool { return o.Owner == pinset.UserOf(p.Owner) && o.Name == "" }
+	isUnnamed := func(o pinset.Pin) bool { return o.Owner == pinset.UserOf(p.Owner) && o.Name == "" && !o.IsPersonal() }
 	return c.versionOwner(p, slices.DeleteFunc(slices.Clone(existing), isUnnamed))
 }
 
-func (c *Cluster) wasWrittenHere(ctx context.Context, p pinset.Pin) bool {
+// WasWrittenHere reports whether this member has made or last changed a pin.
+func (c *Cluster) WasWrittenHere(ctx context.Context, p pinset.Pin) bool {
 	if pinset.IsFurtherOwner(p.Owner) && p.By.Overlaps(c.members.AsAdder()) { // any member can have moved it to this owner
 		return true
 	}
@@ -138,7 +157,7 @@ func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err e
 		p = withOwnID(p)
 	}
 	if a.opts.From == "" {
-		return p, nil
+		return a.c.asShared(p, existing), nil
 	}
 	if item, found := a.itemToContinue(p.Name); found {
 		p.Owner, err = a.c.versionOwner(p.AsNewItem(item.Key.ID), existing)
@@ -146,32 +165,12 @@ func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err e
 	}
 
 	for _, item := range a.c.itemsAmong(existing, p.Owner) {
-		if item.Name == p.Name && isFrom(&item, a.from) {
+		if (item.Name == p.Name || p.Name == "") && isFrom(&item, a.from) {
 			p.Owner = item.Owner
 			return p, nil
 		}
 	}
 	return a.c.asNewItem(p, existing)
-}
-
-// keepAddedItem is called before an add replaces the pin old by p. A client of Kubo or ipfs-cluster
-// expects that the pin gets its name. If old comes from `pinfold add` or the web page, it then goes
-// on under a further owner. The result is p, which is then a new item.
-func (a *adder) keepAddedItem(ctx context.Context, p, old pinset.Pin, existing []pinset.Pin) (pinset.Pin, error) {
-	isAddedItem := old.Owner == "" && old.AddedFrom() != "" && !old.Expired(a.c.cfg.Clock.Now())
-	if !isAddedItem || p.Name == old.Name || a.opts.From != "" {
-		return p, nil
-	}
-
-	old.Item = old.ID() // the ID would otherwise change with the owner
-	old.Owner = old.Item.FurtherOwner()
-	op, _, err := a.c.pinOp(old.WithoutFormerMembers(a.c.members.IsMember), existing)
-	if err == nil {
-		_, err = a.c.state.Commit(ctx, op)
-	}
-
-	p = p.WithNotes(func(n *pinset.Notes) { n.From = "" })
-	return p.AsNewItem(newItemID()), err
 }
 
 // asImportedItem keeps an imported pin apart from an item that has the same CID and another name. If
@@ -182,7 +181,10 @@ func (c *Cluster) asImportedItem(p pinset.Pin, existing []pinset.Pin) pinset.Pin
 	if !exists || p.Owner != "" || p.ID() == old.ID() {
 		return p
 	}
-	if p.Name == "" || old.Name == "" {
+	if p.Name == "" && !p.IsPersonal() {
+		return c.asShared(p, existing)
+	}
+	if !old.IsPersonal() && (p.Name == "" || old.Name == "") {
 		return p
 	}
 

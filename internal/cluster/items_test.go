@@ -53,7 +53,7 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 				}
 			}
 
-			if p := memberstest.Value(alice.PinOf(t.Context(), k, "")); tc.opts.From == "" && p.Name != tc.as {
+			if p := memberstest.Value(alice.ClientPin(t.Context(), k, "")); tc.opts.From == "" && p.Name != tc.as {
 				t.Errorf("the client's pin has the name %q", p.Name)
 			}
 		})
@@ -95,7 +95,7 @@ func TestOverviewCountsItems(t *testing.T) {
 	alice := clustertest.New(t, 1).Peers[0]
 	last := alice.MustPin(pinset.Pin{CID: memberstest.CID(0), Name: "Photos"})
 	alice.MustPin(memberstest.Value(alice.NextVersion(t.Context(), last, memberstest.CID(1))))
-	twin, _, err := alice.ItemFor(t.Context(), pinset.Pin{CID: last.CID, Name: "Copy"})
+	twin, err := alice.NewItem(t.Context(), pinset.Pin{CID: last.CID, Name: "Copy"})
 	memberstest.Must(t, 0, err)
 	alice.MustPin(twin)
 

@@ -103,7 +103,7 @@ func (a *adder) splitOptions(ctx context.Context, path string) (p pinset.Pin, is
 		return p, false, err
 	}
 	_, isVersion = a.itemToContinue(p.Name)
-	p = a.asVersion(p, pinset.Pin{})
+	p = a.asVersion(p)
 	p.Normalise()
 	return p, isVersion, nil
 }

@@ -298,17 +298,14 @@ func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) 
 }
 
 // asVersion returns the pin to store for an added root p. If the add continues an item (see itemToContinue) with other
-// data, the result is the next version of that item. Otherwise p keeps its options and its number. old is the owner's
-// existing pin of the same CID, or zero. findVersions must have run for the name. asVersion stores nothing.
+// data, the result is the next version of that item. Otherwise p keeps its options and its number.
+// findVersions must have run for the name. asVersion stores nothing.
 //
 // The result records from where its item was added, because that is how the next add from there finds the item.
-func (a *adder) asVersion(p, old pinset.Pin) pinset.Pin {
+func (a *adder) asVersion(p pinset.Pin) pinset.Pin {
 	item, found := a.itemToContinue(p.Name)
 	if !found {
-		if from := old.AddedFrom(); old.Name == p.Name && from != "" {
-			return withFrom(p, from) // somebody else has added the same data, and the item stays theirs
-		}
-		return withFrom(p, a.from)
+		return withFrom(p, a.from, p.AddedFrom())
 	}
 
 	last := item.Newest()

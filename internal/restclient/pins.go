@@ -49,6 +49,11 @@ func (c *Client) Unpin(ctx context.Context, r pinset.Removal) (removed api.Pin, 
 	return removed, err
 }
 
+// UnpinOwn removes this member's item with a CID.
+func (c *Client) UnpinOwn(ctx context.Context, id cid.Cid) error {
+	return c.doJSON(ctx, request{method: http.MethodDelete, path: "/pins/" + id.String(), query: url.Values{"own": {"true"}}}, new(api.Pin))
+}
+
 // PinOf returns one owner's pin and the members that are assigned to it.
 func (c *Client) PinOf(ctx context.Context, id cid.Cid, owner string) (pinset.Pin, []peer.ID, error) {
 	p, err := get[api.Pin](ctx, c, "/allocations/"+id.String(), ownerQuery(owner))
@@ -81,6 +86,11 @@ func (c *Client) Allocation(ctx context.Context, id cid.Cid, owner string) (api.
 	q := url.Values{"sizes": {"true"}}
 	maps.Copy(q, ownerQuery(owner))
 	return get[api.Pin](ctx, c, "/allocations/"+id.String(), q)
+}
+
+// OwnAllocation is like Allocation, for this member's item with a CID, or else any other.
+func (c *Client) OwnAllocation(ctx context.Context, id cid.Cid) (api.Pin, error) {
+	return get[api.Pin](ctx, c, "/allocations/"+id.String(), url.Values{"sizes": {"true"}, "own": {"true"}})
 }
 
 func cursorOf(onCursor func(cursor string)) func(http.Header) {

@@ -233,6 +233,20 @@ var pinCases = []pinCase{{
 	once: (*pinScene).friendIsOff, given: inTurn((*pinScene).useFile, (*pinScene).removeSoon), ask: addStrict,
 	want: "fails: .*the item was removed.*",
 }, {
+	name: "a wait fails at once if the policy asks for more copies than there are members", copies: "2",
+	ask: pinStrict, then: (*pinScene).stored,
+	want:   "fails: .*needs 2 copies, but only 1 member.*; recursive",
+	except: map[frontEnd]differs{viaService: {"yes; recursive", "its clients would poll for ever"}},
+}, {
+	name:  "a wait fails at once if the item asks for more copies than there are members",
+	given: pinnedWith("replication=2"), ask: pinStrict,
+	want:   "fails: .*needs 2 copies, but only 1 member.*",
+	except: map[frontEnd]differs{viaService: {"yes", "its clients would poll for ever"}},
+}, {
+	name: "a wait with the default policy ends with a lone member's copy",
+	ask:  pinStrict,
+	want: "yes",
+}, {
 	name: "a wait ends when no member has space", members: []pinMember{fullHolder, fullHolder}, copies: "2",
 	ask: pinStrict, then: (*pinScene).stored,
 	want: "fails: .*p1: .*disk.*p2: .*disk.*; recursive",

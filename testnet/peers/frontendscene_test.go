@@ -128,7 +128,7 @@ func newPinScene(t *testing.T, r *daemontest.Rig, c pinCase) *pinScene {
 			set["api.listen"] = "127.0.0.1:0"
 		}
 		p, node := r.Prepare(set), r.World.NodeWith(m.node)
-		p.Node, p.HasProxy = fullerNode{daemontest.EmbeddedNode{Node: node}}, i == 0
+		p.Node, p.HasProxy = fullerNode{daemontest.EmbeddedNode{Node: node}}, true
 		r.Add(p, "")
 		if i == 0 {
 			s.p1, s.node = p, node
@@ -139,13 +139,17 @@ func newPinScene(t *testing.T, r *daemontest.Rig, c pinCase) *pinScene {
 	}
 	s.pass(5 * time.Second) // the members learn what the others lend
 
-	token := api.Token{Note: "test", Scopes: []string{"read", "pin", "add"}, NamePrefix: c.prefix}
-	s.token = daemontest.Must(s.p1.AddToken(t.Context(), token, "")).Text
+	s.token = s.tokenOf(s.p1, c.prefix)
 	if r.Net == nil {
 		urls := s.p1.Daemon.StartInfo(t.Context()).API
 		s.rest = urls[slices.IndexFunc(urls, func(u string) bool { return strings.HasPrefix(u, "http://") })]
 	}
 	return s
+}
+
+func (s *pinScene) tokenOf(p *daemontest.Peer, prefix string) string {
+	token := api.Token{Note: "test", Scopes: []string{"read", "pin", "add"}, NamePrefix: prefix}
+	return daemontest.Must(p.AddToken(s.t.Context(), token, "")).Text
 }
 
 // useDataOf gives a front end items of its own.

@@ -72,6 +72,11 @@ func (f *fakeStatus) Watch(ctx context.Context, _ cid.Cid) iter.Seq2[pinset.Summ
 	}
 }
 
+// WithAnswer keeps the state that the test has given.
+func (f *fakeStatus) WithAnswer(_ context.Context, s pinset.Summary) (pinset.Summary, error) {
+	return s, nil
+}
+
 func (f *fakeStatus) StandIns(pinset.Summary) []peer.ID { return f.standIns }
 
 func (f *fakeStatus) CountsAsPinned(_ context.Context, s pinset.Summary) bool {

@@ -3,6 +3,7 @@ package pinner
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/ipfs/go-cid"
 
@@ -39,9 +40,8 @@ type Request struct {
 	// that item, and inherits its options in place of keeping any.
 	From cid.Cid
 
-	// Separate leaves other items with the same CID as they are. Name then says which item is meant.
-	Separate bool
-	Name     string
+	Means Means
+	Name  string // says which item is meant, for Separate and Own
 
 	Adopt   bool        // take over the pin that the owner of the IPFS node has made; needs an admin
 	Search  bool        // let this peer ask strangers for the CID, although a member has uploaded it; needs an admin
@@ -86,8 +86,14 @@ func (pn *Pinner) Pin(ctx context.Context, r Request) (done Result, err error) {
 		if !current.Expired(pn.cfg.Now()) {
 			before = current
 		}
+		if before.IsPersonal() && !to.mayBePersonal {
+			return current, errJustAdded
+		}
 		return r.next(before, inherited, to)
 	})
+	if errors.Is(err, errJustAdded) {
+		return pn.Pin(ctx, r)
+	}
 	if err == nil && r.Adopt {
 		err = pn.cfg.Tracker.Adopt(ctx, r.CID)
 	}
@@ -104,6 +110,8 @@ func (pn *Pinner) Pin(ctx context.Context, r Request) (done Result, err error) {
 	}
 	return done, nil
 }
+
+var errJustAdded = errors.New("a person has added the data since the pin was chosen")
 
 // search restarts all fetches, because the data of a split pin has other CIDs.
 func (pn *Pinner) search(ctx context.Context, k cid.Cid) error {
@@ -146,8 +154,7 @@ func (r Request) next(current, inherited pinset.Pin, to target) (p pinset.Pin, e
 	}
 
 	if to.isAmbiguous && len(api.ChangedOptions(current, p)) > 0 {
-		return p, pinset.Errorf(pinset.KindConflict, "nothing was changed: several items have the CID %s", r.CID).
-			WithHint("use the name of the one you mean. To see the names: %s", pinset.DoPinLs.With(r.CID))
+		return p, errAmbiguous(r.CID)
 	}
 	if r.Keep != KeepAll {
 		p.Name = cmp.Or(p.Name, current.Name)
@@ -164,7 +171,7 @@ func (pn *Pinner) inherited(ctx context.Context, r Request) (p pinset.Pin, err e
 		return p, pinset.Invalid("%s cannot be a new version of itself, so use the CID of another item", r.From)
 	}
 
-	old, err := pn.cluster.PinOf(ctx, r.From, r.Owner)
+	old, err := pn.Find(ctx, r.Means, r.From, r.Owner)
 	if err != nil {
 		return p, err
 	}
@@ -174,34 +181,23 @@ func (pn *Pinner) inherited(ctx context.Context, r Request) (p pinset.Pin, err e
 	if old.Expired(pn.cfg.Now()) {
 		return p, pinset.NotFound("%s has expired", r.From).WithCause(pinset.ErrNotPinned)
 	}
-	return pn.cluster.NextVersion(ctx, old, r.CID)
-}
 
-// target says which pin of a CID a request writes.
-type target struct {
-	owner        string
-	placementKey pinset.PlacementKey // for a new pin; 0 if it needs none
-	item         pinset.ItemID       // likewise
-	isAmbiguous  bool                // whether the request could also mean another item
-}
-
-func (pn *Pinner) target(ctx context.Context, r Request, inherited pinset.Pin) (to target, err error) {
-	switch {
-	case !r.Separate:
-		return target{owner: r.Owner}, nil
-	case r.From.Defined():
-		inherited.Name = cmp.Or(r.Name, inherited.Name)
-		to.owner, err = pn.cluster.VersionOwner(ctx, inherited)
-		return to, err
+	p, err = pn.cluster.NextVersion(ctx, old, r.CID)
+	if r.Means == Shared && r.Owner == "" && old.IsPersonal() { // a version would change the person's item
+		p = p.AsNewItem(0)
+		p.Notes = nil
+		p.By = nil
 	}
-
-	item, isOnly, err := pn.cluster.ItemFor(ctx, pinset.Pin{CID: r.CID, Owner: r.Owner, Name: r.Name})
-	return target{item.Owner, item.PlacementKey, item.Item, !isOnly}, err
+	return p, err
 }
 
 // Replace pins a new version, waits for it, and then removes the pin of r.From. That one is hidden, but
 // stays until the new pin has its minimum of copies. After an error of the wait, both are pinned.
 func (pn *Pinner) Replace(ctx context.Context, r Request, goal Goal) (Result, error) {
+	owner, err := pn.ownerToRemove(ctx, r.Means, r.From, r.Owner)
+	if err != nil {
+		return Result{}, err
+	}
 	done, err := pn.Pin(ctx, r)
 	if err != nil {
 		return done, err
@@ -211,7 +207,7 @@ func (pn *Pinner) Replace(ctx context.Context, r Request, goal Goal) (Result, er
 	}
 
 	// The limit on mass removal does not apply, because the number of items stays the same.
-	removal := pinset.Removal{CID: r.From, Owner: r.Owner, Force: true, ReplacedBy: r.CID, Replaced: done.Change}
+	removal := pinset.Removal{CID: r.From, Owner: owner, Force: true, ReplacedBy: r.CID, Replaced: done.Change}
 	if _, _, err := pn.cluster.Unpin(ctx, removal); pinset.KindOf(err) != pinset.KindNotFound {
 		return done, err
 	}
@@ -219,8 +215,12 @@ func (pn *Pinner) Replace(ctx context.Context, r Request, goal Goal) (Result, er
 }
 
 // Remove removes a pin and returns it; see Cluster.Unpin. The error is KindForbidden if the caller's
-// token may not change the pin, and KindNotFound if there is none.
-func (pn *Pinner) Remove(ctx context.Context, by api.Caller, r pinset.Removal) (p pinset.Pin, change pinset.ChangeID, err error) {
+// token may not change the pin, and KindNotFound if there is none. It wraps pinset.ErrPersonal if only
+// a person's item has the CID.
+func (pn *Pinner) Remove(ctx context.Context, by api.Caller, means Means, r pinset.Removal) (p pinset.Pin, change pinset.ChangeID, err error) {
+	if r.Owner, err = pn.ownerToRemove(ctx, means, r.CID, r.Owner); err != nil {
+		return p, change, err
+	}
 	if p, err = pn.cluster.PinOrTarget(ctx, r.CID, r.Owner); err != nil {
 		return p, change, err
 	}
@@ -236,9 +236,13 @@ func (pn *Pinner) Remove(ctx context.Context, by api.Caller, r pinset.Removal) (
 // Revoke takes back a pin whose data exceeds its owner's quota. If the pin was direct before
 // it asked for that data, it becomes direct again.
 func (pn *Pinner) Revoke(ctx context.Context, k cid.Cid, owner string, wasDirect bool) error {
+	owner, err := pn.ownerToRemove(ctx, Shared, k, owner)
+	if err != nil {
+		return err
+	}
 	if wasDirect {
 		return pn.cluster.MakeDirect(ctx, k, owner)
 	}
-	_, _, err := pn.cluster.Unpin(ctx, pinset.Removal{CID: k, Owner: owner, Force: true})
+	_, _, err = pn.cluster.Unpin(ctx, pinset.Removal{CID: k, Owner: owner, Force: true})
 	return err
 }

@@ -286,7 +286,7 @@ func TestRemove(t *testing.T) {
 			r.peer.MustPin(tc.old)
 
 			tc.removal.CID = first
-			_, _, err := r.Remove(t.Context(), tc.by, tc.removal)
+			_, _, err := r.Remove(t.Context(), tc.by, Shared, tc.removal)
 			if outcome(err) != tc.want {
 				t.Errorf("outcome = %s (%v), want %s", outcome(err), err, tc.want)
 			}

@@ -1,12 +1,14 @@
 // Package pinner does what clients ask of a pin: Pin, Replace, Remove and Wait. The REST API, the IPFS
 // proxy and the Pinning Service API only parse a request, call one of these, and word the answer.
 //
+//   - target.go decides which pin of a CID a request means.
 //   - pin.go decides which options a pin keeps or inherits, and what a token may change.
 //   - wait.go knows the quorums, and each reason why a wait ends.
 //   - fallback.go keeps data that only the owner of the IPFS node has pinned.
 //
 // The package guarantees:
 //
+//   - A request that names only a CID never changes or removes an item that another person has added.
 //   - An expired pin counts as removed, except that its name still decides which tokens may replace it.
 //   - A replaced pin stays until the new one has its minimum of copies.
 //   - No wait for copies succeeds while the owner of this peer's IPFS node could take the data away.
@@ -40,6 +42,7 @@ type Config struct {
 // Status counts copies; see package status.
 type Status interface {
 	Watch(ctx context.Context, k cid.Cid) iter.Seq2[pinset.Summary, error]
+	WithAnswer(ctx context.Context, s pinset.Summary) (pinset.Summary, error)
 	StandIns(s pinset.Summary) []peer.ID
 	CountsAsPinned(ctx context.Context, s pinset.Summary) bool
 	Seen(ctx context.Context, change pinset.ChangeID) (members int, err error)

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -23,8 +26,11 @@ const (
 	Sloppy
 	// Count waits for Goal.Copies copies.
 	Count
-	// Strict waits for the pin's minimum. Whoever deletes something because of the answer needs it.
+	// Strict waits for the pin's minimum, or for a copy on each member if there are fewer.
 	Strict
+	// Safe answers whether a person may delete the original. It is like Strict, but adapts only the default
+	// policy to fewer members. It also waits until a copy is known to be online.
+	Safe
 	// All waits for a copy on every assigned member.
 	All
 )
@@ -58,7 +64,8 @@ type Progress struct {
 	Done   bool
 
 	// Failure says why the wait ends without the copies, or is nil. It has KindNotFound if the item was removed or its
-	// path is wrong, KindRefused if no member has space, and KindUnavailable if a sloppy wait needs absent members.
+	// path is wrong, KindRefused if no member has space, KindUnavailable if a sloppy wait needs absent members,
+	// and KindConflict if there are too few members for a safe one.
 	Failure error
 }
 
@@ -77,6 +84,8 @@ func (at Progress) words() string {
 	switch {
 	case at.Want == 0:
 		return "queued"
+	case s.Copies >= at.Want && at.isInDoubt():
+		return fmt.Sprintf("known from earlier reports, and its state is %q", s.State.Words())
 	case s.Split != nil:
 		return fmt.Sprintf("partly stored (%s; %s)", s.Split.Layout(s.SplitSize()), s.Split.Coverage()) + waitingFor(s.WaitsFor())
 	}
@@ -246,13 +255,26 @@ func (r Result) isGoneFrom(pins []pinset.Pin, now time.Time) bool {
 // progress decides whether a wait ends, for all reasons that do not depend on its duration.
 func (pn *Pinner) progress(ctx context.Context, of Result, goal Goal, s pinset.Summary) Progress {
 	at := Progress{Status: s, Want: goal.copies(&s)}
+	asked := 0
+	if goal.Quorum == Safe {
+		asked = pn.askedCopies(of, s)
+		at.Want = max(at.Want, asked)
+	}
+
 	switch {
 	case of.isGoneFrom(s.Pins, pn.cfg.Now()):
 		at.Failure = errRemoved
 	case s.Path != nil && s.Path.Wrong != "":
 		at.Failure = pinset.NotFound("%s", s.Reason).WithHint("to remove it: %s", pinset.DoPinRm.With(s.CID))
-	case pn.isReached(ctx, of, goal, s):
+	case s.Copies < asked && len(s.Allocation) < asked && s.Shortage != pinset.NoReason:
+		at.Failure = pinset.Errorf(pinset.KindConflict, "the item needs %d copies, but only %s can hold it", asked, english.Plural(len(s.Allocation), "member", "")).
+			WithHint("pinfold keeps the item. Keep your original until more members have joined, or ask for fewer copies")
+	case s.Copies >= asked && pn.isReached(ctx, of, goal, s):
 		at.Done = true
+		if goal.Quorum == Safe { // the copies can rest on old reports, whose members may be gone for good
+			at.Status, at.Failure = pn.cfg.Status.WithAnswer(ctx, s)
+			at.Done = at.Failure == nil && !at.isInDoubt()
+		}
 	case !pn.lacksSpace(ctx, s):
 	case at.Missing() == "":
 		at.Failure = pinset.Errorf(pinset.KindRefused, "no member has enough space").
@@ -261,6 +283,27 @@ func (pn *Pinner) progress(ctx context.Context, of Result, goal Goal, s pinset.S
 		at.Failure = pinset.Errorf(pinset.KindRefused, "%s", at.Missing()).WithHint("pinfold keeps the item, and the members will try again")
 	}
 	return at
+}
+
+func (at Progress) isInDoubt() bool {
+	return at.Status.State == pinset.StateUnknown || at.Status.State.IsOutOfReach()
+}
+
+// askedCopies returns the highest minimum that somebody has chosen for the awaited items, in one of them or
+// in the policy. It is 0 if nobody has, and for as many copies as there are members.
+func (pn *Pinner) askedCopies(of Result, s pinset.Summary) (asked int) {
+	policy := pn.cluster.Replication()
+	if byDefault := identity.DefaultPolicy(); policy == (pinset.Replication{Min: byDefault.Min, Max: byDefault.Max}) {
+		policy = pinset.Replication{}
+	}
+
+	for _, p := range s.Pins {
+		// An erasure code has one copy of each shard, and is refused at once if there are too few members.
+		if pinset.UserOf(p.Owner) == pinset.UserOf(of.Pin.Owner) && !p.Expired(pn.cfg.Now()) && p.Raid == 0 {
+			asked = max(asked, p.Replication.Or(policy).Min)
+		}
+	}
+	return asked
 }
 
 func (pn *Pinner) isReached(ctx context.Context, of Result, goal Goal, s pinset.Summary) bool {

@@ -21,6 +21,8 @@ func TestQuorums(t *testing.T) {
 	everywhere.Want = pinset.Replication{Min: pinset.Everywhere, Max: pinset.Everywhere}
 	withStandIn := heldBy(has, offline)
 	withStandIn.StandIns = []peer.ID{"dave"}
+	safe := heldBy(has, has)
+	safe.State = pinset.StateSafe
 	partAwaited := heldBy(has, has)
 	partAwaited.Split = &pinset.SplitStatus{Complete: true, Members: []pinset.SplitShare{{Awaited: true}}}
 
@@ -42,6 +44,9 @@ func TestQuorums(t *testing.T) {
 		{name: "Strict needs one copy if there is one holder", goal: Goal{Quorum: Strict}, status: heldBy(has), isReached: true},
 		{name: "Strict needs every member for a pin that is everywhere", goal: Goal{Quorum: Strict}, status: everywhere},
 		{name: "Strict does not wait for further copies of parts", goal: Goal{Quorum: Strict}, status: partAwaited, isReached: true},
+
+		{name: "Safe needs the minimum", goal: Goal{Quorum: Safe}, status: safe, isReached: true},
+		{name: "Safe trusts no copies whose state is unknown", goal: Goal{Quorum: Safe}, status: heldBy(has, has)},
 
 		{name: "All needs more than the minimum", goal: Goal{Quorum: All}, status: heldBy(has, has, fetches)},
 		{name: "All has every holder", goal: Goal{Quorum: All}, status: heldBy(has, has, has), isReached: true},

@@ -120,6 +120,10 @@ func (s *Server) add(c *call) error {
 	template.Name = opts.Name
 	template.Owner = c.requestOwner()
 	opts.NamePrefix = c.grant.NamePrefix
+	if c.params.flag("own") && template.Owner == "" { // another owner has only one pin of a CID, and nobody else changes it
+		opts.From = "program"
+		opts.NoVersion = true
+	}
 	opts.Named = slices.Collect(maps.Keys(c.params.Values))
 	if c.isForeign { // its clients send empty values for all options, and expect that these two are replaced
 		opts.Named = []string{"meta-*", "origins"}

@@ -246,7 +246,11 @@ func (f *fakePinner) Replace(ctx context.Context, r pinner.Request, goal pinner.
 	return f.Pin(ctx, r)
 }
 
-func (f *fakePinner) Remove(_ context.Context, by api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
+func (f *fakePinner) Find(ctx context.Context, _ pinner.Means, k cid.Cid, owner string) (pinset.Pin, error) {
+	return f.daemon.PinOf(ctx, k, owner)
+}
+
+func (f *fakePinner) Remove(_ context.Context, by api.Caller, _ pinner.Means, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error) {
 	return pinset.Pin{CID: r.CID, Owner: r.Owner}, testChange, f.record(func() { f.remover, f.removal = by, r })
 }
 

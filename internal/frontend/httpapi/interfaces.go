@@ -84,7 +84,8 @@ type Daemon interface {
 type Pinner interface {
 	Pin(ctx context.Context, r pinner.Request) (pinner.Result, error)
 	Replace(ctx context.Context, r pinner.Request, goal pinner.Goal) (pinner.Result, error)
-	Remove(ctx context.Context, by api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	Find(ctx context.Context, means pinner.Means, k cid.Cid, owner string) (pinset.Pin, error)
+	Remove(ctx context.Context, by api.Caller, means pinner.Means, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	Wait(ctx context.Context, of pinner.Result, goal pinner.Goal, report func(pinner.Progress) error) error
 }
 

@@ -73,9 +73,11 @@ func (r route) needsPrefix(name string) bool {
 }
 
 // isOwnClient reports whether a request comes from pinfold's client or page, or through the socket.
-func (c *call) isOwnClient() bool {
+func (c *call) isOwnClient() bool { return c.guard.Socket || c.isPinfold() }
+
+func (c *call) isPinfold() bool {
 	web := c.s.deps.Web
-	return c.guard.Socket || httpserver.IsPinfold(c.r) || web != nil && web.Session(c.r) != ""
+	return httpserver.IsPinfold(c.r) || web != nil && web.Session(c.r) != ""
 }
 
 // isClusterCtlAdd reports whether an upload comes straight from ipfs-cluster's own client. That reads

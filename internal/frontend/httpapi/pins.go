@@ -60,10 +60,23 @@ func (c *call) checkSeen(members int) error {
 		WithHint("wait for fewer members, such as wait=seen:%d", max(a.Members, 1))
 }
 
+// means returns which of the pins of a CID a request is about.
+func (c *call) means() pinner.Means {
+	switch {
+	case c.params.flag("separate"):
+		return pinner.Separate
+	case c.params.flag("own"):
+		return pinner.Own
+	case c.params.Has("owner"), c.isPinfold(): // pinfold's commands and its page have looked the item up
+		return pinner.Named
+	}
+	return pinner.Shared
+}
+
 // pinRequest reads a request to pin, and resolves its address.
 func (c *call) pinRequest() (r pinner.Request, err error) {
 	p := c.params
-	r = pinner.Request{By: c.caller(), Owner: c.requestOwner(), Name: p.Get("name"), Separate: p.flag("separate"), Adopt: p.flag("adopt"), Search: p.flag("search"), Options: c.setOptions}
+	r = pinner.Request{By: c.caller(), Owner: c.requestOwner(), Name: p.Get("name"), Means: c.means(), Adopt: p.flag("adopt"), Search: p.flag("search"), Options: c.setOptions}
 	switch {
 	case p.flag("merge"):
 		r.Keep = pinner.KeepAll
@@ -184,7 +197,7 @@ func (s *Server) unpin(c *call) error {
 		return err
 	}
 
-	p, change, err := s.deps.Pinner.Remove(c.ctx(), c.caller(), removal)
+	p, change, err := s.deps.Pinner.Remove(c.ctx(), c.caller(), c.means(), removal)
 	return c.json(api.Pin{Pin: c.shown(p), Change: api.NewChange(change)}, err)
 }
 
@@ -257,7 +270,7 @@ func (s *Server) allocation(c *call) error {
 	id := c.cid()
 	owner := c.requestOwner()
 	withSize := c.params.flag("sizes")
-	p, err := c.daemon.PinOf(c.ctx(), id, owner)
+	p, err := s.deps.Pinner.Find(c.ctx(), c.means(), id, owner)
 	if err != nil {
 		return err
 	}

@@ -26,10 +26,10 @@ func TestPinRequestsAreRead(t *testing.T) {
 		{name: "pinfold's client", want: pinner.Request{Keep: pinner.KeepName}},
 		{name: "a client of ipfs-cluster", agent: "curl", want: pinner.Request{Keep: pinner.KeepUnknown}},
 		{name: "merge", query: "merge=true&owner=bob", want: pinner.Request{Keep: pinner.KeepAll, Owner: "bob"}},
-		{name: "separate", query: "merge=true&separate=true&name=n", want: pinner.Request{Separate: true, Name: "n"}},
+		{name: "separate", query: "merge=true&separate=true&name=n", want: pinner.Request{Means: pinner.Separate, Name: "n"}},
 		{name: "search", query: "merge=true&search=true", want: pinner.Request{Search: true}},
 		{name: "adopt", query: "merge=true&adopt=true", want: pinner.Request{Adopt: true}},
-		{name: "a wait for the minimum", query: "merge=true&wait=pinned", goal: pinner.Goal{Quorum: pinner.Strict}},
+		{name: "a wait for the minimum", query: "merge=true&wait=pinned", goal: pinner.Goal{Quorum: pinner.Safe}},
 		{name: "a wait with numbers", query: "merge=true&wait=seen:2,pinned:3&wait-timeout=5s", goal: pinner.Goal{Seen: 2, Quorum: pinner.Count, Copies: 3, Limit: 5 * time.Second}},
 		{name: "an update", query: "merge=true&pin-update=" + old.String(), want: pinner.Request{From: old}},
 		{name: "an update that unpins", query: "merge=true&unpin=true&pin-update=" + old.String(), want: pinner.Request{From: old}, goal: pinner.Goal{Quorum: pinner.Sloppy}, isReplaced: true},
@@ -38,6 +38,7 @@ func TestPinRequestsAreRead(t *testing.T) {
 			s := serve(t, Config{})
 			if tc.agent == "" {
 				tc.agent = "pinfold"
+				tc.want.Means = max(tc.want.Means, pinner.Named)
 			}
 			if tc.goal.Limit == 0 {
 				tc.goal.Limit = waitLimit
@@ -69,7 +70,7 @@ func TestStatusCanWaitWithoutWriting(t *testing.T) {
 		goal                pinner.Goal
 	}{
 		{"reader", "", "", pinner.Goal{Limit: waitLimit}},
-		{"admin", "wait=pinned&owner=bob", "bob", pinner.Goal{Quorum: pinner.Strict, Limit: waitLimit}},
+		{"admin", "wait=pinned&owner=bob", "bob", pinner.Goal{Quorum: pinner.Safe, Limit: waitLimit}},
 		{"alice", "wait=pinned:2&wait-timeout=5s", "alice", pinner.Goal{Quorum: pinner.Count, Copies: 2, Limit: 5 * time.Second}},
 	} {
 		_, err := restclient.New(s.tcp, tc.token).StatusWith(t.Context(), testCID("x"), query(t, tc.query))

@@ -182,7 +182,7 @@ func (p params) waitGoal() pinner.Goal {
 		case what == "sloppy" && !counted:
 			w.Quorum = pinner.Sloppy
 		case what == "pinned" && !counted:
-			w.Quorum = pinner.Strict
+			w.Quorum = pinner.Safe
 		case what == "pinned" && err == nil && n > 0 && n <= pinset.MaxCopies:
 			w.Quorum = pinner.Count
 			w.Copies = n

@@ -29,13 +29,13 @@ type route struct {
 // Query parameters that several endpoints have in common.
 var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
-	unpinQuery = []string{"owner", "batch", "force", "all-versions"}
+	unpinQuery = []string{"owner", "batch", "force", "all-versions", "own"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
-		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "size", "node-defaults", "merge"}
+		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "size", "node-defaults", "merge", "own"}
 )
 
 func changes() []string {
-	return slices.Concat(pinQuery, []string{"merge", "separate", "lookup", "pin-update", "unpin", "adopt", "search"})
+	return slices.Concat(pinQuery, []string{"merge", "separate", "own", "lookup", "pin-update", "unpin", "adopt", "search"})
 }
 
 // routes returns the endpoints that need handlers of their own: those of ipfs-cluster, uploads
@@ -66,7 +66,7 @@ func (s *Server) routes() []route {
 		{"GET", "/state/export", admin, nil, s.export},
 		{"POST", "/state/import", admin, []string{"dry-run", "replace", "gateway", "old-peers"}, s.importPins},
 		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations},
-		{"GET", "/allocations/{cid}", read, []string{"owner", "sizes"}, s.allocation},
+		{"GET", "/allocations/{cid}", read, []string{"owner", "own", "sizes"}, s.allocation},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
 		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse"}, s.data},
 		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner"}, s.addToFolder},

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -181,7 +182,12 @@ func (s *Server) status(c *call) error {
 	}
 
 	return c.statusBy(func(ctx context.Context, id cid.Cid) (pinset.Summary, error) {
-		if err := s.deps.Pinner.Wait(ctx, pinner.Result{Pin: pinset.Pin{CID: id, Owner: owner}}, goal, nil); err != nil {
+		awaited := pinset.Pin{CID: id, Owner: owner}
+		if goal.Quorum != pinner.None && !isNamed {
+			found, _ := s.deps.Pinner.Find(ctx, pinner.Own, id, owner) // the wait reports a missing pin
+			awaited.Owner = cmp.Or(found.Owner, owner)
+		}
+		if err := s.deps.Pinner.Wait(ctx, pinner.Result{Pin: awaited}, goal, nil); err != nil {
 			return pinset.Summary{}, err
 		}
 		return c.daemon.Status(ctx, id, local)

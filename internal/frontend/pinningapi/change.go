@@ -2,6 +2,7 @@ package pinningapi
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -68,6 +69,7 @@ func (s *Service) admit(ctx context.Context, a *account, g httpserver.Grant, r, 
 	if err != nil {
 		return nil, false, err
 	}
+	again = again && (!p.IsPersonal() || r.Owner != "") // the request gets a pin beside a person's item
 
 	others, err := s.stored(ctx, r.Owner, hashCID(r.cid))
 	if err != nil {
@@ -231,7 +233,10 @@ func (s *Service) release(ctx context.Context, by api.Caller, r request, force b
 	if _, needed, err := s.otherRequest(ctx, r); err != nil || needed {
 		return err
 	}
-	_, _, err := s.cfg.Pinner.Remove(ctx, by, pinset.Removal{CID: r.cid, Owner: r.Owner, Force: force})
+	_, _, err := s.cfg.Pinner.Remove(ctx, by, pinner.Shared, pinset.Removal{CID: r.cid, Owner: r.Owner, Force: force})
+	if errors.Is(err, pinset.ErrPersonal) && (r.id != plainID(r.cid) || r.ReplacedBy != "") { // only the request goes
+		return nil
+	}
 	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return err
 	}

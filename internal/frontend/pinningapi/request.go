@@ -13,6 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -60,7 +61,7 @@ func plainID(k cid.Cid) string { return hashCID(k) + strings.Repeat("0", randomL
 // plainRequest returns the request that stands for a pin without one. Thus a client can see and
 // remove everything that counts towards its quota, such as a pin that was restored from the trash.
 func plainRequest(p pinset.Pin) request {
-	return request{Owner: p.Owner, CID: p.CID.String(), Name: p.Name, Created: max(0, p.Created.UnixMilli()), id: plainID(p.CID), cid: p.CID}
+	return request{Owner: pinset.UserOf(p.Owner), CID: p.CID.String(), Name: p.Name, Created: max(0, p.Created.UnixMilli()), id: plainID(p.CID), cid: p.CID}
 }
 
 func (r request) recordID() string   { return hash(r.Owner) + r.id }
@@ -105,7 +106,7 @@ func isUsable(p pinset.Pin) bool {
 
 // pinOf returns an owner's pin of a CID, if it is usable.
 func (s *Service) pinOf(ctx context.Context, k cid.Cid, owner string) (p pinset.Pin, exists bool, err error) {
-	p, err = s.cfg.Pins.PinOf(ctx, k, owner)
+	p, err = s.cfg.Pinner.Find(ctx, pinner.Shared, k, owner)
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		return p, false, nil
 	}

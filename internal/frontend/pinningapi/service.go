@@ -49,14 +49,14 @@ type Feed interface {
 
 // Pins reads pins; see package cluster.
 type Pins interface {
-	PinOf(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	QueryPins(ctx context.Context, q pinset.PinQuery) iter.Seq2[pinset.Pin, error]
 }
 
 // Pinner writes pins and knows how far they are; see package pinner.
 type Pinner interface {
 	Pin(ctx context.Context, r pinner.Request) (pinner.Result, error)
-	Remove(ctx context.Context, by api.Caller, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	Find(ctx context.Context, means pinner.Means, k cid.Cid, owner string) (pinset.Pin, error)
+	Remove(ctx context.Context, by api.Caller, means pinner.Means, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
 	Wait(ctx context.Context, of pinner.Result, goal pinner.Goal, report func(pinner.Progress) error) error
 	Check(ctx context.Context, p pinset.Pin, s pinset.Summary) (pinner.Progress, error)
 	Describe(ctx context.Context, p pinset.Pin, s pinset.Summary) pinner.Progress
