@@ -163,3 +163,35 @@ func TestConflictsAgreeWithSetsOfChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestBasesAreTheLatestCommonVersions(t *testing.T) {
+	version := func(name string, n uint64, seen map[string]uint64) pinset.Pin {
+		return pinset.Pin{Name: name, Number: n, Seen: seen}
+	}
+	first := version("first", 0, nil)
+	a1 := version("a1", 1, map[string]uint64{"a": 1})
+	b1 := version("b1", 1, map[string]uint64{"b": 1})
+	a2 := version("a2", 2, map[string]uint64{"a": 2})
+	b2 := version("b2", 2, map[string]uint64{"a": 1, "b": 2})
+	a2WithB1 := version("a2", 2, map[string]uint64{"a": 2, "b": 1})
+
+	for name, tc := range map[string]struct {
+		versions []pinset.Pin // the last two are the sides
+		want     []string
+	}{
+		"both come from the first":      {[]pinset.Pin{first, a1, b1}, []string{"first"}},
+		"both come from a later one":    {[]pinset.Pin{first, a1, a2, b2}, []string{"a1"}},
+		"that one was removed":          {[]pinset.Pin{first, a2, b2}, nil},
+		"the first was removed":         {[]pinset.Pin{a1, b1}, nil},
+		"both have merged one conflict": {[]pinset.Pin{first, a1, b1, a2WithB1, b2}, []string{"b1", "a1"}},
+	} {
+		var got []string
+		sides := tc.versions[len(tc.versions)-2:]
+		for _, base := range (pinset.Item{Versions: tc.versions}).Bases(sides[0], sides[1]) {
+			got = append(got, base.Name)
+		}
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%s: bases = %q, want %q", name, got, tc.want)
+		}
+	}
+}

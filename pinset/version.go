@@ -108,6 +108,38 @@ func (it Item) CommonBase(i int) cid.Cid {
 	return cid.Undef
 }
 
+// Sides returns the versions that no later one includes: the conflicts, and then the newest one.
+func (it Item) Sides() (sides []Pin) {
+	for _, i := range it.Conflicts {
+		sides = append(sides, it.Versions[i])
+	}
+	return append(sides, it.Newest())
+}
+
+// Bases returns the latest versions that two others both include. There are several if both have
+// merged the same conflict. It returns none if such a version was removed, because an older one would
+// not show what was deleted since.
+func (it Item) Bases(a, b Pin) (bases []Pin) {
+	for _, v := range slices.Backward(it.Versions) {
+		isOlder := v.Number < min(a.Number, b.Number)
+		includesIt := func(base Pin) bool { return base.Includes(v) }
+		if isOlder && a.Includes(v) && b.Includes(v) && !slices.ContainsFunc(bases, includesIt) {
+			bases = append(bases, v)
+		}
+	}
+
+	for member, n := range a.Seen {
+		common := min(n, b.Seen[member])
+		hasIt := func(base Pin) bool {
+			return base.Seen[member] >= common || len(base.Seen) == 0 && base.Number >= common
+		}
+		if !slices.ContainsFunc(bases, hasIt) {
+			return nil
+		}
+	}
+	return bases
+}
+
 // FileChanges counts the files in which a version differs from the one before.
 type FileChanges struct {
 	Added   uint64 `json:"added"`

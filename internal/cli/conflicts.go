@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,16 +28,39 @@ func itemOfPin(c *cli.Context, running *restclient.Client, p pinset.Pin) pinset.
 	return itemOf(versions)
 }
 
-// warnOfConflicts names the versions whose changes the newest one lacks. For `pinfold get`, it also
+// conflictKey is the key in a context for the error that failOnConflict returns.
+type conflictKey struct{}
+
+// failOnConflict makes a command that saves files fail at its end if it has called warnOfConflicts for a
+// conflict. A second look at the item would not do, because a peer can merge it while the command runs.
+func failOnConflict(save cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		var conflict error
+		c.Context = context.WithValue(c.Context, conflictKey{}, &conflict)
+		if err := save(c); err != nil {
+			return err
+		}
+		return conflict
+	}
+}
+
+// warnOfConflicts names the versions whose changes the newest one lacks. Below failOnConflict, it also
 // names the files, which can take some seconds.
 func warnOfConflicts(c *cli.Context, running *restclient.Client, item pinset.Item) {
+	failure, isSaving := c.Context.Value(conflictKey{}).(*error)
 	for _, i := range item.Conflicts {
 		text := conflictText(item, i)
-		if c.Command.Name == "get" {
+		if isSaving {
 			text += unmergedFiles(c, running, item.Versions[i], ". Left out: ")
 		}
 		printProblem(c.App.ErrWriter, "warning", text)
-		printProblem(c.App.ErrWriter, "hint", layOut(c.App, overview.ConflictAdvice(item, i)))
+
+		advice := overview.ConflictAdvice(item, i)
+		if isSaving && *failure == nil { // the error prints the advice
+			*failure = pinset.Errorf(pinset.KindConflict, "only the newest version of %q was saved, so files can be missing", item.Newest().Title()).WithHint("%s", advice)
+			continue
+		}
+		printProblem(c.App.ErrWriter, "hint", layOut(c.App, advice))
 	}
 }
 

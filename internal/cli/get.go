@@ -44,7 +44,7 @@ func getCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
 			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
-		Action: get,
+		Action: failOnConflict(get),
 	}
 }
 

@@ -90,7 +90,9 @@ func mergeCommand() *cli.Command {
 		Name: "merge", Usage: "keep the files of versions that were made at the same time", ArgsUsage: "NAME",
 		Description: "If two members change a folder while they do not hear each other, the newest\n" +
 			"version lacks the changes of one of them. This makes a version with the files\n" +
-			"of both. A file whose name is taken gets one such as \"a (2).jpg\".\n\n" +
+			"of both. A file whose name is taken gets one such as \"a (2).jpg\".\n" +
+			"A file that one of them has deleted can come back.\n\n" +
+			"If both have only added files, under different names, pinfold merges by itself.\n\n" +
 			"Example: pinfold pin merge Photos",
 		Flags:  []cli.Flag{ownerFlag()},
 		Action: withPeer(mergeVersions),

@@ -236,7 +236,9 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "split", run: l.splitter.Run, routes: split.Routes(l.splitter), health: l.splitter.Health},
 		{name: "remnants", run: l.remnants.Run, routes: remnants.Routes(l.remnants)},
 		{name: "paths", run: l.paths.Run, health: l.paths.Health},
-		{name: "folders", routes: cluster.FolderRoutes(l.folders)},
+		{name: "folders", run: func(ctx context.Context) error {
+			return l.folders.MergeAdditions(ctx, l.state.SubscribeBatches(batchPause))
+		}, routes: cluster.FolderRoutes(l.folders)},
 	}
 	return l, nil
 }

@@ -167,6 +167,79 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 	})
 }
 
+func TestOnlyConcurrentAdditionsAreMergedWithoutACommand(t *testing.T) {
+	t.Parallel()
+	type change func(*testing.T, *daemontest.Peer, cid.Cid)
+	adds := func(path, name string) change {
+		return func(t *testing.T, p *daemontest.Peer, k cid.Cid) { addTo(t, p, k, path, name) }
+	}
+	removes := func(path string) change {
+		return func(t *testing.T, p *daemontest.Peer, k cid.Cid) {
+			daemontest.Must(restclient.Call(t.Context(), p, cluster.RemoveFromFolder, api.FolderChange{CID: k, Path: path}))
+		}
+	}
+	addsOtherB := func(t *testing.T, p *daemontest.Peer, k cid.Cid) {
+		other := files.NewMapDirectory(map[string]files.Node{"b.jpg": files.NewBytesFile([]byte("another photo"))})
+		daemontest.Must(p.AddToFolder(t.Context(), api.FolderChange{CID: k}, other))
+	}
+
+	for name, tc := range map[string]struct {
+		sides []change
+		want  string // the files of the merged version; "" if the conflict stays
+	}{
+		"two add files":               {[]change{adds("", "b.jpg"), adds("d", "c.jpg")}, "a.jpg b.jpg d/c.jpg"},
+		"three add files":             {[]change{adds("", "b.jpg"), adds("", "c.jpg"), adds("", "e.jpg")}, "a.jpg b.jpg c.jpg e.jpg"},
+		"two files get the same name": {[]change{adds("", "b.jpg"), addsOtherB}, ""},
+		"one removes a file":          {[]change{adds("", "b.jpg"), removes("a.jpg")}, ""},
+		"one removes an empty folder": {[]change{adds("", "b.jpg"), removes("d")}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Simulated(t, func(t *testing.T) {
+				r := daemontest.New(t, 0, nil)
+				r.World.SimulatedDAG = nil
+				for range tc.sides {
+					r.Join(nil)
+				}
+				album := files.NewMapDirectory(map[string]files.Node{"a.jpg": files.NewBytesFile([]byte("photo")), "d": daemontest.NamedFiles()})
+				first := addAlbum(t, "Photos", album, r.Peers...)
+				for _, p := range r.Peers {
+					awaitCopy(t, p, first)
+				}
+
+				for _, p := range r.Peers {
+					for _, other := range r.Peers {
+						if other != p {
+							p.Daemon.Network().Cut(other.ID(t))
+						}
+					}
+				}
+				for i, p := range r.Peers {
+					tc.sides[i](t, p, first)
+				}
+				for _, p := range r.Peers {
+					p.Daemon.Network().Heal()
+				}
+				time.Sleep(time.Minute)
+
+				for _, p := range r.Peers {
+					versions := daemontest.Must(restclient.Call(t.Context(), p, cluster.ListVersions, cluster.VersionQuery{CID: first}))
+					hasConflict := slices.ContainsFunc(versions, func(v cluster.Version) bool { return v.Conflict })
+					if want := tc.want == ""; hasConflict != want {
+						t.Fatalf("conflict = %t, want %t", hasConflict, want)
+					}
+					if hasConflict {
+						continue
+					}
+					expectFiles(t, p, versions[len(versions)-1].Pin.CID, tc.want)
+					if len(tc.sides) == 2 && len(versions) != 4 {
+						t.Errorf("%d versions, want the first, two sides and one merge", len(versions))
+					}
+				}
+			})
+		})
+	}
+}
+
 // An older version that becomes the newest one again is the model for all later ones.
 func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 	t.Parallel()

@@ -40,10 +40,9 @@ type family struct {
 	folder string
 	tokens map[*daemontest.Peer]string // for WebDAV
 
-	album    cid.Cid             // its first version
-	files    map[string][]string // by the name of the item
-	conflict bool                // the album was changed on both sides, and not since
-	made     int                 // number of files so far
+	album cid.Cid             // its first version
+	files map[string][]string // by the name of the item
+	made  int                 // number of files so far
 }
 
 func TestAllFrontEndsAgreeOnTheNewestVersion(t *testing.T) {
@@ -109,7 +108,6 @@ func (f *family) addToAlbum(p *daemontest.Peer) {
 func (f *family) changeAlbum() {
 	f.t.Log("a member changes the album")
 	f.addToAlbum(f.Peers[f.random.IntN(2)])
-	f.conflict = false
 }
 
 func (f *family) divide() {
@@ -132,7 +130,6 @@ func (f *family) changeAlbumOnBothSides() {
 		}
 	}
 	f.heal()
-	f.conflict = true
 }
 
 func (f *family) sync() error {
@@ -187,7 +184,6 @@ func (f *family) setClock() {
 
 		f.saveFolder()
 		f.addToAlbum(p)
-		f.conflict = false
 		time.Sleep(time.Minute)
 		f.check()
 	}
@@ -200,8 +196,8 @@ func (f *family) check() {
 	f.t.Helper()
 	ctx := f.t.Context()
 	for _, p := range f.Peers {
-		if got := p.WarnsOf(f.t, "version-conflict"); got != f.conflict {
-			f.t.Fatalf("health warns of a conflict: %v, want %v", got, f.conflict)
+		if p.WarnsOf(f.t, "version-conflict") {
+			f.t.Fatal("health warns of a conflict, although the members have only added files")
 		}
 		for name := range f.files {
 			f.checkItem(p, name)
@@ -251,15 +247,12 @@ func (f *family) checkItem(p *daemontest.Peer, name string) {
 		}
 	}
 
-	// During a conflict, each file is in the newest version or in the one that conflicts with it.
 	for _, file := range f.files[name] {
-		has := func(k cid.Cid) bool { _, err := p.Stat(ctx, k.String()+"/"+file); return err == nil }
-		isNewest := has(want)
-		if !isNewest && !slices.ContainsFunc(versions, func(v cluster.Version) bool { return v.Conflict && has(v.Pin.CID) }) {
-			f.t.Errorf("%s lacks %s", name, file)
+		if _, err := p.Stat(ctx, want.String()+"/"+file); err != nil {
+			f.t.Errorf("%s lacks %s: %v", name, file, err)
 		}
-		if got := f.isInDAV(p, name+"/"+file); got != isNewest {
-			f.t.Errorf("WebDAV has %s/%s: %v, want %v", name, file, got, isNewest)
+		if !f.isInDAV(p, name+"/"+file) {
+			f.t.Errorf("WebDAV lacks %s/%s", name, file)
 		}
 	}
 }

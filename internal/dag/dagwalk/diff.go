@@ -35,6 +35,7 @@ type File struct {
 type Difference struct {
 	Added, Changed []File // as they are afterwards
 	Removed        []File // as they were before
+	RemovedFolders int    // number of directories that are gone, also empty ones
 }
 
 // Diff counts the files in which two trees differ. It reads as Compare does.
@@ -168,6 +169,9 @@ func (d *differ) compare(ctx context.Context, pairs []pair, depth int, above dag
 		for i, p := range part {
 			before, after := sides[i][0], sides[i][1]
 			d.note(before.file, after.file)
+			if before.entries != nil && after.entries == nil {
+				d.RemovedFolders++
+			}
 			if err := d.compare(ctx, pairsBelow(p.folder+p.name, before.entries, after.entries), depth+1, held); err != nil {
 				return err
 			}

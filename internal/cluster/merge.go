@@ -1,0 +1,178 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// If all sides of a conflict have only added files, under different names, a merge has one right
+// result. Every writer that holds the versions makes it. They all get the same CID, and so one version.
+
+const (
+	mergeRetry   = 10 * time.Second // time between two attempts while a version is still on its way
+	mergeTimeout = 10 * time.Minute // for one item
+)
+
+// errNeedsPerson means that a merge could bring back a deleted file, or would have to rename one.
+var errNeedsPerson = errors.New("the versions have not only added files")
+
+// MergeAdditions merges concurrent additions to folders until ctx ends. It leaves all other conflicts alone.
+func (f *Folders) MergeAdditions(ctx context.Context, feed Feed) error {
+	defer feed.Close()
+	m := merger{folders: f, watched: map[pinset.ItemKey]string{}}
+	report := logs.Retrying(f.cluster.log, "merge the files that members have added at the same time")
+
+	for changes := (pinset.Changes{Rescan: true}); ctx.Err() == nil; {
+		readErr := m.watch(ctx, changes)
+		waits, err := m.mergeWatched(ctx)
+		report(ctx, errors.Join(readErr, err))
+
+		idle := time.Hour
+		if waits || readErr != nil {
+			idle = mergeRetry
+		}
+		limited, cancel := context.WithTimeout(ctx, idle)
+		changes, err = feed.Next(limited)
+		isClosed := err != nil && limited.Err() == nil
+		cancel()
+		if isClosed {
+			return pinset.Wrap(pinset.KindInternal, err, "read changes of the list of items")
+		}
+		changes.Rescan = changes.Rescan || readErr != nil
+	}
+	return ctx.Err()
+}
+
+// merger is the state of MergeAdditions.
+type merger struct {
+	folders *Folders
+	// watched has the items that may have conflicts. The value describes the conflict that was found to
+	// need a person, so that its versions are compared only once.
+	watched map[pinset.ItemKey]string
+}
+
+// watch notes the items that have got a version.
+func (m merger) watch(ctx context.Context, changes pinset.Changes) error {
+	state := m.folders.cluster.state
+	note := func(p pinset.Pin) {
+		if len(p.Seen) > 0 && m.watched[p.ItemKey()] == "" {
+			m.watched[p.ItemKey()] = ""
+		}
+	}
+
+	if changes.Rescan {
+		for p, err := range state.Pins(ctx, "") {
+			if err != nil {
+				return err
+			}
+			note(p)
+		}
+	}
+	for _, k := range changes.CIDs {
+		pins, err := state.PinsOf(ctx, k)
+		if err != nil {
+			return err
+		}
+		for _, p := range pins {
+			note(p)
+		}
+	}
+	return nil
+}
+
+// mergeWatched merges what it can. waits is true if another attempt may merge more.
+func (m merger) mergeWatched(ctx context.Context) (waits bool, failed error) {
+	for key, refused := range m.watched {
+		item, err := pinset.FindItem(ctx, m.folders.cluster.state, key)
+		if err != nil {
+			return true, err
+		}
+		if len(item.Conflicts) == 0 {
+			delete(m.watched, key)
+			continue
+		}
+		conflict := fmt.Sprint(len(item.Versions), item.Conflicts, item.Newest().CID)
+		if conflict == refused {
+			continue
+		}
+
+		if err := m.folders.mergeIfHeld(ctx, item); errors.Is(err, errNeedsPerson) {
+			m.watched[key] = conflict
+		} else {
+			waits = true
+			failed = errors.Join(failed, err)
+		}
+	}
+	return waits, failed
+}
+
+// mergeIfHeld merges the additions to an item if this peer may write, and holds all sides.
+func (f *Folders) mergeIfHeld(ctx context.Context, seen pinset.Item) error {
+	last := seen.Newest()
+	// A client that has pinned CIDs would not know the new one, and never remove it.
+	if !last.IsUploaded() || CheckChangeable(last, last.Owner) != nil {
+		return errNeedsPerson
+	}
+	isElsewhere := func(v pinset.Pin) bool { return !f.cluster.holds(ctx, v.CID) }
+	if f.cluster.members.CheckWriter() != nil || slices.ContainsFunc(seen.Sides(), isElsewhere) {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
+	defer cancel()
+	item, unlock, err := f.lockItem(ctx, api.Caller{Owner: last.Owner}, last.CID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if len(item.Conflicts) == 0 || slices.ContainsFunc(item.Sides(), isElsewhere) { // it has changed since it was seen
+		return nil
+	}
+
+	uploads := new(pinset.PendingUploads)
+	_, size, err := f.applyEdit(ctx, uploads, item, f.mergeOnlyAdditions)
+	uploads.Done(size)
+	if errors.Is(err, errOvertaken) {
+		return nil
+	}
+	return err
+}
+
+// mergeOnlyAdditions is like mergeConflicts, but returns errNeedsPerson unless all sides have only added files.
+func (f *Folders) mergeOnlyAdditions(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+	sides := item.Sides()
+	for i, side := range sides {
+		for _, other := range slices.Concat(sides[:i], sides[i+1:]) {
+			bases := item.Bases(side, other)
+			if len(bases) == 0 {
+				return cid.Undef, errNeedsPerson
+			}
+
+			for _, base := range bases {
+				d, err := dagwalk.Compare(ctx, f.cluster.tree(ctx, base), f.cluster.tree(ctx, side))
+				if pinset.KindOf(err) == pinset.KindInvalid || len(d.Removed)+len(d.Changed)+d.RemovedFolders > 0 {
+					return cid.Undef, errNeedsPerson
+				}
+				if err != nil {
+					return cid.Undef, fmt.Errorf("compare the versions of %q: %w", item.Name, err)
+				}
+			}
+		}
+	}
+
+	root, err := mergeConflicts(ctx, e, item)
+	if pinset.KindOf(err) == pinset.KindInvalid || len(e.Renamed) > 0 {
+		return cid.Undef, errNeedsPerson
+	}
+	return root, err
+}
