@@ -7,6 +7,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/ipfs/go-cid"
 	"github.com/ipfs/go-ds-crdt/pb"
@@ -21,6 +22,19 @@ import (
 // History yields the changes of pins in each delta, beginning at the given position. If a
 // compaction has replaced the log since then, it begins at the start of the new log.
 func (s *State) History(ctx context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error] {
+	return s.entries(ctx, from, readEntry)
+}
+
+// Removals is like History, but its entries have only Author, Removed and Next. Removed also has
+// placeholders and derived pins.
+func (s *State) Removals(ctx context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error] {
+	if from.Block > s.Summary().Blocks { // the log was replaced by an older one
+		from.Block = 0
+	}
+	return s.entries(ctx, from, readRemovals)
+}
+
+func (s *State) entries(ctx context.Context, from pinset.LogPosition, read func(*epoch.Epoch, pinset.LogPosition) (pinset.LogEntry, error)) iter.Seq2[pinset.LogEntry, error] {
 	return func(yield func(pinset.LogEntry, error) bool) {
 		for at := from; ; {
 			var entry pinset.LogEntry
@@ -33,7 +47,7 @@ func (s *State) History(ctx context.Context, from pinset.LogPosition) iter.Seq2[
 					}
 					at.Block = max(at.Block, e.Reader().KeptBlocks())
 					if more = at.Block < s.Summary().Blocks; more {
-						entry, err = readEntry(e, at)
+						entry, err = read(e, at)
 					}
 					return err
 				})
@@ -134,6 +148,22 @@ func readEntry(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
 		return out, nil
 	}
 	return out, findConflicts(e, &out)
+}
+
+func readRemovals(e *epoch.Epoch, at pinset.LogPosition) (pinset.LogEntry, error) {
+	r := e.Reader()
+	b, err := r.Block(at.Block)
+	if err != nil {
+		return pinset.LogEntry{}, err
+	}
+
+	out := pinset.LogEntry{Author: b.Author, Next: pinset.LogPosition{Epoch: at.Epoch, Block: at.Block + 1}}
+	if isMove, err := onlyMoves(r, b.Delta); isMove || err != nil {
+		return out, err
+	}
+	gone, err := removedValues(r, b.Delta, func(key string) bool { return strings.HasPrefix(key, pinset.PinPrefix) })
+	out.Removed, _ = separateReplaced(gone, b.Delta)
+	return out, err
 }
 
 func isListedPin(key string) bool { return pinset.IsListedKey(key) && !pinset.IsPlaceholderKey(key) }

@@ -26,8 +26,9 @@ func trashCommand() *cli.Command {
 			"`pinfold policy show`, and each member's setting tracker.keep), so that\n" +
 			"`pinfold pin restore` can bring it back. It counts as used disk space. Only\n" +
 			"fresh trash goes earlier, when a member needs its space: data that the member\n" +
-			"had for less than a day, and that nobody relies on. If it was pinned by its\n" +
-			"CID or in a list, it stays for at least an hour.",
+			"had for less than a day, that nobody relies on, and that has expired or was\n" +
+			"removed by the member who had added it. If it was pinned by its CID or in a\n" +
+			"list, it stays for at least an hour.",
 		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			if c.Args().Present() {
 				return commandMissing(c)

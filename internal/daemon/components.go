@@ -309,6 +309,7 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		Reserve: reserve, TrafficLimits: l.settings.trafficLimits, Fetches: cmp.Or(l.cfg.Tracker.Concurrency, l.node.Fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(l.cfg.Tracker.Grace, l.state.Authority().Policy().Grace) }, Log: l.log,
 		TrashPeriod:    func() time.Duration { return l.state.Authority().Policy().Trash },
+		AreOneMember:   l.members.AreOneMember,
 		Checks:         l.repair,
 		Splits:         &l.late.parts,
 		Remnants:       &l.late.parts,

@@ -17,7 +17,8 @@
 //   - A missing pin is not a removed pin. If the state lacks the heads that the ledger has stored, or
 //     if a pin vanishes with a downloaded snapshot, the copy is unlisted (internal/tracker/internal/trash/unlisted.go).
 //   - Trash is fresh only if the copy is less than a day old, was never confirmed to another member,
-//     and was not on the disk before its pin (internal/tracker/internal/reclaimer/freshtrash.go).
+//     and was not on the disk before its pin (internal/tracker/internal/reclaimer/freshtrash.go). Its pins
+//     must have expired, or their only adder must have removed them (internal/tracker/internal/trash/removals.go).
 //   - Garbage is what a fetch or an import has left that never counted as a copy. On Kubo, pinfold
 //     starts no collection while a copy is damaged (internal/tracker/internal/reclaimer/garbage.go).
 //

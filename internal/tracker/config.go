@@ -71,6 +71,8 @@ type Config struct {
 	TrashPeriod func() time.Duration // returns how long the data of a removed pin stays in the trash
 	Keep        time.Duration        // how long it stays there at least, counted only while this peer runs
 
+	AreOneMember func(pinset.Adders) bool // reports whether some peers count as one member for the trash
+
 	CatchUps *catchup.Counter // can be nil
 	Log      *slog.Logger
 }
@@ -109,6 +111,8 @@ type State interface {
 	// LastDownload changes together with the pins whenever this peer installs a downloaded
 	// snapshot. It is "" before the first one.
 	LastDownload() string
+	// Removals yields the pins that each delta has removed, from a position in the log on.
+	Removals(ctx context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error]
 }
 
 // Node is everything that the tracker needs from the IPFS node.

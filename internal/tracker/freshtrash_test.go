@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
@@ -97,6 +98,78 @@ func TestOnlyFreshTrashGivesWay(t *testing.T) {
 				settle(time.Minute)
 				r.wantKept("when its space is needed", removed.CID, tc.stays)
 				r.wantKept("the next pin", next.CID, !tc.stays)
+			})
+		})
+	}
+}
+
+func TestTrashGivesWayOnlyAfterOnesOwnRemoval(t *testing.T) {
+	k := testCID(1)
+	addedBy := func(owner string, ids ...peer.ID) pinset.Pin {
+		p := newPin(k).AddedBy(pinset.AddersOf(ids...))
+		p.Owner = owner
+		return p
+	}
+
+	parent := pinset.Pin{CID: testCID(7), Split: true, PartSet: "set", By: pinset.AddersOf(other)}
+	part := addedBy(parent.OwnerOfParts(), other)
+	restart := func(r *rig) {
+		r.stop()
+		r.start()
+		settle(time.Minute)
+	}
+
+	for name, tc := range map[string]struct {
+		pins   []pinset.Pin
+		remove func(*rig)
+		stays  bool
+	}{
+		"by its adder":         {[]pinset.Pin{addedBy("", other)}, func(r *rig) { r.sets.unpinAs(other, k, "") }, false},
+		"by another member":    {[]pinset.Pin{addedBy("", other)}, func(r *rig) { r.sets.unpinAs(third, k, "") }, true},
+		"by one of two adders": {[]pinset.Pin{addedBy("", other, third)}, func(r *rig) { r.sets.unpinAs(third, k, "") }, true},
+		"after its expiry": {[]pinset.Pin{addedBy("", other)}, func(r *rig) {
+			p := addedBy("", other)
+			p.ExpireAt = time.Now().Add(time.Hour)
+			r.sets.pin(p)
+			settle(time.Hour)
+			r.sets.unpinAs(third, k, "")
+		}, false},
+		"two items, each by its adder": {[]pinset.Pin{addedBy("", other), addedBy("x", third)}, func(r *rig) {
+			r.sets.unpinAs(other, k, "")
+			r.sets.unpinAs(third, k, "x")
+		}, false},
+		"two items, the own one last": {[]pinset.Pin{addedBy("", other), addedBy("x", third)}, func(r *rig) {
+			r.sets.unpinAs(third, k, "")
+			settle(2 * time.Hour)
+			restart(r)
+			r.sets.unpinAs(third, k, "x")
+		}, true},
+		"a part whose item its adder has removed": {[]pinset.Pin{parent, part}, func(r *rig) {
+			r.sets.unpinAs(other, parent.CID, "")
+			settle(2 * time.Hour)
+			restart(r)
+			r.sets.unpinAs(third, k, part.Owner)
+		}, false},
+		"a part whose item another member has removed": {[]pinset.Pin{parent, part}, func(r *rig) {
+			r.sets.unpinAs(third, parent.CID, "")
+			r.sets.unpinAs(other, k, part.Owner)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := tightRig(t, 1)
+				for _, p := range tc.pins {
+					p.Created = time.Now()
+					r.sets.pin(p)
+				}
+				settle(time.Minute)
+				tc.remove(r)
+				settle(time.Minute)
+				r.wantKept("while nothing needs its space", k, true)
+
+				r.sets.pin(sizedPin(2, 1024))
+				settle(time.Minute)
+				r.wantKept("when its space is needed", k, tc.stays)
 			})
 		})
 	}
@@ -217,7 +290,7 @@ func TestFreshnessNeedsBothClocks(t *testing.T) {
 		{"the clock has jumped ahead", 2 * day, hour, false},
 		{"the clock has jumped back", -2 * day, hour, false},
 	} {
-		e := ledger.Entry{Retention: retention.Load(retention.Stored{FirstSeen: 100 * day, FirstSeenUp: day, Trashed: 100*day + tc.clock, TrashedUp: day + tc.running})}
+		e := ledger.Entry{Retention: retention.Load(retention.Stored{OwnRemoval: true, FirstSeen: 100 * day, FirstSeenUp: day, Trashed: 100*day + tc.clock, TrashedUp: day + tc.running})}
 		if e.Retention.IsFresh() != tc.want {
 			t.Errorf("%s: fresh is %t", tc.name, !tc.want)
 		}

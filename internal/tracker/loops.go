@@ -23,6 +23,9 @@ func (t *Tracker) resyncAlways(ctx context.Context) error {
 	return wait.Loop{Wake: t.resyncNow}.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()
 		t.trash.SaveUptime(ctx, uptimeInterval)
+		if err := t.trash.ReadRemovals(ctx); err != nil {
+			t.cfg.Log.Debug("cannot find out who has removed pins, will retry", "err", err)
+		}
 		if !t.node.IsOffline() { // when the node is back, Node.NoteOnline requests a resync
 			err := t.resync(ctx)
 			if err == nil {

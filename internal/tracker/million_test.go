@@ -179,6 +179,10 @@ func (c *crowd) Temporary(cid.Cid) []peer.ID { return nil }
 func (*crowd) Summary() pinset.StateSummary                 { return pinset.StateSummary{} }
 func (*crowd) Known(context.Context, cid.Cid) (bool, error) { return true, nil }
 
+func (*crowd) Removals(context.Context, pinset.LogPosition) iter.Seq2[pinset.LogEntry, error] {
+	return func(func(pinset.LogEntry, error) bool) {}
+}
+
 func (*crowd) LastDownload() string { return "" }
 
 func (*crowd) Lacking(cids []cid.Cid) []int { return make([]int, len(cids)) }

@@ -53,6 +53,7 @@ type sets struct {
 	mu               sync.Mutex
 	pins             map[string]pinset.Pin
 	seq              uint64
+	removals         []pinset.LogEntry
 	changed          map[cid.Cid]cid.Cid
 	deltas           map[cid.Cid]bool
 	download         string // see LastDownload
@@ -223,13 +224,39 @@ func (s *sets) pin(pins ...pinset.Pin) {
 	wait.Signal(s.wake)
 }
 
-func (s *sets) unpin(c cid.Cid, owner string) {
+func (s *sets) unpin(c cid.Cid, owner string) { s.unpinAs(self, c, owner) }
+
+// unpinAs removes a pin in the name of a member. A pin without adders counts as this peer's.
+func (s *sets) unpinAs(author peer.ID, c cid.Cid, owner string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	p := s.pins[pinset.Key(c, owner)]
+	if len(p.By) == 0 {
+		p.By = pinset.AddersOf(self)
+	}
+	p.Include = nil // the tests' peer IDs are not valid
+	if value, err := p.Encode(); err == nil {
+		next := pinset.LogPosition{Block: uint64(len(s.removals)) + 1}
+		s.removals = append(s.removals, pinset.LogEntry{Author: author, Removed: []pinset.RemovedKey{{Key: pinset.Key(c, owner), Value: value}}, Next: next})
+	}
+
 	delete(s.pins, pinset.Key(c, owner))
 	s.changed[pinset.V1(c)] = c
 	s.seq++
 	wait.Signal(s.wake)
+}
+
+func (s *sets) Removals(_ context.Context, from pinset.LogPosition) iter.Seq2[pinset.LogEntry, error] {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	entries := s.removals[min(int(from.Block), len(s.removals)):]
+	return func(yield func(pinset.LogEntry, error) bool) {
+		for _, e := range entries {
+			if !yield(e, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (s *sets) PinsOf(_ context.Context, c cid.Cid) ([]pinset.Pin, error) {
@@ -464,7 +491,7 @@ func newRig(t testing.TB, members ...peer.ID) *rig {
 	r.cfg = Config{
 		Self: self, Cluster: "cluster", PinPrefix: testMark, Lent: func() uint64 { return 1000 * gb }, TrafficLimits: func() TrafficLimits { return TrafficLimits{} },
 		Fetches: 16, ResyncInterval: time.Hour, RecheckInterval: time.Minute,
-		TrashPeriod: func() time.Duration { return 0 },
+		TrashPeriod: func() time.Duration { return 0 }, AreOneMember: func(a pinset.Adders) bool { return len(a) == 1 },
 		GracePeriod: func() time.Duration { return 24 * time.Hour }, Log: slog.New(slog.DiscardHandler),
 	}
 	if os.Getenv("TRACKER_LOG") != "" {

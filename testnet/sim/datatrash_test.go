@@ -47,6 +47,26 @@ func TestFreshTrashBlocksNobody(t *testing.T) {
 	})
 }
 
+func TestFileThatAnotherMemberHasRemovedBlocksAnAdd(t *testing.T) {
+	simulate(t, 0, []uint64{mb, mb}, func(w *world) {
+		a, b := w.computers[0], w.computers[1]
+		f := a.add(600_000, 2, 2)
+		if f == nil {
+			w.t.Fatal("A refuses the file")
+		}
+		time.Sleep(time.Minute)
+		w.must(b.remove(f))
+
+		for range 2 { // the second attempt comes after a garbage collection
+			if b.add(600_000, 2, 2) != nil {
+				w.t.Fatal("B takes a file that needs the space of the removed one")
+			}
+			time.Sleep(time.Minute)
+		}
+		w.expectHolders(f, 2)
+	})
+}
+
 // A writer adds an old file again on other members, so that it is new to them. It then removes the
 // pin, and fills their disks.
 func TestOldDataNeverBecomesFreshTrash(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/pinset"
@@ -54,6 +56,46 @@ func (ms *Members) RemoveMirror(ctx context.Context, of string) error {
 func (ms *Members) AsAdder() pinset.Adders {
 	self, _ := ms.state.Authority().Member(ms.self)
 	return pinset.AddersOf(ms.self, self.Replaces)
+}
+
+// adderGroups contains the sets of peers that count as one member.
+type adderGroups struct {
+	of     *identity.Authority
+	groups map[peer.ID]pinset.Adders // by the first computer of a member, or by the key of a secret
+}
+
+// AreOneMember reports whether adders are the computers of one member, or hosts that came by one shared secret.
+func (ms *Members) AreOneMember(adders pinset.Adders) bool {
+	if len(adders) < 2 {
+		return len(adders) == 1
+	}
+
+	known := ms.adderGroups.Load()
+	if a := ms.state.Authority(); known == nil || known.of != a {
+		known = &adderGroups{a, groupAdders(a)}
+		ms.adderGroups.Store(known)
+	}
+	for _, group := range known.groups {
+		if group.Includes(adders) {
+			return true
+		}
+	}
+	return false
+}
+
+func groupAdders(a *identity.Authority) map[peer.ID]pinset.Adders {
+	groups := map[peer.ID]pinset.Adders{}
+	for _, m := range slices.Concat(a.Members(), a.FormerMembers()) {
+		if m.Replaces != "" {
+			groups[m.Replaces] = groups[m.Replaces].With(pinset.AddersOf(m.Peer, m.Replaces))
+		}
+	}
+	for _, invite := range a.Invites() {
+		if invite.IsSecret() { // its maker is the host that has brought the secret
+			groups[invite.Key] = pinset.AddersOf(append(invite.Joined, invite.Maker)...)
+		}
+	}
+	return groups
 }
 
 // IsMirrorOf reports whether this peer mirrors a member by name, and not only as part of all pins.

@@ -58,6 +58,11 @@ func (c *Cluster) SizedPins(context.Context, string) iter.Seq2[pinset.Pin, error
 // Known knows no delta, so all heads that a ledger has recorded count as lost.
 func (c *Cluster) Known(context.Context, cid.Cid) (bool, error) { return false, nil }
 
+// Removals has no log, so tests apply retention.Judged themselves.
+func (c *Cluster) Removals(context.Context, pinset.LogPosition) iter.Seq2[pinset.LogEntry, error] {
+	return func(func(pinset.LogEntry, error) bool) {}
+}
+
 func (c *Cluster) Vector() pinset.Vector                      { return nil }
 func (c *Cluster) LastDownload() string                       { return c.Download }
 func (c *Cluster) PublishSize(k cid.Cid, bytes uint64, _ int) { c.Published[k] = bytes }

@@ -309,6 +309,7 @@ func (pl *Planner) enqueue(ctx context.Context, view *allocation.View, readAt ti
 		e := it.assigned.Plan(time.Now(), l.Entry(), len(it.pins))
 		pl.cfg.Trash.NotePins(&e, view, it.pins)
 		failed = cmp.Or(failed, pl.cfg.Trash.NoteItem(ctx, &e)) // no worker looks at a remnant that is in the trash already
+		failed = cmp.Or(failed, pl.cfg.Trash.NoteRemoval(ctx, it.cid, &e, it.pins))
 		plans = append(plans, scheduler.Plan{Update: scheduler.Update{Lease: l, Entry: e}, Reading: read})
 	}
 	return cmp.Or(pl.scheduler.Enqueue(ctx, plans, isNew), failed)

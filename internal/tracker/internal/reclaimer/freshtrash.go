@@ -15,10 +15,11 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/retention"
 )
 
-// Trash is fresh if this peer had the copy for less than a day, and nobody relies on it (see
-// Retention.IsFresh). When an upload or a required copy does not fit, fresh trash is reclaimed, the
-// oldest first. So a wrong add, or a script that pins and unpins all day, blocks nobody. The
-// data of a rescue may have no original, so it gives way only after deletion.UndoTime.
+// Trash is fresh if this peer had the copy for less than a day, nobody relies on it, and it has expired
+// or was removed by the member who had added it (see Retention.IsFresh). When an upload or a required
+// copy does not fit, fresh trash is reclaimed, the oldest first. So a wrong add, or a script that pins and
+// unpins all day, blocks nobody. The data of a rescue may have no original, so it gives way only after
+// deletion.UndoTime.
 //
 // An old holder deletes its copy only after a new one has confirmed it, and a confirmed copy is never
 // fresh. So nobody can make old data fresh by removing its pin and adding it again.

@@ -56,8 +56,8 @@ func TestFreshTrashGoesFirstAndThenConfirmedExcess(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, p := newReclaimer(t, uint64(len(all))*partstest.DAGSize)
-				p.Hold(t, fresh, partstest.Pinned())
-				p.Hold(t, protected, partstest.Pinned(), retention.Protected{})
+				p.Hold(t, fresh, partstest.Pinned(), retention.Judged{IsOwn: true})
+				p.Hold(t, protected, partstest.Pinned(), retention.Judged{IsOwn: true}, retention.Protected{})
 				for k, holder := range map[cid.Cid]peer.ID{confirmed: partstest.Other, unconfirmed: partstest.Other, required: partstest.Self} {
 					p.Hold(t, k)
 					p.Cluster.Pin(k, holder)
@@ -80,7 +80,7 @@ func TestOldestFreshTrashGoesFirst(t *testing.T) {
 		r, p := newReclaimer(t, 3*partstest.DAGSize)
 		all := []cid.Cid{ipfsclienttest.CID(1), ipfsclienttest.CID(2), ipfsclienttest.CID(3)}
 		for _, k := range all {
-			p.Hold(t, k, partstest.Pinned(), retention.Removed{At: r.trash.Periods().At(time.Now())})
+			p.Hold(t, k, partstest.Pinned(), retention.Judged{IsOwn: true}, retention.Removed{At: r.trash.Periods().At(time.Now())})
 			time.Sleep(time.Minute)
 		}
 

@@ -122,7 +122,7 @@ func TestRemnantGoesThroughTheTrashAfterACancelledFetch(t *testing.T) {
 func TestFreshTrashGoesOnlyWhenItsSpaceIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newOneCID(t)
-		c.Hold(t, c.k, partstest.Pinned())
+		c.Hold(t, c.k, partstest.Pinned(), retention.Judged{IsOwn: true})
 		c.wantKept(Routine)
 		c.wantDeleted(FreshTrash)
 	})

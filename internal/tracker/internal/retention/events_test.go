@@ -94,19 +94,21 @@ func TestMissingPinIsNotARemovedPin(t *testing.T) {
 }
 
 func TestTrashIsFreshOnlyOnItsFirstDay(t *testing.T) {
+	ownPolicy := newPolicy
+	ownPolicy.HasOneAdder = true
 	ask(t, "IsFresh", Retention.IsFresh, []row[bool]{
 		{"not in the trash", after(pinned), false},
-		{"removed at once by a peer that has run for days", after(pinnedOn(5), Removed{on(5)}), true},
-		{"the peer was off for a day", after(pinned, Removed{Clocks{Wall: on(1).Wall}}), false},
-		{"a new holder of an old pin", after(Pinned{At: on(0), Options: 1, Policy: 1, IsOld: true}, removed), false},
-		{"cut on its first day", after(pinnedOn(2), newPolicy, Cut{}), true},
-		{"cut later", after(pinned, newPolicy, Cut{}), false},
+		{"removed at once by a peer that has run for days", after(pinnedOn(5), own, Removed{on(5)}), true},
+		{"the peer was off for a day", after(pinned, own, Removed{Clocks{Wall: on(1).Wall}}), false},
+		{"a new holder of an old pin", after(Pinned{At: on(0), Options: 1, Policy: 1, IsOld: true}, own, removed), false},
+		{"cut on its first day", after(pinnedOn(2), ownPolicy, Cut{}), true},
+		{"cut later", after(pinned, ownPolicy, Cut{}), false},
 	})
 	ask(t, "CouldBecomeFresh", func(r Retention) bool { return r.CouldBecomeFresh(5 * day) }, []row[bool]{
 		{"no pin yet", Retention{}, true},
 		{"a crash can lose some of the first day", after(pinnedOn(4)), true},
 		{"two days old", after(pinnedOn(3)), false},
-		{"fresh already", after(pinned, removed), true},
+		{"fresh already", after(pinned, own, removed), true},
 		{"confirmed to a member", after(pinnedOn(5), Protected{}), false},
 	})
 }
@@ -114,8 +116,8 @@ func TestTrashIsFreshOnlyOnItsFirstDay(t *testing.T) {
 func TestRemnantIsAsFreshAsItsItem(t *testing.T) {
 	now := on(5)
 	young := after(pinnedOn(5))
-	remnant := func(e ItemChecked) Retention { return after(pinnedOn(5), e, Removed{now}) }
-	orphan := func(e ItemChecked) Retention { return after(e, ItemChecked{At: now}, Orphaned{now}, Removed{now}) }
+	remnant := func(e ItemChecked) Retention { return after(pinnedOn(5), e, own, Removed{now}) }
+	orphan := func(e ItemChecked) Retention { return after(e, ItemChecked{At: now}, Orphaned{now}, own, Removed{now}) }
 
 	ask(t, "IsFresh", Retention.IsFresh, []row[bool]{
 		{"a young item", remnant(ItemChecked{At: now, Item: young}), true},
@@ -147,17 +149,17 @@ func TestRemovalOfAnItemRestartsTheTimeOfItsRemnant(t *testing.T) {
 
 func TestRescueGivesWayAfterAnHour(t *testing.T) {
 	later := func(d time.Duration) Clocks { return Clocks{on(0).Wall.Add(d), d} }
-	mistake := after(rescued, pinned, Removed{later(time.Hour)})
+	mistake := after(rescued, pinned, own, Removed{later(time.Hour)})
 	now := later(2 * time.Hour)
 
 	ask(t, "GivesWay", Retention.GivesWay, []row[bool]{
-		{"an upload", after(pinned, removed), true},
-		{"an old upload", after(pinned, Removed{on(1)}), false},
+		{"an upload", after(pinned, own, removed), true},
+		{"an old upload", after(pinned, own, Removed{on(1)}), false},
 		{"a rescue within its hour", mistake.After(Removed{later(119 * time.Minute)}), false},
 		{"a rescue after its hour", mistake.After(Removed{now}), true},
 	})
 	ask(t, "IsDue", func(r Retention) bool { return r.IsDue(now.Wall, periodsAt(now)) }, []row[bool]{
-		{"the hour runs", after(rescued, Removed{now}), false},
+		{"the hour runs", after(rescued, own, Removed{now}), false},
 		{"the hour has just ended", mistake, true},
 		{"a worker has seen its end", mistake.After(Removed{now}), false},
 	})

@@ -41,6 +41,10 @@ type Stored struct {
 	Protected   bool  `cbor:"rely,omitempty"` // others may rely on the copy, so it is never fresh trash
 	Rescued     bool  `cbor:"resc,omitempty"` // a pin of the copy, or of its item, was a rescue
 
+	// Without these fields, the copy is not fresh. The first is for a removed copy, and the second for a cut one.
+	OwnRemoval bool `cbor:"own,omitempty"` // see Judged
+	OneAdder   bool `cbor:"one,omitempty"` // one member has added and changed all pins
+
 	// These fields are only for a remnant, which is as fresh as its item.
 	ItemSeen   int64 `cbor:"item,omitempty"` // when this peer first saw a pin of the item
 	ItemSeenUp int64 `cbor:"itemup,omitempty"`
@@ -104,10 +108,13 @@ type Pinned struct {
 	IsOld           bool // a pin is older than FreshTime, so a new holder can soon have its only copy
 	IsRescued       bool
 	IsAssigned      bool
+	HasOneAdder     bool
 }
 
 func (e Pinned) apply(s *Stored) {
 	s.Provisional = false
+	s.OwnRemoval = false
+	s.OneAdder = e.HasOneAdder
 	s.Rescued = s.Rescued || e.IsRescued
 	if s.FirstSeen == 0 {
 		s.FirstSeen, s.FirstSeenUp = e.At.millis()
@@ -183,6 +190,13 @@ func (e Removed) apply(s *Stored) {
 	}
 	s.UndoOver = s.Rescued && e.At.Uptime-millis(s.TrashedUp) >= deletion.UndoTime
 }
+
+// Judged says who has removed the pins of a copy, or of its item.
+type Judged struct {
+	IsOwn bool // each pin had expired, or nobody but the author of its removal had added it
+}
+
+func (e Judged) apply(s *Stored) { s.OwnRemoval = e.IsOwn }
 
 // ItemChecked says what has become of the item of a remnant. The item's removal begins the remnant's
 // time in the trash anew, so that a restore finds it.
@@ -363,16 +377,18 @@ func (r Retention) GraceEnd(grace time.Duration) (time.Time, bool) {
 func (r Retention) InTrash() bool { return r.s.Trashed > 0 || r.s.Cut }
 
 // IsFresh reports whether the copy's time in the trash began less than FreshTime after this peer
-// got it, by the clock and by the running time, and whether nobody relies on it. A remnant counts
-// from the first sight of its item, and only once that has no pin.
+// got it, by the clock and by the running time, whether nobody relies on it, and whether no member has
+// taken it from another. A remnant counts from the first sight of its item, and only once that has no pin.
 func (r Retention) IsFresh() bool {
 	s := r.s
 	if s.Protected || s.Unlisted || s.ItemPinned || !r.WasSeen() {
 		return false
 	}
 	began, beganUp := s.Trashed, s.TrashedUp
+	isOwn := s.OwnRemoval
 	if began == 0 {
 		began, beganUp = s.Changed, s.ChangedUp
+		isOwn = s.OneAdder
 	}
 
 	isRecent := func(wall, uptime int64) bool {
@@ -381,7 +397,7 @@ func (r Retention) IsFresh() bool {
 	if s.ItemSeen > 0 && !isRecent(s.ItemSeen, s.ItemSeenUp) {
 		return false
 	}
-	return began != 0 && isRecent(s.FirstSeen, s.FirstSeenUp)
+	return isOwn && began != 0 && isRecent(s.FirstSeen, s.FirstSeenUp)
 }
 
 // GivesWay reports whether a removed copy may be deleted now if its space is needed. For a rescue,

@@ -33,6 +33,7 @@ func after(events ...Event) (r Retention) {
 var (
 	pinned  = Pinned{At: on(0), Options: 1, Policy: 1}
 	removed = Removed{on(0)}
+	own     = Judged{IsOwn: true}
 )
 
 func TestEventsDecideAboutACopyWithoutPins(t *testing.T) {
@@ -78,12 +79,15 @@ func TestOnlyFreshTrashGoesWhenSpaceIsNeeded(t *testing.T) {
 		state Retention
 		goes  bool
 	}{
-		{"removed on its first day", after(pinned, removed), true},
-		{"removed after a day", after(pinned, Removed{on(1)}), false},
-		{"the clock was set back", after(pinned, Removed{Clocks{on(0).Wall, day}}), false},
-		{"confirmed to a member", after(pinned, Protected{}, removed), false},
+		{"removed on its first day", after(pinned, own, removed), true},
+		{"removed by another member", after(pinned, Judged{}, removed), false},
+		{"the ledger does not say who has removed it", after(pinned, removed), false},
+		{"only an earlier removal was the adder's own", after(pinned, own, removed, pinned, removed), false},
+		{"removed after a day", after(pinned, own, Removed{on(1)}), false},
+		{"the clock was set back", after(pinned, own, Removed{Clocks{on(0).Wall, day}}), false},
+		{"confirmed to a member", after(pinned, Protected{}, own, removed), false},
 		{"the zero value", Retention{}, false},
-		{"older than its pin", after(removed, pinned, removed), false},
+		{"older than its pin", after(removed, pinned, own, removed), false},
 	} {
 		p := periodsAt(on(1))
 		p.NeedsSpace = true
@@ -98,6 +102,15 @@ func TestChangeThatLeavesOneHolderCountsAsARemoval(t *testing.T) {
 	for holders, want := range map[int]deletion.Verdict{1: {Wait: 6 * day}, 2: {Reason: deletion.KeptByOthers}} {
 		if got := deletion.Decide(r.Excess(on(3).Wall, periodsAt(on(3)), holders)); got != want {
 			t.Errorf("with %d holders: got %+v, want %+v", holders, got, want)
+		}
+	}
+}
+
+func TestCutCopyIsFreshOnlyAfterTheAddersOwnChange(t *testing.T) {
+	for _, hasOneAdder := range []bool{true, false} {
+		r := after(pinned, Pinned{At: on(0), Options: 3, Policy: 1, HasOneAdder: hasOneAdder}, Cut{})
+		if r.IsFresh() != hasOneAdder {
+			t.Errorf("with one adder: %t, fresh: %t", hasOneAdder, r.IsFresh())
 		}
 	}
 }

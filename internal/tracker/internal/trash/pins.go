@@ -40,7 +40,7 @@ func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.P
 		At:      retention.Clocks{Wall: time.Now(), Uptime: t.uptime.now()},
 		Options: optionsHash(pins), Policy: PolicyHash(view),
 		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsRescued: slices.ContainsFunc(pins, isRescued),
-		IsAssigned: e.Desired > ledger.Nothing,
+		IsAssigned: e.Desired > ledger.Nothing, HasOneAdder: t.haveOneAdder(pins),
 	})
 }
 
