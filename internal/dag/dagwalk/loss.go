@@ -79,6 +79,29 @@ func FindLosses(ctx context.Context, old, next Tree) (d *Losses, err error) {
 	return d, err
 }
 
+// FindMissing returns, for each old tree, the files that none of the others has at any path. A tree that
+// is a single file counts without its size.
+func FindMissing(ctx context.Context, old, others []Tree) ([]Loss, error) {
+	d := &Losses{present: map[string]bool{}, missing: map[cid.Cid]Loss{}}
+	for _, t := range others {
+		d.next = t.DAG
+		if err := d.notePresent(ctx, t.Root, level{}); err != nil {
+			return nil, err
+		}
+	}
+
+	losses := make([]Loss, len(old))
+	for i, t := range old {
+		d.old = t.DAG
+		l, err := d.missingOf(ctx, link{cid: t.Root}, level{})
+		if err != nil {
+			return nil, err
+		}
+		losses[i] = l
+	}
+	return losses, nil
+}
+
 func rootLink(ctx context.Context, dag ipld.NodeGetter, k cid.Cid) (link, error) {
 	if k.Type() != cid.DagProtobuf {
 		return link{cid: k}, nil

@@ -84,6 +84,15 @@ type Amount struct {
 type Departure struct {
 	Pin    *pinset.Pin // the result of Pass.WithEnd
 	Amount             // what has gone with it; a pin that a later version has replaced counts no file
+
+	Lost *dagwalk.Loss // the files of a node's pin that no other pin has; nil if the pin counts as one unit
+}
+
+func (d Departure) loss() dagwalk.Loss {
+	if d.Lost != nil {
+		return *d.Lost
+	}
+	return dagwalk.Loss{Files: d.Files, Bytes: d.Bytes, Capped: min(d.Bytes, dagwalk.LargeFile)}
 }
 
 // isAccepted reports whether a person has accepted the loss of a pin.
@@ -143,10 +152,15 @@ func (r Pass) Rebuild(m *HighWaterMarks, kept []Amount, left []Departure) {
 
 // CheckAnomalies locks the pins of a set that look like damage. kept is what the set still has.
 func (r Pass) CheckAnomalies(m *HighWaterMarks, kept []Amount, left []Departure) {
+	r.checkAnomaliesSince(r.Now.Add(-week), m, kept, left)
+}
+
+// checkAnomaliesSince ignores the pins that have left before a time.
+func (r Pass) checkAnomaliesSince(since time.Time, m *HighWaterMarks, kept []Amount, left []Departure) {
 	var recent []Departure
 	passes := map[time.Time]bool{}
 	for _, d := range left {
-		if at := r.leftAt(*d.Pin); !d.isAccepted() && r.Now.Sub(at) <= week {
+		if at := r.leftAt(*d.Pin); !d.isAccepted() && !at.Before(since) {
 			recent = append(recent, d)
 			passes[at] = true
 		}
@@ -193,14 +207,24 @@ func (r Pass) changeSince(pass time.Time, kept []Amount, left []Departure) (c ch
 	for _, d := range left {
 		at := r.leftAt(*d.Pin)
 		wasThere := at.Equal(pass) || at.After(pass) && d.Since.Before(pass)
-		if !wasThere || d.Extent == (Extent{}) {
-			continue
+		if wasThere {
+			c.had.Add(d.Extent)
 		}
-		c.had.Add(d.Extent)
-		c.lost.Add(d.Extent)
-		c.capped += min(d.Bytes, dagwalk.LargeFile)
-		days[dayOf(at, pass)] = true
-		taken = append(taken, d.Pin)
+		if d.Lost != nil {
+			c.noun = "files"
+		}
+
+		lost := d.loss()
+		switch {
+		case lost.Files == 0 && lost.Bytes == 0:
+		case wasThere:
+			c.lost.Add(Extent{lost.Files, lost.Bytes})
+			c.capped += lost.Capped
+			days[dayOf(at, pass)] = true
+			taken = append(taken, d.Pin)
+		case at.After(pass) && lost.Files < d.Files: // a later state of a folder, whose files have left on that day
+			days[dayOf(at, pass)] = true
+		}
 	}
 
 	c.days = uint64(len(days))

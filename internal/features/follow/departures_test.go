@@ -88,6 +88,76 @@ func TestWhatLeavesANode(t *testing.T) {
 	}
 }
 
+func TestLossesOfANodeAreCountedInFiles(t *testing.T) {
+	nightly := func(size, step, snapshots int) (passes [][]contents) {
+		for night := range 12 {
+			var pins []contents
+			for i := night; i < night+snapshots; i++ {
+				pins = append(pins, span(i*step, i*step+size))
+			}
+			passes = append(passes, pins)
+		}
+		return passes
+	}
+	withFilm := func(c contents) contents {
+		c[1000] = 1000 * megabyte
+		return c
+	}
+
+	const warns, shrunk = "warning source-held", "warning source-shrunk"
+	for name, tc := range map[string]struct {
+		passes [][]contents // the folders that the node has pinned, day by day
+		says   string       // the first finding; with one, the first pin must stay
+	}{
+		"all files of the only pin are replaced": {[][]contents{{span(0, 20)}, {span(20, 40)}}, warns},
+		"a quarter is replaced":                  {[][]contents{{span(0, 20)}, {span(5, 25)}}, warns},
+		"a twentieth is replaced each night":     {nightly(100, 5, 1), warns},
+		"few small files leave each night":       {[][]contents{{withFilm(span(0, 8))}, {withFilm(span(2, 8))}}, shrunk},
+		"one file is replaced each night":        {nightly(100, 1, 1), ""},
+		"a week of dumps rotates in one pin":     {nightly(7, 1, 1), ""},
+		"snapshots rotate":                       {nightly(100, 1, 3), ""},
+		"four pins become one":                   {[][]contents{{span(0, 5), span(5, 10), span(10, 15), span(15, 20)}, {span(0, 20)}}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFollowed(t, KindNode, 20)
+			first := f.scanFolders(tc.passes[0]...)
+			for _, folders := range tc.passes {
+				f.deliver(f.scanFolders(folders...))
+				f.wait(day)
+			}
+			for range 4 {
+				f.wait(week)
+				f.restart()
+				f.deliver(f.scanFolders(tc.passes[len(tc.passes)-1]...))
+			}
+
+			if got, _, _ := strings.Cut(f.says(), ","); got != tc.says {
+				t.Errorf("health has %q, want %q", f.says(), tc.says)
+			}
+			if got, want := f.keeps(first), tc.says != ""; got != want {
+				t.Errorf("a month later, the first pins are kept: %t, want %t", got, want)
+			}
+		})
+	}
+}
+
+func TestOverwrittenFilesAreNoticedHoweverLateTheyArrive(t *testing.T) {
+	f := newFollowed(t, KindNode, 20)
+	good := f.scanFolders(span(0, 20))
+	f.deliver(good)
+	f.wait(day)
+	f.scanFolders(span(20, 40))
+
+	f.wait(3 * week)
+	f.restart()
+	f.deliver(f.scanFolders(span(20, 40)))
+	f.wait(week)
+	if !f.keeps(good) {
+		t.Error("the good files are gone")
+	}
+	f.expectSays("when the new files have arrived", "warning source-held")
+}
+
 func TestNothingGoesWhileANodeIsAway(t *testing.T) {
 	f := newFollowed(t, KindNode, 20)
 	f.live(span(0, 10), 1)

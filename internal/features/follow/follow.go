@@ -179,6 +179,7 @@ type watcher struct {
 	reread     bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
 
 	scans    nodeScans                    // also belongs to the holder of turn
+	files    nodeFiles                    // also belongs to the holder of turn
 	compared map[versionPair]dagwalk.Loss // results of lossBetween; also belongs to the holder of turn
 
 	seen observation // guarded by Follower.mu

@@ -38,7 +38,7 @@ func IsLockedByAnomaly(p pinset.Pin) bool { return isLocked(p) && !isLockedByShr
 
 // Extent is how much a source has, or a part of that.
 type Extent struct {
-	Files uint64 `json:"files,omitempty"` // or pins, or the units of a list
+	Files uint64 `json:"files,omitempty"` // or the units of a list
 	Bytes uint64 `json:"bytes,omitempty"`
 }
 

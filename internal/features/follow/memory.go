@@ -25,8 +25,9 @@ type memory struct {
 	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the high-water marks passed them
 
 	// For a node.
-	Waiting time.Time       `json:"waiting,omitzero"`  // since when no scan has been complete; zero if the last one is
-	Excused map[string]bool `json:"excused,omitempty"` // keys of the pins that had no copy when a person accepted the losses
+	Waiting  time.Time       `json:"waiting,omitzero"`  // since when no scan has been complete; zero if the last one is
+	Unjudged time.Time       `json:"unjudged,omitzero"` // when the first pin left that the anomaly check has not seen; zero if there is none
+	Excused  map[string]bool `json:"excused,omitempty"` // keys of the pins that had no copy when a person accepted the losses
 }
 
 func (l *localFile) memoryPath(name string) string {

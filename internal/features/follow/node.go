@@ -89,7 +89,7 @@ func (s source) passNode(ctx context.Context, force bool) error {
 	}
 
 	m := s.local.loadMemory(s.name)
-	facts := &pinFacts{source: s, ctx: ctx}
+	facts := s.newFileFacts(ctx, existing)
 	changed := s.scans.plan(existing, listed, template, s.goodPass(force), &m, facts)
 	if err := s.commitWithMemory(ctx, existing, changed, m, facts.err); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (s source) settleNode(ctx context.Context) error {
 	}
 
 	m := s.local.loadMemory(s.name)
-	facts := &pinFacts{source: s, ctx: ctx}
+	facts := s.newFileFacts(ctx, pins)
 	facts.measure(pins)
 	changed, missing := s.scans.settle(pins, s.goodPass(false), &m, facts)
 	delay := facts.delayOf(missing, m.Waiting)

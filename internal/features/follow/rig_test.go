@@ -56,6 +56,8 @@ type followed struct {
 	has   contents
 	sizes map[cid.Cid]uint64 // of all pins that the source has had
 
+	folders []cid.Cid // further pins of a node
+
 	arrived map[cid.Cid]bool
 	isFull  bool // whether data fails to arrive for want of space
 }
@@ -108,6 +110,11 @@ func (f *followed) status(_ context.Context, k cid.Cid) (s pinset.Summary, _ err
 
 func (f *followed) Pins(context.Context) iter.Seq2[pinset.NodePin, error] {
 	return func(yield func(pinset.NodePin, error) bool) {
+		for _, k := range f.folders {
+			if !yield(pinset.NodePin{CID: k, Name: "folder"}, nil) {
+				return
+			}
+		}
 		for i := range f.has {
 			if !yield(pinset.NodePin{CID: memberstest.CID(i), Name: fmt.Sprint("file ", i)}, nil) {
 				return
@@ -133,12 +140,7 @@ func (f *followed) scan(has contents, force bool) (needed []cid.Cid) {
 		return needed
 	}
 
-	dir := unixfs.EmptyDirNode()
-	for i, size := range has {
-		memberstest.Must(f.t, 0, dir.AddRawLink(fmt.Sprint(i), &ipld.Link{Cid: memberstest.CID(i), Size: size}))
-	}
-	memberstest.Must(f.t, 0, f.dag.Add(ctx, dir))
-	f.sizes[dir.Cid()] = memberstest.Value(dir.Size())
+	dir := f.folderOf(has)
 	found := content{root: dir.Cid()}
 	if f.def.kind() == KindFolder {
 		found.files = uint64(len(has))
@@ -153,6 +155,28 @@ func (f *followed) scan(has contents, force bool) (needed []cid.Cid) {
 		err = f.s.acceptLosses(ctx, before)
 	}
 	return memberstest.Must(f.t, []cid.Cid{dir.Cid()}, err)
+}
+
+func (f *followed) folderOf(has contents) ipld.Node {
+	dir := unixfs.EmptyDirNode()
+	for i, size := range has {
+		memberstest.Must(f.t, 0, dir.AddRawLink(fmt.Sprint(i), &ipld.Link{Cid: memberstest.CID(i), Size: size}))
+	}
+	memberstest.Must(f.t, 0, f.dag.Add(f.t.Context(), dir))
+	f.sizes[dir.Cid()] = memberstest.Value(dir.Size())
+	return dir
+}
+
+// scanFolders makes a pass in which a node has one pin for each of some folders. It returns these pins.
+func (f *followed) scanFolders(folders ...contents) []cid.Cid {
+	f.t.Helper()
+	f.folders = nil
+	for _, has := range folders {
+		f.folders = append(f.folders, f.folderOf(has).Cid())
+	}
+	memberstest.Must(f.t, 0, f.s.passNode(f.t.Context(), false))
+	f.s.noteSurplus(f.t.Context())
+	return f.folders
 }
 
 // deliver lets pins arrive, and makes the retry that the watcher has planned.

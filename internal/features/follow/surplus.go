@@ -52,6 +52,7 @@ type Surplus struct {
 	example cid.Cid // one of those that a high-water mark locks
 
 	differing    int  // how many of those in shrunk are locked as Definition.Fetched, which is no alarm
+	countsFiles  bool // whether the high-water marks count files, and not the items of a list
 	isUpperBound bool // whether some versions count with their whole size
 }
 
@@ -131,7 +132,7 @@ func (s Surplus) fall() string {
 		return fmt.Sprintf("the source has shrunk from %s to %s", pinset.FormatSize(m.Bytes.Size), pinset.FormatSize(m.Last.Bytes))
 	}
 	noun := "item"
-	if m.Last.Root.Defined() {
+	if s.countsFiles {
 		noun = "file"
 	}
 	return fmt.Sprintf("the source has shrunk from %d to %s", m.Files.Size, counted(int(m.Last.Files), noun))
@@ -256,7 +257,7 @@ func (s source) currentSurplus(ctx context.Context) Surplus {
 
 // surplusOf adds up what the pins of a source have beyond it. It reads no data.
 func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, error) {
-	surplus := Surplus{Noun: "item"}
+	surplus := Surplus{Noun: "item", countsFiles: true}
 	if s.isWatchedHere() {
 		surplus.HighWaterMarks = s.local.loadMemory(s.name).HighWaterMarks
 	}
@@ -266,8 +267,10 @@ func (s source) surplusOf(ctx context.Context, pins []pinset.Pin) (Surplus, erro
 		s.addVersions(&surplus, pins, facts)
 	} else {
 		r := s.goodPass(false)
-		for _, d := range departuresOf(pins, facts) {
-			surplus.Add(*d.Pin, d.Bytes, r.IsOverdue(*d.Pin))
+		for _, p := range pins {
+			if !endOf(p).IsZero() {
+				surplus.Add(p, facts.size(p), r.IsOverdue(p))
+			}
 		}
 	}
 	return surplus, facts.err
