@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,40 +27,29 @@ func itemOfPin(c *cli.Context, running *restclient.Client, p pinset.Pin) pinset.
 	return itemOf(versions)
 }
 
-// conflictKey is the key in a context for the error that failOnConflict returns.
-type conflictKey struct{}
-
-// failOnConflict makes a command that saves files fail at its end if it has called warnOfConflicts for a
-// conflict. A second look at the item would not do, because a peer can merge it while the command runs.
-func failOnConflict(save cli.ActionFunc) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		var conflict error
-		c.Context = context.WithValue(c.Context, conflictKey{}, &conflict)
-		if err := save(c); err != nil {
-			return err
-		}
-		return conflict
-	}
-}
-
-// warnOfConflicts names the versions whose changes the newest one lacks. Below failOnConflict, it also
+// warnOfConflicts names the versions whose changes the newest one lacks. For `pinfold get`, it also
 // names the files, which can take some seconds.
 func warnOfConflicts(c *cli.Context, running *restclient.Client, item pinset.Item) {
-	failure, isSaving := c.Context.Value(conflictKey{}).(*error)
 	for _, i := range item.Conflicts {
 		text := conflictText(item, i)
-		if isSaving {
+		if c.Command.Name == "get" {
 			text += unmergedFiles(c, running, item.Versions[i], ". Left out: ")
 		}
 		printProblem(c.App.ErrWriter, "warning", text)
-
-		advice := overview.ConflictAdvice(item, i)
-		if isSaving && *failure == nil { // the error prints the advice
-			*failure = pinset.Errorf(pinset.KindConflict, "only the newest version of %q was saved, so files can be missing", item.Newest().Title()).WithHint("%s", advice)
-			continue
+		if c.Command.Name != "get" { // its error has the advice
+			printProblem(c.App.ErrWriter, "hint", layOut(c.App, overview.ConflictAdvice(item, i)))
 		}
-		printProblem(c.App.ErrWriter, "hint", layOut(c.App, advice))
 	}
+}
+
+// conflictError returns the error with which `pinfold get` ends after it has saved the newest version of
+// an item, or nil. Pass the item as it was before, because a peer can merge it while the command runs.
+func conflictError(c *cli.Context, item pinset.Item) error {
+	if len(item.Conflicts) == 0 || c.Command.Name != "get" {
+		return nil
+	}
+	return pinset.Errorf(pinset.KindConflict, "only the newest version of %q was saved, so files can be missing", item.Newest().Title()).
+		WithHint("%s", overview.ConflictAdvice(item, item.Conflicts[0]))
 }
 
 func conflictText(item pinset.Item, i int) string {

@@ -44,7 +44,7 @@ func getCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
 			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
-		Action: failOnConflict(get),
+		Action: get,
 	}
 }
 
@@ -84,11 +84,12 @@ func get(c *cli.Context) error {
 		return err
 	}
 
-	pins := pinsToSave(c, running)
+	var conflict error
+	pins := pinsToSave(c, running, &conflict)
 	result, err := saveOrBag(c, running, "", to, func(to string, o save.Options) (save.Result, error) {
 		return save.All(c.Context, sourceToSave(c, running), pins, to, o)
 	})
-	return printSaved(c, "", to, result, err)
+	return cmp.Or(printSaved(c, "", to, result, err), conflict)
 }
 
 // isForeign reports whether an IPFS path leads into data that no member has added itself.
@@ -108,8 +109,8 @@ func sourceToSave(c *cli.Context, running *restclient.Client) save.Source {
 }
 
 // pinsToSave yields the pins for `get --all`, sorted by key. Besides older versions, it leaves out
-// nothing without a warning.
-func pinsToSave(c *cli.Context, running *restclient.Client) iter.Seq2[pinset.Pin, error] {
+// nothing without a warning. It stores the first conflictError in conflict.
+func pinsToSave(c *cli.Context, running *restclient.Client, conflict *error) iter.Seq2[pinset.Pin, error] {
 	return func(yield func(pinset.Pin, error) bool) {
 		var all []pinset.Pin
 		for p, err := range running.Pins(c.Context) {
@@ -128,6 +129,7 @@ func pinsToSave(c *cli.Context, running *restclient.Client) iter.Seq2[pinset.Pin
 			if len(item.Versions) > 1 && !c.Bool("all-versions") {
 				newest[item.Key] = item.Newest()
 				warnOfConflicts(c, running, item)
+				*conflict = cmp.Or(*conflict, conflictError(c, item))
 			}
 		}
 

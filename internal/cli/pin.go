@@ -262,11 +262,18 @@ func baseName(arg string) string {
 // findPath replaces the name of a pin at the beginning of a path by its CID. Of a URL or a pinned
 // address, it returns the reading that exists.
 func findPath(c *cli.Context, running *restclient.Client, arg string) (string, error) {
+	path, _, err := findPathAndItem(c, running, arg)
+	return path, err
+}
+
+// findPathAndItem is like findPath, and also returns the item, if the argument begins with its name.
+func findPathAndItem(c *cli.Context, running *restclient.Client, arg string) (string, pinset.Item, error) {
 	path, versions, err := findVersions(c, running, arg)
-	warnOfConflicts(c, running, itemOf(versions))
+	item := itemOf(versions)
+	warnOfConflicts(c, running, item)
 	at, _ := pinset.ParseExactAddress(arg) // a name has no further readings
 	if err != nil || len(at.Readings()) == 1 {
-		return path, err
+		return path, item, err
 	}
 
 	pins, err := pinsAt(c, running, arg)
@@ -279,7 +286,7 @@ func findPath(c *cli.Context, running *restclient.Client, arg string) (string, e
 		_, err := running.Stat(c.Context, path)
 		return err
 	})
-	return at.String(), err
+	return at.String(), item, err
 }
 
 // findVersions is like findPath. If the path begins with a name, it also returns the versions that

@@ -145,15 +145,16 @@ func download(c *cli.Context, action func(running *restclient.Client, path strin
 	if err != nil {
 		return err
 	}
+	var item pinset.Item
 	path, err := findInList(c, running, c.Args().First())
 	if err == nil && path == "" {
-		path, err = findPath(c, running, c.Args().First())
+		path, item, err = findPathAndItem(c, running, c.Args().First())
 	}
 	if err != nil {
 		return err
 	}
 
-	err = action(running, path)
+	err = cmp.Or(action(running, path), conflictError(c, item))
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		err = cmp.Or(checkResolved(c, running, path), err)
 	}
