@@ -134,11 +134,18 @@ func (s *State) CheckPinset() error {
 		return nil
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "the list of items is not available until this computer has downloaded it from another member").
-		WithHint("try again when another member is online. If that does not help: %s", pinset.DoHealth)
+		WithHint("try again when a member who has the list is online. To see what this computer waits for: %s\n%s", pinset.DoHealth, s.lastMemberHint())
 }
 
-func (s *State) lastMemberHint() string {
-	return fmt.Sprintf("If there is none left, stop pinfold, delete the file %s, and start it again. It then continues without the missing changes", filepath.Join(s.cfg.Dir, "mark"))
+// lastMemberHint says how a person ends the wait. Without the history, only the founder can prove that it is a member.
+func (s *State) lastMemberHint() pinset.Todo {
+	isMember := s.Authority().EverMember(s.self) || s.Authority().Founding().Founder() == s.self
+	if isJoining := s.cfg.Invite != nil; isMember && !isJoining {
+		return pinset.Advise("If no other member has the list of items, run %q, delete the file %s, and run %q. This computer then continues without the missing changes",
+			pinset.DoDown, filepath.Join(s.cfg.Dir, "mark"), pinset.DoUp)
+	}
+	return pinset.Advise("If no other member has the list of items, run %q, add .old to the name of the folder %s, and create a new cluster with %q. This computer keeps its data",
+		pinset.DoDown, filepath.Dir(s.cfg.Dir), pinset.DoInit)
 }
 
 // ResumeSigning lets this peer sign changes again if it has received the given heads of

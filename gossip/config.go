@@ -164,6 +164,7 @@ type Deps struct {
 	Blocks        Blocks
 	Summary       func() pinset.StateSummary
 	CannotWrite   func() pinset.Reason       // why this peer can store nothing new, for its heartbeats; may be nil
+	CheckPinset   func() error               // returns an error until this peer has got the pinset, for its heartbeats; may be nil
 	Authority     func() *identity.Authority // called for every message, and must therefore be fast
 	StatusReports StatusReports
 	Answerer      Answerer

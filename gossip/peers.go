@@ -84,6 +84,7 @@ func (t *peerTable) onHeartbeat(p peer.ID, h *wire.Heartbeat, isForwarded bool) 
 		info.CannotWrite = writeFault(h.CannotWrite)
 		info.ClockAhead = time.Until(time.UnixMicro(int64(h.Number)))
 		info.Heads = heads
+		info.LacksPinset = h.LacksPinset
 		info.Count = h.Count
 		info.Digest = [32]byte(h.Digest)
 		info.Blocks = h.Blocks

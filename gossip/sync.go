@@ -44,11 +44,12 @@ func openStream(ctx context.Context, h host.Host, p peer.ID, proto protocol.ID) 
 }
 
 func (n *Network) heartbeat(withAddrs bool) wire.Heartbeat {
+	lacksPinset := n.deps.CheckPinset != nil && n.deps.CheckPinset() != nil // before the heads, which can be from before the wait has ended
 	s := n.deps.Summary()
 	h := wire.Heartbeat{
 		Number: uint64(n.cfg.Clock().UnixMicro()), Heads: wire.CIDBytes(s.Heads[:min(len(s.Heads), wire.MaxHeads)]),
 		Count: s.Count, Digest: s.Digest[:], Height: s.Height, Blocks: s.Blocks, Seq: n.deps.StatusReports.Seqs()[n.ID()],
-		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(),
+		Epoch: n.deps.Epochs.Epoch(), CompactionDigest: n.deps.Epochs.CompactionDigest(), LacksPinset: lacksPinset,
 	}
 	h.Stewards, h.StewardName, h.StewardSignature = n.ownStewards()
 	if n.deps.CannotWrite != nil {

@@ -139,6 +139,7 @@ type PeerState struct {
 	Sync         *SyncProgress // progress of the running transfer of deltas, or nil if none is running
 
 	CannotWrite Reason // why the member can store nothing new, or NoReason
+	LacksPinset bool   // whether the member waits for its first sync, so that Heads can be only a part of the history
 
 	// HighWaterMark is the time in the member's last direct heartbeat, or in a later forwarded one, in
 	// Unix microseconds by the member's clock. It is 0 if there was none.

@@ -109,6 +109,7 @@ func openNetwork(ctx context.Context, below *stateLayer) (_ *networkLayer, err e
 		StatusReports: reports, Answerer: mux, Epochs: l.state, NodeAddrs: l.node.addrs,
 		Refused:      isSendersFault,
 		CannotWrite:  l.late.cannotWrite,
+		CheckPinset:  l.state.CheckPinset,
 		SecretInvite: l.late.secretInvite,
 		CatchUps:     l.catchUps,
 		StoredMark:   func(id peer.ID) uint64 { return l.members.HighWaterMark(id) }, // nothing is heard before Run

@@ -108,6 +108,7 @@ func (l *networkLayer) saveAddresses(ctx context.Context) error {
 	for {
 		saved = l.clusterDir.SavePeers(l.network.KnownAddrs(), saved)
 		if wait.Sleep(ctx, 2*time.Second) != nil {
+			l.clusterDir.SavePeers(l.network.KnownAddrs(), saved) // a founder who loses its state waits only if it knows of others
 			return nil
 		}
 	}

@@ -100,6 +100,7 @@ type Heartbeat struct {
 	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
 	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the succession, if the sender has its charter
 	CannotWrite      uint64    `cbor:"cw,omitempty"` // why the sender can store nothing new, as a pinset.Reason
+	LacksPinset      bool      `cbor:"np,omitempty"` // whether the sender waits for its first sync
 }
 
 // Message is a pubsub message on the cluster's topic.

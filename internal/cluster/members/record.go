@@ -183,13 +183,14 @@ const (
 
 // resumeSigning lets this peer sign changes again if it now has all changes that a
 // connected member has. Signing is paused at the start if the peer may have lost some of
-// its own changes, for example because it was restored from a backup.
+// its own changes, for example because it was restored from a backup. A member that waits
+// for the pinset itself proves nothing.
 func (rc *Record) resumeSigning(ctx context.Context, peers []pinset.PeerState) {
 	if rc.cfg.State.SigningPaused() == nil {
 		return
 	}
 	for _, s := range peers {
-		if s.LastSeen.IsZero() || !rc.cfg.State.Authority().IsMember(s.ID) {
+		if s.LastSeen.IsZero() || s.LacksPinset || !rc.cfg.State.Authority().IsMember(s.ID) {
 			continue
 		}
 		rc.comparing.Note(ctx, rc.cfg.Log, "compare the state with another member", rc.cfg.State.ResumeSigning(ctx, s.Heads))
