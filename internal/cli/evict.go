@@ -48,7 +48,8 @@ func evict(c *cli.Context, running *restclient.Client, id peer.ID) error {
 	}
 
 	after, _ := restclient.Get(c.Context, running, rights.ListInvites) // the member is evicted even if this fails
-	copies := "The others now make the copies that " + name + " had."
+	// Another admin can have evicted the witness at the same moment, so the check does not prove that the others have all.
+	copies := advise(c, "Ask %s to keep their disk until this says that all items are safe: %s", name, pinset.DoStatus)
 	if done.Loss != "" {
 		copies = "What only " + name + " has is still on that disk: add it again to save it."
 	}

@@ -124,7 +124,10 @@ func printPlan(c *cli.Context, o plan.Plan) {
 		fmt.Fprintf(out, "  data to copy between members: %s\n", amount(o.Moved.Copies, "copy", o.Moved.Bytes))
 		fmt.Fprintf(out, "  too few copies until then: %s\n", count(o.AtRisk, "item"))
 		if o.Lost > 0 {
-			fmt.Fprintf(out, "  LOST, because no other member has a copy: %s\n", count(o.Lost, "item"))
+			fmt.Fprintf(out, "  LOST, because no other member confirms a copy: %s\n", count(o.Lost, "item"))
+		}
+		if o.Loss != "" {
+			fmt.Fprintf(out, "  %s\n", wrap(oneLine(o.Loss), 2))
 		}
 		if o.AtRisk > 0 && slices.ContainsFunc(o.If, func(change string) bool { return strings.HasPrefix(change, "leave:") }) {
 			fmt.Fprintln(out, "  (none, if the member hands over its data first: see `pinfold drain`)")

@@ -181,6 +181,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	l.reporter = status.New(ms, status.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
 		State: l.timedState, Feed: l.state.Subscribe(), Tracker: l.tracker, Network: l.network, Nodes: l.fetcher, Repairs: l.repair.Repairs, Block: l.fetcher.Blocks().Get,
+		FormerPins: l.late.formerPins,
 	})
 	l.pinnedBlocks = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: l.gatewayState(), Node: l.node, Store: l.store, Public: l.servesStrangers, Log: l.log})
 
@@ -454,7 +455,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: l.history.Run, routes: history.Routes(l.history), health: l.history.Health},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
-		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), l.timedState, l.cluster))},
+		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), l.timedState, l.cluster, l.rights.Roles))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},
 		{name: "lists", routes: lists.Routes(addresses), health: addresses.Health},
 		{name: "publish", run: l.publisher.Run, routes: publish.Routes(l.publisher), health: l.publisher.Health},

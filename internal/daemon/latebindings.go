@@ -196,11 +196,15 @@ func (lb *lateBindings) onlyOn(ctx context.Context, leavers []peer.ID) (pinset.O
 	return lb.core.Load().reporter.OnlyOn(ctx, leavers)
 }
 
-// The volunteer and the events ask the history for removed pins and late changes. The history writes
+// The reporter, the volunteer and the events ask the history for removed pins and late changes. The history writes
 // events, and needs the totals of the overview, which asks whether this peer is a volunteer.
 
 func (lb *lateBindings) removed(ctx context.Context, f history.RemovedFilter) iter.Seq2[history.Removed, error] {
 	return lb.history.Removed(ctx, f)
+}
+
+func (lb *lateBindings) formerPins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
+	return lb.history.FormerPins(ctx)
 }
 
 func (lb *lateBindings) lateChanges() []health.Finding { return lb.history.LateHealth() }

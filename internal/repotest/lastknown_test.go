@@ -17,9 +17,9 @@ func TestLastKnownCopiesAreOnlyShown(t *testing.T) {
 		"internal/cluster/clustertest/rig.go":          1, // the overview
 		"internal/cluster/status/catalog/doubts.go":    2,
 		"internal/cluster/status/catalog/events.go":    1,
-		"internal/cluster/status/eviction.go":          2, // only to refuse an eviction
+		"internal/cluster/status/eviction.go":          4, // only to refuse an eviction
 		"internal/cluster/status/facts.go":             1, // an item is not lost while a member may have it
-		"internal/cluster/status/lastknown.go":         3,
+		"internal/cluster/status/lastknown.go":         4,
 		"internal/cluster/status/overview/inspect.go":  3,
 		"internal/cluster/status/overview/item.go":     2,
 		"internal/cluster/status/overview/snapshot.go": 1, // the deficit

@@ -7,6 +7,7 @@ package clustertest
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -181,6 +182,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	p.Reporter = status.New(p.Members, status.Config{
 		Self: key.ID(), Clock: clock, Log: log,
 		State: state, Feed: subscribe(), Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.block,
+		FormerPins: func(ctx context.Context) iter.Seq2[pinset.Pin, error] { return p.FormerPins(ctx) },
 	})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
 		Clock: clock, Log: log,

@@ -48,27 +48,22 @@ func (o *Outcome) addCosts(before, after *identity.Authority, undecided []Guest)
 	}
 }
 
-// lossOf says what is known about the items that can be lost with some members, or returns "" if there are
-// none. It also returns those of the members who may have these items.
-func (ro *Roles) lossOf(ctx context.Context, leaving []Leaver) (text string, holders []peer.ID) {
-	if len(leaving) == 0 {
-		return "", nil
-	}
-	var ids []peer.ID
-	for _, m := range leaving {
-		ids = append(ids, m.ID)
+// LossOf says what is known about the items that can be lost with some members, and returns them. The text is ""
+// only if the check has run, and has found none.
+func (ro *Roles) LossOf(ctx context.Context, leavers []peer.ID) (text string, only pinset.OnlyCopies) {
+	if len(leavers) == 0 {
+		return "", only
 	}
 
-	var only pinset.OnlyCopies
-	err := ro.awaitItems(ctx, ids)
+	err := ro.awaitItems(ctx, leavers)
 	if err == nil {
-		only, err = ro.onlyOn(ctx, ids)
+		only, err = ro.onlyOn(ctx, leavers)
 	}
 	if err != nil {
-		return "pinfold cannot check whether an item would lose its only copy: " + pinset.Message(err), nil
+		return "pinfold cannot check whether an item would lose its only copy: " + pinset.Message(err), pinset.OnlyCopies{}
 	}
 	if len(only.CIDs) == 0 {
-		return "", nil
+		return "", only
 	}
 
 	have := english.PluralWord(len(only.Holders), "has the only copy", "have the only copies")
@@ -79,7 +74,10 @@ func (ro *Roles) lossOf(ctx context.Context, leaving []Leaver) (text string, hol
 	if n := len(only.Unconfirmed); n > 0 {
 		text += fmt.Sprintf(". %s %s not confirmed a copy", ro.lastNames(only.Unconfirmed), english.PluralWord(n, "has", "have"))
 	}
-	return text, only.Holders
+	if n := len(only.Silent); n > 0 {
+		text += fmt.Sprintf(". %s had a copy, but %s not answer now", ro.lastNames(only.Silent), english.PluralWord(n, "does", "do"))
+	}
+	return text, only
 }
 
 // awaitItems fetches the changes of the others, and returns an error if this peer may still lack some. It cannot
@@ -94,9 +92,9 @@ func (ro *Roles) awaitItems(ctx context.Context, leavers []peer.ID) error {
 		waitUntil(ctx, connectTime, hasHeard)
 	}
 
-	anyStays := slices.ContainsFunc(others, func(id peer.ID) bool { return !slices.Contains(leavers, id) })
-	if anyStays && !hasHeard() {
-		return errors.New("this computer has heard no other member since it started, and may not know the latest items")
+	staying := slices.DeleteFunc(others, func(id peer.ID) bool { return slices.Contains(leavers, id) })
+	if len(staying) > 0 && !hasHeard() {
+		return fmt.Errorf("this computer has heard no other member since it started, and may not know the latest items. Wait for %s", ro.lastNames(staying))
 	}
 
 	// A member that hangs never answers, and must not keep an eviction from going on.
@@ -121,10 +119,13 @@ func (ro *Roles) lastNames(ids []peer.ID) string {
 	return english.WordSeries(names, "and")
 }
 
-// adviseOnLoss says what to do about the holders in a result of lossOf.
-func (ro *Roles) adviseOnLoss(c Change, holders []peer.ID) pinset.Todo {
+// adviseOnLoss says what to do about a result of LossOf.
+func (ro *Roles) adviseOnLoss(c Change, only pinset.OnlyCopies) pinset.Todo {
 	var first pinset.Todo
-	for _, id := range holders {
+	if len(only.Silent) > 0 {
+		first = pinset.Advise("wait for %s to come online. If that is not possible:\n", ro.lastNames(only.Silent))
+	}
+	for _, id := range only.Holders {
 		name := ro.members.NameOf(id)
 		switch record, _ := ro.state.Authority().LastRecord(id); {
 		case !ro.isRunning(id):

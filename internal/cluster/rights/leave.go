@@ -74,11 +74,11 @@ func (dp *Departure) CheckLoss(ctx context.Context) error {
 	if err := dp.CheckLeave(); err != nil || !dp.members.IsMember(dp.self) || dp.members.IsEvicted() {
 		return nil // leaving is refused anyway, or changes nothing for the others
 	}
-	loss, holders := dp.roles.lossOf(ctx, []Leaver{{ID: dp.self}})
+	loss, only := dp.roles.LossOf(ctx, []peer.ID{dp.self})
 	if loss == "" {
 		return nil
 	}
-	return Outcome{Loss: loss, Instead: dp.roles.adviseOnLoss(Change{Action: Evict, Member: dp.self}, holders)}.Refusal()
+	return Outcome{Loss: loss, Instead: dp.roles.adviseOnLoss(Change{Action: Evict, Member: dp.self}, only)}.Refusal()
 }
 
 // Leave removes this peer from the cluster, unless CheckLeave returns an error.

@@ -244,11 +244,7 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 		say("%s", closedSecretCost)
 	}
 
-	leaving := []Leaver{{ID: old}}
-	for _, id := range p.rivals {
-		leaving = append(leaving, Leaver{ID: id})
-	}
-	p.Loss, _ = r.roles.lossOf(ctx, leaving)
+	p.Loss, _ = r.roles.LossOf(ctx, append([]peer.ID{old}, p.rivals...))
 	return p, nil
 }
 

@@ -51,9 +51,13 @@ func (ro *Roles) Change(ctx context.Context, c Change) (Outcome, error) {
 	if err != nil {
 		return out, err
 	}
-	if loss, holders := ro.lossOf(ctx, out.Leaving); loss != "" {
+	var leavers []peer.ID
+	for _, m := range out.Leaving {
+		leavers = append(leavers, m.ID)
+	}
+	if loss, only := ro.LossOf(ctx, leavers); loss != "" {
 		out.Loss = loss
-		out.Instead = ro.adviseOnLoss(c, holders)
+		out.Instead = ro.adviseOnLoss(c, only)
 	}
 	switch {
 	case c.DryRun:

@@ -30,6 +30,7 @@ func (s *evictionScene) says(p *clustertest.Peer, change func(*pinset.HoldingRep
 
 // runsOlderBuild replaces the leaver's report by one that cannot list surplus copies.
 func (s *evictionScene) runsOlderBuild() {
+	s.leaver.Tracker.Holding.Ready = false // or it would sign a report of this build when it is asked
 	reports := s.leaver.Members.Reports()
 	old := *reports.Latest(s.IDs.ID(1))
 	old.ListsSurplus = false
@@ -46,6 +47,10 @@ func TestEvictionNeedsAWitness(t *testing.T) {
 		isAtRisk     bool
 		isCertain    bool
 		awaitsOthers bool
+		isSilent     bool // whether the result names the other member as one who does not answer
+		neverHad     bool // whether no member has published a size
+		leaverAdds   bool
+		isUploaded   bool
 	}{
 		{name: "the leaver holds it", holder: leaver, isAtRisk: true, isCertain: true, reports: func(s *evictionScene) { s.leaver.Says() }},
 		{name: "the leaver's report is on its way", holder: leaver, isAtRisk: true, reports: func(*evictionScene) {}},
@@ -61,6 +66,51 @@ func TestEvictionNeedsAWitness(t *testing.T) {
 		{name: "another member has confirmed it", holder: other, reports: func(s *evictionScene) {
 			s.says(s.leaver, func(r *pinset.HoldingReport) { r.Surplus = s.item })
 			s.other.Says()
+		}},
+		{name: "the witness is offline", holder: other, isAtRisk: true, isSilent: true, reports: func(s *evictionScene) {
+			s.says(s.leaver, func(r *pinset.HoldingReport) { r.Surplus = s.item })
+			s.Split(other)
+		}},
+		{name: "the witness is connected, and hangs", holder: other, isAtRisk: true, isSilent: true, reports: func(s *evictionScene) {
+			s.says(s.leaver, func(r *pinset.HoldingReport) { r.Surplus = s.item })
+			s.admin.Net.Set(other, memberstest.Hang)
+		}},
+		{name: "the witness has lost its state", holder: other, isAtRisk: true, isSilent: true, reports: func(s *evictionScene) {
+			s.says(s.leaver, func(r *pinset.HoldingReport) { r.Surplus = s.item })
+			s.admin.Net.Hears(other, &pinset.PeerState{Connected: true, LastSeen: time.Now(), LacksPinset: true})
+		}},
+		{name: "the witness has lost its copy since its report", holder: other, isAtRisk: true, awaitsOthers: true, reports: func(s *evictionScene) {
+			s.says(s.leaver, func(r *pinset.HoldingReport) { r.Surplus = s.item })
+			s.other.Holds(s.item...)
+		}},
+		{name: "the only holder is offline, and the leaver has no copy", holder: other, reports: func(s *evictionScene) {
+			s.leaver.Says()
+			s.Split(other)
+		}},
+		{name: "nobody has had it, and the leaver says that it waits", holder: leaver, neverHad: true, leaverAdds: true, reports: func(s *evictionScene) {
+			s.leaver.Says(s.item...)
+		}},
+		{name: "nobody has had it, but the leaver has just got it", holder: leaver, neverHad: true, isAtRisk: true, isCertain: true, reports: func(s *evictionScene) {
+			s.leaver.Says(s.item...)
+			s.leaver.Tracker.Set(pinset.Local{CID: s.item[0], Status: pinset.StatusPinned})
+		}},
+		{name: "nobody has had it, and the leaver died while it searched", holder: leaver, neverHad: true, reports: func(s *evictionScene) {
+			s.leaver.Says(s.item...)
+			s.Split(leaver)
+		}},
+		{name: "nobody has had it, and the leaver died after it pinned the CID", holder: leaver, neverHad: true, leaverAdds: true, reports: func(s *evictionScene) {
+			s.Split(leaver)
+		}},
+		{name: "nobody has had it or found it, and the leaver's disk is away", holder: leaver, neverHad: true, reports: func(s *evictionScene) {
+			s.leaver.SaysDiskAway(s.item...)
+			s.says(s.other, func(r *pinset.HoldingReport) { r.Missing, r.NotFound = s.item, s.item })
+		}},
+		{name: "no size is known, but the dead leaver has reported a copy", holder: leaver, neverHad: true, isAtRisk: true, isCertain: true, reports: func(s *evictionScene) {
+			s.leaver.Says()
+			s.Split(leaver)
+		}},
+		{name: "no size is known, but the dead leaver has uploaded it", holder: leaver, neverHad: true, leaverAdds: true, isUploaded: true, isAtRisk: true, reports: func(s *evictionScene) {
+			s.Split(leaver)
 		}},
 		{name: "the leaver has a surplus copy", holder: other, isAtRisk: true, awaitsOthers: true, reports: func(s *evictionScene) {
 			s.says(s.leaver, func(r *pinset.HoldingReport) { r.Surplus = s.item })
@@ -98,8 +148,14 @@ func TestEvictionNeedsAWitness(t *testing.T) {
 				}
 				time.Sleep(time.Hour)
 
-				s.admin.MustPin(pinset.Pin{CID: s.item[0], Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(row.holder)}})
-				memberstest.Value(s.admin.State.Commit(t.Context(), s.admin.State.SizeOp(s.item[0], 100)))
+				pin := pinset.Pin{CID: s.item[0], Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{r.IDs.ID(row.holder)}}
+				if row.leaverAdds {
+					pin.By = pinset.AddersOf(r.IDs.ID(leaver))
+				}
+				s.admin.WritePin(pin.WithUploaded(row.isUploaded))
+				if !row.neverHad {
+					memberstest.Value(s.admin.State.Commit(t.Context(), s.admin.State.SizeOp(s.item[0], 100)))
+				}
 				s.admin.Says()
 				s.other.Says()
 				row.reports(s)
@@ -110,6 +166,9 @@ func TestEvictionNeedsAWitness(t *testing.T) {
 				}
 				if row.isAtRisk && !row.awaitsOthers && row.isCertain != got.IsCertain {
 					t.Errorf("IsCertain = %t, want %t", got.IsCertain, row.isCertain)
+				}
+				if isSilent := slices.Equal(got.Silent, []peer.ID{r.IDs.ID(other)}); isSilent != row.isSilent {
+					t.Errorf("Silent = %v, want the other member: %t", got.Silent, row.isSilent)
 				}
 				if row.awaitsOthers && !slices.Equal(got.Unconfirmed, []peer.ID{r.IDs.ID(other)}) {
 					t.Errorf("Unconfirmed = %v, want the holder", got.Unconfirmed)

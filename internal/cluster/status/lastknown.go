@@ -74,6 +74,35 @@ func (l LastKnown) IsLasting(a copies.Assignment, id peer.ID) bool {
 	return a.Includes(id) || record.State != identity.Draining && slices.Contains(l.rp.reports.Temporary(a.Pins[0].CID), id)
 }
 
+// FormerHolders returns the former members whose last reports show data that a CID needs, and that no member has.
+func (l LastKnown) FormerHolders(ctx context.Context, f *judge.Facts) (ids []peer.ID) {
+	if f.Copies > 0 {
+		return nil
+	}
+
+	var missing []cid.Cid
+	if f.Had {
+		missing = append(missing, f.CID)
+	}
+	if f.Split != nil && f.Split.Complete {
+		for k, n := range f.Split.Thin {
+			if n == 0 {
+				missing = append(missing, k)
+			}
+		}
+	}
+
+	for _, k := range missing {
+		if a, err := l.rp.reports.AssignmentOf(ctx, k); err == nil && len(a.Pins) > 0 { // after an error, the alarm only lacks a name
+			ids = union(ids, l.rp.reports.LastKnown(ctx).FormerHolders(ctx, a))
+		}
+	}
+	for _, needed := range slices.Concat(f.Remnants, f.PathPins) {
+		ids = union(ids, l.FormerHolders(ctx, needed))
+	}
+	return ids
+}
+
 // Judge returns the answer for a result of Status.
 func (l LastKnown) Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error) {
 	return l.rp.Judge(ctx, s, c)

@@ -52,6 +52,9 @@ type Config struct {
 	// Repairs returns how many copies this peer has ever repaired, and the latest of them with its time. It can be nil.
 	Repairs func() (count uint64, latest cid.Cid, at time.Time)
 
+	// FormerPins yields the removed pins that this peer remembers, also those that were pinned again.
+	FormerPins func(context.Context) iter.Seq2[pinset.Pin, error]
+
 	// Block reads a block from this peer or another member; see fetch.Blocks.Get.
 	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
 }
@@ -85,6 +88,8 @@ type common struct {
 	fresh     freshReports
 	fetches   fetches
 
+	formerPins func(context.Context) iter.Seq2[pinset.Pin, error]
+
 	publishing sync.Mutex // held by Publish, so that an older state never gets a higher sequence number
 	onRequest  sync.Mutex // held while publishOnRequest publishes
 
@@ -97,7 +102,7 @@ type common struct {
 func New(ms *members.Members, cfg Config) *Reporter {
 	both := &common{
 		members: ms, reports: ms.Reports(), self: cfg.Self, clock: cfg.Clock, log: cfg.Log, state: cfg.State, tracker: cfg.Tracker, network: cfg.Network, nodes: cfg.Nodes, feed: cfg.Feed, tasks: wait.NewTasks(),
-		repairs:   cfg.Repairs,
+		repairs: cfg.Repairs, formerPins: cfg.FormerPins,
 		manifests: manifests{block: cfg.Block, known: map[string]manifest{}},
 		watches:   watches{running: map[*watch]struct{}{}, followed: map[peer.ID]*followed{}, listeners: map[*listener]struct{}{}},
 	}

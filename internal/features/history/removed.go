@@ -202,6 +202,26 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 	}
 }
 
+// FormerPins yields each recorded value of a removed pin, even if its CID is pinned again.
+func (h *History) FormerPins(ctx context.Context) iter.Seq2[pinset.Pin, error] {
+	return func(yield func(pinset.Pin, error) bool) {
+		_ = h.readLog(ctx) // as in Removed
+		for _, row := range h.removed.latest(maxRemovals) {
+			rec, err := h.removed.read(ctx, row.key)
+			if err != nil && !errors.Is(err, ds.ErrNotFound) { // prune can have deleted the record
+				yield(pinset.Pin{}, pinset.Wrap(pinset.KindUnavailable, err, "list removed items"))
+				return
+			}
+
+			for _, g := range rec.Pins {
+				if p, err := pinset.Check(g.Key, g.Value); err == nil && !yield(p, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // isStillRemoved reports whether nobody has undone a removal.
 func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
 	pins, err := h.state.PinsOf(ctx, r.Pin.CID)

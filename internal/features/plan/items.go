@@ -62,7 +62,7 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 
 func (n *counter) addDerived(p pinset.Pin) {
 	if p.IsPart() {
-		n.splitOf(p.Owner).addPart(p, n.move(allocation.ItemOf(p, 0)))
+		n.splitOf(p.Owner).addPart(n.move(allocation.ItemOf(p, 0)))
 		return
 	}
 	if p.IsRemnant() || p.Type().Purpose == pinset.PurposeFolder { // it takes space, but is no item
@@ -75,7 +75,7 @@ func (n *counter) addDerived(p pinset.Pin) {
 
 func (n *counter) splitOf(owner string) *splitPin {
 	if n.splitPins[owner] == nil {
-		n.splitPins[owner] = &splitPin{stripes: map[pinset.PlacementKey]stripe{}}
+		n.splitPins[owner] = &splitPin{}
 	}
 	return n.splitPins[owner]
 }
@@ -102,7 +102,7 @@ func (n *counter) addItem(versions []pinset.Pin) {
 		if m.is.Short > worst.is.Short {
 			short = p
 		}
-		worst = move{worse(worst.was, m.was), worse(worst.is, m.is), worst.lost || m.lost, worst.atRisk || m.atRisk}
+		worst = move{worse(worst.was, m.was), worse(worst.is, m.is), worst.atRisk || m.atRisk}
 	}
 
 	n.count(allocation.ItemOf(versions[0], 0), worst)

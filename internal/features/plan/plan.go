@@ -41,7 +41,12 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 		return Plan{}, err
 	}
 
+	// The allocation says only who should have a copy.
+	loss, only := pl.losses.LossOf(ctx, sim.leavers)
+
 	out := diff.Totals
+	out.Loss = loss
+	out.Lost = uint64(len(only.CIDs))
 	out.Coded = BeforeAfter{before.UsableCoded(usualCode) << 20, after.UsableCoded(usualCode) << 20}
 	out.If = changes
 	out.Members = sim.Members(diff)

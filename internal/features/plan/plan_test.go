@@ -22,7 +22,15 @@ func filled(t *testing.T, pins int, lent ...uint64) *clustertest.Rig {
 	for i := range pins {
 		r.Peers[0].MustPin(pinset.Pin{CID: memberstest.CID(i), Size: 1e9})
 	}
+	reportAll(r)
 	return r
+}
+
+// reportAll lets each member report that it has its copies.
+func reportAll(r *clustertest.Rig) {
+	for _, p := range r.Peers {
+		p.Says()
+	}
 }
 
 // moved adds up the copies that members get and give away.
@@ -448,6 +456,7 @@ func TestItemCountsWithItsLargestVersion(t *testing.T) {
 		last = p.MustPin(next)
 	}
 
+	reportAll(p.Rig())
 	var lost uint64
 	for _, change := range []string{"leave:peer0", "leave:peer1"} {
 		o := memberstest.Value(plannerOf(p).Outlook(t.Context(), []string{change}))
@@ -469,6 +478,16 @@ func TestItemCountsWithItsLargestVersion(t *testing.T) {
 	}
 }
 
+func TestPlanKnowsWhoReallyHasACopy(t *testing.T) {
+	r := filled(t, 1, 10, 10) // both should have the item
+	r.Peers[0].Says(memberstest.CID(0))
+
+	o := memberstest.Value(plannerOf(r.Peers[0]).Outlook(t.Context(), []string{"leave:peer1"}))
+	if o.Lost != 1 || !strings.Contains(o.Loss, "peer1 may have the only copy of 1 item") {
+		t.Errorf("Lost = %d, Loss = %q; want the item that only peer1 has", o.Lost, o.Loss)
+	}
+}
+
 func plannerOf(p *clustertest.Peer) *plan.Planner {
-	return plan.New(p.Members.Reports(), p.State, p.Cluster)
+	return plan.New(p.Members.Reports(), p.State, p.Cluster, p.Rights.Roles)
 }

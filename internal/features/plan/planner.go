@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -18,11 +19,12 @@ type Planner struct {
 	reports *members.Reports
 	state   State
 	peers   Peers
+	losses  Losses
 }
 
 // New returns a Planner.
-func New(reports *members.Reports, state State, peers Peers) *Planner {
-	return &Planner{reports: reports, state: state, peers: peers}
+func New(reports *members.Reports, state State, peers Peers, losses Losses) *Planner {
+	return &Planner{reports: reports, state: state, peers: peers, losses: losses}
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.
@@ -40,4 +42,9 @@ type State interface {
 // Peers describes the members; see package cluster.
 type Peers interface {
 	Peers(ctx context.Context) iter.Seq2[pinset.Peer, error]
+}
+
+// Losses is the check that an eviction must pass; see rights.Roles.
+type Losses interface {
+	LossOf(ctx context.Context, leavers []peer.ID) (text string, only pinset.OnlyCopies)
 }

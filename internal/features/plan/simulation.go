@@ -25,6 +25,7 @@ type Simulation struct {
 	policy    allocation.Policy
 	lent      map[peer.ID]uint64 // disk space in bytes that each member lends
 	joiners   []peer.ID
+	leavers   []peer.ID
 }
 
 // Simulate returns a copy of the current members and policy, for trying out changes.
@@ -110,6 +111,7 @@ func (s *Simulation) domains(home string) []string {
 func (s *Simulation) leave(text, name string) error {
 	i, err := s.find(text, name)
 	if err == nil {
+		s.leavers = append(s.leavers, s.members[i].ID)
 		s.members = slices.Delete(s.members, i, i+1)
 	}
 	return err
@@ -222,8 +224,8 @@ func (c *Comparison) Add(it allocation.Item) allocation.Placement {
 
 // move says what a change does to one pin.
 type move struct {
-	was, is      allocation.Placement
-	lost, atRisk bool
+	was, is allocation.Placement
+	atRisk  bool
 }
 
 // judge says what the change does to a pin. It counts nothing.
@@ -241,7 +243,7 @@ func (c *Comparison) judge(it allocation.Item) move {
 			left++
 		}
 	}
-	return move{was, is, left == 0 && len(had) > 0, left < is.Required+is.Short}
+	return move{was, is, left < is.Required+is.Short}
 }
 
 // move is like judge, and counts the copies of the pin for its members.
@@ -266,9 +268,6 @@ func (c *Comparison) move(it allocation.Item) move {
 }
 
 func (c *Comparison) count(it allocation.Item, m move) {
-	if m.lost {
-		c.Totals.Lost++
-	}
 	if m.atRisk {
 		c.Totals.AtRisk++
 	}

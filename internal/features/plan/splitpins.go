@@ -3,7 +3,6 @@ package plan
 import (
 	"context"
 	"fmt"
-	"math/bits"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -17,28 +16,13 @@ import (
 // splitPin is what a Comparison knows about the split pins that share an owner of parts. Each of
 // them counts as if it had all these parts.
 type splitPin struct {
-	was, is      allocation.Placement
-	lost, atRisk bool
-	stripes      map[pinset.PlacementKey]stripe // the versions of a stripe have the same placement key and holders
+	was, is allocation.Placement
+	atRisk  bool
 }
 
-// stripe has a bit for each number of a shard that is in the pinset, and that the change loses.
-type stripe struct{ pinned, lost uint64 }
-
-func (a *splitPin) addPart(p pinset.Pin, m move) {
+func (a *splitPin) addPart(m move) {
 	a.was, a.is = worse(a.was, m.was), worse(a.is, m.is)
-	if p.Shard == 0 {
-		a.lost = a.lost || m.lost
-		a.atRisk = a.atRisk || m.atRisk
-		return
-	}
-	s := a.stripes[p.PlacementKey]
-	s.pinned |= 1 << p.Shard
-	if m.lost {
-		s.lost |= 1 << p.Shard
-		a.atRisk = true
-	}
-	a.stripes[p.PlacementKey] = s
+	a.atRisk = a.atRisk || m.atRisk
 }
 
 func worse(a, b allocation.Placement) allocation.Placement {
@@ -52,11 +36,7 @@ func worse(a, b allocation.Placement) allocation.Placement {
 func (c *Comparison) judgeSplit(a splitPin, parent pinset.Pin) move {
 	it := allocation.ItemOf(parent, 0)
 	a.was, a.is = worse(codeShort(c.before, it), a.was), worse(codeShort(c.after, it), a.is)
-	for _, s := range a.stripes {
-		left := bits.OnesCount64(s.pinned &^ s.lost)
-		a.lost = a.lost || left < it.Raid.Data() && parent.Manifest != ""
-	}
-	return move{a.was, a.is, a.lost, a.atRisk}
+	return move{a.was, a.is, a.atRisk}
 }
 
 // codeShort returns a placement that lacks a copy if the shards of a split pin must share members or homes.

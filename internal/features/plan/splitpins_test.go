@@ -21,6 +21,7 @@ func TestCodedPinCountsAsOnePin(t *testing.T) {
 	if err := p.ChangePins(t.Context(), shards, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return shards[i], true }); err != nil {
 		t.Fatal(err)
 	}
+	reportAll(p.Rig())
 	leaving := []string{"leave:peer1", "leave:peer2", "leave:peer3"}
 	for n, want := range []struct{ atRisk, lost uint64 }{{0, 0}, {1, 0}, {1, 0}, {1, 1}} {
 		o, err := plannerOf(p).Outlook(t.Context(), leaving[:n])

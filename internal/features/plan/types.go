@@ -18,10 +18,11 @@ type Plan struct {
 	Older    uint64          `json:"older_versions,omitempty"` // number of older versions; if there are any, all sizes are a minimum, because an item counts with its largest version only
 	Moved    pinset.Amount   `json:"moved"`                    // copies that members would have to fetch
 	Members  []PlannedMember `json:"members"`
-	Short    BeforeAfter     `json:"short"`   // number of pins that cannot get their minimum number of copies
-	AtRisk   uint64          `json:"at_risk"` // number of pins that would temporarily have too few copies if all leaving members went offline at once
-	Lost     uint64          `json:"lost"`    // number of pins that would have no copy left if all leaving members went offline at once
-	Below    []ShortPin      `json:"below"`   // the first pins that cannot get their minimum number of copies
+	Short    BeforeAfter     `json:"short"`          // number of pins that cannot get their minimum number of copies
+	AtRisk   uint64          `json:"at_risk"`        // number of pins that would temporarily have too few copies if all leaving members went offline at once
+	Lost     uint64          `json:"lost"`           // number of CIDs that can be lost with the leaving members, by the check that an eviction must pass
+	Loss     string          `json:"loss,omitempty"` // which these are, or why the check cannot run; empty only if nothing would be lost
+	Below    []ShortPin      `json:"below"`          // the first pins that cannot get their minimum number of copies
 	Usable   []Usable        `json:"usable"`
 	Coded    BeforeAfter     `json:"usable_coded,omitzero"` // how much data fits with the erasure code 4+2
 	Warnings []string        `json:"warnings"`

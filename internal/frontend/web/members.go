@@ -323,7 +323,7 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		_, err := s.changeRights(r, rights.Change{Action: rights.Evict, Member: id})
-		return &notice{Text: name + " is no longer a member" + s.stillReadable(r)}, err
+		return &notice{Text: name + " is no longer a member. Ask them to keep their disk until all items are safe" + s.stillReadable(r)}, err
 	},
 }
 

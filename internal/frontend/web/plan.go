@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
@@ -36,7 +37,11 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 	v.Title = "Plan"
 	d := newPlanData(r.URL.Query(), v.Members)
 	v.Data = d
-	p, err := s.plans.get(d.change()+v.membersKey(), 10*time.Minute, func() (plan.Plan, error) {
+	maxAge := 10 * time.Minute
+	if strings.HasPrefix(d.change(), "leave:") { // the answer depends on the copies that exist now
+		maxAge = askedAge
+	}
+	p, err := s.plans.get(d.change()+v.membersKey(), maxAge, func() (plan.Plan, error) {
 		return restclient.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
 	})
 	if err != nil {
@@ -97,8 +102,13 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	case p.Lost > 0:
 		a.Tone = toneLost
 		a.Icon = "octagon-x"
-		a.Title = items(int(p.Lost), "would be lost", "would be lost")
-		a.Text = "No other member has them. Let " + name + " hand over their copies before they leave."
+		a.Title = items(int(p.Lost), "could be lost", "could be lost")
+		a.Text = p.Loss + ". Let " + name + " hand over their copies before they leave."
+	case p.Loss != "":
+		a.Tone = toneUnknown
+		a.Icon = "triangle-alert"
+		a.Title = "It is not known whether items would be lost"
+		a.Text = p.Loss + "."
 	case d.hasTooFewMembers(p):
 		a.Tone = toneShort
 		a.Icon = "triangle-alert"

@@ -41,7 +41,7 @@ type Coverage struct {
 
 // NewCoverage creates a Coverage, which tells which members hold a pin.
 func NewCoverage(state State, store *Store, views *membership.Views) *Coverage {
-	return &Coverage{Views: views, state: state, store: store}
+	return &Coverage{Views: views, state: state, store: store, lastKnown: lastKnownCache{former: map[*StatusReport]reading{}}}
 }
 
 // Counted returns the status report by which a member's copies count, or nil. This is its

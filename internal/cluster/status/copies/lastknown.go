@@ -45,6 +45,8 @@ func (s *StatusReport) isExact() bool { return len(s.Digest) > 0 }
 type lastKnownCache struct {
 	mu   sync.Mutex
 	last *LastKnown
+
+	former map[*StatusReport]reading // for the last reports of former members
 }
 
 // LastKnown returns the reports that count now.
@@ -211,11 +213,39 @@ func (l *LastKnown) Proofs(ctx context.Context, a Assignment) (out Proofs) {
 // MayHave reports whether a member's report proves a copy of a CID, or may be about one but cannot be read with certainty.
 func (l *LastKnown) MayHave(ctx context.Context, a Assignment, id peer.ID) bool {
 	q := l.newQuestion(a)
-	r := l.readingOf(id)
-	if !q.isOpenFor(&r) || l.c.store.Disputed(id, q.hash) {
+	return q.mayHave(ctx, l.readingOf(id))
+}
+
+// FormerHolders returns the former members for which MayHave was true when they went.
+func (l *LastKnown) FormerHolders(ctx context.Context, a Assignment) (ids []peer.ID) {
+	q := l.newQuestion(a)
+	for _, s := range l.c.store.ofFormerMembers() {
+		if q.mayHave(ctx, l.formerReading(ctx, s)) {
+			ids = append(ids, s.Author)
+		}
+	}
+	return ids
+}
+
+func (l *LastKnown) formerReading(ctx context.Context, s *StatusReport) reading {
+	cache := &l.c.lastKnown
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	r, isRead := cache.former[s]
+	if !isRead {
+		r.StatusReport = s
+		l.complete(&r, l.c.KnowsPolicy(ctx, s))
+		cache.former[s] = r
+	}
+	return r
+}
+
+func (q *question) mayHave(ctx context.Context, r reading) bool {
+	if !q.isOpenFor(&r) || q.c.store.Disputed(r.Author, q.hash) {
 		return false
 	}
 
+	a, id := q.a, r.Author
 	found := q.read(ctx, &r)
 	if found.hasCopy {
 		return q.isEnough(id, found.mode) && found.mode == a.Mode

@@ -163,6 +163,18 @@ func (s *Store) Latest(id peer.ID) *StatusReport {
 	return s.latest[id].StatusReport
 }
 
+// ofFormerMembers returns the last reports of the peers that are no longer members.
+func (s *Store) ofFormerMembers() (out []*StatusReport) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for id, x := range s.latest {
+		if !s.isMember(id) {
+			out = append(out, x.StatusReport)
+		}
+	}
+	return out
+}
+
 // counted returns a member's latest report, or the one that it has recently replaced if the
 // latest one is ahead of this peer, or if its exceptions are not known.
 func (s *Store) counted(id peer.ID, isAhead func(*StatusReport) bool) *StatusReport {

@@ -223,6 +223,7 @@ type Counter interface {
 	Judge(ctx context.Context, s pinset.Summary, c judge.Circumstances) (judge.Answer, error)
 	LastingFacts(ctx context.Context, k cid.Cid, offline map[peer.ID]time.Time) (*judge.Facts, error)
 	IsLasting(a copies.Assignment, id peer.ID) bool
+	FormerHolders(ctx context.Context, f *judge.Facts) []peer.ID
 }
 
 // Status knows the members and their reports; see package status.

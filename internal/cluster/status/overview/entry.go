@@ -46,6 +46,7 @@ type class struct {
 	want          int
 	had           bool
 	firstOwner    string // see firstItem
+	formerHolders string // if no member has a copy: names of the former members that had one, separated by ownerEnd
 }
 
 const ownerEnd = "\x00"
@@ -232,9 +233,22 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 		err = l.addLasting(ctx, &answer, plain, isPlain)
 		found.IsShort = found.IsShort || answer.IsMoving
 		e.details = l.judged(&c, it, answer, old)
+		c.formerHolders = l.formerHolders(ctx, it, answer.State)
 	}
 	e.class = l.classes.of(c)
 	return e, found, err
+}
+
+// formerHolders returns the value of class.formerHolders.
+func (l *lookups) formerHolders(ctx context.Context, f *judge.Facts, state pinset.State) string {
+	if state == pinset.StateNoCopyOnline || state == pinset.StatePartlyFound { // members have all that there is
+		return ""
+	}
+	var names []string
+	for _, id := range l.ag.lastKnown.FormerHolders(ctx, f) {
+		names = append(names, l.ag.members.LastNameOf(id))
+	}
+	return strings.Join(names, ownerEnd)
 }
 
 // classOf returns the class of a CID, without its state.

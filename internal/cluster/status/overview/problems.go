@@ -35,7 +35,7 @@ var (
 		Title:   "{summary}",
 		Detail:  "a member has had the data, and now nobody finds it; the members keep searching",
 		Cure:    pinset.Advise("to see which: %s\nIf you have the files, add them again. To give one up: %s", show(pinset.StateLost), pinset.DoPinRm.With("NAME")),
-		Meaning: "a member has had some items, and now nobody finds them",
+		Meaning: "a member has had some items, and now nobody finds them, or only former members had them",
 	})
 
 	kindNoCopyOnline = health.Declare(health.Kind{

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -44,11 +45,15 @@ type shortage struct {
 	states  map[pinset.State]Affected
 	example oldest
 	missing judge.MissingCopy // what the example waits for
+	former  map[string]bool   // names of the former members that had one of the CIDs
 }
 
 func newShortages(s situation) shortages {
 	return shortages{situation: s, groups: map[shortageKey]*shortage{}, longest: map[peer.ID]longestWait{}}
 }
+
+// stateNoCopy stands for all states of a CID that only former members had, and that is not found to be lost yet.
+const stateNoCopy = pinset.StateUnknown
 
 // add takes a CID that lacks a copy.
 func (s *shortages) add(it Item, e *entry) {
@@ -60,9 +65,13 @@ func (s *shortages) add(it Item, e *entry) {
 	missing := it.WaitsFor(s.now, refusing)
 	key := shortageKey{kindCopiesMissing, missing.Peer}
 	since := e.since()
+	state := e.state
 	switch {
 	case e.state == pinset.StateLost:
 		key = shortageKey{kind: kindLost}
+	case e.formerHolders != "": // their disks can be wiped before a search has failed, so do not wait for that
+		key = shortageKey{kind: kindLost}
+		state = stateNoCopy
 	case e.state == pinset.StateNoCopyOnline:
 		key.kind = kindNoCopyOnline
 		since = missing.Since
@@ -77,10 +86,15 @@ func (s *shortages) add(it Item, e *entry) {
 
 	g := s.groups[key]
 	if g == nil {
-		g = &shortage{states: map[pinset.State]Affected{}}
+		g = &shortage{states: map[pinset.State]Affected{}, former: map[string]bool{}}
 		s.groups[key] = g
 	}
-	g.states[e.state] = g.states[e.state].with(isRow(it.Pin))
+	g.states[state] = g.states[state].with(isRow(it.Pin))
+	if e.formerHolders != "" {
+		for name := range strings.SplitSeq(e.formerHolders, ownerEnd) {
+			g.former[name] = true
+		}
+	}
 	g.example.add(it.Pin.CID, e, since)
 	if g.example.cid == it.Pin.CID {
 		g.missing = missing
@@ -162,6 +176,9 @@ func (g *shortage) finding(kind *health.Kind, self peer.ID) health.Finding {
 		clause := describe(state, g.states[state])
 		if state == pinset.StateSafe || state == pinset.StatePartlyFound {
 			clause = describeMoving(g.states[state])
+		} else if kind == kindLost && state == stateNoCopy {
+			a := g.states[state]
+			clause = a.String() + " " + english.PluralWord(a.Items, "has", "have") + " no copy"
 		}
 		clauses = append(clauses, clause)
 		count += g.states[state].Items
@@ -171,6 +188,13 @@ func (g *shortage) finding(kind *health.Kind, self peer.ID) health.Finding {
 	missing := g.missing
 	f := kind.Found(health.Args{"summary": strings.Join(clauses, ", "), "member": missing.Name}).Counting(count).From(g.example.began)
 	switch {
+	case len(g.former) > 0:
+		names := english.WordSeries(slices.Sorted(maps.Keys(g.former)), "and")
+		f.Detail = "former members may still have the data: " + names
+		f.Todo = pinset.Advise("keep the disks of %s. To save the files, name them and those of the members, each with --disk: %s\nThen add the files again. To see which: %s\nTo give one up: %s",
+			names, pinset.DoGet.With("--all", "--disk", "DIR", "-o", "rescued"), pinset.DoStatusFilterShort, pinset.DoPinRm.With("NAME"))
+		f.InOverview = false
+		return f
 	case kind.Code == judge.CodeNoCopyOnline && missing.Cause == judge.CauseOffline:
 		f.Detail = reasonFor(missing)
 		f.LastGood = missing.Since
