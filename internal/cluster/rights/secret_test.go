@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // openSecret lets member 1 open a secret as an admin. Two hosts join with it, and one removes the other.
@@ -35,6 +36,26 @@ func openSecret(t *testing.T, r *rig, key identity.Key) (host, dead peer.ID) {
 	host, dead = join(identitytest.Key(t, 10)), join(identitytest.Key(t, 11))
 	r.Shared.Current = a.After(host, memberstest.Value(a.LastingAbsence(dead, host)))
 	return host, dead
+}
+
+func TestHostsOfOneSecretCountAsOneMember(t *testing.T) {
+	r := newRig(t, 3)
+	host, dead := openSecret(t, r, identitytest.Key(t, 9))
+	for name, tc := range map[string]struct {
+		adders []peer.ID
+		want   bool
+	}{
+		"one member":                       {[]peer.ID{r.IDs.ID(2)}, true},
+		"two hosts":                        {[]peer.ID{host, dead}, true},
+		"a host and the maker of a secret": {[]peer.ID{host, r.IDs.ID(1)}, true},
+		"a host and another member":        {[]peer.ID{host, r.IDs.ID(2)}, false},
+		"two members":                      {[]peer.ID{r.IDs.ID(0), r.IDs.ID(2)}, false},
+		"nobody":                           {nil, false},
+	} {
+		if got := r.Peers[0].Members.AreOneMember(pinset.AddersOf(tc.adders...)); got != tc.want {
+			t.Errorf("%s: AreOneMember = %t, want %t", name, got, tc.want)
+		}
+	}
 }
 
 func TestClosingTheSecretKeepsTheMembers(t *testing.T) {
