@@ -3,7 +3,7 @@
 //
 //	c := client.New("127.0.0.1:9094", token)
 //	id, err := c.Add(ctx, strings.NewReader("buy milk"), client.Options{Name: "note", Copies: 2})
-//	err = c.Wait(ctx, id) // until two members have it, if the cluster has two
+//	err = c.Wait(ctx, id) // until two members have it
 //
 // An item is a file or a folder, and its CID is computed from its content. A [Pin] tells the
 // cluster to keep an item. Every peer has the list of all pins, the pinset, which [Client.Watch] follows.
