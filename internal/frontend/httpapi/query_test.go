@@ -109,8 +109,8 @@ func TestBadBodies(t *testing.T) {
 		{"too large", "/cluster/join", "application/json", `{"invite":"` + strings.Repeat("x", maxBody) + `"}`, 413},
 		{"add without a form", "/add", "text/plain", "x", 415},
 		{"add without a boundary", "/add", "multipart/form-data", "x", 415},
-		{"add with an empty body", "/add", form, "", 500},
-		{"add broken off in a file", "/add", form, "--b\r\nContent-Disposition: form-data; name=\"f\"; filename=\"x\"\r\n\r\nabc", 500},
+		{"add with an empty body", "/add", form, "", 400},
+		{"add broken off in a file", "/add", form, "--b\r\nContent-Disposition: form-data; name=\"f\"; filename=\"x\"\r\n\r\nabc", 400},
 	} {
 		r, err := http.NewRequest("POST", s.tcp+row.path, strings.NewReader(row.body))
 		if err != nil {

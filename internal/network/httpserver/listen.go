@@ -285,6 +285,16 @@ func Form(body io.Reader, contentType string) (files.Directory, error) {
 	if err != nil || kind != "multipart/form-data" || params["boundary"] == "" {
 		return nil, &StatusError{http.StatusUnsupportedMediaType, pinset.Invalid("Content-Type %q: want multipart/form-data with a boundary", contentType)}
 	}
+
+	// Package multipart returns io.EOF also if a form is cut between two files. So the body gets an error in place of
+	// its end, after the line break that the last boundary may lack. With the space, that is never the empty line after a header.
+	body = io.MultiReader(body, strings.NewReader(" \r\n"), cutForm{})
 	buffered := bufio.NewReaderSize(body, 64<<10) // read larger pieces than package multipart, which reads only 4 KiB at a time
 	return files.NewFileFromPartReader(multipart.NewReader(buffered, params["boundary"]), kind)
+}
+
+type cutForm struct{}
+
+func (cutForm) Read([]byte) (int, error) {
+	return 0, pinset.Wrap(pinset.KindInvalid, io.ErrUnexpectedEOF, "the form lacks its last boundary")
 }
