@@ -91,6 +91,7 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 type Cause string
 
 const (
+	ErrHiddenFiles Cause = "hidden-files" // a person must decide whether the hidden files of a folder are stored
 	ErrNoSuchPath  Cause = "no-such-path" // a folder has no entry of this name
 	ErrNotPinned   Cause = "not-pinned"   // the owner has no pin of this CID
 	ErrOtherData   Cause = "other-data"   // the data is neither a file nor a directory

@@ -26,6 +26,10 @@ func (p Pin) IsUploaded() bool {
 	return p.AddedFrom() != "" || p.IsPlaceholder()
 }
 
+// IsFromFiles reports whether a member has added the data from files. An item keeps Notes.From when it
+// gets a CID from elsewhere as its next version.
+func (p Pin) IsFromFiles() bool { return p.AddedFrom() != "" && p.IsUploaded() && !p.Rescued }
+
 // WithUploaded returns a copy of p for which IsUploaded gives the answer. Set the CID and the notes first.
 func (p Pin) WithUploaded(isUploaded bool) Pin {
 	p.upload = ""

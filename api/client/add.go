@@ -4,9 +4,9 @@ import (
 	"context"
 	"io"
 	"io/fs"
+	"net/url"
 	"path"
 	"strconv"
-	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -42,18 +42,22 @@ func (c *Client) Add(ctx context.Context, r io.Reader, o Options) (cid.Cid, erro
 			size = info.Size()
 		}
 	}
-	return c.add(ctx, files.NewReaderFile(io.NopCloser(r)), size, o)
+	return c.add(ctx, files.NewReaderFile(io.NopCloser(r)), size, o.query())
 }
 
-// AddFS is like [Client.Add] for a folder. It stores all files, folders and symbolic links of fsys, also the hidden
-// ones, without their times and permissions. For a folder on a disk, pass [os.DirFS].
+// AddFS is like [Client.Add] for a folder. It stores all files, folders and symbolic links of fsys, with their times and
+// permissions. Unlike `pinfold add`, it leaves out nothing, not even secrets such as .env. For a folder on a disk, pass [os.DirFS].
 //
 // The error is also [ErrInvalid] if fsys has an entry of another type, such as a socket. Nothing is pinned then.
 func (c *Client) AddFS(ctx context.Context, fsys fs.FS, o Options) (cid.Cid, error) {
-	size, err := totalSize(ctx, fsys)
+	size, hasDates, err := measureFS(ctx, fsys)
+	var info fs.FileInfo
+	if err == nil {
+		info, err = fs.Stat(fsys, ".")
+	}
 	var root files.Node
 	if err == nil {
-		root, err = openNode(fsys, ".", fs.ModeDir)
+		root, err = openNode(fsys, ".", info)
 	}
 
 	switch {
@@ -62,15 +66,19 @@ func (c *Client) AddFS(ctx context.Context, fsys fs.FS, o Options) (cid.Cid, err
 	case err != nil:
 		return cid.Undef, restclient.Public(pinset.Wrap(pinset.KindInvalid, err, "read the files to add"))
 	}
-	return c.add(ctx, root, size, o)
+
+	q := o.query()
+	q.Set("preserve-mode", "true")
+	q.Set("preserve-mtime", strconv.FormatBool(hasDates)) // in a form, a mode without a date means the year 1970
+	q.Set("raw-content", "true")
+	return c.add(ctx, root, size, q)
 }
 
 // rootName is the name of the file or folder in a request. The item does not get it.
 const rootName = "item"
 
 // add uploads a file or folder. size is the expected number of bytes, or 0.
-func (c *Client) add(ctx context.Context, node files.Node, size int64, o Options) (root cid.Cid, err error) {
-	q := o.query()
+func (c *Client) add(ctx context.Context, node files.Node, size int64, q url.Values) (root cid.Cid, err error) {
 	q.Set("unnamed", "true")
 	q.Set("own", "true")
 	q.Set("wait", "sloppy")
@@ -94,7 +102,8 @@ func (c *Client) add(ctx context.Context, node files.Node, size int64, o Options
 	return root, nil
 }
 
-func totalSize(ctx context.Context, fsys fs.FS) (size int64, err error) {
+// measureFS returns the size of all files, and whether any has a date. Those of an embed.FS have none.
+func measureFS(ctx context.Context, fsys fs.FS) (size int64, hasDates bool, err error) {
 	err = fs.WalkDir(fsys, ".", func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
@@ -105,24 +114,29 @@ func totalSize(ctx context.Context, fsys fs.FS) (size int64, err error) {
 		}
 
 		size += info.Size()
+		hasDates = hasDates || !info.ModTime().IsZero()
 		return ctx.Err()
 	})
-	return size, err
+	return size, hasDates, err
 }
 
 // openNode opens an entry of a file system. The entries of a folder are opened when the upload reaches them.
-func openNode(fsys fs.FS, name string, kind fs.FileMode) (files.Node, error) {
-	switch kind {
+func openNode(fsys fs.FS, name string, info fs.FileInfo) (files.Node, error) {
+	switch info.Mode().Type() {
 	case 0:
 		f, err := fsys.Open(name)
-		return files.NewReaderFile(f), err
+		return files.NewReaderStatFile(f, info), err
 	case fs.ModeSymlink:
 		target, err := fs.ReadLink(fsys, name)
-		return files.NewSymlinkFile(target, time.Time{}), err
+		return files.NewSymlinkFile(target, info.ModTime()), err
 	case fs.ModeDir:
 		entries, err := fs.ReadDir(fsys, name)
-		return folder.Lazy(len(entries), func(i int) (string, files.Node, error) {
-			node, err := openNode(fsys, path.Join(name, entries[i].Name()), entries[i].Type())
+		return folder.LazyWithInfo(info, len(entries), func(i int) (string, files.Node, error) {
+			info, err := entries[i].Info()
+			if err != nil {
+				return "", nil, err
+			}
+			node, err := openNode(fsys, path.Join(name, entries[i].Name()), info)
 			return entries[i].Name(), node, err
 		}), err
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -25,8 +26,9 @@ func addCommand() *cli.Command {
 	return &cli.Command{
 		Name: "add", Usage: "add files and keep them", ArgsUsage: "FILE [FILE …]",
 		Description: "The files are stored on this computer when the command returns. Other members\n" +
-			"then make copies. The CIDs are the same as with `ipfs add`. With -, reads\n" +
-			"standard input.\n\nData that is too large for one member goes to the members in parts. The command\n" +
+			"then make copies. With -, reads standard input.\n\n" +
+			"A directory keeps its dates, permissions and hidden files, except secrets such\n" +
+			"as .ssh. A single file gets the same CID as with `ipfs add`.\n\nData that is too large for one member goes to the members in parts. The command\n" +
 			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
 			"So does adding files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
 			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
@@ -51,8 +53,8 @@ func importFlags() []cli.Flag {
 		&cli.IntFlag{Name: "cid-version", Usage: "CID `VERSION`, 0 or 1"},
 		&cli.BoolFlag{Name: "raw-leaves", Usage: "use raw blocks for file data (default with CID version 1)"},
 		&cli.StringFlag{Name: "chunker", Usage: "cut files into blocks with `CHUNKER`, as in size-1048576, rabin or buzhash", DefaultText: "size-262144"},
-		&cli.BoolFlag{Name: "preserve-mtime", Usage: "store when files and directories were last changed; this changes the CIDs"},
-		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories; this changes the CIDs"},
+		&cli.BoolFlag{Name: "preserve-mtime", Usage: "store when files and directories were last changed", DefaultText: "only for directories"},
+		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories", DefaultText: "only for directories"},
 		&cli.BoolFlag{Name: "only-hash", Aliases: []string{"n"}, Usage: "print the CIDs without adding anything"},
 	}
 }
@@ -60,7 +62,8 @@ func importFlags() []cli.Flag {
 // readFlags choose the entries of a folder, for `add` and `follow add`.
 func readFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "include files whose name begins with a dot"},
+		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "store all hidden files, even secrets; =false stores none", DefaultText: "all but secrets"},
+		&cli.BoolFlag{Name: "like-ipfs", Usage: "store the same files as ipfs add, with the same CIDs"},
 		&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
 		&cli.GenericFlag{Name: "ignore", Value: &patterns{}, Usage: "leave out what matches `PATTERN`, as in .gitignore, from now on; can be repeated"},
 		&cli.GenericFlag{Name: "unignore", Value: &patterns{}, Usage: "remove a `PATTERN` of --ignore; can be repeated"},
@@ -80,6 +83,51 @@ func (p *patterns) Set(text string) error {
 }
 
 func ignorePatterns(c *cli.Context) []string { return *c.Generic("ignore").(*patterns) }
+
+// hiddenFlag returns the value of --hidden, or nil if the user has not chosen.
+func hiddenFlag(c *cli.Context) *bool {
+	if !c.IsSet("hidden") && !c.Bool("like-ipfs") {
+		return nil
+	}
+	return new(c.Bool("hidden"))
+}
+
+// askAboutHidden returns whether the user wants the hidden files that an error of folder.Tree.CheckHidden names.
+// It returns any other error, and that one if nobody answers.
+func askAboutHidden(c *cli.Context, err error) (keep bool, _ error) {
+	if !errors.Is(err, pinset.ErrHiddenFiles) || asker(c) == nil {
+		return false, err
+	}
+	fmt.Fprintf(c.App.ErrWriter, "%s.\nStore them, except for known secrets? [y/N] ", wrap(oneLine(pinset.Message(err)), 0))
+	answer, ok := readAnswer(c)
+	if !ok {
+		return false, err
+	}
+	return strings.EqualFold(answer, "y") || strings.EqualFold(answer, "yes"), nil
+}
+
+// settleHidden asks about the hidden files of the inputs where that is needed.
+func (ins inputs) settleHidden(c *cli.Context, running *restclient.Client, last func(input) *folder.Version) error {
+	for _, in := range ins {
+		if in.isStdin() || !in.tree.HasHidden() || hiddenFlag(c) != nil || c.Bool("only-hash") {
+			continue
+		}
+		self, _ := running.Self(c.Context) // after an error, strangers count as readers
+		doubt := in.tree.CheckHidden(!self.MembersOnly, last(in))
+		if doubt == nil {
+			continue
+		}
+
+		keep, err := askAboutHidden(c, doubt)
+		if err != nil {
+			return err
+		}
+		if !keep {
+			in.tree.DropHidden()
+		}
+	}
+	return nil
+}
 
 func add(c *cli.Context) error {
 	copies, err := newCopyWait(c)
@@ -210,13 +258,13 @@ type inputs []input
 // scanInputs lists the files and directories that the user wants to add. It follows symbolic links
 // that the user has named.
 func scanInputs(c *cli.Context) (ins inputs, err error) {
-	opts := folder.Options{Hidden: c.Bool("hidden"), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c)}
+	opts := folder.Options{Hidden: folder.ChooseHidden(hiddenFlag(c)), Dereference: c.Bool("dereference-symlinks"), Ignore: ignorePatterns(c)}
 	if dir, err := givenDirectory(c); err == nil {
 		opts.DataDir = string(dir.Home())
 	}
 
 	names := map[string]bool{}
-	for _, arg := range expandWildcards(runtime.GOOS, c.Args().Slice(), opts.Hidden) {
+	for _, arg := range expandWildcards(runtime.GOOS, c.Args().Slice(), c.Bool("hidden")) {
 		in := input{path: arg}
 		if arg != "-" {
 			if in, err = scanInput(c, arg, opts); err != nil {

@@ -77,10 +77,6 @@ func (ins inputs) printSummary(c *cli.Context) error {
 			stored = append(stored, "the standard input")
 		}
 		fmt.Fprintf(c.App.ErrWriter, "Stored %s.\n", strings.Join(stored, " and "))
-		mayAddFlag := !c.IsSet("preserve-mtime") && !c.IsSet("to")
-		if mayAddFlag && c.Bool("recursive") && onTerminal(c.App.ErrWriter) {
-			fmt.Fprintln(c.App.ErrWriter, "The files' modification times were not stored. To store them, add --preserve-mtime.")
-		}
 	}
 
 	names := map[*folder.Tree]string{}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -97,12 +98,18 @@ func listDeleted(c *cli.Context, running *restclient.Client) error {
 	}
 	if to := c.String("restore"); to != "" && len(found.Files) > 0 {
 		var files []save.File
-		for _, f := range found.Files {
+		var paths []string
+		for i, f := range found.Files {
 			files = append(files, save.File{Root: f.Pin.CID, Link: f.File})
+			paths = append(paths, f.Pin.CID+"/"+cmp.Or(string(f.File.RawName), f.File.Name))
+			if i == 0 || f.Pin != found.Files[i-1].Pin {
+				options.IsForeign = options.IsForeign || isForeign(c, running, f.Pin.CID)
+			}
 		}
+
 		var result save.Result
 		result, err = save.Files(c.Context, running, files, to, options)
-		err = printSaved(c, c.Args().First(), to, result, err)
+		err = cmp.Or(printSaved(c, c.Args().First(), to, result, err), checkSteady(c, running, paths...))
 	} else {
 		err = show(c, found.Files, printDeleted)
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -153,9 +154,14 @@ func folderOptions(c *cli.Context) follow.FolderOptions {
 		return new(c.Bool(name) == value)
 	}
 
-	o := follow.FolderOptions{Hidden: given("hidden", true), Dereference: given("dereference-symlinks", true), Ignore: ignorePatterns(c),
+	o := follow.FolderOptions{Hidden: hiddenFlag(c), Dereference: given("dereference-symlinks", true), Ignore: ignorePatterns(c),
 		NoMtime: given("preserve-mtime", false), NoMode: given("preserve-mode", false), Chunker: c.String("chunker"),
 		RawLeaves: given("raw-leaves", true), IgnoreCtime: given("ignore-ctime", true), IgnoreInode: given("ignore-inode", true)}
+	if c.Bool("like-ipfs") {
+		o.NoMtime = cmp.Or(o.NoMtime, new(true))
+		o.NoMode = cmp.Or(o.NoMode, new(true))
+		o.LikeIPFS = true
+	}
 	if c.IsSet("cid-version") {
 		o.CIDVersion = new(c.Int("cid-version"))
 	}
@@ -184,9 +190,20 @@ func followAdd(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 
-	stop := showWork(c, running, pinset.WorkScan, r.LikelyName())
-	s, err := restclient.Call(c.Context, running, follow.Add, api.BodyOf(r))
-	stop()
+	send := func() (follow.Source, error) {
+		defer showWork(c, running, pinset.WorkScan, r.LikelyName())()
+		return restclient.Call(c.Context, running, follow.Add, api.BodyOf(r))
+	}
+	s, err := send()
+	if errors.Is(err, pinset.ErrHiddenFiles) {
+		if r.Folder.KeepHidden, err = askAboutHidden(c, err); err != nil {
+			return err
+		}
+		if !r.Folder.KeepHidden {
+			r.Folder.Hidden = new(false)
+		}
+		s, err = send()
+	}
 	if err != nil {
 		if !r.Once {
 			sayThatScanGoesOn(c, running, r.LikelyName())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -71,7 +72,7 @@ func get(c *cli.Context) error {
 				o.IsForeign = isForeign(c, running, path)
 				return save.One(c.Context, sourceToSave(c, running), path, to, o)
 			})
-			return printSaved(c, from, cmp.Or(result.Path, to), result, err)
+			return cmp.Or(printSaved(c, from, cmp.Or(result.Path, to), result, err), checkSteady(c, running, path))
 		})
 	}
 	if c.IsSet("disk") {
@@ -85,21 +86,27 @@ func get(c *cli.Context) error {
 	}
 
 	var conflict error
-	pins := pinsToSave(c, running, &conflict)
+	var saved []string
+	pins := api.Filter(pinsToSave(c, running, &conflict), func(p *pinset.Pin) bool {
+		if !p.Rescued {
+			saved = append(saved, p.CID.String())
+		}
+		return true
+	})
 	result, err := saveOrBag(c, running, "", to, func(to string, o save.Options) (save.Result, error) {
 		return save.All(c.Context, sourceToSave(c, running), pins, to, o)
 	})
-	return cmp.Or(printSaved(c, "", to, result, err), conflict)
+	return cmp.Or(printSaved(c, "", to, result, err), checkSteady(c, running, saved...), conflict)
 }
 
-// isForeign reports whether an IPFS path leads into data that no member has added itself.
+// isForeign reports whether an IPFS path leads into data that no member has added from files.
 func isForeign(c *cli.Context, running *restclient.Client, path string) bool {
 	at, err := pinset.ParseExactAddress(path)
 	if err != nil {
 		return true
 	}
 	s, _ := running.Status(c.Context, at.Root, true) // after an error, the data counts as foreign
-	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return !p.Rescued })
+	return !slices.ContainsFunc(s.Pins, pinset.Pin.IsFromFiles)
 }
 
 func sourceToSave(c *cli.Context, running *restclient.Client) save.Source {

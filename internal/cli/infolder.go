@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -107,8 +108,21 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 		return pinset.Invalid("%s is a file, and --to needs a folder", target)
 	}
 
+	isNew := &folder.Version{Root: func() (cid.Cid, error) { return cid.Undef, nil }}
+	if err := ins.settleHidden(c, running, func(input) *folder.Version { return isNew }); err != nil {
+		return err
+	}
+
 	made, err := sendToFolder(c, running, at, ins)
 	if err != nil {
+		return err
+	}
+
+	changed := ins.changed(c)
+	for i, name := range changed {
+		changed[i] = renamedPath(made, path.Join(at.Path, name))
+	}
+	if err := reportChanged(c, running, made.CID, changed, func(p pinset.Pin) bool { return p.Owner == made.Owner }); err != nil {
 		return err
 	}
 
@@ -127,6 +141,16 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 	return cmp.Or(copies.await(c, running), err)
 }
 
+// renamedPath returns the path that an added file has got, such as "a (2).jpg" for "a.jpg".
+func renamedPath(made api.NewVersion, at string) string {
+	for _, other := range made.Renamed {
+		if strings.HasPrefix(other, strings.TrimSuffix(at, path.Ext(at))+" (") && strings.HasSuffix(other, ")"+path.Ext(at)) {
+			return other
+		}
+	}
+	return at
+}
+
 func printRenamed(c *cli.Context, made api.NewVersion) {
 	for _, path := range made.Renamed {
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a name was taken, so the new file is %q", path))
@@ -138,7 +162,7 @@ func checkAddToFolder(c *cli.Context, ins inputs) error {
 	if ins.hasStdin() {
 		return pinset.Invalid("--to needs files with names, and the standard input has none").WithHint("save the data in a file first")
 	}
-	refused := []string{"new-version"}
+	refused := []string{"new-version", "like-ipfs"}
 	for _, f := range slices.Concat(pinFlags(), importFlags()) {
 		refused = append(refused, f.Names()[0])
 	}
@@ -155,7 +179,7 @@ func checkAddToFolder(c *cli.Context, ins inputs) error {
 func sendToFolder(c *cli.Context, running *restclient.Client, at api.FolderChange, ins inputs) (api.NewVersion, error) {
 	bar := ins.progressBar(c)
 	defer bar.Clear()
-	counting := folder.Import{Wrap: func(_ string, f files.File) files.Node {
+	counting := folder.Import{MayRetry: true, Wrap: func(_ string, f files.File) files.Node {
 		bar.Add(1, 0)
 		return countedFile{f, bar}
 	}}

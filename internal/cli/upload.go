@@ -63,10 +63,6 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 	var uploads []upload
 	for _, item := range items {
 		options := maps.Clone(options)
-		if size := item.size(); size >= folder.LargeFile && !wantsWhole {
-			options.Set("size", strconv.FormatUint(size, 10))
-		}
-
 		options.Set("from", item.From)
 		if other, taken := conflicts[item.Name]; taken && wantsVersion(c, other) {
 			item.versionOf = other.CID
@@ -75,6 +71,19 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 			continued[item.Name] = other
 		}
 		warnOfReplacedConflicts(c, running, itemOfPin(c, running, continued[item.Name]))
+		if err := item.inputs.settleHidden(c, running, item.lastVersion(c, running)); err != nil {
+			return nil, err
+		}
+
+		if size := item.size(); size >= folder.LargeFile && !wantsWhole {
+			options.Set("size", strconv.FormatUint(size, 10))
+		}
+
+		if slices.ContainsFunc(item.inputs.trees(), (*folder.Tree).IsDir) && !c.Bool("like-ipfs") {
+			options.Set("preserve-mtime", cmp.Or(options.Get("preserve-mtime"), "true"))
+			options.Set("preserve-mode", cmp.Or(options.Get("preserve-mode"), "true"))
+			options.Set("raw-content", "true")
+		}
 
 		if last := len(uploads) - 1; last >= 0 && uploads[last].options.Encode() == options.Encode() {
 			uploads[last].items = append(uploads[last].items, item)
@@ -118,8 +127,8 @@ func (item newItem) size() (bytes uint64) {
 	return bytes
 }
 
-// lastVersion returns the version that a new item continues. It asks the peer only when it is read.
-func (item newItem) lastVersion(c *cli.Context, running *restclient.Client) *folder.Version {
+// lastVersion returns what each input was in the version that a new item continues. It asks the peer only when that is read.
+func (item newItem) lastVersion(c *cli.Context, running *restclient.Client) func(input) *folder.Version {
 	root := func() (cid.Cid, error) {
 		if item.versionOf.Defined() {
 			return item.versionOf, nil
@@ -142,7 +151,31 @@ func (item newItem) lastVersion(c *cli.Context, running *restclient.Client) *fol
 		body, _, err := running.Preview(c.Context, file.String())
 		return body, err
 	}
-	return &folder.Version{Root: sync.OnceValues(root), List: list, Read: read}
+	root = sync.OnceValues(root)
+	return func(in input) *folder.Version {
+		return &folder.Version{Root: root, List: list, Read: read, Dir: in.pathInItem(c)}
+	}
+}
+
+// pathInItem returns where an input is in its item.
+func (in input) pathInItem(c *cli.Context) string {
+	if c.Bool("wrap-with-directory") || c.IsSet("to") {
+		return in.name
+	}
+	return ""
+}
+
+// changed returns the paths in their item of the files that changed while they were read.
+func (ins inputs) changed(c *cli.Context) (paths []string) {
+	for _, in := range ins {
+		if in.isStdin() {
+			continue
+		}
+		for _, at := range in.tree.Changed() {
+			paths = append(paths, path.Join(in.pathInItem(c), at))
+		}
+	}
+	return paths
 }
 
 func storedLink(l api.Link) pinset.Link {
@@ -157,7 +190,10 @@ func (u upload) open(c *cli.Context, running *restclient.Client) files.Directory
 	var versions []*folder.Version // for each input
 	for _, item := range u.items {
 		ins = append(ins, item.inputs...)
-		versions = append(versions, slices.Repeat([]*folder.Version{item.lastVersion(c, running)}, len(item.inputs))...)
+		last := item.lastVersion(c, running)
+		for _, in := range item.inputs {
+			versions = append(versions, last(in))
+		}
 	}
 
 	return folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
@@ -165,18 +201,13 @@ func (u upload) open(c *cli.Context, running *restclient.Client) files.Directory
 		if in.isStdin() {
 			return "", files.NewReaderFile(c.App.Reader), nil
 		}
-		node, err := in.tree.Open(c.Context, folder.Import{Last: func(at string) (files.Node, error) {
-			if c.Bool("wrap-with-directory") {
-				at = path.Join(in.name, at)
-			}
-			return versions[i].Open(at)
-		}})
+		node, err := in.tree.Open(c.Context, folder.Import{Last: versions[i].Open, MayRetry: !ins.hasStdin()})
 		return in.name, node, err
 	})
 }
 
-// mayRetry reports whether a request has failed in the middle of a file, and can be sent again
-// without that file.
+// mayRetry reports whether a request has failed in the middle of a file, and can be sent again.
+// See folder.Tree.Retry.
 func (u upload) mayRetry() (broken bool) {
 	for _, item := range u.items {
 		if item.inputs.hasStdin() {
@@ -228,12 +259,29 @@ func wantsVersion(c *cli.Context, other pinset.Pin) bool {
 	return false
 }
 
+// reportChanged records the files that changed while they were read, if a is the root of an item.
+func (u upload) reportChanged(c *cli.Context, running *restclient.Client, a api.Added) error {
+	for _, item := range u.items {
+		root := string([]rune(item.inputs[0].name)) // JSON replaces what is not UTF-8
+		if c.Bool("wrap-with-directory") {
+			root = ""
+		}
+		if a.Name == root {
+			return reportChanged(c, running, *a.CID, item.inputs.changed(c), func(p pinset.Pin) bool { return p.Name == item.Name })
+		}
+	}
+	return nil
+}
+
 // uploadAll sends the requests one after the other.
 func uploadAll(c *cli.Context, running *restclient.Client, uploads []upload) iter.Seq2[api.Added, error] {
 	return func(yield func(api.Added, error) bool) {
 		for next := 0; next < len(uploads); next++ {
 			u := uploads[next]
 			for a, err := range running.Add(c.Context, u.open(c, running), u.options) {
+				if err == nil && a.CID != nil {
+					err = u.reportChanged(c, running, a)
+				}
 				if err != nil && u.mayRetry() {
 					next--
 					break

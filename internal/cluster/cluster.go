@@ -44,6 +44,8 @@ type Config struct {
 
 	// Readers says in words who can fetch the files. It may be nil.
 	Readers func() string
+	// MembersOnly reports whether no stranger can fetch them. It must be set if Readers is.
+	MembersOnly func() bool
 
 	// OldPeer returns the ipfs-cluster peer that has used this peer's Kubo, or "". It may be nil.
 	OldPeer func(context.Context) peer.ID

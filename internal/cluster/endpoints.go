@@ -28,6 +28,10 @@ var (
 		Doc: "List the files that older versions of an item have and the newest one lacks, without those that were moved."}
 	ListOnlyFiles = api.Endpoint[OnlyQuery, OnlyFiles]{Method: "GET", Path: "/versions/{cid}/only", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Name the files of a version that no other version has, neither at the same path nor with the same content."}
+	ListChanged = api.Endpoint[ChangedQuery, ChangedFiles]{Method: "GET", Path: "/versions/{cid}/changed", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List the files of a version that changed while they were read, each with the last version in which it was steady."}
+	ReportChanged = api.Endpoint[ChangedReport, api.None]{Method: "POST", Path: "/versions/{cid}/changed", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Record that files changed while the client read them for this version."}
 	FindNameConflicts = api.Endpoint[NameQuery, []pinset.Pin]{Method: "POST", Path: "/name-conflicts", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return the newest item of each name that only other members or other folders have used. This changes nothing."}
 	ListFolder = api.Endpoint[FolderQuery, api.FolderPage]{Method: "GET", Path: "/folders/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
@@ -108,6 +112,12 @@ type OnlyQuery struct {
 	Unmerged bool    `query:"unmerged"` // instead, name the files that the version has added or changed, and that the newest one lacks
 }
 
+// ChangedQuery contains the parameters of ListChanged.
+type ChangedQuery struct {
+	CID   cid.Cid `path:"cid"`    // CID of the version
+	Owner *string `query:"owner"` // owner of the pin; by default, all pins of the CID count
+}
+
 // NameQuery contains the parameters of FindNameConflicts.
 type NameQuery struct {
 	Owner *string   `query:"owner"` // owner of the new pins
@@ -131,6 +141,8 @@ type service interface {
 type folderService interface {
 	ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error)
 	RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
+	ChangedFiles(ctx context.Context, k cid.Cid, owner *string) (ChangedFiles, error)
+	ReportChanged(ctx context.Context, by api.Caller, r ChangedReport) error
 	MakeFolder(ctx context.Context, by api.Caller, q NewFolderQuery) (api.NewVersion, error)
 	MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) (api.NewVersion, error)
 	MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error)
@@ -191,6 +203,16 @@ func Routes(s service) []api.Route {
 func FolderRoutes(s folderService) []api.Route {
 	return []api.Route{
 		api.Handle(ListFolder, s.ListFolder),
+		api.Handle(ListChanged, func(ctx context.Context, q ChangedQuery) (ChangedFiles, error) {
+			owner, err := listedOwner(ctx, q.Owner)
+			if err != nil {
+				return ChangedFiles{}, err
+			}
+			return s.ChangedFiles(ctx, q.CID, owner)
+		}),
+		api.Handle(ReportChanged, func(ctx context.Context, r ChangedReport) (api.None, error) {
+			return api.None{}, s.ReportChanged(ctx, api.CallerOf(ctx), r)
+		}),
 		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
 			return s.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
 		}),

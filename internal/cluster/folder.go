@@ -347,6 +347,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 		return api.NewVersion{}, 0, err
 	}
 	next.Size = size.LikelySize()
+	next = next.WithChanged(f.stillChanged(ctx, item, root))
 
 	now, err := pinset.FindItem(ctx, f.cluster.state, item.Key)
 	if err != nil {
@@ -364,7 +365,8 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 
 // storeFiles puts a folder on the IPFS node without pinning it, and returns its CID.
 func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
-	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion, AnyOrder: true}, func(pinset.Added) error { return nil })
+	layout := pinset.Layout{KeepMode: true, KeepMtime: true, RawContent: true}
+	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion, AnyOrder: true, Layout: layout}, func(pinset.Added) error { return nil })
 	if err != nil {
 		return cid.Undef, err
 	}

@@ -34,6 +34,7 @@ func (c *Cluster) Self(ctx context.Context) pinset.Peer {
 	p.Exchange = c.cfg.Exchange()
 	if c.cfg.Readers != nil {
 		p.Readers = c.cfg.Readers()
+		p.MembersOnly = c.cfg.MembersOnly()
 	}
 	for _, s := range c.network.Peers() {
 		if s.Sync != nil {

@@ -310,7 +310,7 @@ func (a *adder) asVersion(p pinset.Pin) pinset.Pin {
 
 	last := item.Newest()
 	if last.Key() == p.Key() { // the data has not changed, so it makes no new version
-		return withFrom(p, a.from, last.AddedFrom())
+		return withFrom(p, a.from, last.AddedFrom()).WithChanged(pinset.Changed{}) // the client reports them anew
 	}
 
 	// A version inherits the options of the last one, except those that the request names. An expired one counts

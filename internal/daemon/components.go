@@ -188,7 +188,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	announce, announcer := l.openAnnouncer()
 	l.cluster = cluster.New(ms, cluster.Config{
 		Clock: l.clock, Log: l.clusterLog,
-		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers,
+		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers, MembersOnly: l.membersOnly,
 		Status: l.reporter.Status, Settings: l.node.Node, HasUpload: l.node.hasUpload, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
 	})
 	l.openSplitter(spool)
@@ -421,7 +421,8 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		State: l.timedState, Feed: l.state.SubscribeRecords(), Pins: l.cluster, Node: l.node.Node,
 		Status: l.reporter.Status, Reported: l.reporter.ReportedCopies, Answer: status.Answers{Reporter: l.reporter}.Status, Recover: l.reporter.Recover, Reader: l.fetcher.Reader, PlanSplit: l.splitter.Plan, Room: l.cluster.Room,
 		Batches: l.tracker.Batches(), Work: &l.progressBoard, PublishSize: l.fetcher.PublishSize,
-		Removed: l.history.Removed, Predecessors: l.rights.NewComputers.Predecessors,
+		StrangersRead: func() bool { return !l.membersOnly() },
+		Removed:       l.history.Removed, Predecessors: l.rights.NewComputers.Predecessors,
 		EndStaleLinks: l.late.endStaleLinks, LocalKubo: l.localKubo, CheckUpload: l.checkUpload,
 
 		TightenCollector: l.opts.Process.TightenCollector,

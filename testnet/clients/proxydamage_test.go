@@ -56,7 +56,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			if node == "owner" {
 				kubo.Run("add", "-r", "--pin-name=mine", source)
 			}
-			if out, code := good.pinfold("add", "-r", "--name", "d", source); code != 0 {
+			if out, code := good.pinfold("add", "-r", "--like-ipfs", "--name", "d", source); code != 0 {
 				t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 			}
 
@@ -156,7 +156,7 @@ func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	kubo.Run("add", "-r", "--nocopy", "--cid-version=1", source)
-	if out, code := good.pinfold("add", "-r", "--cid-version", "1", "--name", "d", source); code != 0 {
+	if out, code := good.pinfold("add", "-r", "--like-ipfs", "--cid-version", "1", "--name", "d", source); code != 0 {
 		t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 	}
 
@@ -193,7 +193,7 @@ func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	out, code := peers[0].pinfold("add", "-r", "-Q", "--name", "d", "--replication", "1", "--on", "holder", source)
+	out, code := peers[0].pinfold("add", "-r", "--like-ipfs", "-Q", "--name", "d", "--replication", "1", "--on", "holder", source)
 	if code != 0 {
 		t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 	}

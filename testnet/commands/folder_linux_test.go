@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -20,8 +21,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
@@ -169,7 +175,7 @@ func TestHostileFolders(t *testing.T) {
 				for range 25 {
 					mutate(dice, dir, p.Dir)
 				}
-				if err := os.WriteFile(filepath.Join(dir, "stays"), []byte(dir), 0o600); err != nil {
+				if err := os.WriteFile(filepath.Join(dir, ".stays"), []byte(dir), 0o600); err != nil {
 					t.Fatal(err)
 				}
 				last = checkPass(t, p, dir, choices[seed%len(choices)], last)
@@ -180,7 +186,7 @@ func TestHostileFolders(t *testing.T) {
 
 // checkPass stores a folder in both ways, and returns what `get` gives back.
 func checkPass(t *testing.T, p testnettest.Peer, dir string, options []string, last map[string]string) map[string]string {
-	added, addWarnings, addCode := run(t, p, append([]string{"add", "-r", "-Q", "--preserve-mtime", "--preserve-mode", dir}, options...)...)
+	added, addWarnings, addCode := run(t, p, append([]string{"add", "-r", "-Q", dir}, options...)...)
 	out, warnings, code := run(t, p, append([]string{"--json", "follow", "add", dir}, options...)...)
 	var s follow.Source
 	if err := json.Unmarshal([]byte(out), &s); err != nil || code != 0 {
@@ -213,4 +219,42 @@ func checkPass(t *testing.T, p testnettest.Peer, dir string, options []string, l
 
 	t.Logf("%d entries\n%s", len(got), warnings)
 	return got
+}
+
+func TestGetNamesAFileThatChangedWhileItWasRead(t *testing.T) {
+	t.Parallel()
+	p := testnettest.StartPeer(t, "alice", "")
+	dir := filepath.Join(t.TempDir(), "books")
+	out := t.TempDir()
+	store := func(name, text string) string {
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		root, _, _ := run(t, p, "add", "-r", "-Q", dir)
+		return root
+	}
+	store("letter", "dear")
+	store("db", "steady")
+
+	// A real writer could be held up for a whole read.
+	report := cluster.ChangedReport{CID: cid.MustParse(store("db", "mixed")), Paths: [][]byte{[]byte("db")}}
+	if _, err := restclient.Call(t.Context(), restclient.New(datadir.Dir(p.Dir).Socket(), ""), cluster.ReportChanged, report); err != nil {
+		t.Fatal(err)
+	}
+
+	named := []string{`"books/db" changed while it was read`, "last steady in version 2"}
+	p.Expect(
+		testnettest.Command{Args: "get books -o " + out + "/one", Code: 4, Text: named},
+		testnettest.Command{Args: "get --all -o " + out + "/all", Code: 4, Text: named},
+		testnettest.Command{Args: "get books/letter -o " + out + "/letter"},
+		testnettest.Command{Args: "get books --version 2 -o " + out + "/steady"},
+		testnettest.Command{Args: "pin rm books/letter"},
+		testnettest.Command{Args: "get books -o " + out + "/edited", Code: 4, Text: named},
+		testnettest.Command{Args: "pin rm books/db"},
+		testnettest.Command{Args: "get books -o " + out + "/empty"},
+		testnettest.Command{Args: "pin deleted books --restore " + out + "/deleted", Code: 4, Text: named},
+	)
+	if got, err := os.ReadFile(out + "/deleted/db"); string(got) != "mixed" {
+		t.Errorf("the restored file has %q, %v", got, err)
+	}
 }

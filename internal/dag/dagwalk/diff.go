@@ -3,14 +3,11 @@ package dagwalk
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"slices"
 	"sync"
 
-	ft "github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
@@ -27,7 +24,7 @@ type Tree struct {
 // File is an entry that is not a directory. Its name is its path in the tree.
 type File struct {
 	pinset.Link
-	Content string // see ContentOf
+	Content string // see unixfs.ContentOf
 }
 
 // Difference lists the files in which two trees differ, sorted by path. A file of which only the
@@ -81,32 +78,6 @@ func (c Contents) Take(f File) bool {
 	}
 	c[f.Content]--
 	return true
-}
-
-// ContentOf returns a hash of a file's content, without its time and mode. Equal content that was
-// cut into other blocks has another hash. For a directory, the hash is that of its block.
-func ContentOf(nd ipld.Node) string {
-	fsn, err := ft.ExtractFSNode(nd)
-	if err != nil || fsn.IsDir() {
-		return string(nd.Cid().Hash())
-	}
-
-	links := nd.Links()
-	if len(links) == 1 && len(fsn.Data()) == 0 {
-		return string(links[0].Cid.Hash())
-	}
-
-	h := sha256.New()
-	h.Write(fsn.Data())
-	for _, l := range links {
-		h.Write(l.Cid.Hash())
-	}
-
-	hash, _ := multihash.Encode(h.Sum(nil), multihash.SHA2_256) // never fails
-	if fsn.Type() == ft.TSymlink {
-		return "link " + string(hash)
-	}
-	return string(hash)
 }
 
 // Compare lists the files in which two trees differ. It reads nothing below entries with equal CIDs,
@@ -259,7 +230,7 @@ func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Lin
 
 	unixfs.Describe(&f.Link, nd)
 	if !f.Dir {
-		f.Content = ContentOf(nd)
+		f.Content = unixfs.ContentOf(nd)
 		return side{file: f}, nil
 	}
 
@@ -279,5 +250,5 @@ func StatContent(ctx context.Context, dag ipld.DAGService, path string) (File, e
 		return File{}, err
 	}
 	l, err := unixfs.StatNode(nd, path)
-	return File{l, ContentOf(nd)}, err
+	return File{l, unixfs.ContentOf(nd)}, err
 }

@@ -117,7 +117,7 @@ func nameItems(dir *targetDir, source Source, pins iter.Seq2[pinset.Pin, error])
 
 		if !listed[id] {
 			listed[id] = true
-			entries = append(entries, entry{from: from, dir: dir, name: names[id], mask: maskFor(p.Rescued)})
+			entries = append(entries, entry{from: from, dir: dir, name: names[id], mask: maskFor(!p.IsFromFiles())})
 		}
 	}
 

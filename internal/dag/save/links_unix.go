@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setLinkTime sets the time of a symbolic link, and not that of its target.
+// setLinkTime sets the time of an entry, and follows no symbolic link.
 func setLinkTime(root *os.Root, name string, t time.Time) error {
 	at, err := unix.TimeToTimespec(t)
 	if err != nil {

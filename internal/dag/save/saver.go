@@ -60,7 +60,7 @@ type Options struct {
 	Overwrite    bool   // whether files with other content are replaced
 	OnlyLacking  bool   // whether existing files count as saved, whatever they contain, and all that exists keeps its permissions
 	AsCAR        bool   // whether files and directories are saved as CAR files, too
-	IsForeign    bool   // whether strangers have made the data, so that the umask limits its permissions; All asks the pins
+	IsForeign    bool   // whether no member has added the data from files, so that the umask limits its permissions; All asks the pins
 	IsNamed      bool   // whether the user has chosen the name of the target
 
 	bag *bag // nil unless the files are the payload of a bag
@@ -250,7 +250,7 @@ func (e entry) perm(usual fs.FileMode) fs.FileMode {
 	return cmp.Or(fs.FileMode(e.Mode).Perm()&^e.mask, usual)
 }
 
-// maskFor returns the permissions that data does not get. The members' own data gets exactly what was stored.
+// maskFor returns the permissions that data does not get. What a member has added from files gets exactly what was stored.
 func maskFor(isForeign bool) fs.FileMode {
 	if isForeign {
 		return umask()
@@ -265,8 +265,12 @@ func (s *saver) restoreAttributes(e entry) {
 	if perm == 0 && e.ModTime.IsZero() {
 		return
 	}
-	if !e.ModTime.IsZero() {
+	switch {
+	case e.ModTime.IsZero():
+	case time.Unix(0, e.ModTime.UnixNano()).Equal(e.ModTime):
 		_ = e.dir.Chtimes(e.name, e.ModTime, e.ModTime)
+	default: // package os counts nanoseconds in 64 bits, which reach from 1678 to 2262
+		_ = setLinkTime(e.dir.Root, e.name, e.ModTime)
 	}
 
 	st, err := e.dir.Lstat(e.name)

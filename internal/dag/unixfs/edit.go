@@ -172,7 +172,7 @@ func (e *Editor) mergeEntry(ctx context.Context, dir uio.Directory, path string,
 				e.Renamed = append(e.Renamed, gopath.Join(path, name))
 			}
 			return link(ctx, dir, name, added)
-		case existing.Cid().Equals(l.Cid):
+		case ContentOf(existing) == ContentOf(added):
 			return nil
 		case isDir(existing) && isDir(added):
 			var earlier ipld.Node

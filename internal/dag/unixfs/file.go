@@ -76,14 +76,34 @@ type fetched struct {
 	err   error
 }
 
-// NewFile returns the file that begins with a block. It reads nothing yet. The caller must close the result.
+// NewFile returns the file that begins with a block. It reads no content yet. The caller must close the result.
 func NewFile(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node) (*File, error) {
-	root, err := parseBlock(nd)
+	root, err := loadBlock(ctx, dag, nd)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	return &File{Parallel: maxBlocksAhead, ctx: ctx, cancel: cancel, dag: dag, root: root}, nil
+}
+
+// loadBlock parses a block, and checks the children that it declares empty, because no read enters those.
+// They must have no links, or else a few blocks could keep it busy for ever.
+func loadBlock(ctx context.Context, dag ipld.NodeGetter, nd ipld.Node) (block, error) {
+	b, err := parseBlock(nd)
+	checked := cid.NewSet()
+	for _, c := range b.children {
+		if c.size > 0 || !checked.Visit(c.cid) {
+			continue
+		}
+		below, err := dag.Get(ctx, c.cid)
+		if err != nil {
+			return block{}, err
+		}
+		if content, isWhole := wholeFile(below); !isWhole || len(content) > 0 {
+			return block{}, errMalformed(c.cid)
+		}
+	}
+	return b, err
 }
 
 func parseBlock(nd ipld.Node) (block, error) {
@@ -307,7 +327,7 @@ func (f *File) fetch(ctx context.Context, k cid.Cid) chan fetched {
 			result <- fetched{err: err}
 			return
 		}
-		b, err := parseBlock(nd)
+		b, err := loadBlock(ctx, f.dag, nd)
 		result <- fetched{b, err}
 	})
 	return result

@@ -4,6 +4,7 @@ package unixfs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -27,7 +28,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Importer creates the same blocks as the command `ipfs add` of Kubo 0.42.
+// Importer creates the same blocks as the command `ipfs add` of Kubo 0.42, unless pinset.Layout.RawContent is set.
 type Importer struct {
 	opts      pinset.AddOptions
 	report    func(pinset.Added) error
@@ -205,9 +206,9 @@ func (im *Importer) addSymlink(ctx context.Context, f *files.Symlink) (ipld.Node
 }
 
 func (im *Importer) addFile(dag ipld.DAGService, path string, f files.File) (ipld.Node, error) {
-	var r io.Reader = f
+	r := &fileReader{r: f}
 	if im.opts.Progress {
-		r = &progressReader{r: f, report: func(n uint64) error { return im.report(im.withMetadata(pinset.Added{Path: path, Bytes: n})) }}
+		r.report = func(n uint64) error { return im.report(im.withMetadata(pinset.Added{Path: path, Bytes: n})) }
 	}
 
 	chunks, err := chunk.FromString(r, im.opts.Chunker)
@@ -219,46 +220,118 @@ func (im *Importer) addFile(dag ipld.DAGService, path string, f files.File) (ipl
 		Dagserv: dag, Maxlinks: cmp.Or(im.opts.Layout.FileLinks, helpers.DefaultLinksPerBlock), RawLeaves: im.rawLeaves, CidBuilder: im.builder,
 	}
 	params.FileMode, params.FileModTime = im.stat(f)
-	builder, err := params.New(chunks)
-	if err != nil {
-		return nil, err
-	}
-
-	layout := balanced.Layout
-	if im.opts.Layout.Trickle {
-		layout = trickle.Layout
-	}
-
-	nd, err := layout(builder)
-	if err != nil {
+	nd, err := buildFile(params, chunks, im.opts.Layout)
+	if err = cmp.Or(r.err, err); err != nil {
 		return nil, fmt.Errorf("read %q: %w", path, err)
 	}
 	return nd, nil
 }
 
+// maxContentInRoot is the size in bytes above which pinset.Layout.RawContent applies. A smaller file is not worth a second block.
+const maxContentInRoot = 16 << 10
+
+// buildFile adds the blocks of a file to params.Dagserv, and returns the root.
+func buildFile(params helpers.DagBuilderParams, chunks chunk.Splitter, l pinset.Layout) (ipld.Node, error) {
+	ahead := &lookahead{Splitter: chunks}
+	builder, err := params.New(ahead)
+	if err != nil {
+		return nil, err
+	}
+
+	if l.RawContent && builder.HasFileAttributes() {
+		// A raw block has no room for a date, so with raw leaves, a file of any size needs a root above it.
+		if content, isAll := ahead.onlyChunk(); isAll && (len(content) > maxContentInRoot || params.RawLeaves) {
+			return addAboveRawLeaf(builder, content)
+		}
+	}
+	if l.Trickle {
+		return trickle.Layout(builder)
+	}
+	return balanced.Layout(builder)
+}
+
+// addAboveRawLeaf adds a file as one raw leaf, and a root with its date and its permissions.
+func addAboveRawLeaf(builder *helpers.DagBuilderHelper, content []byte) (ipld.Node, error) {
+	leaf, err := merkledag.NewRawNodeWPrefix(content, builder.GetCidBuilder())
+	if err != nil {
+		return nil, err
+	}
+	file := builder.NewFSNodeOverDag(unixfs.TFile)
+	if err := file.AddChild(leaf, uint64(len(content)), builder); err != nil {
+		return nil, err
+	}
+
+	root, err := file.Commit()
+	if err == nil {
+		err = builder.SetFileAttributes(root)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return root, builder.Add(root)
+}
+
+// lookahead is a chunker that can tell whether a file has only one chunk.
+type lookahead struct {
+	chunk.Splitter
+	chunks [][]byte // those that onlyChunk has read
+	err    error    // what came after them
+}
+
+func (l *lookahead) onlyChunk() (content []byte, isAll bool) {
+	for len(l.chunks) < 2 && l.err == nil {
+		if content, l.err = l.Splitter.NextBytes(); l.err == nil {
+			l.chunks = append(l.chunks, content)
+		}
+	}
+	if len(l.chunks) != 1 || l.err != io.EOF {
+		return nil, false
+	}
+	return l.chunks[0], true
+}
+
+func (l *lookahead) NextBytes() ([]byte, error) {
+	if len(l.chunks) > 0 {
+		next := l.chunks[0]
+		l.chunks = l.chunks[1:]
+		return next, nil
+	}
+	if l.err != nil {
+		return nil, l.err
+	}
+	return l.Splitter.NextBytes()
+}
+
 // progressStep is the number of bytes between two progress reports, as in Kubo.
 const progressStep = 256 << 10
 
-// progressReader reports how many bytes of a file were read.
-type progressReader struct {
+// fileReader keeps the first error of a file, and reports how many bytes were read. The chunkers of boxo v0.43.0
+// take io.ErrUnexpectedEOF for the end of the file, and ignore an error that comes together with a full buffer.
+type fileReader struct {
 	r        io.Reader
-	report   func(uint64) error
+	report   func(uint64) error // can be nil
 	read     uint64
 	reported uint64
-	err      error // error from reporting the progress; ends the import
+	err      error // of reading or of reporting, but never io.EOF
 }
 
-func (p *progressReader) Read(b []byte) (int, error) {
-	if p.err != nil { // return the error again, because the chunker ignores an error that comes together with a full buffer
-		return 0, p.err
+// errReadFailed is all that a chunker learns of fileReader.err.
+var errReadFailed = errors.New("the read has failed")
+
+func (p *fileReader) Read(b []byte) (int, error) {
+	if p.err != nil {
+		return 0, errReadFailed
 	}
 	n, err := p.r.Read(b)
 	p.read += uint64(n)
-	if p.read-p.reported >= progressStep || err == io.EOF {
+	if err != nil && err != io.EOF {
+		p.err = err
+	} else if p.report != nil && (p.read-p.reported >= progressStep || err == io.EOF) {
 		p.reported = p.read
-		if p.err = p.report(p.read); p.err != nil {
-			return n, p.err
-		}
+		p.err = p.report(p.read)
+	}
+	if p.err != nil {
+		return n, errReadFailed
 	}
 	return n, err
 }

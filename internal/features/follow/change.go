@@ -37,7 +37,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 
 	known := f.local.get(s.name)
 	next, _, err := s.withKnownOptions(ctx, r) // prepare reports the error
-	if err == nil && !r.Once && known.Path == s.at.Path && !reflect.DeepEqual(known.FolderOptions, next.at.FolderOptions) {
+	if err == nil && !r.Once && known.Path == s.at.Path && !known.readsLike(next.at) {
 		s.interrupt("the folder was added again with other options")
 	}
 	unlock, err := s.lock(ctx)
@@ -100,6 +100,11 @@ func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added S
 	}
 	if s.def.kind() == KindFolder {
 		if s, err = s.withAddedItem(ctx); err != nil {
+			return s, added, err
+		}
+	}
+	if added.Earlier == nil { // the user has chosen on that computer
+		if err := s.checkHidden(ctx); err != nil {
 			return s, added, err
 		}
 	}
@@ -209,9 +214,12 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 		def.Peer = f.cfg.Self
 	}
 
-	def.Format = r.Folder.format()
-	def.Ignored = uint32(len(r.Folder.Ignore))
 	at.FolderOptions = r.Folder
+	at.NoSecrets = at.Kind == KindFolder
+	at.RawContent = at.Kind == KindFolder && !r.Folder.LikeIPFS
+	def.Format = at.format()
+	def.Hidden = at.hidden()
+	def.Ignored = uint32(len(r.Folder.Ignore))
 	at.Auth = r.Auth
 	at.Keep = def.Keep
 	at.Hold = def.Hold

@@ -44,6 +44,9 @@ type Definition struct {
 
 	Format Format `cbor:"format,omitzero"`
 
+	// Hidden says which hidden files a folder has. Without it, only the watcher knows, and has all or none.
+	Hidden folder.HiddenFiles `cbor:"hidden,omitempty"`
+
 	// Ignored is the number of patterns in FolderOptions.Ignore. They can name secrets, so only the watcher has them.
 	Ignored uint32 `cbor:"ignored,omitempty"`
 
@@ -59,10 +62,11 @@ type Format struct {
 	RawLeaves  *bool  `cbor:"raw_leaves,omitzero"`
 	NoMtime    bool   `cbor:"no_mtime,omitzero"`
 	NoMode     bool   `cbor:"no_mode,omitzero"`
+	RawContent bool   `cbor:"raw_content,omitzero"` // see pinset.Layout
 }
 
-func (o FolderOptions) format() Format {
-	return Format{Chunker: o.Chunker, CIDVersion: o.CIDVersion, RawLeaves: o.RawLeaves, NoMtime: isOn(o.NoMtime), NoMode: isOn(o.NoMode)}
+func (o location) format() Format {
+	return Format{Chunker: o.Chunker, CIDVersion: o.CIDVersion, RawLeaves: o.RawLeaves, NoMtime: isOn(o.NoMtime), NoMode: isOn(o.NoMode), RawContent: o.RawContent}
 }
 
 // MaxRenews is the highest value of Definition.Renews.

@@ -164,6 +164,9 @@ func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Ear
 	if !s.isByUser(ctx, offered[0].Key()) { // any writer could otherwise put files on this disk unasked
 		e.Doubt = "another member may have made or changed the newest version"
 	}
+	if changed := offered[0].ChangedFiles(); len(changed.Paths) > 0 {
+		e.Doubt = "the newest version can have a mix of old and new in " + listFiles(changed.Paths) + ", which changed while being read"
+	}
 	if removed := s.newestRemoved(ctx); removed.Number > offered[0].Number {
 		e.Doubt = "a newer version, of " + removed.Created.Local().Format(DateLayout) + ", was removed, and may still be in the trash"
 	}
@@ -209,7 +212,7 @@ func (v SourceVersion) Label() string {
 // oldOptions returns the definition if the user has written it, and otherwise the defaults.
 func (s source) oldOptions(ctx context.Context) (def Definition, isKnown bool) {
 	if !s.isByUser(ctx, Records.Key(s.name)) {
-		return Definition{Source: KindFolder}, false
+		return Definition{Source: KindFolder, Format: Format{RawContent: s.def.Format.RawContent}}, false
 	}
 
 	const on = "user-allocations"
@@ -234,7 +237,7 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	}
 	e = s.describeEarlier(ctx, versions)
 
-	old, _ := s.oldOptions(ctx)
+	old, isKnown := s.oldOptions(ctx)
 	if next, err = s.newSource(ctx, r.Over(old, FolderOptions{Ignore: s.patternsOf(r.Source)})); err != nil {
 		return next, nil, err
 	}
@@ -264,8 +267,12 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	e.Fetched = version.Created
 	e.Differing = differing
 	next.at.CIDVersion = cmp.Or(next.at.CIDVersion, new(int(root.Version()))) // the IPFS node can have another default
-	if hasHidden {
-		next.at.Hidden = cmp.Or(next.at.Hidden, new(true))
+	if hasHidden && old.Hidden == "" && r.Folder.Hidden == nil {
+		next.at.Hidden = nil
+		if isKnown { // such a record has all hidden files or none
+			next.at.Hidden = new(true)
+		}
+		next.def.Hidden = next.at.hidden()
 	}
 	e.showOptions(next.def, next.at.FolderOptions)
 	return next, e, nil

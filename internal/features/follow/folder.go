@@ -29,7 +29,7 @@ import (
 // FolderOptions say how a folder is read. They mean the same as the options of `pinfold add`, and
 // the last two as those of restic.
 type FolderOptions struct {
-	Hidden      *bool    `json:"hidden,omitempty"`               // include names that begin with a dot
+	Hidden      *bool    `json:"hidden,omitempty"`               // true for all names that begin with a dot, false for none; by default, all but known secrets
 	Dereference *bool    `json:"dereference_symlinks,omitempty"` // store the data behind symbolic links
 	Ignore      []string `json:"ignore,omitempty"`               // what to leave out, with the syntax of .gitignore; a request adds to the patterns
 	NoMtime     *bool    `json:"no_mtime,omitempty"`             // do not store when entries were last changed
@@ -38,18 +38,22 @@ type FolderOptions struct {
 	RawLeaves   *bool    `json:"raw_leaves,omitempty"` // true needs no_mtime and no_mode
 	Chunker     string   `json:"chunker,omitempty"`
 
+	LikeIPFS   bool `json:"like_ipfs,omitempty"`   // keep the date of a small file in the block with its content, as `ipfs add` does
+	KeepHidden bool `json:"keep_hidden,omitempty"` // without hidden: agree to the default where it would fail with the cause hidden-files
+
 	IgnoreCtime *bool `json:"ignore_ctime,omitempty"` // do not read a file again only because its ctime or its permissions have changed
 	IgnoreInode *bool `json:"ignore_inode,omitempty"` // like ignore_ctime, and also if the inode has changed
 }
 
 // addOptions returns the options of the import, without those that come from Kubo's settings.
-func (o FolderOptions) addOptions() (pinset.AddOptions, error) {
+func (o location) addOptions() (pinset.AddOptions, error) {
 	opts := pinset.AddOptions{Chunker: o.Chunker, RawLeaves: o.RawLeaves, NodeDefaults: true}
 	if o.CIDVersion != nil {
 		opts.CIDVersion = *o.CIDVersion
 		opts.Given.CIDVersion = true
 	}
 
+	opts.Layout.RawContent = o.RawContent
 	opts.Layout.KeepMtime = !isOn(o.NoMtime)
 	opts.Layout.KeepMode = !isOn(o.NoMode)
 	if isOn(o.NoMtime) && isOn(o.NoMode) {
@@ -125,7 +129,18 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
 	readable, _ := p.tree.Count()
 	faults := countFaults(omitted)
-	return content{root: next.Root, omitted: faults, files: uint64(readable + faults)}, nil
+	return content{root: next.Root, omitted: faults, changed: p.changedFiles(), files: uint64(readable + faults)}, nil
+}
+
+// changedFiles returns the files that may be a mix of old and new. An unreadable one stays as it was in the last version.
+func (p *folderPass) changedFiles() pinset.Changed {
+	paths := p.tree.Changed()
+	for _, at := range p.newest().ChangedFiles().Paths {
+		if p.tree.IsUnreadable(at) {
+			paths = append(paths, at)
+		}
+	}
+	return pinset.Changed{Paths: paths}
 }
 
 // countFaults returns the number of entries that the user has to expect in a version, and that it may lack.
@@ -154,10 +169,17 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	}
 
 	p.opts.NodeDefaults = false // the index must describe the options that the import uses
-	p.tree, err = folder.Scan(ctx, s.at.Path, folder.Options{
-		Hidden: isOn(s.at.Hidden), Dereference: isOn(s.at.Dereference), Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
-		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode),
-	})
+	if p.base, err = s.baseVersion(ctx, versions); err != nil {
+		return nil, err
+	}
+
+	p.tree, err = s.list(ctx)
+	if err == nil && s.mustAskAboutHidden() && s.strangersRead() && p.tree.HasHidden() {
+		// Nobody watches a pass. So strangers get no hidden file of a folder that has had none so far.
+		if last, _ := p.lastVersion(ctx); !p.tree.SharesHiddenWith(last) {
+			p.tree.DropHidden()
+		}
+	}
 	if err == nil {
 		err = p.tree.Err()
 	}
@@ -175,18 +197,53 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 		return nil, p.emptyError()
 	}
 
-	p.base = p.newest().CID
-	if len(versions) == 0 {
-		var added pinset.Pin
-		_, added, err = s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
-		p.base = added.CID
-	}
-	if err != nil {
-		return nil, err
-	}
-
 	p.loadIndex(ctx)
 	return p, nil
+}
+
+func (s source) list(ctx context.Context) (*folder.Tree, error) {
+	return folder.Scan(ctx, s.at.Path, folder.Options{
+		Hidden: s.at.hidden(), Dereference: isOn(s.at.Dereference), Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
+		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode),
+	})
+}
+
+// baseVersion returns the newest version of the source, or else of the item that `pinfold add` has made of its folder.
+func (s source) baseVersion(ctx context.Context, versions []pinset.Pin) (cid.Cid, error) {
+	if len(versions) > 0 {
+		return versions[len(versions)-1].CID, nil
+	}
+	_, added, err := s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
+	return added.CID, err
+}
+
+func (s source) strangersRead() bool { return s.cfg.StrangersRead != nil && s.cfg.StrangersRead() }
+
+// mustAskAboutHidden reports whether the source takes hidden files although nobody has said so.
+func (s source) mustAskAboutHidden() bool {
+	return s.at.hidden() == folder.NoSecrets && !s.at.KeepHidden
+}
+
+// checkHidden is folder.Tree.CheckHidden for a folder that is not followed yet.
+func (s source) checkHidden(ctx context.Context) error {
+	if known := s.local.get(s.name); !s.mustAskAboutHidden() || known.Kind != "" && !known.Unpinned.Defined() {
+		return nil
+	}
+	versions, err := s.pins(ctx)
+	if err != nil {
+		return err
+	}
+
+	p := &folderPass{source: s}
+	if p.base, err = s.baseVersion(ctx, versions); err != nil || !p.base.Defined() && !s.strangersRead() {
+		return err
+	}
+	tree, err := s.list(ctx)
+	if err != nil {
+		return ctx.Err() // the pass explains any other error
+	}
+	last, _ := p.lastVersion(ctx)
+	return tree.CheckHidden(s.strangersRead(), last)
 }
 
 func (p *folderPass) emptyError() error {
@@ -258,7 +315,7 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 	if err == nil {
 		progress.Step(ctx, stepPinning, 0, 0)
 		job.Complete()
-		err = p.adopt(ctx, next.Root, p.versions)
+		err = p.adopt(ctx, next.Root, p.versions, p.changedFiles().Paths...)
 	}
 	if err != nil {
 		job.Pause()
@@ -341,7 +398,7 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	opts.RenameExisting = true
 	next.Recorded = opts.Layout.Inline == 0
 	version, _ := p.lastVersion(ctx)
-	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next)})
+	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next), MayRetry: true})
 	if err != nil {
 		return index{}, err
 	}
@@ -369,7 +426,10 @@ func (p *folderPass) replayer(ctx context.Context, next *indexer) func(string, f
 	last := p.last
 	return func(at string, stamp folder.Stamp) files.Node {
 		known, ok := last.Files[at]
-		if !ok || !p.tree.HasSameContent(known.Stamp, stamp) || !last.Recorded || p.stale.has(at) {
+		if !ok || !p.tree.HasSameContent(known.Stamp, stamp) || !last.Recorded {
+			known = next.sameFile(p.tree.FirstLink(at), stamp)
+		}
+		if known == nil || !next.Recorded || p.stale.has(at) {
 			return nil
 		}
 		if p.needsNewRoot(known, stamp) {
@@ -437,7 +497,7 @@ func (p *folderPass) storeWhole(ctx context.Context, opts ipfsclient.ImportOptio
 		return index{}, err
 	}
 
-	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next)})
+	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next), MayRetry: true})
 	if err != nil {
 		return index{}, err
 	}
@@ -466,6 +526,9 @@ func (p *folderPass) linker(ctx context.Context, next *indexer) func(string, fol
 	return func(at string, stamp folder.Stamp) files.Node {
 		known, ok := p.last.Files[at]
 		if !ok || !p.tree.HasSameContent(known.Stamp, stamp) || p.last.Split {
+			known = next.sameFile(p.tree.FirstLink(at), stamp)
+		}
+		if known == nil {
 			return nil
 		}
 

@@ -70,6 +70,9 @@ type Config struct {
 	// CheckUpload returns an error if a caller who has named this cluster, or "", may not bring data into it. It may be nil.
 	CheckUpload func(named string) error
 
+	// StrangersRead reports whether others than the members may be able to fetch the files. It may be nil.
+	StrangersRead func() bool
+
 	Batches *batch.Registry
 	Work    *progress.Board
 

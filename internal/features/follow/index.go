@@ -185,6 +185,16 @@ func (x *indexer) imported(path string, a pinset.Added) {
 	}
 }
 
+// sameFile returns what the import knows of an earlier hard link to a file, or nil.
+func (x *indexer) sameFile(first string, stamp folder.Stamp) *indexedFile {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if f := x.Files[first]; f != nil && f.Stamp == stamp {
+		return new(*f)
+	}
+	return nil
+}
+
 func (x *indexer) add(path string, f *indexedFile) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

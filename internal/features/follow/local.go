@@ -7,12 +7,14 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"sync"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,6 +26,8 @@ type location struct {
 	Auth string `json:"auth,omitempty"` // secret for that API
 
 	FolderOptions
+	NoSecrets  bool `json:"no_secrets,omitempty"`  // whether a missing Hidden means folder.NoSecrets, and not folder.NoHidden
+	RawContent bool `json:"raw_content,omitempty"` // see pinset.Layout
 
 	// The user's options; see Definition. A writer who changes the replicated ones could otherwise
 	// make this peer read the source all the time, or let its versions expire.
@@ -46,7 +50,29 @@ type location struct {
 
 // definition returns the replicated part of a source that the given member watches.
 func (l location) definition(self peer.ID) Definition {
-	return Definition{Source: l.Kind, Peer: self, Keep: l.Keep, Schedule: l.Schedule, Hold: l.Hold, Every: l.Every, Options: l.Options, Renews: l.Renews, Format: l.format(), Ignored: uint32(len(l.Ignore)), Fetched: l.Fetched.Root}
+	return Definition{Source: l.Kind, Peer: self, Keep: l.Keep, Schedule: l.Schedule, Hold: l.Hold, Every: l.Every, Options: l.Options, Renews: l.Renews, Format: l.format(), Hidden: l.hidden(), Ignored: uint32(len(l.Ignore)), Fetched: l.Fetched.Root}
+}
+
+// hidden returns which hidden files are read, or "" unless the source is a folder.
+func (l location) hidden() folder.HiddenFiles {
+	switch {
+	case l.Kind != KindFolder:
+		return ""
+	case l.Hidden == nil && !l.NoSecrets:
+		return folder.NoHidden
+	}
+	return folder.ChooseHidden(l.Hidden)
+}
+
+// readsLike reports whether two locations have options that mean the same.
+func (l location) readsLike(other location) bool {
+	meaning := func(at location) []any {
+		rest := at.FolderOptions
+		rest.Hidden = nil
+		rest.LikeIPFS = false
+		return []any{at.hidden(), at.RawContent, rest}
+	}
+	return reflect.DeepEqual(meaning(l), meaning(other))
 }
 
 // localFile stores the locations of this peer's sources.

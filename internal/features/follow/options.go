@@ -12,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -92,7 +93,8 @@ func (d Definition) AsOptions(o FolderOptions) (all Options) {
 	add(d.Format.NoMtime, "preserve-mtime", "false")
 	add(d.Format.NoMode, "preserve-mode", "false")
 
-	add(isOn(o.Hidden), "hidden", "")
+	add(d.Hidden == folder.AllHidden || isOn(o.Hidden), "hidden", "")
+	add(d.Hidden == folder.NoHidden, "hidden", "false")
 	add(isOn(o.Dereference), "dereference-symlinks", "")
 	add(isOn(o.IgnoreCtime), "ignore-ctime", "")
 	add(isOn(o.IgnoreInode), "ignore-inode", "")
@@ -143,11 +145,15 @@ func (r SourceRequest) Over(d Definition, o FolderOptions) SourceRequest {
 
 	f := &r.Folder
 	f.Ignore = r.patternChange().over(o.Ignore)
-	f.Hidden = cmp.Or(f.Hidden, o.Hidden)
+	if d.kind() == KindFolder && d.Hidden != folder.NoSecrets && !f.KeepHidden {
+		f.Hidden = cmp.Or(f.Hidden, new(d.Hidden == folder.AllHidden))
+	}
+	f.KeepHidden = f.KeepHidden || o.KeepHidden
 	f.Dereference = cmp.Or(f.Dereference, o.Dereference)
 	f.IgnoreCtime = cmp.Or(f.IgnoreCtime, o.IgnoreCtime)
 	f.IgnoreInode = cmp.Or(f.IgnoreInode, o.IgnoreInode)
 
+	f.LikeIPFS = f.LikeIPFS || d.kind() == KindFolder && !d.Format.RawContent
 	f.Chunker = cmp.Or(f.Chunker, d.Format.Chunker)
 	f.CIDVersion = cmp.Or(f.CIDVersion, d.Format.CIDVersion)
 	f.RawLeaves = cmp.Or(f.RawLeaves, d.Format.RawLeaves)
@@ -213,6 +219,9 @@ func (s source) withKnownOptions(ctx context.Context, r SourceRequest) (_ source
 			return s, nil, err
 		}
 		r.Name = s.name
+		if known.def.kind() == KindFolder && !known.def.Format.RawContent { // a folder that is taken over keeps its CIDs
+			r.Folder.LikeIPFS = true
+		}
 		s, err = s.newSource(ctx, r)
 		return s, nil, err
 	}

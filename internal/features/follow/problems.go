@@ -128,6 +128,7 @@ var (
 
 	kindsOmitted = map[folder.Reason]*health.Kind{
 		folder.Hidden:  omits(folder.Hidden, "hidden files"),
+		folder.Secret:  omits(folder.Secret, "known secrets, such as .ssh and .env"),
 		folder.Link:    omits(folder.Link, "the targets of symbolic links"),
 		folder.Special: omits(folder.Special, "sockets, pipes and devices"),
 		folder.Own:     omits(folder.Own, "the files of pinfold or of an IPFS node"),

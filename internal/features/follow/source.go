@@ -41,6 +41,7 @@ func (f *Follower) source(name string, def Definition) source {
 		def.Schedule = at.Schedule
 		def.Renews = at.Renews
 		def.Format = at.format()
+		def.Hidden = at.hidden()
 		def.Ignored = uint32(len(at.Ignore))
 		def.Fetched = at.Fetched.Root
 	}
@@ -301,6 +302,7 @@ func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error 
 func isSame(a, b pinset.Pin) bool {
 	hasSameTimes := a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt)
 	hasSameNotes := a.Noted().Equal(b.Noted()) && a.Omitted() == b.Omitted() && a.Via() == b.Via()
+	hasSameNotes = hasSameNotes && a.ChangedFiles().Equal(b.ChangedFiles())
 	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && hasSameNotes && maps.Equal(a.Metadata, b.Metadata)
 }
 

@@ -17,7 +17,8 @@ type content struct {
 	root   cid.Cid
 	record *ipfsclient.NameRecord // the IPNS record that has led to root, or nil
 
-	omitted int    // see pinset.Pin.Omitted
+	omitted int // see pinset.Pin.Omitted
+	changed pinset.Changed
 	files   uint64 // number of files, if reading the source has counted them; otherwise 0
 
 	// unordered is true for a DNSLink. Members can see its old and its new value at the same time,
@@ -157,7 +158,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 		p = versions[i]
 	}
 
-	p = p.WithOmitted(found.omitted).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
+	p = p.WithOmitted(found.omitted).WithChanged(found.changed).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
 	if i == len(versions)-1 { // earlier versions of pinfold have locked it while the source was empty
 		p = withRetentionLock(p, "")
@@ -188,8 +189,8 @@ func asNewest(p, next pinset.Pin) pinset.Pin {
 }
 
 // adopt pins a DAG on this peer's IPFS node as a version, unless it is one already. The error is
-// KindNotFound if the node lacks a block.
-func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) error {
+// KindNotFound if the node lacks a block. changed has the files that changed while they were read.
+func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin, changed ...string) error {
 	size, err := s.cfg.Pins.Measure(ctx, root, s.placementKey())
 	if err != nil {
 		return err
@@ -198,7 +199,8 @@ func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin) 
 	if err != nil {
 		return err
 	}
-	return s.cfg.Pins.Adopt(ctx, template, size)
+	template.CID = root
+	return s.cfg.Pins.Adopt(ctx, template.WithChanged(pinset.Changed{Paths: changed}), size)
 }
 
 func isRoot(v pinset.Pin, root cid.Cid) bool {

@@ -78,7 +78,7 @@ func TestEveryFieldIsListedOrExcluded(t *testing.T) {
 	expectFields(t, publicNotes,
 		"From ReplacedBy Parent Kept Locked Compared Loss Damaged Ends Earlier IPNS Record",
 		"LinkName Index Root List Archive Items Digest Manifest Volunteers")
-	expectFields(t, publicSource, "Source Keep Hold Every Schedule Options", "Peer StoppedBy Renews Format Fetched Ignored")
+	expectFields(t, publicSource, "Source Keep Hold Every Schedule Options", "Peer StoppedBy Renews Format Fetched Ignored Hidden")
 	expectFields(t, publicRule, "Name Smaller Larger Younger Reads Min Max", "")
 	expectFields(t, publicPair, "Row Link Field", "")
 

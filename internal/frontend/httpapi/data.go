@@ -42,11 +42,12 @@ func (p params) addOptions() pinset.AddOptions {
 
 	o.Layout.KeepMode = p.flag("preserve-mode")
 	o.Layout.KeepMtime = p.flag("preserve-mtime")
+	o.Layout.RawContent = p.flag("raw-content")
 	if o.Layout.KeepMode || o.Layout.KeepMtime {
-		if p.flag("raw-leaves") {
+		if p.flag("raw-leaves") && !o.Layout.RawContent {
 			p.bad("raw-leaves", "false, because raw blocks cannot store times and permissions")
 		}
-		o.RawLeaves = new(bool)
+		o.RawLeaves = new(p.flag("raw-leaves"))
 	}
 	if name := p.Get("pin-name"); name != "" {
 		o.Name = name

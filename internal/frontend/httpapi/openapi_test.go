@@ -107,6 +107,7 @@ var parameterDocs = map[string]string{
 	"split":               "boolean: keep the data in parts, on different members",
 	"raid":                "string: erasure code for the parts, such as 4+2",
 	"preserve-mtime":      "boolean: store when files and directories were last changed",
+	"raw-content":         "boolean: with a date or permissions, store the content of a file with one chunk and over 16 KiB as a raw leaf, as `pinfold add -r` does",
 	"preserve-mode":       "boolean: store the permissions of files and directories",
 	"only-hash":           "boolean: compute the CIDs without storing anything",
 	"owner":               "owner of the pins; empty for the default owner",

@@ -121,10 +121,11 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 		}
 	}
 
+	b.await("window.confirm = (question) => question.includes('“Work/.git”') && question.includes('strangers'), true")
 	b.drop(dir)
-	b.sees("Added, but not all of it. Left out 2 hidden entries: “Work/.env”, “Work/.git”.")
-	b.sees("Left out 2 entries with the data or keys of pinfold or IPFS: “Work/ipfs”, “Work/notes.txt”. Ignored 3 entries")
-	uploaded("disk.img keep.1 sub/cache/a sub.txt")
+	b.sees("Added, but not all of it. Left out 1 hidden entry that may contain secrets: “Work/.env”.")
+	b.sees("Left out 2 entries with the data or keys of pinfold or IPFS: “Work/ipfs”, “Work/notes.txt”. Ignored 2 entries")
+	uploaded(".git/HEAD .pinfoldignore disk.img keep.1 sub/cache/a sub.txt")
 	b.press("Dismiss")
 
 	if err := os.Truncate(filepath.Join(dir, "disk.img"), 16<<20); err != nil { // zeros need no room
@@ -132,7 +133,7 @@ func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 	}
 	a.change(func() { a.members[0].Used = a.members[0].Lent - 1000 })
 	b.await("document.querySelector('[data-room]').dataset.room <= 1000")
-	b.await("document.querySelector('[data-room]').dataset.shared = 0, document.getElementById('upload-options').open = document.getElementById('upload-hidden').checked = true")
+	b.await("document.querySelector('[data-room]').dataset.shared = 0, document.getElementById('upload-hidden').value = 'all', document.getElementById('upload-options').open = true")
 	b.enter("#upload-ignore", "sub*")
 	b.do(chromedp.SetUploadFiles("#choose-folder", []string{dir}))
 	b.press("Keep both")

@@ -103,7 +103,7 @@ func (s *Server) followPage(r *http.Request, v *view) (string, error) {
 	return "follow", err
 }
 
-// list reads the open folder. Like a pass, it leaves out hidden entries.
+// list reads the open folder. The chooser shows no hidden entries.
 func (d *followData) list() error {
 	entries, err := os.ReadDir(d.Here.Path)
 	switch {
@@ -165,6 +165,12 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 	}
 
 	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name"))}
+	switch folder.HiddenFiles(r.PostForm.Get("hidden")) {
+	case folder.NoSecrets:
+		request.Folder.KeepHidden = true
+	case folder.NoHidden:
+		request.Folder.Hidden = new(false)
+	}
 	if slices.ContainsFunc(all, request.Continues) { // this form has promised not to change the folder
 		return nil, pinset.Errorf(pinset.KindConflict, "your earlier computer has followed a folder of this name").
 			WithHint("bring its files back on the page Sources, or choose another name")
@@ -176,6 +182,9 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 func (s *Server) startFollowing(request follow.SourceRequest, earlier, done string) (*notice, error) {
 	result := s.firstPasses.start(request.Source, earlier, func(ctx context.Context) error {
 		_, err := restclient.Call(ctx, s.API, follow.Add, api.BodyOf(request))
+		if errors.Is(err, pinset.ErrHiddenFiles) {
+			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("under “Hidden files”, choose whether to keep them")
+		}
 		return err
 	})
 	select {

@@ -248,3 +248,48 @@ func TestOnlyLinksToDataThatIsNotStoredAreReported(t *testing.T) {
 		t.Errorf("the report names the links %s", got)
 	}
 }
+
+func TestSecretsStayOutUnlessAllHiddenFilesAreWanted(t *testing.T) {
+	dir := t.TempDir()
+	for _, file := range strings.Fields(".ENV.local .git/HEAD a sub/.ssh/id") {
+		write(t, dir, file, "")
+	}
+	for hidden, want := range map[HiddenFiles]string{
+		NoHidden:  "a=, hidden: .ENV.local .git sub/.ssh",
+		NoSecrets: ".git/HEAD= a=, secret: .ENV.local sub/.ssh",
+		AllHidden: ".ENV.local= .git/HEAD= a= sub/.ssh/id=, ",
+	} {
+		tree := scan(t, dir, Options{Hidden: hidden})
+		read, err := readAll(t, tree, Import{})
+		if got := read + ", " + reportOf(tree); got != want || err != nil {
+			t.Errorf("%s: got %q, %v, want %q", hidden, got, err, want)
+		}
+	}
+}
+
+func TestFileThatChangesIsReadAgain(t *testing.T) {
+	for writes, want := range map[int]string{1: "", maxRereads: "", 100: "db"} {
+		dir := t.TempDir()
+		content := "x"
+		write(t, dir, "db", content)
+		tree := scan(t, dir, Options{})
+		im := Import{MayRetry: true, Wrap: func(_ string, f files.File) files.Node {
+			if len(content) <= writes {
+				content += "x"
+				write(t, dir, "db", content)
+			}
+			return f
+		}}
+
+		got, err := readAll(t, tree, im)
+		for err != nil && tree.Retry() {
+			got, err = readAll(t, tree, im)
+		}
+		if changed := strings.Join(tree.Changed(), " "); got != "db="+content || err != nil || changed != want {
+			t.Errorf("%d writes: read %q, %v; changed are %q, want %q", writes, got, err, changed, want)
+		}
+		if len(content) > maxRereads+2 {
+			t.Errorf("%d writes: the file was read %d times", writes, len(content)-1)
+		}
+	}
+}

@@ -29,6 +29,8 @@ type Import struct {
 	Read func(path string, s Stamp)
 	// Wrap returns what the importer gets in place of a file that is read.
 	Wrap func(path string, f files.File) files.Node
+	// MayRetry lets the import fail at a file that has changed while it was read; see Tree.Retry.
+	MayRetry bool
 }
 
 // Open returns the root for an importer. The entries of folders are opened one at a time. The result
@@ -39,13 +41,12 @@ func (t *Tree) Open(ctx context.Context, im Import) (files.Node, error) {
 
 // Retry reports whether an import has failed because of an error in the middle of a file. The next
 // import treats that file as unreadable. Because a disk rarely has only one such error, it also
-// tries each file before it passes the file on.
+// tries each file before it passes the file on. After a file that has changed, it reads that one again.
 func (t *Tree) Retry() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	broken := t.broken
 	t.broken = false
-	t.careful = t.careful || broken
 	return broken
 }
 
@@ -58,6 +59,26 @@ func (t *Tree) Unreadable() map[string]bool {
 		}
 	}
 	return paths
+}
+
+// Changed returns the paths of the files that have changed while an import read them.
+func (t *Tree) Changed() (paths []string) {
+	for e := range t.all() {
+		if e.reason() == Changed {
+			paths = append(paths, e.path)
+		}
+	}
+	return paths
+}
+
+// IsUnreadable reports whether a path, or a folder above it, could not be read.
+func (t *Tree) IsUnreadable(at string) bool {
+	for e := range t.all() {
+		if e.err != nil && e.contains(at) {
+			return true
+		}
+	}
+	return false
 }
 
 // Recheck finds out which of the given files still cannot be read.
@@ -162,6 +183,10 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 	r, err := t.openReader(ctx, e, careful)
 	if err == nil {
 		r.done = im.Read
+		r.mayRetry = im.MayRetry
+		if im.MayRetry && stampOf(r.info) != stampOf(e.info) {
+			r.awaitStill()
+		}
 		file := files.NewReaderStatFile(r, r.info)
 		if im.Wrap != nil {
 			return im.Wrap(e.path, file), nil
@@ -273,7 +298,36 @@ type reader struct {
 	openedAt time.Time
 	ctx      context.Context            // of the work that reads the file
 	done     func(path string, s Stamp) // may be nil
+	mayRetry bool
 	err      error
+}
+
+// A file that changes while it is read is read again, up to maxRereads times. An importer cannot take a file
+// back, so that takes a new import, of which there are at most as many.
+const (
+	maxRereads  = 3
+	rereadPause = 100 * time.Millisecond
+)
+
+var errChanged = errors.New("it has changed while it was read")
+
+// awaitStill reads a file that is in use until it keeps still for one whole read. That costs less than a new import.
+func (r *reader) awaitStill() {
+	for ; r.entry.rereads < maxRereads; r.entry.rereads++ {
+		before, err := r.Stat()
+		if err != nil || tryToRead(r.ctx, r.diskFile, true) != nil {
+			return // the import finds the error
+		}
+		time.Sleep(rereadPause)
+		if now, err := r.Stat(); err == nil && stampOf(now) == stampOf(before) {
+			break
+		}
+	}
+
+	if now, err := r.Stat(); err == nil {
+		r.info = now
+		r.openedAt = time.Now()
+	}
 }
 
 func (r *reader) Read(p []byte) (n int, err error) {
@@ -285,17 +339,27 @@ func (r *reader) Read(p []byte) (n int, err error) {
 	progress.Bytes(r.ctx, int64(n))
 	switch {
 	case r.err == io.EOF:
-		r.finish()
+		r.err = r.finish()
 	case r.err != nil && !errors.Is(r.err, fs.ErrClosed):
-		r.tree.update(func() { r.entry.err, r.tree.broken = r.err, true })
+		r.tree.update(func() {
+			r.entry.err = r.err
+			r.tree.broken = true
+			r.tree.careful = true
+		})
 	}
 	return n, r.err
 }
 
-func (r *reader) finish() {
+// finish returns io.EOF, or errChanged if the file is to be read again.
+func (r *reader) finish() error {
 	stamp := stampOf(r.info)
 	now, err := r.Stat()
 	changed := err != nil || stampOf(now) != stamp
+	if changed && r.mayRetry && r.entry.rereads < maxRereads && r.tree.restart() {
+		r.entry.rereads++
+		return errChanged
+	}
+
 	settled := !changed && !stamp.isRecent(r.openedAt)
 	r.tree.update(func() {
 		r.entry.changed = changed
@@ -304,6 +368,19 @@ func (r *reader) finish() {
 	if settled && r.done != nil {
 		r.done(r.entry.path, stamp)
 	}
+	return io.EOF
+}
+
+// restart asks for a new import, and reports whether there may be another one.
+func (t *Tree) restart() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.restarts == maxRereads {
+		return false
+	}
+	t.restarts++
+	t.broken = true
+	return true
 }
 
 // directory is a files.Directory and its iterator. It opens one entry at a time.
@@ -322,6 +399,11 @@ type directory struct {
 
 func newDirectory(mode fs.FileMode, modified time.Time, count int, open func(int) (string, files.Node, error)) files.Directory {
 	return &directory{Directory: files.NewSliceDirectory(nil), mode: mode, modified: modified, count: count, open: open}
+}
+
+// LazyWithInfo is like Lazy, for a directory with permissions and a date.
+func LazyWithInfo(info fs.FileInfo, count int, open func(i int) (name string, node files.Node, err error)) files.Directory {
+	return newDirectory(info.Mode(), info.ModTime(), count, open)
 }
 
 // Lazy returns a directory that opens each of its entries when an importer reaches it, and skips

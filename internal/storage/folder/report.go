@@ -17,6 +17,7 @@ const (
 	Unreadable Reason = "unreadable" // it keeps its content from the last version, if that has one
 	Changed    Reason = "changed"    // it has changed while it was read, so it can be a mix of old and new
 	Hidden     Reason = "hidden"     // see IsHidden
+	Secret     Reason = "secret"     // its name is that of a known secret, such as .ssh
 	Link       Reason = "link"       // it is stored as a symbolic link, and leads to nothing that is stored with it
 	Special    Reason = "special"    // it is a socket, a pipe or a device
 	Own        Reason = "own"        // it belongs to pinfold or to an IPFS node
@@ -31,6 +32,7 @@ var reasons = []struct {
 	{Unreadable, "could not read %s", "entry", "entries", "earlier content of these entries is kept, if there is any. Make them readable, or leave them out with --ignore or " + IgnoreFile},
 	{Changed, "%s changed while being read", "file", "files", "what was stored can be a mix of old and new, until the files are read again"},
 	{Hidden, "left out %s", "hidden entry", "hidden entries", "to include hidden files and folders, add again with --hidden"},
+	{Secret, "left out %s that may contain secrets", "hidden entry", "hidden entries", "to include secrets, which all members can then read, add again with --hidden"},
 	{Link, "left out the data behind %s", "symbolic link", "symbolic links", "to include that data, add again with --dereference-symlinks"},
 	{Special, "left out %s (socket, pipe or device)", "special file", "special files", ""},
 	{Own, "left out %s with the data or keys of pinfold or IPFS", "entry", "entries", ""},
@@ -39,7 +41,7 @@ var reasons = []struct {
 
 // Omission describes the entries that were left out, or not read properly, for one reason.
 type Omission struct {
-	Reason Reason   `json:"reason"` // unreadable, changed, hidden, link, special, own or ignored
+	Reason Reason   `json:"reason"` // unreadable, changed, hidden, secret, link, special, own or ignored
 	Count  int      `json:"count"`
 	Paths  []string `json:"paths"` // the first 1000, each beginning with the name of the folder
 	Text   string   `json:"text"`  // all of this, for people

@@ -31,7 +31,7 @@ import (
 
 // Options say which entries of a folder are read.
 type Options struct {
-	Hidden      bool     // include hidden entries; see IsHidden
+	Hidden      HiddenFiles
 	Dereference bool     // read the data behind symbolic links, instead of the links
 	Ignore      []string // patterns with the syntax of .gitignore
 	DataDir     string   // the peer's data directory, or ""
@@ -49,12 +49,17 @@ type Tree struct {
 	own   ownData
 	root  *entry
 
+	hidden    []*entry          // the hidden entries that are included
+	firstLink map[string]string // see FirstLink
+	inodes    map[inode]string  // during the scan, the first path of each file with several hard links
+
 	openFile func(path string) (diskFile, error)
 
 	mu        sync.Mutex // guards the fields below, and err and changed of all entries
 	unsettled bool       // whether a file that was read may have changed without a new Stamp
 	broken    bool       // whether a read has failed in the middle of a file since the last Retry
 	careful   bool       // whether each file is read once before the importer gets it
+	restarts  int        // number of imports that have failed because a file has changed
 }
 
 type entry struct {
@@ -65,6 +70,7 @@ type entry struct {
 	leftOut Reason // "" if the rules include the entry
 	err     error  // why the entry cannot be read
 	changed bool   // whether the file has changed while it was read
+	rereads uint8  // how often that has happened
 
 	leadsInside bool // whether a symbolic link leads to an entry that is stored, too
 	ignoresCase bool // whether the disk does so in this folder, or else in the one above
@@ -93,18 +99,24 @@ func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
 		return t, nil
 	}
 
+	t.firstLink = map[string]string{}
+	t.inodes = map[inode]string{}
 	t.visit(ctx, t.root, nil, nil)
+	t.inodes = nil
+	t.resolveLinks()
+	if t.root.isFile() {
+		t.probe(ctx, t.root, false)
+	}
+	return t, ctx.Err()
+}
+
+func (t *Tree) resolveLinks() {
 	for e := range t.all() {
 		if e.target != "" {
 			hops := maxHops
 			e.leadsInside = t.resolve(t.root, e.path, &hops) != nil
 		}
 	}
-
-	if t.root.isFile() {
-		t.probe(ctx, t.root, false)
-	}
-	return t, ctx.Err()
 }
 
 // Err returns why nothing at all can be read, or nil.
@@ -139,9 +151,27 @@ func (t *Tree) visit(ctx context.Context, e *entry, ignored rules, parents []fs.
 	case IsOnlyOnline(e.info):
 		e.err = errOnlyOnline
 	default:
+		t.noteHardLink(e)
 		e.info = compact(path.Base(e.path), e.info)
 	}
 }
+
+type inode struct{ device, number uint64 }
+
+func (t *Tree) noteHardLink(e *entry) {
+	if !hasOtherNames(e.info) {
+		return
+	}
+	id := inode{deviceOf(e.info), stampOf(e.info).Inode}
+	if first, exists := t.inodes[id]; exists {
+		t.firstLink[e.path] = first
+	} else {
+		t.inodes[id] = e.path
+	}
+}
+
+// FirstLink returns the path of an earlier hard link to the same file, or "".
+func (t *Tree) FirstLink(at string) string { return t.firstLink[at] }
 
 // maxHops is the number of symbolic links that one path may lead through.
 const maxHops = 40
@@ -224,6 +254,9 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 		if e.leftOut == "" && e.err == nil {
 			t.visit(ctx, e, ignored, append(parents, dir.info))
 		}
+		if e.leftOut == "" && isHidden(d.Name(), e.info) {
+			t.hidden = append(t.hidden, e)
+		}
 	}
 	return entries, nil
 }
@@ -235,7 +268,7 @@ func (e *entry) isIgnoreFile(d fs.DirEntry) bool {
 // describe sets the info of an entry, and applies the rules that depend on its name.
 func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 	e.info, e.err = d.Info()
-	hides := isHidden(d.Name(), e.info) && !t.opts.Hidden
+	hides := isHidden(d.Name(), e.info) && t.opts.Hidden != NoSecrets && t.opts.Hidden != AllHidden
 	isDir := d.IsDir()
 	follows := t.opts.Dereference && e.err == nil && ModeOf(e.info)&fs.ModeSymlink != 0
 	if follows {
@@ -248,6 +281,8 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 		e.leftOut = Ignored
 	case hides:
 		e.leftOut = Hidden
+	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && isSecret(d.Name()):
+		e.leftOut = Secret
 	case follows && t.own.contains(t.onDisk(e.path)):
 		e.leftOut = Own
 	}

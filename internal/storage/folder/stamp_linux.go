@@ -11,3 +11,5 @@ func changeOf(info fs.FileInfo) (ctime int64, inode uint64) {
 }
 
 func deviceOf(info fs.FileInfo) uint64 { return uint64(info.Sys().(*syscall.Stat_t).Dev) }
+
+func hasOtherNames(info fs.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Nlink > 1 }

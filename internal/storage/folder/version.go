@@ -4,6 +4,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	gopath "path"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ type Version struct {
 	Root func() (cid.Cid, error) // returns cid.Undef if there is no version
 	List func(dir cid.Cid) iter.Seq2[pinset.Link, error]
 	Read func(file cid.Cid) (io.ReadCloser, error)
+	Dir  string // path of the folder in the version, if the version wraps it
 
 	lists map[cid.Cid][]pinset.Link
 }
@@ -27,7 +29,7 @@ type Version struct {
 func (v *Version) Find(path string) (pinset.Link, error) {
 	root, err := v.Root()
 	at := pinset.Link{CID: root, Dir: root.Defined()}
-	for name := range strings.SplitSeq(path, "/") {
+	for name := range strings.SplitSeq(gopath.Join(v.Dir, path), "/") {
 		if err != nil || !at.Dir {
 			return pinset.Link{}, keepError(path, err)
 		}

@@ -7,12 +7,15 @@ const ignoreFile = '.pinfoldignore'
 // ownMarks contains, for each kind of directory that is never stored, two names by which it is known.
 const ownMarks = [['identity.key', 'config.toml'], ['owner.json', 'owner.lock'], ['datastore_spec', 'config'], ['SHARDING', '_README']]
 
+const isSecret = (name) => /^\.(ssh|gnupg|aws|kube|env.*|secret.*|netrc|git-credentials|ipfs|ipfs-cluster)$/is.test(name)
+
 // isSavedKey reports whether a file is a copy of a peer's key, under any name.
 const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ')
 
 const omissions = {
 	unreadable: (n) => `Could not read ${n('entry', 'entries')}`,
 	hidden: (n) => `Left out ${n('hidden entry', 'hidden entries')}`,
+	secret: (n) => `Left out ${n('hidden entry', 'hidden entries')} that may contain secrets`,
 	own: (n) => `Left out ${n('entry', 'entries')} with the data or keys of pinfold or IPFS`,
 	ignored: (n) => `Ignored ${n('entry', 'entries')}`,
 }
@@ -21,7 +24,7 @@ const omissions = {
 function uploadOptions() {
 	const field = (name) => document.getElementById('upload-' + name)
 	return {
-		hidden: field('hidden')?.checked, dates: field('dates')?.checked ?? true, split: field('split')?.checked,
+		hidden: field('hidden')?.value ?? '', dates: field('dates')?.checked ?? true, split: field('split')?.checked,
 		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '',
 	}
 }
@@ -54,9 +57,25 @@ function chosenEntries(files, depth = 0) {
 		group.map((file) => ({ name, file: async () => file })) : { name, list: async () => chosenEntries(group, depth + 1) })
 }
 
-// choose returns the files to upload, each with its path, and a note about the rest.
+// choose returns the files to upload, each with its path, and a note about the rest. It asks
+// before strangers get hidden files.
 async function choose(roots, options) {
-	const files = [], folders = [], left = { unreadable: [], hidden: [], own: [], ignored: [] }
+	const chosen = await chooseBy(roots, options)
+	if (options.hidden || !chosen.hidden.length) return chosen
+	const self = await fetch(prefix + '/id').then((response) => response.json()).catch(() => ({}))
+	if (self.members_only) return chosen
+	return chooseBy(roots, { ...options, hidden: askAboutHidden(chosen, 'strangers can read the files of this cluster') })
+}
+
+// askAboutHidden returns the user's choice for the option hidden.
+function askAboutHidden({ hidden }, why) {
+	const names = hidden.slice(0, 3).map((path) => `“${path}”`).join(', ')
+	return confirm(`This folder has hidden files, such as ${names}, and ${why}. Add them too? With Cancel, only they are left out.`) ? 'no-secrets' : 'none'
+}
+
+// chooseBy is like choose, but asks nothing. In the result, hidden has the hidden entries that nobody has agreed to.
+async function chooseBy(roots, options) {
+	const files = [], folders = [], hidden = [], left = { unreadable: [], hidden: [], secret: [], own: [], ignored: [] }
 	const visit = async (entry, path, rules, flags) => {
 		if (entry.file) {
 			const file = await entry.file()
@@ -68,14 +87,18 @@ async function choose(roots, options) {
 		if (named.has(ignoreFile)) rules = rules.concat(parseRules(path, await textOf(await named.get(ignoreFile).file())))
 		if (!entries.length) folders.push(path)
 		for (const e of entries) {
-			const below = path + '/' + e.name, isHidden = e.name[0] === '.' && !options.hidden
+			const below = path + '/' + e.name, isHidden = e.name[0] === '.' && options.hidden === 'none'
 			if (isIgnored([...rules, ...flags], below, !e.file) || isHidden && e.name === ignoreFile) left.ignored.push(below)
 			else if (isHidden) left.hidden.push(below)
-			else await visit(e, below, rules, flags).catch(() => left.unreadable.push(below))
+			else if (options.hidden !== 'all' && isSecret(e.name)) left.secret.push(below)
+			else {
+				if (e.name[0] === '.' && !options.hidden) hidden.push(below)
+				await visit(e, below, rules, flags).catch(() => left.unreadable.push(below))
+			}
 		}
 	}
 	for (const root of withDistinctNames(roots)) await visit(root, root.name, [], parseRules(root.name, options.ignore)).catch(() => left.unreadable.push(root.name))
-	return { files, folders, note: noteAbout(left) }
+	return { files, folders, hidden, note: noteAbout(left) }
 }
 
 // withDistinctNames numbers entries that have the same name. Some phones call every photo image.jpg.
@@ -95,7 +118,7 @@ function noteAbout(left) {
 		const shown = paths.slice(0, reason === 'unreadable' ? 20 : 3), more = paths.length - shown.length
 		return `${omissions[reason](counted)}: ${shown.map((p) => `“${p}”`).join(', ')}${more ? ` and ${more} more` : ''}.`
 	})
-	if (left.hidden.length) sentences.push('To include hidden files, open Options on the page Add.')
+	if (left.hidden.length || left.secret.length) sentences.push('To include these hidden files, open Options on the page Add.')
 	return sentences.join(' ')
 }
 

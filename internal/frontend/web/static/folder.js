@@ -14,7 +14,7 @@ function addHere(entries) {
 async function sendToFolder(item, path, entries) {
 	const chosen = await choose(entries, uploadOptions()), { files, note } = chosen
 	if (!files.length) return tell('Not added. ' + (note || 'This folder is empty.'), 'failed')
-	const body = formOf(chosen), request = new XMLHttpRequest()
+	const body = formOf(chosen, true), request = new XMLHttpRequest()
 	const progress = (text, part) => tell(text, 'running', part, () => request.abort())
 	request.upload.onprogress = ({ loaded, total }) => loaded < total ? progress(`Uploading ${size(loaded)} of ${size(total)}`, loaded / total) : progress('Making the new version')
 	request.responseType = 'json'

@@ -13,7 +13,7 @@ const addItem = (entry) => addUpload({ name: entry.name }, (options) => choose([
 // for a new album, and the reference into for an existing one. read returns what choose does.
 async function addUpload(target, read) {
 	const row = document.getElementById('upload').content.firstElementChild.cloneNode(true)
-	const upload = { ...target, row, options: uploadOptions() }
+	const upload = { ...target, row, read, options: uploadOptions() }
 	row.querySelector('bdi').textContent = upload.name
 	row.querySelector('.cancel').onclick = () => {
 		if (upload === current) return upload.request.abort()
@@ -22,7 +22,11 @@ async function addUpload(target, read) {
 	}
 	row.querySelector('.again').onclick = () => { upload.waits = true; show(upload, 'Waits for the other uploads'); uploadNext() }
 	for (const choice of ['version', 'both']) {
-		row.querySelector('.' + choice).onclick = () => { upload.choice = choice; row.querySelector('.again').onclick() }
+		row.querySelector('.' + choice).onclick = async () => {
+			upload.choice = choice
+			if (choice === 'version') await checkHidden(upload)
+			row.querySelector('.again').onclick()
+		}
 	}
 	uploads.push(upload)
 	document.getElementById('uploads').append(row)
@@ -31,6 +35,13 @@ async function addUpload(target, read) {
 	upload.bytes = upload.files.reduce((sum, f) => sum + f.file.size, 0)
 	upload.stored = await storedSize(upload.files)
 	row.querySelector('.again').onclick()
+}
+
+// checkHidden asks before a new version gets hidden files, unless the last one has some of them.
+async function checkHidden(upload) {
+	const isStored = (path) => fetch(`${prefix}/data/${upload.other.cid}/${path.split('/').slice(1).map(encodeURIComponent).join('/')}?format=stat`).then((r) => r.ok, () => false)
+	if (!upload.hidden.length || (await Promise.all(upload.hidden.slice(0, 10).map(isStored))).includes(true)) return
+	Object.assign(upload, await upload.read({ ...upload.options, hidden: askAboutHidden(upload, 'its last version was added without them') }))
 }
 
 // uploadNext starts the next upload, unless one is running.
@@ -90,7 +101,7 @@ function send(upload) {
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
 	request.onabort = () => fail(upload, 'You have cancelled it.')
 	const query = new URLSearchParams({ 'stream-channels': false, from: uploadFolder, size: upload.stored })
-	if (dates) query.set('preserve-mtime', true)
+	if (dates) for (const name of ['preserve-mtime', 'raw-content']) query.set(name, true)
 	if (split) query.set('split', true)
 	if (raid) query.set('raid', raid)
 	if (upload.choice === 'version') {
