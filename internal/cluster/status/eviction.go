@@ -280,7 +280,7 @@ func (e *eviction) mayHold(ctx context.Context, a copies.Assignment, past dataHi
 	k := a.Pins[0].CID
 	hash := copies.ItemHash(k)
 	report := e.reports.Latest(id)
-	heard := e.members.LastSeen(id)
+	heard := cmp.Or(e.members.LastSeen(id), e.reports.ReportedAt(id)) // of a former member, only a report may be left
 
 	var isNews, hasAdded, hasUploaded, isNewerThanReport bool
 	mayKnowRemovedPin := !past.firstPinned.IsZero() && !heard.Before(past.firstPinned)

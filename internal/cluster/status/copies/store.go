@@ -163,6 +163,16 @@ func (s *Store) Latest(id peer.ID) *StatusReport {
 	return s.latest[id].StatusReport
 }
 
+// ReportedAt returns the time of the latest report of a present or former member, or zero.
+func (s *Store) ReportedAt(id peer.ID) time.Time {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if x := s.latest[id].StatusReport; x != nil {
+		return x.At
+	}
+	return time.Time{}
+}
+
 // ofFormerMembers returns the last reports of the peers that are no longer members.
 func (s *Store) ofFormerMembers() (out []*StatusReport) {
 	s.mu.RLock()
