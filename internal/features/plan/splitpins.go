@@ -15,10 +15,7 @@ import (
 
 // splitPin is what a Comparison knows about the split pins that share an owner of parts. Each of
 // them counts as if it had all these parts.
-type splitPin struct {
-	was, is allocation.Placement
-	atRisk  bool
-}
+type splitPin move
 
 func (a *splitPin) addPart(m move) {
 	a.was, a.is = worse(a.was, m.was), worse(a.is, m.is)
@@ -36,7 +33,7 @@ func worse(a, b allocation.Placement) allocation.Placement {
 func (c *Comparison) judgeSplit(a splitPin, parent pinset.Pin) move {
 	it := allocation.ItemOf(parent, 0)
 	a.was, a.is = worse(codeShort(c.before, it), a.was), worse(codeShort(c.after, it), a.is)
-	return move{a.was, a.is, a.atRisk}
+	return move(a)
 }
 
 // codeShort returns a placement that lacks a copy if the shards of a split pin must share members or homes.
