@@ -61,9 +61,7 @@ function chosenEntries(files, depth = 0) {
 // before strangers get hidden files.
 async function choose(roots, options) {
 	const chosen = await chooseBy(roots, options)
-	if (options.hidden || !chosen.hidden.length) return chosen
-	const self = await fetch(prefix + '/id').then((response) => response.json()).catch(() => ({}))
-	if (self.members_only) return chosen
+	if (options.hidden || !chosen.hidden.length || 'membersOnly' in document.body.dataset) return chosen
 	return chooseBy(roots, { ...options, hidden: askAboutHidden(chosen, 'strangers can read the files of this cluster') })
 }
 
