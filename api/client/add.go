@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net/url"
 	"path"
+	"slices"
 	"strconv"
 
 	"github.com/ipfs/boxo/files"
@@ -46,11 +47,20 @@ func (c *Client) Add(ctx context.Context, r io.Reader, o Options) (cid.Cid, erro
 }
 
 // AddFS is like [Client.Add] for a folder. It stores all files, folders and symbolic links of fsys, with their times and
-// permissions. Unlike `pinfold add`, it leaves out nothing, not even secrets such as .env. For a folder on a disk, pass [os.DirFS].
+// permissions. For a folder on a disk, pass [os.DirFS].
+//
+// All members can read the files. So known secrets, such as .ssh and .env, stay out unless o.Secrets is set. AddFS
+// then pins the rest, and returns its CID together with an [ErrConflict] that names them.
 //
 // The error is also [ErrInvalid] if fsys has an entry of another type, such as a socket. Nothing is pinned then.
 func (c *Client) AddFS(ctx context.Context, fsys fs.FS, o Options) (cid.Cid, error) {
+	public := &withoutSecrets{FS: fsys}
+	if !o.Secrets {
+		fsys = public
+	}
+
 	size, hasDates, err := measureFS(ctx, fsys)
+	secrets := public.leftOut
 	var info fs.FileInfo
 	if err == nil {
 		info, err = fs.Stat(fsys, ".")
@@ -71,8 +81,32 @@ func (c *Client) AddFS(ctx context.Context, fsys fs.FS, o Options) (cid.Cid, err
 	q.Set("preserve-mode", "true")
 	q.Set("preserve-mtime", strconv.FormatBool(hasDates)) // in a form, a mode without a date means the year 1970
 	q.Set("raw-content", "true")
-	return c.add(ctx, root, size, q)
+	id, err := c.add(ctx, root, size, q)
+	if err == nil && len(secrets) > 0 {
+		err = restclient.Public(pinset.Errorf(pinset.KindConflict, "the folder is pinned without its secrets %q; to store them too, set Options.Secrets", secrets))
+	}
+	return id, err
 }
+
+// withoutSecrets is a file system whose folders list no known secrets.
+type withoutSecrets struct {
+	fs.FS
+	leftOut []string
+}
+
+func (w *withoutSecrets) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(w.FS, name)
+	return slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool {
+		isSecret := folder.IsSecret(e.Name())
+		if isSecret {
+			w.leftOut = append(w.leftOut, path.Join(name, e.Name()))
+		}
+		return isSecret
+	}), err
+}
+
+func (w *withoutSecrets) ReadLink(name string) (string, error)   { return fs.ReadLink(w.FS, name) }
+func (w *withoutSecrets) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(w.FS, name) }
 
 // rootName is the name of the file or folder in a request. The item does not get it.
 const rootName = "item"

@@ -332,3 +332,20 @@ func TestClientLinksNoTransportAndNoDatabase(t *testing.T) {
 		t.Errorf("the client imports %s", found)
 	}
 }
+
+func TestAddFSLeavesOutSecretsAndNamesThem(t *testing.T) {
+	ctx := t.Context()
+	c := connect(t)
+	project := fstest.MapFS{".git/HEAD": {Data: []byte("main")}, "app/.env": {Data: []byte("password")}}
+
+	id, err := c.AddFS(ctx, project, client.Options{})
+	if !errors.Is(err, client.ErrConflict) || !strings.Contains(err.Error(), "app/.env") {
+		t.Errorf("AddFS = %v, want an error that names the secret", err)
+	}
+	must(fs.Stat(c.FS(ctx, id), ".git/HEAD"))
+	if _, err := fs.Stat(c.FS(ctx, id), "app/.env"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("looking for the secret: %v", err)
+	}
+
+	must(fs.Stat(c.FS(ctx, must(c.AddFS(ctx, project, client.Options{Secrets: true}))), "app/.env"))
+}

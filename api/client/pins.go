@@ -25,6 +25,7 @@ type Options struct {
 	Copies   int               // both the minimum and the maximum, or Everywhere; by default, the cluster's Policy decides
 	Metadata map[string]string // your own keys and values, which all members can read; they replace all earlier ones
 	ExpireIn time.Duration     // at least a second; by default, a pin stays. See Pin.Expires
+	Secrets  bool              // only for AddFS: also store known secrets, such as .ssh and .env
 }
 
 func (o Options) query() url.Values {

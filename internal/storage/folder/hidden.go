@@ -31,7 +31,8 @@ func ChooseHidden(flag *bool) HiddenFiles {
 // secrets contains the patterns for the names of known secrets. choose.js has the same list.
 var secrets = []string{".ssh", ".gnupg", ".aws", ".kube", ".env*", ".secret*", ".netrc", ".git-credentials", ".ipfs", ".ipfs-cluster"}
 
-func isSecret(name string) bool {
+// IsSecret reports whether a file or folder has the name of a known secret.
+func IsSecret(name string) bool {
 	return slices.ContainsFunc(secrets, func(pattern string) bool {
 		matches, _ := path.Match(pattern, strings.ToLower(name)) // the patterns are valid
 		return matches

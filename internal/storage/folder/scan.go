@@ -281,7 +281,7 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 		e.leftOut = Ignored
 	case hides:
 		e.leftOut = Hidden
-	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && isSecret(d.Name()):
+	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && IsSecret(d.Name()):
 		e.leftOut = Secret
 	case follows && t.own.contains(t.onDisk(e.path)):
 		e.leftOut = Own
