@@ -52,7 +52,7 @@ func TestHostsOfOneSecretCountAsOneMember(t *testing.T) {
 		"two members":                      {[]peer.ID{r.IDs.ID(0), r.IDs.ID(2)}, false},
 		"nobody":                           {nil, false},
 	} {
-		if got := r.Peers[0].Members.AreOneMember(pinset.AddersOf(tc.adders...)); got != tc.want {
+		if got := r.Peers[0].AreOneMember(pinset.AddersOf(tc.adders...)); got != tc.want {
 			t.Errorf("%s: AreOneMember = %t, want %t", name, got, tc.want)
 		}
 	}
