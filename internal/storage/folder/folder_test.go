@@ -267,6 +267,21 @@ func TestSecretsStayOutUnlessAllHiddenFilesAreWanted(t *testing.T) {
 	}
 }
 
+func TestLinkToASecretIsOne(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, ".ssh/id", "")
+	write(t, dir, "a", "")
+	if os.Symlink(".ssh", filepath.Join(dir, "keys")) != nil || os.Symlink(filepath.Join(dir, ".ssh", "id"), filepath.Join(dir, "key")) != nil {
+		t.Skip("this system forbids symbolic links")
+	}
+
+	tree := scan(t, dir, Options{Hidden: NoSecrets, Dereference: true})
+	read, err := readAll(t, tree, Import{})
+	if got, want := read+", "+reportOf(tree), "a=, secret: .ssh key keys"; got != want || err != nil {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+}
+
 func TestFileThatChangesIsReadAgain(t *testing.T) {
 	for writes, want := range map[int]string{1: "", maxRereads: "", 100: "db"} {
 		dir := t.TempDir()

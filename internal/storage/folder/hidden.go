@@ -2,6 +2,7 @@ package folder
 
 import (
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -29,7 +30,7 @@ func ChooseHidden(flag *bool) HiddenFiles {
 }
 
 // secrets contains the patterns for the names of known secrets. choose.js has the same list.
-var secrets = []string{".ssh", ".gnupg", ".aws", ".kube", ".env*", ".secret*", ".netrc", ".git-credentials", ".ipfs", ".ipfs-cluster"}
+var secrets = []string{".ssh", ".gnupg", ".aws", ".kube", ".env*", ".secret*", ".netrc", ".pgpass", ".git-credentials", ".ipfs", ".ipfs-cluster"}
 
 // IsSecret reports whether a file or folder has the name of a known secret.
 func IsSecret(name string) bool {
@@ -37,6 +38,17 @@ func IsSecret(name string) bool {
 		matches, _ := path.Match(pattern, strings.ToLower(name)) // the patterns are valid
 		return matches
 	})
+}
+
+// leadsToSecret reports whether a symbolic link leads to a known secret, or into one. The user has chosen
+// the tree's own path, so the names on that do not count.
+func (t *Tree) leadsToSecret(link *entry) bool {
+	root, _ := filepath.EvalSymlinks(t.path) // after an error, the whole target counts
+	target, _ := filepath.EvalSymlinks(t.onDisk(link.path))
+	if below, err := filepath.Rel(root, target); err == nil {
+		target = below
+	}
+	return slices.ContainsFunc(strings.Split(filepath.ToSlash(target), "/"), IsSecret)
 }
 
 // CheckHidden returns an error that wraps pinset.ErrHiddenFiles if a person must decide about the hidden entries

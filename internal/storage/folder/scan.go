@@ -281,7 +281,8 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 		e.leftOut = Ignored
 	case hides:
 		e.leftOut = Hidden
-	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && IsSecret(d.Name()):
+	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && IsSecret(d.Name()),
+		t.opts.Hidden == NoSecrets && follows && t.leadsToSecret(e):
 		e.leftOut = Secret
 	case follows && t.own.contains(t.onDisk(e.path)):
 		e.leftOut = Own

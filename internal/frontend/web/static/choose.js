@@ -7,7 +7,7 @@ const ignoreFile = '.pinfoldignore'
 // ownMarks contains, for each kind of directory that is never stored, two names by which it is known.
 const ownMarks = [['identity.key', 'config.toml'], ['owner.json', 'owner.lock'], ['datastore_spec', 'config'], ['SHARDING', '_README']]
 
-const isSecret = (name) => /^\.(ssh|gnupg|aws|kube|env.*|secret.*|netrc|git-credentials|ipfs|ipfs-cluster)$/is.test(name)
+const isSecret = (name) => /^\.(ssh|gnupg|aws|kube|env.*|secret.*|netrc|pgpass|git-credentials|ipfs|ipfs-cluster)$/is.test(name)
 
 // isSavedKey reports whether a file is a copy of a peer's key, under any name.
 const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ')
