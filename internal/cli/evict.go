@@ -19,7 +19,8 @@ func evictCommand() *cli.Command {
 		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
 		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
 			"with are closed, and so is a shared secret. Its guests lose their place,\n" +
-			"unless you keep them. Its share links end. Only the steward can evict an admin.\n\n" +
+			"unless you keep them. Its share links end. Only the steward can evict an admin.\n" +
+			"It is refused unless another member confirms a copy of all that the member has.\n\n" +
 			"You do not need this for members that are offline for long: the others remove\n" +
 			"them by themselves, and let them return. To keep such a member out, or one\n" +
 			"that has left, evict it.\n\nExample: pinfold peers evict bob",

@@ -38,6 +38,7 @@ func followCommand() *cli.Command {
 			Description: "SOURCE is a folder on this computer, /ipns/NAME, mfs:/PATH, node (all that\n" +
 				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
 				"For list:/ipns/NAME, see `pinfold volunteer --help`.\n" +
+				"A folder keeps its dates, permissions and hidden files, except known secrets.\n" +
 				"Adding a source again changes only the options that you give.\n" +
 				"On your new computer, a folder first gets the files that it lacks, and then\n" +
 				"goes on with its old options. No file is overwritten.\n" +
@@ -157,11 +158,9 @@ func folderOptions(c *cli.Context) follow.FolderOptions {
 	o := follow.FolderOptions{Hidden: hiddenFlag(c), Dereference: given("dereference-symlinks", true), Ignore: ignorePatterns(c),
 		NoMtime: given("preserve-mtime", false), NoMode: given("preserve-mode", false), Chunker: c.String("chunker"),
 		RawLeaves: given("raw-leaves", true), IgnoreCtime: given("ignore-ctime", true), IgnoreInode: given("ignore-inode", true)}
-	if c.Bool("like-ipfs") {
-		o.NoMtime = cmp.Or(o.NoMtime, new(true))
-		o.NoMode = cmp.Or(o.NoMode, new(true))
-		o.LikeIPFS = true
-	}
+	o.LikeIPFS = c.Bool("like-ipfs")
+	o.NoMtime = cmp.Or(o.NoMtime, given("like-ipfs", true))
+	o.NoMode = cmp.Or(o.NoMode, given("like-ipfs", true))
 	if c.IsSet("cid-version") {
 		o.CIDVersion = new(c.Int("cid-version"))
 	}

@@ -51,7 +51,11 @@ func checkOnlyItem(c *cli.Context, running *restclient.Client, p pinset.Pin) err
 func severalItems(items []pinset.Pin) error {
 	var lines strings.Builder
 	for _, p := range items {
-		fmt.Fprintf(&lines, "\n  %s, added on %s: --owner %q", pinName(p), p.Created.Local().Format("2006-01-02 15:04"), p.Owner)
+		how := "pinned by its CID or by a program"
+		if p.IsPersonal() {
+			how = "added from files"
+		}
+		fmt.Fprintf(&lines, "\n  %s, %s on %s: --owner %q", pinName(p), how, p.Created.Local().Format("2006-01-02 15:04"), p.Owner)
 	}
 	return pinset.Errorf(pinset.KindConflict, "nothing was changed: %d items have the same data:%s", len(items), lines.String()).
 		WithHint("run the command again with the --owner of the one you mean, or with its name if that differs")

@@ -483,7 +483,7 @@ func (h *History) checkMassRemovals() (out []health.Finding) {
 		detail := "the policy's trash is 0, so only members with their own tracker.keep have kept the data"
 		if trash := h.trashTime(); trash > 0 {
 			detail = "the members keep the data in the trash until " + m.Since.Add(trash).Local().Format("2006-01-02 15:04") +
-				". What was pinned less than a day before can go earlier, if its space is needed"
+				". What its own adder has removed within a day can go earlier, if its space is needed"
 		}
 
 		f := m.finding().From(m.Since).Because(detail)

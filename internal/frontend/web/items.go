@@ -250,7 +250,7 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons
 			if r.Fresh && r.Pin.Rescued {
 				row.Text += " It was new, so it stays only for one hour if its space is needed."
 			} else if r.Fresh {
-				row.Text += " It was new, so it goes earlier if its space is needed."
+				row.Text += " It was new, so it may go earlier if its space is needed."
 			}
 			d.InTrash++
 		case !r.WasRemoved():

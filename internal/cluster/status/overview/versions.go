@@ -154,7 +154,7 @@ func ConflictAdvice(item pinset.Item, i int) pinset.Todo {
 	if item.Newest().Type().Purpose == pinset.PurposeSource { // the source would undo a merge
 		return pinset.Advise("save version %d with %q, and copy what you need to the source. Then: %s", i+1, save, remove)
 	}
-	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give it up: %s", pinset.DoPinMerge.With(item.Newest().CID), i+1, save, remove)
+	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give that version up: %s. If both sides have only added files, the members merge them within a minute", pinset.DoPinMerge.With(item.Newest().CID), i+1, save, remove)
 }
 
 // currentItems returns how many items have a CID as their newest version.
