@@ -317,7 +317,19 @@ func TestKuboPinsAStream(t *testing.T) {
 	var pinning errgroup.Group
 	for _, k := range roots {
 		opts := pinset.PinOptions{Name: k.String(), LeftGarbage: func(uint64) { batched <- struct{}{} }}
-		pinning.Go(func() error { return c.Pin(t.Context(), k, opts) })
+		pinning.Go(func() error {
+			// Kubo v0.43.1 can lose a request for a block for good if another one for it has just been cancelled
+			// (github.com/ipfs/boxo/issues/1064). The tracker ends such a fetch and begins again, and so does this test.
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			if err := c.Pin(ctx, k, opts); ctx.Err() == nil {
+				return err
+			}
+
+			ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			return c.Pin(ctx, k, pinset.PinOptions{Name: opts.Name})
+		})
 	}
 	<-batched
 	if err := c.Connect(t.Context(), from.Addresses()...); err != nil {
