@@ -124,7 +124,7 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 
 	for version := range 2 {
 		writeFolder(t, source, byte(version), 5)
-		said := strings.Fields(a.must("add", "-rQ", "--replication", "2", source)) // a slow add first says for whom it waits
+		said := strings.Fields(a.must("add", "-rQ", "--like-ipfs", "--replication", "2", source)) // a slow add first says for whom it waits
 		root := said[len(said)-1]
 		if want := strings.TrimSpace(kubo.Run("add", "-rQn", source)); root != want {
 			t.Fatalf("version %d has the CID %s, want %s", version, root, want)

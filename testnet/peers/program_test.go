@@ -259,7 +259,7 @@ func TestKuboClientsOfAnIsolatedClusterNeedAToken(t *testing.T) {
 		flag, want string
 	}
 	for name, clusters := range map[string][]cluster{
-		"only the isolated one":      {{true, "", ""}, {false, "", all}},
+		"only the isolated one":      {{true, "", ""}, {false, "", all + ",same-user"}},
 		"not inherited":              {{false, "read", "read"}, {true, "", ""}},
 		"unless the user chooses so": {{true, all, all}, {true, "read", "read"}},
 	} {
