@@ -322,7 +322,8 @@ func TestKuboPinsAStream(t *testing.T) {
 			// (github.com/ipfs/boxo/issues/1064). The tracker ends such a fetch and begins again, and so does this test.
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
-			if err := c.Pin(ctx, k, opts); ctx.Err() == nil {
+			err := c.Pin(ctx, k, opts)
+			if ctx.Err() == nil {
 				return err
 			}
 
