@@ -92,7 +92,12 @@ func TestPublicNetwork(t *testing.T) {
 	}()
 
 	theirs := add(t, second, file(noise(1, 1_000_000)), pinset.AddOptions{}, "theirs")
-	fetch, stop := context.WithTimeout(ctx, time.Minute)
+	kubotest.Eventually(t, 3*time.Minute, "Kubo has announced its file", func() error { // a new Kubo may do so only after a minute
+		_, id := peer.SplitAddr(second.addr)
+		return first.finds(theirs, id)
+	})
+
+	fetch, stop := context.WithTimeout(ctx, 2*time.Minute)
 	defer stop()
 	if err := n.Pin(fetch, theirs, pinset.PinOptions{}); err != nil {
 		t.Fatalf("fetch data of a public Kubo: %v", err)
