@@ -42,6 +42,10 @@ func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
 
 		alarm := healthtest.Raised(t, "old-computer", admin.Warnings(t))
 
+		// A random audit may have come within that hour. A simulated copy has no blocks, so the admin then
+		// disputes it, and it is no witness. A restart forgets that, and no audit comes for half an hour.
+		r.End(admin)
+		r.Run(admin)
 		r.Run(old)
 		time.Sleep(10 * time.Minute)
 		alarm.Ended(admin.Warnings(t))
