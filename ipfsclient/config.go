@@ -33,6 +33,10 @@ type Config struct {
 	// bearer:TOKEN, basic:USER:PASSWORD or basic:BASE64.
 	Auth string
 
+	// Repo is the path of Kubo's repository on this computer, or "". It is needed only if the client
+	// cannot find Kubo's process; see Client.BlockFolder.
+	Repo string
+
 	// PinPrefix is the beginning of the names of all pins that pinfold has made.
 	PinPrefix string
 

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 )
 
 // A path that Kubo reports proves nothing, because a Kubo in a container or behind a tunnel can
@@ -17,14 +19,48 @@ import (
 
 // localKubo is a process on this computer that answers at the address of the API.
 type localKubo struct {
+	process  string // its folder in /proc
 	repo     string // folder of its repository
+	blocks   string // result of blockFolderOf
 	lock     string // path of its descriptor for the lock of the repository
 	listener string // path of its descriptor for the API, such as /proc/12/fd/7
 	socket   string // target of that path, such as socket:[3456]
 }
 
-// findLocalKubo returns the Kubo at a URL, or nil unless it is certain that Kubo stores everything
-// in the folders that the result names. It cannot see the processes of other users.
+// kuboFinder remembers the result of findLocalKubo. The zero value is ready to use, and safe for
+// concurrent use.
+type kuboFinder struct {
+	mu         sync.Mutex
+	kubo       *localKubo // nil if none was found
+	nextSearch time.Time
+}
+
+// find returns the Kubo at a URL, or nil. The pointer stays the same for as long as that process answers.
+func (f *kuboFinder) find(baseURL string) *localKubo {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.kubo != nil && f.kubo.isUnchanged() {
+		return f.kubo
+	}
+
+	f.kubo = nil
+	if start := time.Now(); !start.Before(f.nextSearch) {
+		if f.kubo = findLocalKubo(baseURL); f.kubo == nil {
+			f.nextSearch = time.Now().Add(100 * time.Since(start)) // searches in vain take at most 1% of the time
+		}
+	}
+	return f.kubo
+}
+
+func (f *kuboFinder) blockFolder(baseURL string) string {
+	if k := f.find(baseURL); k != nil {
+		return k.blocks
+	}
+	return ""
+}
+
+// findLocalKubo returns the Kubo at a URL, or nil unless it is certain that Kubo stores its blocks
+// in the folder that the result names. It cannot see the processes of other users.
 func findLocalKubo(baseURL string) *localKubo {
 	socket := listeningSocket(baseURL)
 	if socket == "" {
@@ -34,7 +70,7 @@ func findLocalKubo(baseURL string) *localKubo {
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, process := range processes {
 		k := kuboIn(process, socket)
-		if k != nil && seesOurFiles(process) && k.hasAPI(baseURL) && k.hasUsualLayout() {
+		if k != nil && k.hasAPI(baseURL) && seesSameFiles(process, k.repo, k.blocks) {
 			return k
 		}
 	}
@@ -92,13 +128,15 @@ func kuboIn(process, socket string) *localKubo {
 	if listener == "" || len(repos) != 1 {
 		return nil
 	}
-	return &localKubo{repo: repos[0], lock: lock, listener: listener, socket: socket}
+	return &localKubo{process: process, repo: repos[0], blocks: blockFolderOf(repos[0]), lock: lock, listener: listener, socket: socket}
 }
 
-// seesOurFiles reports whether each path means the same to a process as to this one.
-func seesOurFiles(process string) bool {
-	for _, name := range []string{"ns/mnt", "root"} {
-		if !isSameFile(filepath.Join(process, name), filepath.Join("/proc/self", name)) {
+// seesSameFiles reports whether each path leads a process to the same file as this one. The two can
+// have different mount namespaces, as under systemd with ProtectSystem.
+func seesSameFiles(process string, paths ...string) bool {
+	for _, path := range paths {
+		target, err := filepath.EvalSymlinks(path) // below /proc, a symlink would lead back to this process's root
+		if err != nil || !filepath.IsAbs(target) || !isSameFile(filepath.Join(process, "root", target), target) {
 			return false
 		}
 	}
@@ -112,7 +150,7 @@ func (k *localKubo) hasAPI(baseURL string) bool {
 }
 
 // hasUsualLayout reports whether the repository has Kubo's default datastores and no filestore,
-// whose data can be on any disk.
+// whose data can be on any disk. Only then are all its data in the result of folders.
 func (k *localKubo) hasUsualLayout() bool {
 	var config struct {
 		Experimental struct{ FilestoreEnabled bool }
@@ -121,13 +159,8 @@ func (k *localKubo) hasUsualLayout() bool {
 		return false
 	}
 
-	// Kubo does not start if this file differs from its configuration.
-	type mount struct{ Mountpoint, Path, Type string }
-	var spec struct{ Mounts []mount }
-	if json.Unmarshal([]byte(k.read("datastore_spec")), &spec) != nil {
-		return false
-	}
-	return slices.Equal(spec.Mounts, []mount{{"/blocks", "blocks", "flatfs"}, {"/", "datastore", "levelds"}})
+	usual := []mount{{"/blocks", "blocks", "flatfs"}, {"/", "datastore", "levelds"}}
+	return slices.Equal(mountsOf(k.repo), usual) && seesSameFiles(k.process, k.folders()...)
 }
 
 // read returns the text of a file in the repository, or "" after an error.
@@ -139,7 +172,7 @@ func (k *localKubo) read(name string) string {
 // folders returns the folders with Kubo's blocks and with its pins. Each can be a symlink or a mount
 // point. The folders below "blocks" cannot be on other disks, because Kubo renames files into them.
 func (k *localKubo) folders() []string {
-	return []string{filepath.Join(k.repo, "blocks"), filepath.Join(k.repo, "datastore")}
+	return []string{k.blocks, filepath.Join(k.repo, "datastore")}
 }
 
 // isUnchanged reports whether the same process still answers at the address of the API, and

@@ -12,6 +12,8 @@ import (
 	"math"
 	"net"
 	"net/url"
+	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -23,11 +25,13 @@ import (
 
 	"github.com/pinfold/pinfold/internal/network/kuborpc"
 	"github.com/pinfold/pinfold/internal/progress"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// RepoStat returns how much disk space Kubo uses, and how much is free on its machine.
-// The free space is 0 if the secret in Config.Auth does not allow the command diag/sys.
+// RepoStat returns how much disk space Kubo uses, and how much is free on the disk of BlockFolder.
+// Without that folder, the free space is what Kubo reports, or 0 if the secret in Config.Auth does
+// not allow the command diag/sys.
 func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	var size struct{ RepoSize, StorageMax uint64 }
 	q := request{command: "repo/stat", args: args("size-only", "true"), idle: c.cfg.IdleTimeout} // with size-only, Kubo does not count its blocks, which would take a long time
@@ -45,22 +49,15 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 		return stat, nil
 	}
 
-	var sys struct {
-		DiskInfo struct {
-			Free  uint64 `json:"free_space"`
-			Total uint64 `json:"total_space"`
-		} `json:"diskinfo"`
+	folder := c.BlockFolder()
+	stat.Inodes.Free, stat.Inodes.Total = disk.Inodes(folder)
+	var err error
+	if stat.Free, err = disk.Free(folder); err != nil {
+		if _, stat.Free, err = c.reportedDisk(ctx); err != nil {
+			return pinset.RepoStat{}, fmt.Errorf("get free disk space: %w", err)
+		}
 	}
 
-	err := c.call(ctx, request{command: "diag/sys", idle: c.cfg.IdleTimeout}, &sys)
-	if err != nil && !errors.Is(err, ErrUnauthorized) && !isKuboError(err) {
-		return pinset.RepoStat{}, fmt.Errorf("get free disk space: %w", err)
-	}
-
-	// Kubo reports the usable space as total_space. Its free_space includes space that only
-	// root can use.
-	stat.Free = min(sys.DiskInfo.Free, sys.DiskInfo.Total)
-	stat.Inodes = c.inodes.count(c.baseURL)
 	store, err := c.datastore(ctx)
 	for _, kind := range []string{"flatfs", "pebbleds"} { // Badger updates its size only once a minute, and an S3 datastore does not count its blocks
 		stat.Exact = stat.Exact || err == nil && bytes.Contains(store.Spec, []byte(kind))
@@ -70,6 +67,72 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 		stat.Overhead, stat.Dirs = estimateOverhead(c.blocksIn(ctx, stat.Used), stat.Used)
 	}
 	return stat, nil
+}
+
+// reportedDisk returns the folder that Kubo measures, wherever its blocks are, and the free bytes there.
+// Both are zero if Kubo refuses to tell.
+func (c *Client) reportedDisk(ctx context.Context) (folder string, free uint64, err error) {
+	var sys struct {
+		Environment map[string]string
+		DiskInfo    struct {
+			Free  uint64 `json:"free_space"`
+			Total uint64 `json:"total_space"`
+		}
+	}
+	err = c.call(ctx, request{command: "diag/sys", idle: c.cfg.IdleTimeout}, &sys)
+	if errors.Is(err, ErrUnauthorized) || isKuboError(err) {
+		return "", 0, nil
+	}
+
+	// Kubo reports the usable space as total_space. Its free_space includes space that only
+	// root can use.
+	return cmp.Or(sys.Environment["IPFS_PATH"], "~/.ipfs"), min(sys.DiskInfo.Free, sys.DiskInfo.Total), err
+}
+
+// BlockFolder returns the folder on this computer into which Kubo writes its blocks, or "" if the client
+// cannot see it. It asks the system about Kubo's process, and otherwise relies on Config.Repo. The folder
+// is flatfs only if it has the file SHARDING. A call takes a few system calls, and the result can change
+// when Kubo restarts.
+func (c *Client) BlockFolder() string {
+	folder := c.finder.blockFolder(c.baseURL)
+	if folder == "" && c.cfg.Repo != "" && disk.Exists(filepath.Join(c.cfg.Repo, "repo.lock")) { // without a lock, no Kubo uses it
+		folder = blockFolderOf(c.cfg.Repo)
+	}
+	if !disk.Exists(folder) {
+		return ""
+	}
+	return folder
+}
+
+// mount is one of Kubo's datastores.
+type mount struct{ Mountpoint, Path, Type string }
+
+// mountsOf returns the datastores of a repository, or nil if this user may not read which they are.
+func mountsOf(repo string) []mount {
+	var spec struct {
+		mount
+		Mounts []mount
+	}
+	text, _ := os.ReadFile(filepath.Join(repo, "datastore_spec")) // Kubo does not start if this differs from its configuration
+	if json.Unmarshal(text, &spec) == nil && spec.Mounts == nil {
+		return []mount{spec.mount}
+	}
+	return spec.Mounts
+}
+
+// blockFolderOf returns the folder with the blocks of a repository, or "" if they are in none, as with S3.
+func blockFolderOf(repo string) string {
+	path := "blocks"
+	for _, m := range mountsOf(repo) {
+		path = m.Path
+		if m.Mountpoint == "/blocks" { // otherwise they are in the last one, which is "/"
+			break
+		}
+	}
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(repo, path)
 }
 
 // GC collects garbage on the node and yields the removed blocks. It first waits until no
@@ -232,6 +295,10 @@ func (c *Client) Sync(context.Context) error {
 type Risks struct {
 	LosesDataInPowerCut bool // a power cut can destroy new blocks, because neither Kubo nor this client syncs them
 	ReturnsDamagedData  bool // Kubo does not check the blocks that it reads
+
+	// WatchedInstead is the folder on Kubo's computer whose disk RepoStat measures, because the client cannot
+	// see the blocks. It is "" if the client sees them, or measures no disk.
+	WatchedInstead string
 }
 
 // Risks reads the settings of Kubo. It also checks the version again, because Kubo can be replaced
@@ -243,7 +310,11 @@ func (c *Client) Risks(ctx context.Context) (Risks, error) {
 		return Risks{}, err
 	}
 	isUnsynced := bytes.Contains(store.Spec, []byte(`"sync":false`))
-	return Risks{LosesDataInPowerCut: isUnsynced && !c.syncsKubosDisk(), ReturnsDamagedData: !store.HashOnRead}, nil
+	risks := Risks{LosesDataInPowerCut: isUnsynced && !c.syncsKubosDisk(), ReturnsDamagedData: !store.HashOnRead}
+	if c.BlockFolder() == "" {
+		risks.WatchedInstead, _, err = c.reportedDisk(ctx)
+	}
+	return risks, err
 }
 
 // syncsKubosDisk reports whether Kubo runs on this computer, and this system can sync its files.

@@ -3,43 +3,35 @@ package ipfsclient
 import (
 	"os"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// searchPause is the time after a failed search for Kubo's repository until the next one.
-const searchPause = 10 * time.Minute
-
 // diskSyncer writes what Kubo has stored to disk. If it has proof of where that is, it syncs only
 // those file systems, so that a pin does not wait for other disks. Otherwise it syncs all.
 type diskSyncer struct {
-	baseURL    string
-	syncAll    func()
-	kubo       *localKubo // nil without proof
-	nextSearch time.Time
+	find    func() *localKubo
+	syncAll func()
+	kubo    *localKubo // the Kubo of the last sync; nil without proof
 }
 
-// newDiskSyncer returns a function that writes the data of the Kubo at a URL to disk. Only one
+// newDiskSyncer returns a function that writes the data of a client's Kubo to disk. Only one
 // goroutine at a time may call that function.
-func newDiskSyncer(baseURL string) func() {
-	return (&diskSyncer{baseURL: baseURL, syncAll: unix.Sync}).sync
+func newDiskSyncer(c *Client) func() {
+	find := func() *localKubo { return c.finder.find(c.baseURL) }
+	return (&diskSyncer{find: find, syncAll: unix.Sync}).sync
 }
 
 func (s *diskSyncer) sync() {
-	if s.kubo != nil && s.kubo.isUnchanged() && syncFileSystems(s.kubo.folders()) {
+	k := s.find()
+	if k != nil && k == s.kubo && syncFileSystems(k.folders()) {
 		return
 	}
 
-	// Find Kubo's folders for the next sync. This one must cover all file systems, because another Kubo
-	// may have stored the data.
+	// The first sync for a Kubo covers all file systems, because another Kubo may have stored the data.
 	s.kubo = nil
-	if !time.Now().Before(s.nextSearch) {
-		s.kubo = findLocalKubo(s.baseURL)
-		if s.kubo == nil || !syncFileSystems(s.kubo.folders()) {
-			s.kubo = nil
-			s.nextSearch = time.Now().Add(searchPause)
-		}
+	if k != nil && k.hasUsualLayout() {
+		s.kubo = k
 	}
 	s.syncAll()
 }

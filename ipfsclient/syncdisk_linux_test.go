@@ -59,6 +59,58 @@ func (k *seemingKubo) moveToOtherFS(folder string) {
 
 func (k *seemingKubo) url() string { return "http://" + k.listener.Addr().String() + "/api/v0/" }
 
+func (k *seemingKubo) finder() func() *localKubo {
+	var f kuboFinder
+	return func() *localKubo { return f.find(k.url()) }
+}
+
+func TestBlockFolderFollowsKubosLayout(t *testing.T) {
+	elsewhere := t.TempDir()
+	for name, tc := range map[string]struct{ spec, config, want string }{
+		"the default":     {usualSpec, "{}", "blocks"},
+		"a filestore":     {usualSpec, `{"Experimental":{"FilestoreEnabled":true}}`, "blocks"},
+		"a path":          {strings.Replace(usualSpec, `"blocks"`, `"`+elsewhere+`"`, 1), "{}", elsewhere},
+		"a single folder": {`{"path":"datastore","type":"pebbleds"}`, "{}", "datastore"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := seemLikeKubo(t)
+			k.write("datastore_spec", tc.spec)
+			k.write("config", tc.config)
+			c, err := New(Config{API: k.url(), Repo: "/ignored"})
+			k.check(err)
+
+			if !filepath.IsAbs(tc.want) {
+				tc.want = filepath.Join(k.repo, tc.want)
+			}
+			if got := c.BlockFolder(); !isSameFile(got, tc.want) {
+				t.Fatalf("BlockFolder = %q, want %q", got, tc.want)
+			}
+			if got, want := c.finder.find(c.baseURL).hasUsualLayout(), name == "the default"; got != want {
+				t.Errorf("hasUsualLayout = %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestDiskOfTheNamedRepositoryIsMeasured(t *testing.T) {
+	k := seemLikeKubo(t)
+	c, _ := served(t, Config{Repo: k.repo}, kubo(says(200, "application/json",
+		`{"environment":{"IPFS_PATH":"/data/ipfs"},"diskinfo":{"free_space":7,"total_space":7}}`)))
+	check := func(when string, wantKubos bool, wantWatched string) {
+		t.Helper()
+		if stat, err := c.RepoStat(t.Context()); err != nil || (stat.Free == 7) != wantKubos {
+			t.Errorf("%s: %d bytes are free, %v; want Kubo's figure: %v", when, stat.Free, err, wantKubos)
+		}
+		if risks, err := c.Risks(t.Context()); err != nil || risks.WatchedInstead != wantWatched {
+			t.Errorf("%s: WatchedInstead = %q, %v, want %q", when, risks.WatchedInstead, err, wantWatched)
+		}
+	}
+
+	check("while Kubo uses the repository", false, "")
+	k.check(os.Remove(k.lock.Name()))
+	check("after Kubo has moved", true, "/data/ipfs")
+}
+
 func TestKuboIsFoundOnlyWithProof(t *testing.T) {
 	t.Run("the usual Kubo", func(t *testing.T) {
 		if findLocalKubo(seemLikeKubo(t).url()) == nil {
@@ -67,14 +119,10 @@ func TestKuboIsFoundOnlyWithProof(t *testing.T) {
 	})
 
 	for name, change := range map[string]func(*seemingKubo){
-		"a tunnel has the port":  func(k *seemingKubo) { k.lock.Close() },
-		"Kubo has stopped":       func(k *seemingKubo) { k.listener.Close() },
-		"Kubo forwards the port": func(k *seemingKubo) { k.write("api", "/ip4/127.0.0.1/tcp/1") },
-		"Kubo has a filestore":   func(k *seemingKubo) { k.write("config", `{"Experimental":{"FilestoreEnabled":true}}`) },
-		"the blocks are elsewhere": func(k *seemingKubo) {
-			k.write("datastore_spec", strings.Replace(usualSpec, `"blocks"`, `"/mnt/blocks"`, 1))
-		},
-		"another datastore": func(k *seemingKubo) { k.write("datastore_spec", `{"path":"pebbleds","type":"pebbleds"}`) },
+		"a tunnel has the port":       func(k *seemingKubo) { k.lock.Close() },
+		"Kubo has stopped":            func(k *seemingKubo) { k.listener.Close() },
+		"Kubo forwards the port":      func(k *seemingKubo) { k.write("api", "/ip4/127.0.0.1/tcp/1") },
+		"the blocks are in no folder": func(k *seemingKubo) { k.write("datastore_spec", `{"bucket":"b","type":"s3ds"}`) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := seemLikeKubo(t)
@@ -102,7 +150,7 @@ func TestAllDisksAreSyncedWhenProofEnds(t *testing.T) {
 				t.Skip("the temporary folder is on an unusual file system")
 			}
 			fullSyncs := 0
-			s := diskSyncer{baseURL: k.url(), syncAll: func() { fullSyncs++ }}
+			s := diskSyncer{find: k.finder(), syncAll: func() { fullSyncs++ }}
 
 			s.sync()
 			s.sync()

@@ -2,4 +2,4 @@
 
 package ipfsclient
 
-func newDiskSyncer(string) func() { return func() {} }
+func newDiskSyncer(*Client) func() { return func() {} }

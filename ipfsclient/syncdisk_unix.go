@@ -4,4 +4,4 @@ package ipfsclient
 
 import "golang.org/x/sys/unix"
 
-func newDiskSyncer(string) func() { return func() { unix.Sync() } }
+func newDiskSyncer(*Client) func() { return func() { unix.Sync() } }

@@ -60,7 +60,7 @@ func (o Options) checkSetting(ctx context.Context, s config.Setting, before, nex
 			return ipfsnode.CheckFolder(o.Dir.IPFS(), o.Dir.Blocks(next))
 		}
 		return err
-	case "proxy.certificate", "proxy.certificate_key":
+	case "ipfs.repo", "proxy.certificate", "proxy.certificate_key":
 		return checkPath(s.Key, value)
 	case "api.listen", "pinning.listen", "api.allow_remote":
 		if !next.API.AllowRemote {

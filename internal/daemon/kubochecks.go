@@ -76,6 +76,9 @@ func (k *kuboChecks) check(ctx context.Context) (found []health.Finding, err err
 	if risks.ReturnsDamagedData {
 		found = append(found, kindHashOnRead.Found(nil))
 	}
+	if risks.WatchedInstead != "" {
+		found = append(found, kindIPFSDisk.Found(health.Args{"folder": risks.WatchedInstead}))
+	}
 	return found, nil
 }
 

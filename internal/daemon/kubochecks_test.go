@@ -20,7 +20,7 @@ func TestKuboIsCheckedWhenItStartsLater(t *testing.T) {
 			panic(http.ErrAbortHandler)
 		}
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, `{"ID": "12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA", "Version": "0.42.0", "Datastore": {"Spec": {}}}`)
+		fmt.Fprint(w, `{"ID": "12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA", "Version": "0.42.0", "Datastore": {"Spec": {}, "HashOnRead": true}}`)
 	}))
 	defer kubo.Close()
 
@@ -43,7 +43,10 @@ func TestKuboIsCheckedWhenItStartsLater(t *testing.T) {
 
 	isRunning.Store(true)
 	checks.update(t.Context())
-	want("when Kubo runs", "ipfs-hash-on-read", health.Info)
+	want("when Kubo runs", "ipfs-disk", health.Info)
+	if title := checks.health()[0].Title; !strings.Contains(title, "~/.ipfs") {
+		t.Errorf("title = %q, want the folder that Kubo measures", title)
+	}
 	alarm.Ended(checks.health())
 }
 

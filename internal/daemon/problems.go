@@ -59,6 +59,12 @@ var (
 		Cure:  pinset.Advise(`on that computer, set "sync" to true in Datastore.Spec, and restart Kubo. To edit its settings: %s`, pinset.DoOtherProgram.With("ipfs", "config", "edit")),
 	})
 
+	kindIPFSDisk = health.Declare(health.Kind{
+		Code: "ipfs-disk", Severity: health.Info,
+		Title: "pinfold cannot see Kubo's blocks, so it watches the free space of {folder} on Kubo's computer",
+		Cure:  pinset.Advise("if the blocks are on another disk, that one can fill up. Name Kubo's repository as this computer sees it: %s", pinset.DoConfigSet.With("ipfs.repo", "DIR")),
+	})
+
 	kindHashOnRead = health.Declare(health.Kind{
 		Code: "ipfs-hash-on-read", Severity: health.Info,
 		Title: "Kubo does not notice if data on its disk is damaged",

@@ -94,7 +94,7 @@ func (o Options) measure(ctx context.Context, dir datadir.Dir, cfg config.Config
 	case cfg.NodeKind().Remote:
 		return string(dir), repo
 	case cfg.IPFS.Node == "kubo":
-		client, err := ipfsclient.New(ipfsclient.Config{API: kuboAddress(ctx, cfg), Auth: cfg.IPFS.Auth})
+		client, err := ipfsclient.New(ipfsclient.Config{API: kuboAddress(ctx, cfg), Auth: cfg.IPFS.Auth, Repo: cfg.IPFS.Repo})
 		if err != nil {
 			return string(dir), repo
 		}

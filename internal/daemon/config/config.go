@@ -50,6 +50,7 @@ type Config struct {
 		Node      string   `key:"ipfs.node" doc:"which IPFS node stores the data: 'kubo', 'embedded' (built into pinfold), 'link' (another cluster, see 'pinfold link join'), or 'auto'. At the first start, 'auto' selects the embedded node. It selects Kubo if 'ipfs.api' is set, if you say yes to it, or if Kubo runs and you join a cluster that strangers can read already"`
 		API       string   `key:"ipfs.api" default:"Kubo's default" doc:"address of Kubo's RPC API (multiaddress, URL or unix socket)"`
 		Auth      string   `key:"ipfs.auth" options:"secret" doc:"login for Kubo's RPC API: 'bearer:TOKEN' or 'basic:USER:PASSWORD'"`
+		Repo      string   `key:"ipfs.repo" default:"found by itself" doc:"directory of Kubo's repository as this computer sees it, so that pinfold watches the disk that has the blocks; needed only if 'pinfold health' asks for it"`
 		ID        string   `key:"ipfs.id" doc:"peer ID of your IPFS node; change it only when you switch to another IPFS node"`
 		GC        bool     `key:"ipfs.gc" doc:"collect garbage on Kubo when pinfold needs space; this also deletes everything that you have not pinned"`
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
@@ -248,6 +249,9 @@ func (c Config) Validate() error {
 	}
 	if c.IPFS.Path != "" && !filepath.IsAbs(c.IPFS.Path) {
 		return pinset.Invalid("ipfs.path %q: want a path that begins with /", c.IPFS.Path)
+	}
+	if c.IPFS.Repo != "" && !filepath.IsAbs(c.IPFS.Repo) {
+		return pinset.Invalid("ipfs.repo %q: want a path that begins with /", c.IPFS.Repo)
 	}
 	if give := c.Give.Bytes; give > 0 && give < MinGive {
 		return pinset.Invalid("setting \"give\": %s is too little: want at least %s, with a unit as in 500GB, or 0", pinset.FormatSize(give), pinset.FormatSize(MinGive))

@@ -65,6 +65,7 @@ func (d Dir) Inherit(first config.Config, flags map[string]string) (config.Confi
 	if _, otherAPI := flags["ipfs.api"]; node != first.IPFS.Node || otherAPI {
 		cfg.IPFS.API = ""
 		cfg.IPFS.Auth = ""
+		cfg.IPFS.Repo = ""
 		cfg.IPFS.ID = ""
 	}
 
