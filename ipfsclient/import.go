@@ -99,7 +99,7 @@ func (im *blockImport) sendBatches(ctx context.Context, s *batch.Stream, job *ba
 // send stores blocks in one request, and pins them if b is their batch. Kubo collects no garbage during
 // a request that pins.
 func (im *blockImport) send(ctx context.Context, all iter.Seq[blocks.Block], b *batch.Batch) error {
-	q := args("pin-roots", strconv.FormatBool(b != nil), "fast-provide-root", "false", "allow-big-block", strconv.FormatBool(im.allowBig))
+	q := args("pin-roots", strconv.FormatBool(b != nil), "allow-big-block", strconv.FormatBool(im.allowBig))
 	boundary := rand.Text()
 	write := func(w io.Writer, buffer []byte) error { return im.writeForm(w, buffer, boundary, all, b) }
 

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -13,6 +15,25 @@ import (
 
 	"github.com/pinfold/pinfold/pinset"
 )
+
+// noFastProvide keeps Kubo from searching the DHT for each request, and from announcing data that may never be
+// pinned. Announcer does that work instead. Kubo ignores options that it does not know, as 0.40 does for pins.
+var noFastProvide = args("fast-provide-root", "false", "fast-provide-dag", "false", "fast-provide-wait", "false")
+
+// statedOptions has, for each command, the options that Kubo 0.40 to 0.43 would otherwise take from its
+// configuration. Those that decide the CIDs of an add are in addQuery.
+var statedOptions = map[string]url.Values{
+	"add": noFastProvide, "dag/import": noFastProvide, "pin/add": noFastProvide, "pin/update": noFastProvide,
+	"block/put": args("mhtype", "sha2-256"),
+}
+
+// query returns the request's own options, and the statedOptions that it lacks.
+func (q request) query() string {
+	all := url.Values{}
+	maps.Copy(all, statedOptions[q.command])
+	maps.Copy(all, q.args)
+	return all.Encode()
+}
 
 // importSettings is the section Import of Kubo's configuration. Zero values stand for Kubo's defaults.
 type importSettings struct {
