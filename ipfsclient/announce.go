@@ -107,3 +107,12 @@ func (c *Client) provide(ctx context.Context, roots []cid.Cid) error {
 	}
 	return err
 }
+
+// inlineData returns the block that an identity CID contains.
+func inlineData(k cid.Cid) ([]byte, bool) {
+	h, err := multihash.Decode(k.Hash())
+	if err != nil || h.Code != multihash.IDENTITY {
+		return nil, false
+	}
+	return h.Digest, true
+}

@@ -22,6 +22,8 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -430,7 +432,7 @@ func TestPinOfRawBlockTakesOneRequest(t *testing.T) {
 			}
 		}))
 
-		c.syncDisk = func() { calls <- "sync" }
+		c.syncDisk = func(roots []cid.Cid) { calls <- fmt.Sprint("sync ", roots) }
 		refuse := func(uint64) bool { return false }
 		if err := c.Pin(t.Context(), testCID, pinset.PinOptions{Announced: refuse}); err != nil {
 			t.Errorf("pin: %v", err)
@@ -447,7 +449,7 @@ func TestPinOfRawBlockTakesOneRequest(t *testing.T) {
 			all = append(all, call)
 		}
 
-		if want := []string{"pin/add", "sync", "block/stat"}; !slices.Equal(all, want) {
+		if want := []string{"pin/add", "sync [" + testCID.String() + "]", "block/stat"}; !slices.Equal(all, want) {
 			t.Errorf("calls %v, want %v", all, want)
 		}
 	})

@@ -38,6 +38,7 @@ func (c *Client) takesBatches(ctx context.Context) bool {
 
 // ImportBlocks implements Adder.
 func (c *Client) ImportBlocks(ctx context.Context, source batch.Source, opts ImportOptions) error {
+	defer c.disk.note(cid.Undef)
 	im := c.newImport(ctx, opts)
 	job := opts.Job
 	if job != nil {
@@ -93,7 +94,10 @@ func (im *blockImport) endWith(pending *pinset.PendingUploads) {
 }
 
 func (im *blockImport) sendBatches(ctx context.Context, s *batch.Stream, job *batch.Job) error {
-	return s.InBatches(job, func(b *batch.Batch) error { return im.send(ctx, b.Blocks, b) })
+	return s.InBatches(job, func(b *batch.Batch) error {
+		defer im.client.disk.note(cid.Undef) // a checkpoint syncs while the import goes on
+		return im.send(ctx, b.Blocks, b)
+	})
 }
 
 // send stores blocks in one request, and pins them if b is their batch. Kubo collects no garbage during

@@ -15,13 +15,19 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Kubo keeps its blocks on a disk image. A copy of the image contains what a power cut at
+// Kubo keeps its repository on a disk image. A copy of the image contains what a power cut at
 // this moment would leave on the disk.
 func TestKuboAddSurvivesPowerCut(t *testing.T) {
 	tiertest.Root(t, "to mount a disk image")
+	t.Run("a large add", func(t *testing.T) { addAndCutPower(t, 12<<20, false) })
+	t.Run("a small add", func(t *testing.T) { addAndCutPower(t, 600<<10, false) })
+	t.Run("a small add of blocks that the owner has not synced", func(t *testing.T) { addAndCutPower(t, 600<<10, true) })
+}
+
+func addAndCutPower(t *testing.T, size int, ownerIsFirst bool) {
 	d := kubotest.Init(t)
 	dir := t.TempDir()
-	image, blocks := filepath.Join(dir, "image"), filepath.Join(d.Repo, "blocks")
+	image := filepath.Join(dir, "image")
 	run := func(command string) {
 		t.Helper()
 		if out, err := exec.Command("sh", "-ec", command).CombinedOutput(); err != nil {
@@ -35,35 +41,37 @@ func TestKuboAddSurvivesPowerCut(t *testing.T) {
 		t.Cleanup(func() { _ = exec.Command("umount", "-l", at).Run() })
 	}
 
-	run("truncate -s 200M " + image + "; mkfs.ext4 -q " + image + "; mv " + blocks + " " + dir + "/old")
-	mount(image, blocks)
-	run("cp -a " + dir + "/old/. " + blocks)
+	run("truncate -s 200M " + image + "; mkfs.ext4 -q " + image + "; mv " + d.Repo + " " + dir + "/old")
+	mount(image, d.Repo)
+	run("mount -o remount,noauto_da_alloc " + d.Repo + "; cp -a " + dir + "/old/. " + d.Repo)
 	d.Start()
 	c := client(t, d)
 	if err := c.Sync(t.Context()); err != nil { // the first call syncs all disks, and later ones only those of Kubo
 		t.Fatal(err)
 	}
 
-	added := lastAdded(t, c, fileOf(ipfsclienttest.Noise(t.Name(), 3<<20)), pinset.AddOptions{}, "ours")
+	data := ipfsclienttest.Noise(t.Name(), size)
+	if ownerIsFirst {
+		if err := os.WriteFile(dir+"/hers", data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		d.Run("add", dir+"/hers")
+	}
+	added := lastAdded(t, c, fileOf(data), pinset.AddOptions{}, "ours")
 	if err := c.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	run("cp --sparse=always " + image + " " + image + ".cut")
-	mount(image+".cut", dir+"/cut")
+	d.Kill()
+	run("umount " + d.Repo)
+	mount(image+".cut", d.Repo)
 
-	size := uint64(0)
-	err := filepath.WalkDir(dir+"/cut", func(path string, e os.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".data") {
-			return err
-		}
-		info, err := e.Info()
-		if err == nil {
-			size += uint64(info.Size())
-		}
-		return err
-	})
-	if err != nil || size < added.Size {
-		t.Errorf("%d bytes are on the disk, want %d (%v)", size, added.Size, err)
+	d.Start()
+	if d.Run("cat", "--offline", added.CID.String()) != string(data) {
+		t.Error("the data is damaged")
+	}
+	if pins := d.Run("pin", "ls", "--offline"); !strings.Contains(pins, added.CID.String()) {
+		t.Errorf("pins = %q, want %s", pins, added.CID)
 	}
 }

@@ -262,14 +262,26 @@ type diskSync struct {
 	mu     sync.Mutex
 	done   uint64    // number of the last call of Sync whose data is on disk
 	next   time.Time // earliest start of the next sync; the pause lets other programs use the disk
+
+	rootsMu sync.Mutex
+	roots   []cid.Cid // the DAGs that the next sync must cover; cid.Undef stands for unknown blocks
+}
+
+// note makes the next sync cover a DAG, no matter who has written its blocks. Call it when they are stored.
+func (d *diskSync) note(root cid.Cid) {
+	d.rootsMu.Lock()
+	defer d.rootsMu.Unlock()
+	if len(d.roots) <= disk.FewFiles && !slices.Contains(d.roots, root) { // with more, the sync covers everything
+		d.roots = append(d.roots, root)
+	}
 }
 
 // minSyncPause is the minimum pause between two syncs. During a sync, the Go runtime often
 // cannot use one of the processor cores, even if there is nothing to write.
 const minSyncPause = 2 * time.Millisecond
 
-// Sync makes this computer write cached data to disk, so that the blocks that Kubo has
-// stored survive a power cut. It cannot do this for Kubo on another computer.
+// Sync makes this computer write cached data to disk, so that the blocks that this client has
+// pinned, imported or fetched survive a power cut. It cannot do this for Kubo on another computer.
 func (c *Client) Sync(context.Context) error {
 	if c.isCluster() {
 		return nil // the data is on other machines
@@ -284,8 +296,13 @@ func (c *Client) Sync(context.Context) error {
 	}
 	time.Sleep(time.Until(d.next))
 	covered := d.wanted.Load()
+	d.rootsMu.Lock()
+	roots := d.roots
+	d.roots = nil
+	d.rootsMu.Unlock()
+
 	start := time.Now()
-	c.syncDisk()
+	c.syncDisk(roots)
 	d.done = covered
 	d.next = time.Now().Add(min(max(time.Since(start), minSyncPause), time.Second))
 	return nil

@@ -2,13 +2,20 @@ package ipfsclient
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 
+	"github.com/ipfs/boxo/datastore/dshelp"
+	"github.com/ipfs/go-cid"
 	"golang.org/x/sys/unix"
+
+	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
 // diskSyncer writes what Kubo has stored to disk. If it has proof of where that is, it syncs only
-// those file systems, so that a pin does not wait for other disks. Otherwise it syncs all.
+// the files of small DAGs, or else those file systems, so that a pin waits for few other writes.
+// Otherwise it syncs all.
 type diskSyncer struct {
 	find    func() *localKubo
 	syncAll func()
@@ -17,14 +24,14 @@ type diskSyncer struct {
 
 // newDiskSyncer returns a function that writes the data of a client's Kubo to disk. Only one
 // goroutine at a time may call that function.
-func newDiskSyncer(c *Client) func() {
+func newDiskSyncer(c *Client) func(roots []cid.Cid) {
 	find := func() *localKubo { return c.finder.find(c.baseURL) }
 	return (&diskSyncer{find: find, syncAll: unix.Sync}).sync
 }
 
-func (s *diskSyncer) sync() {
+func (s *diskSyncer) sync(roots []cid.Cid) {
 	k := s.find()
-	if k != nil && k == s.kubo && syncFileSystems(k.folders()) {
+	if k != nil && k == s.kubo && (syncSmallDAGs(k, roots) || syncFileSystems(k.folders())) {
 		return
 	}
 
@@ -34,6 +41,36 @@ func (s *diskSyncer) sync() {
 		s.kubo = k
 	}
 	s.syncAll()
+}
+
+// syncSmallDAGs syncs the files of all blocks of some DAGs, and reports whether that was enough. Kubo
+// syncs each pin itself, but not the entry of a new file in its datastore.
+func syncSmallDAGs(k *localKubo, dags []cid.Cid) bool {
+	var files []string
+	for i := 0; i < len(dags); i++ {
+		if len(dags) > disk.FewFiles || !dags[i].Defined() {
+			return false
+		}
+		var err error
+		data, isInline := inlineData(dags[i])
+		if !isInline {
+			name := dshelp.MultihashToDsKey(dags[i].Hash()).BaseNamespace()
+			file := filepath.Join(k.blocks, name[len(name)-3:len(name)-1], name+".data") // with other sharding, no file is found
+			if data, err = os.ReadFile(file); err != nil {
+				return false
+			}
+			files = append(files, file)
+		}
+
+		links, err := dagblock.Links(dags[i], data)
+		if err != nil {
+			return false
+		}
+		for _, l := range links {
+			dags = append(dags, l.CID)
+		}
+	}
+	return disk.SyncFiles(k.blocks, files) == nil && disk.SyncDir(filepath.Join(k.repo, "datastore")) == nil
 }
 
 // plainFileSystems are those for which syncfs does as much as sync. Others, such as mergerfs, can

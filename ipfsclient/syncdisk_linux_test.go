@@ -5,9 +5,19 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ipfs/boxo/datastore/dshelp"
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+	flatfs "github.com/ipfs/go-ds-flatfs"
+	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -152,19 +162,61 @@ func TestAllDisksAreSyncedWhenProofEnds(t *testing.T) {
 			fullSyncs := 0
 			s := diskSyncer{find: k.finder(), syncAll: func() { fullSyncs++ }}
 
-			s.sync()
-			s.sync()
+			s.sync([]cid.Cid{cid.Undef})
+			s.sync([]cid.Cid{cid.Undef})
 			if fullSyncs != 1 {
 				t.Errorf("synced all disks %d times, want only the first time", fullSyncs)
 			}
 
 			change(k)
-			s.sync()
-			s.sync()
+			s.sync([]cid.Cid{cid.Undef})
+			s.sync([]cid.Cid{cid.Undef})
 			if fullSyncs != 3 {
 				t.Errorf("synced all disks %d times, want 3", fullSyncs)
 			}
 		})
+	}
+}
+
+// store writes the file of a block, as Kubo does.
+func (k *seemingKubo) store(b blocks.Block) cid.Cid {
+	name := dshelp.MultihashToDsKey(b.Cid().Hash()).BaseNamespace()
+	shard := filepath.Join("blocks", flatfs.NextToLast(2).Func()(name))
+	k.check(os.MkdirAll(filepath.Join(k.repo, shard), 0o700))
+	k.write(filepath.Join(shard, name+".data"), string(b.RawData()))
+	return b.Cid()
+}
+
+func TestOnlyWholeSmallDAGsAreSyncedByTheirFiles(t *testing.T) {
+	k := seemLikeKubo(t)
+	parent := func(children ...cid.Cid) *merkledag.ProtoNode {
+		var n merkledag.ProtoNode
+		for _, child := range children {
+			k.check(n.AddRawLink("", &ipld.Link{Cid: child}))
+		}
+		return &n
+	}
+	inline := func(n *merkledag.ProtoNode) cid.Cid {
+		k.check(n.SetCidBuilder(cid.V1Builder{Codec: cid.DagProtobuf, MhType: multihash.IDENTITY}))
+		return n.Cid()
+	}
+	leaf := k.store(merkledag.NewRawNode([]byte("leaf")))
+	missing := merkledag.NewRawNode([]byte("missing")).Cid()
+
+	for name, tc := range map[string]struct {
+		root cid.Cid
+		want bool
+	}{
+		"a small DAG":                {k.store(parent(leaf)), true},
+		"an inline root":             {inline(parent(leaf)), true},
+		"a missing leaf":             {k.store(parent(leaf, missing)), false},
+		"the same below inline data": {inline(parent(missing)), false},
+		"many blocks":                {k.store(parent(slices.Repeat([]cid.Cid{leaf}, disk.FewFiles)...)), false},
+		"unknown blocks":             {cid.Undef, false},
+	} {
+		if got := syncSmallDAGs(findLocalKubo(k.url()), []cid.Cid{tc.root}); got != tc.want {
+			t.Errorf("%s: syncSmallDAGs = %v, want %v", name, got, tc.want)
+		}
 	}
 }
 

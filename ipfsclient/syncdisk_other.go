@@ -2,4 +2,6 @@
 
 package ipfsclient
 
-func newDiskSyncer(*Client) func() { return func() {} }
+import "github.com/ipfs/go-cid"
+
+func newDiskSyncer(*Client) func([]cid.Cid) { return func([]cid.Cid) {} }

@@ -2,6 +2,9 @@
 
 package ipfsclient
 
-import "golang.org/x/sys/unix"
+import (
+	"github.com/ipfs/go-cid"
+	"golang.org/x/sys/unix"
+)
 
-func newDiskSyncer(*Client) func() { return func() { unix.Sync() } }
+func newDiskSyncer(*Client) func([]cid.Cid) { return func([]cid.Cid) { unix.Sync() } }

@@ -76,6 +76,8 @@ type Store struct {
 	deletions  chan struct{} // held while a garbage collection or Recover runs
 
 	written    atomic.Uint64 // number of blocks that were written, plus 1 so that the first Flush always writes to disk
+	recentMu   sync.Mutex
+	recent     [disk.FewFiles]multihash.Multihash // ring of the blocks that were written last, by their number in Store.written
 	flushMu    sync.Mutex
 	flushed    uint64        // value of Store.written at the last flush
 	checkpoint atomic.Uint64 // value of Store.written at the last Checkpoint
@@ -127,16 +129,37 @@ func (s *Store) Flush() error {
 		return nil
 	}
 
-	covered := s.written.Load()
+	covered, files := s.unflushed()
 	if err := s.CheckDisk(); err != nil {
 		return err
 	}
-	if err := syncFilesystem(s.cfg.Dir); err != nil {
+	if err := syncBlocks(s.cfg.Dir, files); err != nil {
 		return fmt.Errorf("sync blocks: %w", DiskError(s.cfg.Dir, err))
 	}
 
 	s.flushed = covered
 	return nil
+}
+
+// unflushed returns the value of s.written, and the files that were written since the last flush, unless
+// they are many. The first flush gets none, because it must also cover what a crashed process has written.
+// s.flushMu must be held.
+func (s *Store) unflushed() (written uint64, files []string) {
+	s.recentMu.Lock()
+	defer s.recentMu.Unlock()
+	written = s.written.Load()
+	if s.flushed > 0 && written-s.flushed <= disk.FewFiles {
+		for n := s.flushed + 1; n <= written; n++ {
+			files = append(files, s.pathOf(s.recent[n%disk.FewFiles]))
+		}
+	}
+	return written, files
+}
+
+func (s *Store) noteWritten(hash multihash.Multihash) {
+	s.recentMu.Lock()
+	defer s.recentMu.Unlock()
+	s.recent[s.written.Add(1)%disk.FewFiles] = hash
 }
 
 func keyOf(h multihash.Multihash) ds.Key { return dshelp.MultihashToDsKey(h) }
@@ -295,7 +318,7 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 	}
 
 	s.measureShard(shardOf(key))
-	s.written.Add(1)
+	s.noteWritten(hash)
 	return true, nil
 }
 

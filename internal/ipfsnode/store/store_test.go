@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -340,5 +342,38 @@ func TestTruncatedLeafDoesNotCountUnderARawCID(t *testing.T) {
 			t.Errorf("power cut %t: the block counts with %d bytes", powerCut, size)
 		}
 		b.close(t)
+	}
+}
+
+func TestFlushCoversTheNewFilesOfAllSessions(t *testing.T) {
+	b := openStore(t, t.TempDir())
+	next := 0
+	for _, step := range []struct {
+		name        string
+		blocks      int
+		syncsByFile bool
+	}{
+		{"the first flush", 1, false},
+		{"a few blocks", 2, true},
+		{"as many as fit", disk.FewFiles, true},
+		{"one more", disk.FewFiles + 1, false},
+		{"a few again", 3, true},
+	} {
+		var want []string
+		for range step.blocks {
+			next++
+			blk := block(next, 64)
+			b.put(t, b.NewSession(), blk)
+			if step.syncsByFile {
+				want = append(want, b.pathOf(blk.Cid().Hash()))
+			}
+		}
+
+		if _, got := b.unflushed(); !slices.Equal(got, want) {
+			t.Errorf("%s: files = %q, want %q", step.name, got, want)
+		}
+		if err := b.Flush(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

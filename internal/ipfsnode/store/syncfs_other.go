@@ -4,4 +4,4 @@ package store
 
 const syncEachBlock = true
 
-func syncFilesystem(string) error { return nil }
+func syncBlocks(string, []string) error { return nil }

@@ -95,6 +95,6 @@ func (s *Store) replace(ctx context.Context, hash multihash.Multihash, data []by
 		return DiskError(s.cfg.Dir, err)
 	}
 	s.unreadable.Delete(string(hash))
-	s.written.Add(1)
+	s.noteWritten(hash)
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // WriteFile creates or replaces a file that only the owner can read. After a crash or a
@@ -88,6 +90,19 @@ func SyncDir(dir string) error {
 		err = nil
 	}
 	return errors.Join(err, d.Close())
+}
+
+// FewFiles is the most files for which SyncFiles is about as fast as a sync of a quiet file system.
+const FewFiles = 32
+
+// SyncFiles writes files in the subdirectories of root to disk, with the entries that lead to them.
+// Unlike a sync of the file system, it does not wait for the data of other programs.
+func SyncFiles(root string, paths []string) error {
+	var g errgroup.Group // concurrent syncs share a commit of the journal
+	for _, path := range paths {
+		g.Go(func() error { return errors.Join(SyncDir(path), SyncDir(filepath.Dir(path))) })
+	}
+	return errors.Join(g.Wait(), SyncDir(root))
 }
 
 // ErrNoSize means that a file system does not tell its size, as some network and FUSE ones do.
