@@ -34,7 +34,7 @@ func check(t *testing.T, err error) {
 
 func blockFile(dir string, c cid.Cid) string {
 	key := dshelp.MultihashToDsKey(c.Hash()).BaseNamespace()
-	return filepath.Join(dir, flatfs.NextToLast(2).Func()(key), key+blockSuffix)
+	return filepath.Join(dir, flatfs.NextToLast(2).Func()(key), key+".data")
 }
 
 func put(t *testing.T, dir string, c cid.Cid, data []byte) {

@@ -42,7 +42,7 @@ func (d *Disks) Scan(ctx context.Context, progress func(bytes int)) error {
 	var reads errgroup.Group
 	reads.SetLimit(parallelReads)
 	for _, f := range d.folders {
-		for hash := range f.hashes() {
+		for hash := range f.Hashes() {
 			if ctx.Err() != nil {
 				break
 			}
@@ -170,10 +170,10 @@ func (d *Disks) Items() (items []pinset.Pin) {
 func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 	formerNames = map[string]string{}
 	for _, f := range d.folders {
-		splitPins, _ := blockdir.ReadSplitPins(f.dir)
+		splitPins, _ := blockdir.ReadSplitPins(f.Dir)
 		splitPins = slices.DeleteFunc(splitPins, func(p pinset.Pin) bool { return d.graph.blocks[string(p.CID.Hash())] == nil })
 		pins := map[cid.Cid]pinset.Pin{}
-		_ = blockdir.ReadList(f.dir, func(l blockdir.Line) {
+		_ = blockdir.ReadList(f.Dir, func(l blockdir.Line) {
 			name, isPinfolds := pinset.NameInCluster(l.Name)
 			delete(pins, l.CID)
 			if isPinfolds && l.Mode == pinset.Recursive {

@@ -1,6 +1,6 @@
 // Package blockdir reads and writes the files that make a block folder understandable without
 // its data directory: its owner file, the list of its pins, and its split pins.
-// docs/protocol.md describes them.
+// docs/protocol.md describes them. It also reads the blocks themselves, without an IPFS node.
 package blockdir
 
 import (
