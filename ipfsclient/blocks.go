@@ -50,11 +50,24 @@ func (c *Client) LocalBlock(ctx context.Context, k cid.Cid) ([]byte, error) {
 // members.
 const clusterBlockTimeout = 10 * time.Second
 
-// block returns the data of a block. If offline is false, Kubo fetches a missing block.
+// maxReadBlock is the size in bytes of the largest block that Reader returns. Kubo can store blocks
+// that are too large to send to a member, and users can still read them here.
+const maxReadBlock = 256 << 20
+
+// block returns the data of a block, which it has checked. If offline is false, Kubo fetches a missing block.
 func (c *Client) block(ctx context.Context, k cid.Cid, offline bool) ([]byte, error) {
 	if isEmpty(k) && !offline {
 		return nil, c.putEmptyBlock(ctx, k.Prefix())
 	}
+
+	limit := pinset.MaxSentBlock
+	if !offline && !c.isCluster() {
+		limit = maxReadBlock
+	}
+	if data := c.folder.read(ctx, c.BlockFolder, k); data != nil && len(data) <= limit {
+		return data, nil
+	}
+
 	q := request{command: "block/get", args: args("arg", k.String()), idle: c.cfg.SlowIdleTimeout}
 	if offline {
 		q.args.Set("offline", "true")
@@ -70,8 +83,8 @@ func (c *Client) block(ctx context.Context, k cid.Cid, offline bool) ([]byte, er
 	}
 	defer r.close()
 
-	b, err := io.ReadAll(io.LimitReader(r, pinset.MaxSentBlock+1))
-	if err == nil && len(b) > pinset.MaxSentBlock {
+	b, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if err == nil && len(b) > limit {
 		err = pinset.Invalid("%w", pinset.ErrBigBlock)
 	}
 	if err == nil {

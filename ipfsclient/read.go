@@ -2,11 +2,8 @@ package ipfsclient
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"iter"
-	"strconv"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -17,101 +14,7 @@ import (
 )
 
 func (c *Client) Open(ctx context.Context, path string) (files.Node, error) {
-	nd, err := unixfs.Open(ctx, c.Reader(ctx), path)
-	if err != nil {
-		return nil, err
-	}
-	return c.remote(ctx, path, nd), nil
-}
-
-// remote returns the same file or directory, but replaces each file above 1 MiB with a
-// remoteFile, which is faster to read.
-func (c *Client) remote(ctx context.Context, path string, nd files.Node) files.Node {
-	switch nd := nd.(type) {
-	case files.Directory:
-		return remoteDir{nd, func(name string, nd files.Node) files.Node { return c.remote(ctx, path+"/"+name, nd) }}
-	case files.File:
-		if size, err := nd.Size(); err == nil && size > 1<<20 {
-			return &remoteFile{File: nd, client: c, ctx: ctx, path: path, size: size}
-		}
-	}
-	return nd
-}
-
-type remoteDir struct {
-	files.Directory
-	open func(name string, nd files.Node) files.Node
-}
-
-func (d remoteDir) Entries() files.DirIterator { return remoteEntries{d.Directory.Entries(), d} }
-
-type remoteEntries struct {
-	files.DirIterator
-	dir remoteDir
-}
-
-func (e remoteEntries) Node() files.Node { return e.dir.open(e.Name(), e.DirIterator.Node()) }
-
-// remoteFile reads a file with Kubo's command cat, which is faster than reading one block
-// after the other. After each Seek, it sends a new request.
-type remoteFile struct {
-	files.File
-	client       *Client
-	ctx          context.Context
-	path         string
-	size, offset int64
-	response     *response // nil before the first Read and after a Seek
-}
-
-func (f *remoteFile) Read(p []byte) (int, error) {
-	if f.offset >= f.size {
-		return 0, io.EOF
-	}
-	if f.response == nil {
-		q := args("arg", f.path, "progress", "false", "offset", strconv.FormatInt(f.offset, 10))
-		r, err := f.client.do(f.ctx, request{command: "cat", args: q, idle: f.client.cfg.SlowIdleTimeout})
-		if err != nil {
-			return 0, fmt.Errorf("read %s: %w", f.path, err)
-		}
-		f.response = r
-	}
-
-	n, err := f.response.Read(p)
-	f.offset += int64(n)
-	if errors.Is(err, io.EOF) && f.offset < f.size {
-		err = f.client.unusable(ErrTruncated, fmt.Sprintf("read %s: %d of %d bytes", f.path, f.offset, f.size))
-	}
-	return n, err
-}
-
-func (f *remoteFile) Seek(offset int64, whence int) (int64, error) {
-	switch whence {
-	case io.SeekCurrent:
-		offset += f.offset
-	case io.SeekEnd:
-		offset += f.size
-	}
-
-	if offset < 0 {
-		return 0, pinset.Invalid("seek %s: the offset %d is negative", f.path, offset)
-	}
-	if offset != f.offset {
-		f.stop()
-		f.offset = offset
-	}
-	return offset, nil
-}
-
-func (f *remoteFile) stop() {
-	if f.response != nil {
-		f.response.close()
-		f.response = nil
-	}
-}
-
-func (f *remoteFile) Close() error {
-	f.stop()
-	return f.File.Close()
+	return unixfs.Open(ctx, c.Reader(ctx), path)
 }
 
 func (c *Client) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
