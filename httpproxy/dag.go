@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient"
 )
 
-// This file contains the commands with which clients read IPLD data from the embedded node.
+// This file contains the commands with which clients read IPLD data, unless Kubo answers them.
 
 // value is the IPLD data at a path.
 type value struct {

@@ -2,9 +2,9 @@
 // command and other clients of Kubo can use the cluster like a single IPFS node.
 //
 // The cluster itself answers the commands that add files, change or list pins, or report
-// disk space. This peer's IPFS node answers all other commands. If the node is a Kubo,
-// they are forwarded to it. For the embedded node, this package implements those that people
-// and programs really use.
+// disk space. It also answers reads of items, and checks each block. This peer's IPFS node answers
+// all other commands. If the node is a Kubo, they are forwarded to it. For the embedded node, this
+// package implements those that people and programs really use.
 //
 // The package guarantees:
 //

@@ -82,16 +82,8 @@ func (c *call) relay(r *http.Response) error {
 		h["Trailer"] = []string{errorTrailer}
 	}
 	c.writeHeader(r.StatusCode)
-	var failure strings.Builder
-	body := io.Reader(r.Body)
-	if r.StatusCode == http.StatusInternalServerError {
-		body = io.TeeReader(body, &failure)
-	}
-	if _, err := io.Copy(flushWriter{c}, body); err != nil {
+	if _, err := io.Copy(flushWriter{c}, r.Body); err != nil {
 		return responseError(err)
-	}
-	if isReadError(failure.String()) {
-		c.suspect()
 	}
 	if text := r.Trailer.Get(errorTrailer); text != "" {
 		c.abort(text)

@@ -60,6 +60,8 @@ func (n *northCluster) Open(context.Context, string) (files.Node, error) {
 	return nil, errors.New("no such file")
 }
 
+func (n *northCluster) CheckingReader(context.Context, string, bool) ipld.DAGService { return nil }
+
 func (n *northCluster) RemoteReader(context.Context, string) ipld.DAGService { return nil }
 
 func (n *northCluster) Suspect(_ context.Context, path string) { n.suspects = append(n.suspects, path) }

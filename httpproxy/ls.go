@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// This file contains the commands ls and refs for the embedded node.
+// This file contains the commands ls and refs, unless Kubo answers them.
 
 func (c *call) ls() error {
 	stream := c.flag("stream", false)

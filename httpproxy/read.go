@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// This file contains the commands with which clients read data from the embedded node.
+// This file contains the commands with which clients read data, unless Kubo answers them.
 
 // ipfsPath converts a CID, IPFS path or IPNS path to a path that starts with /ipfs/. If arg is
 // only a CID, ipfsPath also returns the CID.

@@ -10,6 +10,7 @@ import (
 	"mime"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	blocks "github.com/ipfs/go-block-format"
@@ -22,8 +23,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// This file lets the reading commands get other members' data without storing it in the IPFS
-// node, where it would exceed what the peer lends.
+// This file decides who answers a reading command. pinfold reads items itself: Kubo would not check
+// its blocks, and any IPFS node would store other members' data, beyond what the peer lends.
 
 // source provides the data for the reading commands.
 type source interface {
@@ -42,14 +43,27 @@ func (c *call) source() source {
 
 // readsData reports whether a command only reads the DAGs that its arguments name.
 func readsData(name string) bool {
-	return slices.Contains([]string{"cat", "get", "ls", "refs", "block/get", "block/stat", "dag/get", "dag/resolve", "dag/stat", "dag/export"}, name)
+	return sendsData(name) || slices.Contains([]string{"ls", "refs", "block/stat", "dag/resolve", "dag/stat"}, name)
+}
+
+// sendsData reports whether a command answers with the content of blocks.
+func sendsData(name string) bool {
+	return slices.Contains([]string{"cat", "get", "block/get", "dag/get", "dag/export"}, name)
 }
 
 // chooseSource makes pinfold answer a reading command itself, if an argument names data of
-// other members.
+// other members, or data that Kubo has.
 func (c *call) chooseSource(query url.Values) error {
 	isSet := func(name string) bool { return query.Has(name) && query.Get(name) != "false" }
-	if c.cmd.own == nil || isSet("offline") || isSet("local-only") || cmp.Or(query.Get("encoding"), "json") != "json" {
+	onKubo := c.s.deps.Kubo != nil
+	offline := isSet("offline")
+	if c.cmd.own == nil || isSet("local-only") {
+		return nil
+	}
+
+	// The node knows best what it has, and only Kubo has other encodings. But no option may turn off the check of the data.
+	isForNode := offline || cmp.Or(query.Get("encoding"), "json") != "json"
+	if isForNode && (!onKubo || !sendsData(c.cmd.name)) {
 		return nil
 	}
 
@@ -63,12 +77,12 @@ func (c *call) chooseSource(query url.Values) error {
 		if !strings.HasPrefix(arg, "/ipns/") {
 			continue
 		}
-		if c.s.deps.Kubo == nil || c.grant.Link {
+		if !onKubo || c.grant.Link {
 			return nil // the command resolves or refuses the name
 		}
 
 		var to struct{ Path string }
-		q := url.Values{"arg": {arg}}
+		q := url.Values{"arg": {arg}, "offline": {strconv.FormatBool(offline)}}
 		if query.Has("timeout") {
 			q["timeout"] = query["timeout"]
 		}
@@ -88,7 +102,13 @@ func (c *call) chooseSource(query url.Values) error {
 	}
 
 	for _, arg := range args {
-		if c.remote = c.s.deps.Cluster.RemoteReader(ctx, arg); c.remote != nil {
+		if !offline {
+			c.remote = c.s.deps.Cluster.RemoteReader(ctx, arg)
+		}
+		if c.remote == nil && onKubo && !isStat {
+			c.remote = c.s.deps.Cluster.CheckingReader(ctx, arg, offline)
+		}
+		if c.remote != nil {
 			own := *c.cmd
 			own.forwarded = false
 			if !c.grant.Link { // linkRead checks the paths first
@@ -128,7 +148,7 @@ func (c *call) noteRead() {
 	}
 }
 
-// remoteSource reads from the other members.
+// remoteSource reads from the node and from the other members, and checks each block.
 type remoteSource struct{ dag ipld.DAGService }
 
 func (s remoteSource) Reader(context.Context) ipld.DAGService { return s.dag }

@@ -31,7 +31,7 @@ func (c *call) parse(pathArgs []string) error {
 	if c.enc, err = c.cidEncoder(); err != nil {
 		return err
 	}
-	if enc, ok := c.options["encoding"]; ok && enc != "json" {
+	if enc, ok := c.options["encoding"]; ok && enc != "json" && c.remote == nil {
 		return badRequest("invalid encoding: %s", enc)
 	}
 	if w, given := c.options["pinfold-wait"]; given && goals[w].Quorum == pinner.None {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -101,13 +100,6 @@ func (c *call) suspect() {
 	for _, arg := range c.args {
 		c.s.deps.Cluster.Suspect(c.request.Context(), arg)
 	}
-}
-
-// isReadError reports whether a message of Kubo comes from a block that it cannot read, and not
-// from a mistake in the request. It looks for the names of files, and for Kubo's own checks.
-func isReadError(message string) bool {
-	signs := []string{"input/output error", "no such file or directory", "permission denied", ".data: ", "different hash", "did not match"}
-	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(message, sign) })
 }
 
 // begin sends the status and the headers that all of Kubo's responses have.

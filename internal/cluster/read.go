@@ -88,6 +88,19 @@ func (c *Cluster) RemoteReader(ctx context.Context, path string) ipld.DAGService
 	return c.fetcher.Reader(ctx, root)
 }
 
+// CheckingReader returns a DAG service for data that this peer's IPFS node has. It checks each block, and gets a
+// damaged one from a member, unless offline is true. It returns nil if the node should read the data itself.
+func (c *Cluster) CheckingReader(ctx context.Context, path string, offline bool) ipld.DAGService {
+	root := rootOf(path)
+	switch {
+	case !root.Defined() || !c.fetcher.SeemsStored(ctx, root):
+		return nil
+	case offline:
+		return c.fetcher.OfflineReader(root)
+	}
+	return c.fetcher.Reader(ctx, root)
+}
+
 // isPinnedAddress reports whether a path begins with the address of a pin. This peer can have the
 // folders on such a path without having the file.
 func (c *Cluster) isPinnedAddress(ctx context.Context, path string) bool {

@@ -142,6 +142,64 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 	}
 }
 
+func TestProxySendsNoDamagedBlockOfKubo(t *testing.T) {
+	t.Parallel()
+	kubo := kubotest.Start(t)
+	peers := startClusterWith(t, [][]string{nil, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
+	good, bad := peers[0], peers[1]
+
+	for i, c := range []struct {
+		path    string // ROOT is the item, FILE a file in it, and LEAF the first of its two blocks
+		mayFail bool
+	}{
+		{path: "cat?arg=ROOT/a"},
+		{path: "cat?arg=ROOT/a&encoding=text"},
+		{path: "cat?arg=ROOT/a&offline=true", mayFail: true},
+		{path: "cat?arg=FILE"},
+		{path: "get?arg=ROOT"},
+		{path: "block/get?arg=LEAF"},
+		{path: "block/get?arg=LEAF&offline=true", mayFail: true},
+		{path: "dag/export?arg=ROOT"},
+	} {
+		t.Run(c.path, func(t *testing.T) {
+			text := fmt.Sprintf("pay 100 to number %d.", i)
+			source := t.TempDir()
+			if err := os.WriteFile(source+"/a", []byte(text+strings.Repeat(" ", 300_000)), 0o644); err != nil {
+				t.Fatal(err)
+			}
+			out, code := good.pinfold("add", "-r", "--like-ipfs", "-Q", "--wait", "--name", fmt.Sprint("item", i), source)
+			if code != 0 {
+				t.Fatalf("add exits with %d, want 0:\n%s", code, out)
+			}
+			root := strings.Fields(out)[0]
+			kubotest.Eventually(t, testTimeout, "Kubo holds the item", func() error {
+				if status, _ := bad.pinfold("--json", "status", "--local", root); !strings.Contains(status, `"status":"pinned"`) {
+					return errors.New(status)
+				}
+				return nil
+			})
+			below := strings.Fields(kubo.Run("refs", "-r", root))
+
+			name := blockFile(kubo.Repo, text)
+			block, err := os.ReadFile(name)
+			if err == nil {
+				err = os.WriteFile(name, bytes.Replace(block, []byte("pay 100"), []byte("pay 900"), 1), 0o600)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			r := ask(t, bad.api, request{path: strings.NewReplacer("ROOT", root, "FILE", below[0], "LEAF", below[1]).Replace(c.path)})
+			if strings.Contains(r.body, "pay 900") {
+				t.Error("the answer has the damaged block")
+			}
+			if !c.mayFail && !strings.Contains(r.body, text) {
+				t.Errorf("the answer lacks the other member's block: %d %.80q %s", r.status, r.body, r.trailer)
+			}
+		})
+	}
+}
+
 // The owner has added a folder with --nocopy, so Kubo reads its blocks from the owner's files.
 func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 	t.Parallel()

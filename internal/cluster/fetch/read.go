@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -40,6 +41,11 @@ func (ft *Fetcher) Blocks() *Blocks { return ft.blocks }
 // If ctx marks a listing (see package browse), it does not wait for data without a copy online.
 func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
 	return unixfs.NewReader(parallelReads, ft.newReading(ctx, root).block)
+}
+
+// OfflineReader is like Reader, but reads only from this peer's IPFS node.
+func (ft *Fetcher) OfflineReader(root cid.Cid) ipld.DAGService {
+	return unixfs.NewReader(parallelReads, func(ctx context.Context, k cid.Cid) ([]byte, error) { return ft.blocks.stored(ctx, root, k) })
 }
 
 // CountingReader is like Reader, but also searches for what the holders have not found. It calls
@@ -77,6 +83,36 @@ func (ft *Fetcher) OnMembers(ctx context.Context, k cid.Cid) bool {
 	defer cancel()
 	_, err := ft.blocks.remote(ctx, cid.Undef, k)
 	return err == nil
+}
+
+// SeemsStored reports whether this peer's IPFS node has a DAG that is an item, or can be a file or folder
+// inside one. Nothing lists the latter, so SeemsStored looks for the last block of the DAG, which a node
+// fetches last. A damaged block counts. The answer is no if pinfold cannot decode the root, or if the node
+// is another cluster.
+func (ft *Fetcher) SeemsStored(ctx context.Context, k cid.Cid) bool {
+	const maxDepth = 32
+
+	if own, _ := ft.nodeOf(ctx, ft.self); isLink(own) { // after an error, the first read fails, too
+		return false
+	}
+	pinned := ft.isPinned(ctx, k)
+	canBeFile := k.Type() == cid.DagProtobuf || k.Type() == cid.Raw
+	if !pinned && !canBeFile || k.Type() == cid.DagJOSE { // of dag-jose, pinfold can decode only the links
+		return false
+	}
+
+	for range maxDepth {
+		data, err := ft.blocks.stored(ctx, cid.Undef, k)
+		if err != nil {
+			return ipfsclient.IsLost(err) && (pinned || pinset.KindOf(err) != pinset.KindNotFound)
+		}
+		links, err := dagwalk.Links(k, data)
+		if pinned || len(links) == 0 {
+			return err == nil
+		}
+		k = links[len(links)-1].CID
+	}
+	return false
 }
 
 func (ft *Fetcher) isPinned(ctx context.Context, k cid.Cid) bool {
