@@ -8,12 +8,16 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestAnnouncer(t *testing.T) {
@@ -33,6 +37,7 @@ func TestAnnouncer(t *testing.T) {
 		{"no network", "kubo/0.40.0/", `{}`, message(500, "cannot provide, no connected peers"), firstAloneThenTheRest},
 		{"Kubo announces nothing", "kubo/0.40.0/", `{"Provide":{"Enabled":false}}`, ends, nil},
 		{"Kubo announces only its files", "kubo/0.40.0/", `{"Provide":{"Strategy":"mfs"}}`, ends, nil},
+		{"the same without chunks", "kubo/0.41.0/", `{"Provide":{"Strategy":"mfs+entities"}}`, ends, nil},
 		{"the proxy of another cluster", "pinfold/1.0.0", `{}`, ends, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -52,7 +57,7 @@ func TestAnnouncer(t *testing.T) {
 					}
 				}))
 
-				a := NewAnnouncer(c, slog.New(slog.DiscardHandler))
+				a := NewAnnouncer(c, testMark, slog.New(slog.DiscardHandler))
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
 				go func() { _ = a.Run(ctx) }()
@@ -68,6 +73,98 @@ func TestAnnouncer(t *testing.T) {
 				if !slices.Equal(got, tc.want) {
 					t.Errorf("announced %q, want %q", got, tc.want)
 				}
+			})
+		})
+	}
+}
+
+const testMark = "0123456789abcdef"
+
+func wrapperOf(mark string, item cid.Cid) cid.Cid {
+	data := slices.Concat([]byte{0x82, 0x70}, []byte(mark), []byte{0xd8, 42, 0x58, byte(item.ByteLen() + 1), 0}, item.Bytes())
+	hash, _ := multihash.Encode(data, multihash.IDENTITY)
+	return cid.NewCidV1(cid.DagCBOR, hash)
+}
+
+func TestItemsAreAnnouncedWhileTheirWrappersArePinned(t *testing.T) {
+	item := func(name string) cid.Cid { return blocks.NewBlock([]byte(name)).Cid() }
+	old, fetched, failed := item("old"), item("fetched"), item("failed")
+
+	for config, announces := range map[string]bool{
+		`{"Strategy":"roots"}`:                 true,
+		`{"Strategy":"roots+mfs"}`:             true,
+		`{"Strategy":"roots","Enabled":false}`: false,
+		`{"Strategy":"pinned"}`:                false, // Kubo follows the link itself
+		`{}`:                                   false,
+	} {
+		t.Run(config, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var mu sync.Mutex
+				var got []string
+				var isOffline bool
+				pins := []cid.Cid{wrapperOf(testMark, old), wrapperOf("of another peer.", item("theirs")), item("the owner's")}
+				c, _ := served(t, Config{}, kubo(func(w http.ResponseWriter, r *http.Request) {
+					mu.Lock()
+					defer mu.Unlock()
+					switch k, _ := cid.Decode(r.URL.Query().Get("arg")); r.URL.Path {
+					case "/api/v0/id":
+						fmt.Fprint(w, `{"ID":"QmNnooDu7bfjPFoTZYxMNLWUQJyrVwtbZg5gBMjTezGAJN","AgentVersion":"kubo/0.40.0/"}`)
+					case "/api/v0/config/show":
+						fmt.Fprintf(w, `{"Provide":%s}`, config)
+					case "/api/v0/pin/ls":
+						for _, k := range pins {
+							fmt.Fprintf(w, "{\"Cid\":%q,\"Type\":\"recursive\"}\n", k)
+						}
+					case "/api/v0/pin/add":
+						if k == wrapperOf(testMark, failed) {
+							message(500, "no space")(w, r)
+							return
+						}
+						pins = append(pins, k)
+						fmt.Fprintf(w, `{"Pins":[%q]}`, k)
+					case "/api/v0/routing/provide":
+						if isOffline {
+							message(500, "cannot provide, no connected peers")(w, r)
+							return
+						}
+						file, _, _ := r.FormFile("data")
+						lines, _ := io.ReadAll(file)
+						got = append(got, strings.Fields(string(lines))...)
+					}
+				}))
+
+				// expect waits, compares what was announced meanwhile, and then calls next.
+				expect := func(when string, d time.Duration, next func(), items ...cid.Cid) {
+					t.Helper()
+					time.Sleep(d)
+					mu.Lock()
+					defer mu.Unlock()
+					var want []string
+					for _, k := range items {
+						if announces {
+							want = append(want, k.String())
+						}
+					}
+					if !slices.Equal(got, want) {
+						t.Errorf("%s: announced %q, want %q", when, got, want)
+					}
+					got = nil
+					next()
+				}
+
+				a := NewAnnouncer(c, testMark, slog.New(slog.DiscardHandler))
+				ctx, stop := context.WithCancel(t.Context())
+				defer stop()
+				go func() { _ = a.Run(ctx) }()
+				expect("at the start", time.Minute, func() {}, old)
+
+				for _, k := range []cid.Cid{fetched, failed} {
+					_ = c.pin(ctx, wrapperOf(testMark, k), pinset.PinOptions{}, false)
+				}
+				expect("after a pin", time.Minute, func() { pins = pins[1:] }, fetched)
+				expect("a day after an unpin", 24*time.Hour, func() { isOffline = true }, fetched)
+				expect("without a network", 24*time.Hour, func() { isOffline = false })
+				expect("when it is back", 3*time.Hour, func() {}, fetched)
 			})
 		})
 	}

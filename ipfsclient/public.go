@@ -16,6 +16,7 @@ import (
 type Exposure struct {
 	Public     bool   // whether Kubo is part of the public IPFS network, and gives its blocks to everybody there; false if in doubt
 	SilencedBy string // setting that keeps Kubo from announcing its pins, such as "Provide.Enabled"; "" if there is none
+	OnlyRoots  bool   // whether Kubo announces the CIDs of its pins, but not the blocks below them
 }
 
 // Exposure asks Kubo what strangers get from it.
@@ -29,7 +30,7 @@ func (c *Client) Exposure(ctx context.Context) (Exposure, error) {
 	}
 
 	isCluster := c.isCluster() || c.ipfsCluster.Load()
-	return Exposure{Public: k.isPublic() && !isCluster, SilencedBy: k.silencedBy()}, nil
+	return Exposure{Public: k.isPublic() && !isCluster, SilencedBy: k.silencedBy(), OnlyRoots: k.provides("roots") && !k.provides("pinned")}, nil
 }
 
 // LacksNetwork reports whether Kubo is set to use the public IPFS network, but is connected to nobody on the
@@ -88,7 +89,7 @@ func (k kuboExposure) silencedBy() string {
 	switch {
 	case isOff(k.config.Provide.Enabled):
 		return "Provide.Enabled"
-	case k.config.Provide.Strategy == "mfs":
+	case k.provides("mfs") && !k.provides("pinned") && !k.provides("roots"):
 		return "Provide.Strategy"
 	case err == nil && interval == 0:
 		return "Provide.DHT.Interval"
@@ -96,6 +97,11 @@ func (k kuboExposure) silencedBy() string {
 		return "Routing.Type"
 	}
 	return ""
+}
+
+// provides reports whether a word is part of Kubo's strategy, such as "pinned+mfs".
+func (k kuboExposure) provides(part string) bool {
+	return slices.Contains(strings.Split(k.config.Provide.Strategy, "+"), part)
 }
 
 func isOff(flag *bool) bool { return flag != nil && !*flag }

@@ -129,8 +129,8 @@ func TestKuboIsFoundOnlyWithProof(t *testing.T) {
 	})
 
 	for name, change := range map[string]func(*seemingKubo){
-		"a tunnel has the port":       func(k *seemingKubo) { k.lock.Close() },
-		"Kubo has stopped":            func(k *seemingKubo) { k.listener.Close() },
+		"a tunnel has the port":       func(k *seemingKubo) { k.check(k.lock.Close()) },
+		"Kubo has stopped":            func(k *seemingKubo) { k.check(k.listener.Close()) },
 		"Kubo forwards the port":      func(k *seemingKubo) { k.write("api", "/ip4/127.0.0.1/tcp/1") },
 		"the blocks are in no folder": func(k *seemingKubo) { k.write("datastore_spec", `{"bucket":"b","type":"s3ds"}`) },
 	} {
