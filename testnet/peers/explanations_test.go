@@ -4,6 +4,7 @@ package peers_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -140,10 +141,15 @@ func TestStatusIsRedrawnUntilItIsInterrupted(t *testing.T) {
 		interrupt()
 		watching.Wait()
 
-		for _, want := range []string{"Your item is safe", "Both items are safe"} {
-			if n := strings.Count(out.String(), want); n == 0 || n > 3 {
-				s.t.Errorf("%q was shown %d times, want it only after a change:\n%s", want, n, out.String())
-			}
+		// The states of the members change, too. How many of these changes a redraw meets depends on the moment.
+		const last = "Both items are safe"
+		text := strings.NewReplacer("Your item is", "\fYour item is", "Both items are", "\fBoth items are").Replace(out.String())
+		screens := strings.Split(text+"\n", "\f")[1:]
+		switch {
+		case len(screens) < 2 || !strings.HasPrefix(screens[0], "Your item is safe") || !strings.HasPrefix(screens[len(screens)-1], last):
+			s.t.Errorf("want one item at first, and %q at last:\n%s", last, out.String())
+		case len(slices.Compact(slices.Clone(screens))) < len(screens):
+			s.t.Errorf("the status was shown again without a change:\n%s", out.String())
 		}
 	})
 }
