@@ -25,6 +25,8 @@ services:
       # These two choose Kubo, which gives the files of all members to anybody who knows their CIDs.
       PINFOLD_IPFS_NODE: kubo
       PINFOLD_IPFS_API: /dns4/kubo/tcp/5001
+      # Delete this line if you pin on that Kubo yourself.
+      PINFOLD_IPFS_DEDICATED: "true"
       # The web page is not encrypted, so its port is published only to this machine.
       PINFOLD_API_LISTEN: 0.0.0.0:9094
       PINFOLD_API_ALLOW_REMOTE: "true"

@@ -306,7 +306,7 @@ func TestQuotaHoldsIfClientDoesNotWait(t *testing.T) {
 			send(s, "pin/add?"+option+"&arg="+held.String(), nil, "")
 			time.Sleep(time.Hour)
 			s.tasks.Stop()
-			if n.goal.Quorum == pinner.Later {
+			if n.goal.Quorum == pinner.None {
 				t.Errorf("%s: the request has waited for no copy", option)
 			}
 			if len(n.revoked) != 1 {

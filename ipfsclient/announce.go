@@ -1,7 +1,6 @@
 package ipfsclient
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -11,9 +10,8 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
-	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -120,7 +118,9 @@ func (a *Announcer) announceSome(ctx context.Context) error {
 	}
 
 	for _, pin := range pins {
-		roots = append(roots, a.itemOf(ctx, pin))
+		if w, ok := wrapper.Read(ctx, a.client, pin); ok && w.Mark == a.mark {
+			roots = append(roots, w.Item)
+		}
 	}
 	if len(a.backlog) == 0 && !time.Now().Before(a.nextListing) {
 		a.nextListing = time.Now().Add(reannounceAfter)
@@ -134,27 +134,13 @@ func (a *Announcer) announceSome(ctx context.Context) error {
 	return errors.Join(err, a.client.provide(ctx, roots))
 }
 
-// itemOf returns the CID to which a wrapper of this peer links, or cid.Undef for any other block.
-func (a *Announcer) itemOf(ctx context.Context, k cid.Cid) cid.Cid {
-	data, isInline := inlineData(k)
-	if !isInline {
-		data, _ = a.client.LocalBlock(ctx, k) // after an error, there are no links
-	}
-	const markAt = 2 // after the headers of the list and the text
-	links, _ := dagblock.Links(k, data)
-	if len(links) != 1 || !bytes.HasPrefix(data[markAt:], []byte(a.mark)) {
-		return cid.Undef
-	}
-	return links[0].CID
-}
-
 func (c *Client) provide(ctx context.Context, roots []cid.Cid) error {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 
 	var lines []byte // too many for a URL
 	for _, k := range roots {
-		if k.Defined() && k.Prefix().MhType != multihash.IDENTITY { // nobody searches for a CID that contains its block
+		if !wrapper.IsInline(k) { // nobody searches for a CID that contains its block
 			lines = append(append(lines, k.String()...), '\n')
 		}
 	}
@@ -176,13 +162,4 @@ func (c *Client) provide(ctx context.Context, roots []cid.Cid) error {
 		return nil // see announceTimeout
 	}
 	return err
-}
-
-// inlineData returns the block that an identity CID contains.
-func inlineData(k cid.Cid) ([]byte, bool) {
-	h, err := multihash.Decode(k.Hash())
-	if err != nil || h.Code != multihash.IDENTITY {
-		return nil, false
-	}
-	return h.Digest, true
 }

@@ -15,8 +15,8 @@ import (
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
-	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -81,9 +81,7 @@ func TestAnnouncer(t *testing.T) {
 const testMark = "0123456789abcdef"
 
 func wrapperOf(mark string, item cid.Cid) cid.Cid {
-	data := slices.Concat([]byte{0x82, 0x70}, []byte(mark), []byte{0xd8, 42, 0x58, byte(item.ByteLen() + 1), 0}, item.Bytes())
-	hash, _ := multihash.Encode(data, multihash.IDENTITY)
-	return cid.NewCidV1(cid.DagCBOR, hash)
+	return wrapper.Wrapper{Mark: mark, Item: item}.CID()
 }
 
 func TestItemsAreAnnouncedWhileTheirWrappersArePinned(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -16,12 +17,6 @@ func (c *Client) pinBeside(ctx context.Context, k cid.Cid, opts pinset.PinOption
 	if !opts.Base.CID.Defined() || opts.Mode != pinset.Recursive || c.isCluster() || c.ipfsCluster.Load() {
 		return false, nil
 	}
-	endTurn, err := c.awaitTurn(ctx, k)
-	if err != nil {
-		return false, ctx.Err() // the usual way handles the pin of another pinfold
-	}
-	defer endTurn()
-
 	if !c.canUpdate(ctx, k, opts) {
 		return false, ctx.Err()
 	}
@@ -34,7 +29,9 @@ func (c *Client) pinBeside(ctx context.Context, k cid.Cid, opts pinset.PinOption
 	}
 
 	// Kubo does not look whether it has the raw blocks. They are safe from garbage collection now.
-	added, err := dagwalk.Added(ctx, k, opts.Base.CID, c.LocalLinks)
+	version, _ := wrapper.Parse(k)
+	base, _ := wrapper.Parse(opts.Base.CID)
+	added, err := dagwalk.Added(ctx, version.Item, base.Item, c.LocalLinks)
 	if err != nil {
 		return false, c.takeBack(ctx, k, opts.Name)
 	}

@@ -196,7 +196,7 @@ func TestTimeoutDoesNotLimitLongStreams(t *testing.T) {
 		})))
 
 		var last pinset.Progress
-		err := c.Pin(t.Context(), testCID, pinset.PinOptions{ReplaceExternal: true, Progress: func(p pinset.Progress) { last = p }})
+		err := c.Pin(t.Context(), testCID, pinset.PinOptions{Progress: func(p pinset.Progress) { last = p }})
 		if err != nil || last != (pinset.Progress{Blocks: 1000, Bytes: 9990}) {
 			t.Errorf("%v, progress %+v", err, last)
 		}

@@ -37,8 +37,8 @@ type Config struct {
 	// cannot find Kubo's process; see Client.BlockFolder.
 	Repo string
 
-	// PinPrefix is the beginning of the names of all pins that pinfold has made.
-	PinPrefix string
+	// HasOwner tells that others may pin on the node. If it is a Kubo, added data is then pinned through wrappers.
+	HasOwner bool
 
 	// Dial opens connections to the IPFS proxy of another pinfold cluster, which then takes
 	// the place of a Kubo node. API is then the name of that cluster. If Dial is nil, the

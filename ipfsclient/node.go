@@ -47,6 +47,10 @@ type Pinner interface {
 	// Pins lists all direct and recursive pins, except those that the node knows to be
 	// incomplete. A pin that changes during the call can be missing or appear twice.
 	Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error]
+
+	// HasOwner reports whether pinfold must leave the pins of all CIDs to the node's owner, and pin only
+	// wrappers; see package wrapper. The result can change with the node's first answer about a pin.
+	HasOwner() bool
 }
 
 // Adder imports files into an IPFS node, with the same results as `ipfs add`.
@@ -55,7 +59,7 @@ type Adder interface {
 	// each file and directory when it is complete. With opts.Wrap, the last element is the
 	// wrapping directory, which has the path "". If pinName is not empty, Add also pins
 	// each root recursively with that name. Existing recursive pins stay as they are. If
-	// the root has a direct pin with another name, the error is KindConflict. Call Sync
+	// the node HasOwner, the pin is that of the wrapper with the name's mark. Call Sync
 	// before you rely on the data. Add closes the directory. If the caller leaves the loop,
 	// Add stops.
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, pinName string) iter.Seq2[pinset.Added, error]

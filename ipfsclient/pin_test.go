@@ -1,7 +1,6 @@
 package ipfsclient
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,43 +11,36 @@ import (
 
 	"github.com/ipfs/boxo/ipld/merkledag"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The node's owner pins only the root block while our pin waits for that block. A
-// recursive pin would replace the owner's pin.
-func TestPinKeepsDirectPinThatOwnerMadeMeanwhile(t *testing.T) {
-	for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
-		t.Run(mode.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var arrived atomic.Bool
-				block := merkledag.NewRawNode([]byte("x"))
-				c, _ := served(t, Config{PinPrefix: "mark:"}, kubo(func(w http.ResponseWriter, r *http.Request) {
-					switch strings.TrimPrefix(r.URL.Path, "/api/v0/") {
-					case "block/stat":
-						message(500, "block was not found locally (offline)")(w, r)
-					case "block/get":
-						time.Sleep(time.Minute)
-						arrived.Store(true)
-						says(200, "text/plain", "x")(w, r)
-					case "pin/ls":
-						if !arrived.Load() || r.FormValue("type") != "direct" {
-							nothingPinned(w, r)
-							return
-						}
-						streams(ends, fmt.Sprintf(`{"Cid":%q,"Type":"direct","Name":"mine"}`+"\n", block.Cid()))(w, r)
-					case "pin/add":
-						<-r.Context().Done()
-					}
-				}))
-
-				err := c.Pin(t.Context(), block.Cid(), pinset.PinOptions{Mode: mode, Name: "mark:ours"})
-				if !errors.Is(err, pinset.ErrPinnedByOwner) {
-					t.Errorf("%v, want ErrPinnedByOwner", err)
+// Kubo holds its pin lock while it searches for the data below a wrapper, and counts the wrapper as a block.
+func TestPinOfAWrapperGetsTheRootFirstAndCountsOnlyTheData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var arrived atomic.Bool
+		block := merkledag.NewRawNode([]byte("x"))
+		wrapped := wrapper.Wrapper{Mark: "abcdefghijklmnop", Item: block.Cid()}.Block()
+		c, _ := served(t, Config{}, kubo(func(w http.ResponseWriter, r *http.Request) {
+			switch strings.TrimPrefix(r.URL.Path, "/api/v0/") {
+			case "block/get":
+				time.Sleep(time.Minute)
+				arrived.Store(r.FormValue("arg") == block.Cid().String())
+				says(200, "text/plain", "x")(w, r)
+			case "pin/add":
+				if !arrived.Load() {
+					t.Error("pin/add comes before the root block")
 				}
-			})
-		})
-	}
+				streams(ends, fmt.Sprintf(`{"Progress":2,"Bytes":%d,"Pins":[%q]}`+"\n", len(wrapped.RawData())+1, wrapped.Cid()))(w, r)
+			}
+		}))
+
+		var last pinset.Progress
+		err := c.fetchAndPin(t.Context(), wrapped.Cid(), pinset.PinOptions{Progress: func(p pinset.Progress) { last = p }})
+		if err != nil || last != (pinset.Progress{Blocks: 1, Bytes: 1}) {
+			t.Errorf("progress = %+v, %v, want one block of one byte", last, err)
+		}
+	})
 }
 
 // If blocks are missing, Kubo reports the same progress forever. An add then fails
@@ -95,37 +87,4 @@ func TestPinAddedNoticesMissingBlocks(t *testing.T) {
 			})
 		})
 	}
-}
-
-// The root block arrives just when Pin gives up its first request, and Kubo completes that request.
-func TestPinKnowsThePinOfItsAbandonedRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var pinned atomic.Bool
-		block := merkledag.NewRawNode([]byte("x"))
-		c, _ := served(t, Config{PinPrefix: "mark:"}, kubo(func(w http.ResponseWriter, r *http.Request) {
-			switch strings.TrimPrefix(r.URL.Path, "/api/v0/") {
-			case "block/stat":
-				message(500, "block was not found locally (offline)")(w, r)
-			case "block/get":
-				time.Sleep(time.Millisecond)
-				says(200, "text/plain", "x")(w, r)
-			case "pin/ls":
-				if !pinned.Load() {
-					nothingPinned(w, r)
-					return
-				}
-				fmt.Fprintf(w, `{"Cid":%q,"Type":"recursive","Name":"mark:ours"}`+"\n", block.Cid())
-			case "pin/add":
-				if !pinned.Swap(true) {
-					<-r.Context().Done()
-					return
-				}
-				fmt.Fprintf(w, `{"Pins":[%q]}`+"\n", block.Cid())
-			}
-		}))
-
-		if err := c.fetchAndPin(t.Context(), block.Cid(), pinset.PinOptions{Name: "mark:ours"}); err != nil {
-			t.Error(err)
-		}
-	})
 }

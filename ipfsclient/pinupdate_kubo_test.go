@@ -4,17 +4,14 @@ package ipfsclient_test
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -59,33 +56,32 @@ func received(t *testing.T, d *kubotest.Daemon) uint64 {
 	return m.BlocksReceived
 }
 
-// While a pin waits for its data, the node's owner adds the same file. The file then
-// belongs to the owner, whichever pin comes first.
-func TestKuboKeepsThePinOfAFileThatTheOwnerAddsMeanwhile(t *testing.T) {
+// A new version is pinned without a walk over its base, also through wrappers.
+func TestKuboUpdatesOneWrapperFromAnother(t *testing.T) {
+	const name = "pinfold:abcdefghijklmnop diary"
 	d := kubotest.Start(t)
-	c := client(t, d)
-	for i := range 12 {
-		data := ipfsclienttest.Noise(fmt.Sprint("file ", i), 1000+i%3*500_000)
-		version := fmt.Sprint("--cid-version=", i%2)
-		at := filepath.Join(t.TempDir(), "file")
-		if err := os.WriteFile(at, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+	c, err := ipfsclient.New(ipfsclient.Config{API: d.API, HasOwner: true})
+	if err != nil {
+		t.Fatal(err)
+	}
 
-		k, err := cid.Decode(strings.TrimSpace(d.Run("add", "-Q", "--only-hash", version, at)))
-		if err != nil {
-			t.Fatal(err)
-		}
+	shared := ipfsclienttest.Noise("shared", 8<<18)
+	before := addOne(t, c, shared, name)
+	after := addOne(t, c, slices.Concat(shared, ipfsclienttest.Noise("new", 1<<18)), "")
+	var added uint64
+	if err := c.PinAdded(t.Context(), after.CID, name, pinset.Base{CID: before.CID, Added: func(n uint64) { added = n }}); err != nil {
+		t.Fatal(err)
+	}
+	if added < 1<<18 || added > 2<<18 {
+		t.Errorf("the version adds %d bytes to its base, want one chunk", added)
+	}
 
-		pinned := make(chan error, 1)
-		go func() { pinned <- c.Pin(t.Context(), k, pinset.PinOptions{Name: "ours"}) }()
-		time.Sleep(200 * time.Millisecond)
-		d.Run("add", "-Q", version, at)
-		if err := <-pinned; err != nil && !errors.Is(err, pinset.ErrPinnedByOwner) {
-			t.Errorf("pin: %v", err)
+	for _, k := range []cid.Cid{before.CID, after.CID} {
+		if _, err := c.PinOf(t.Context(), k); pinset.KindOf(err) != pinset.KindNotFound {
+			t.Errorf("the pin of %s itself: %v, want none", k, err)
 		}
-		if p, err := c.PinOf(t.Context(), k); err != nil || p.Name != "" {
-			t.Errorf("try %d, %d bytes: the owner's pin is now %+v, %v", i, len(data), p, err)
+		if p, err := c.PinOf(t.Context(), wrapper.Wrapper{Mark: wrapper.MarkIn(name), Item: k}.CID()); err != nil || p.Name != name {
+			t.Errorf("the wrapper of %s has the pin %+v, %v", k, p, err)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (c *Client) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 		return pinset.RepoStat{}, fmt.Errorf("get repository size: %w", err)
 	}
 
-	stat := pinset.RepoStat{Used: size.RepoSize, Max: size.StorageMax, DropsNames: c.ipfsCluster.Load()}
+	stat := pinset.RepoStat{Used: size.RepoSize, Max: size.StorageMax}
 	if stat.Max == math.MaxUint64 { // Kubo reports this value if there is no limit
 		stat.Max = 0
 	}

@@ -2,7 +2,6 @@ package ipfsclient
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -32,9 +31,9 @@ type streamKubo struct {
 	client *Client
 	roots  []cid.Cid
 
-	dead    cid.Cid // nobody has this block
-	owned   cid.Cid // the node's owner pins this one while the node fetches it
-	refuses string  // a command that fails
+	dead cid.Cid // nobody has this block
+
+	refuses string // a command that fails
 
 	blocks  sync.Map // maps the text of a CID to the data
 	names   sync.Map // maps the text of a CID to the name of its pin
@@ -94,11 +93,8 @@ func (s *streamKubo) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *streamKubo) fetch(ctx context.Context, k string) {
-	switch k {
-	case s.dead.String():
+	if k == s.dead.String() {
 		<-ctx.Done()
-	case s.owned.String():
-		s.names.Store(k, "the owner's")
 	}
 }
 
@@ -150,7 +146,7 @@ func TestRootsOfAStreamComeInBatches(t *testing.T) {
 		{"a single root gets no list", streamPins + 1, asIs, 0, 2 * pinTime},
 		{"the caller allows no garbage", many, func(_ *streamKubo, o *pinset.PinOptions) { o.LeftGarbage = nil }, 0, pinTime},
 		{"the quota is near", many, func(_ *streamKubo, o *pinset.PinOptions) { o.Reserve = func(uint64) bool { return true } }, 0, pinTime},
-		{"an ipfs-cluster would pin the list", many, func(s *streamKubo, _ *pinset.PinOptions) { s.client.ipfsCluster.Store(true) }, 0, addTime + pinTime},
+		{"an ipfs-cluster would pin the list", many, func(s *streamKubo, _ *pinset.PinOptions) { s.client.ipfsCluster.Store(true) }, 0, pinTime},
 		{"an earlier failure is forgotten", many, func(s *streamKubo, _ *pinset.PinOptions) { s.client.stream.failed = time.Now().Add(-batchPause) }, 2, fetchTime + pinTime},
 		{"no batch follows one that has failed", many, func(s *streamKubo, _ *pinset.PinOptions) { s.refuses = "refs" }, 1, pinTime},
 	} {
@@ -178,22 +174,17 @@ func TestRootsOfAStreamComeInBatches(t *testing.T) {
 	}
 }
 
-// The owner's pin comes before the dead CID in some of the batches, and behind it in others.
-func TestBatchGetsPastADeadCIDAndKeepsTheOwnersPin(t *testing.T) {
+func TestBatchGetsPastADeadCID(t *testing.T) {
 	for i := range maxBatch {
 		synctest.Test(t, func(t *testing.T) {
 			s := newStreamKubo(t, streamPins+maxBatch)
 			s.dead = s.roots[streamPins+i]
-			s.owned = s.roots[len(s.roots)-1-i]
 
 			failed, slowest := s.pinAll(s.options())
-			if len(failed) != 2 || failed[s.dead] == nil {
-				t.Errorf("failed pins: %v, want the dead one and the owner's", failed)
+			if len(failed) != 1 || failed[s.dead] == nil {
+				t.Errorf("failed pins: %v, want the dead one", failed)
 			}
-			if err := failed[s.owned]; !errors.Is(err, pinset.ErrPinnedByOwner) {
-				t.Errorf("pin of the owner's CID: %v, want ErrPinnedByOwner", err)
-			}
-			if limit := batchTimeout + addTime + pinTime; slowest > limit {
+			if limit := batchTimeout + pinTime; slowest > limit {
 				t.Errorf("the slowest pin took %v, want at most %v", slowest, limit)
 			}
 		})

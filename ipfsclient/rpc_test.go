@@ -144,7 +144,7 @@ var (
 )
 
 func doPin(ctx context.Context, c *Client) error {
-	return c.Pin(ctx, testCID, pinset.PinOptions{ReplaceExternal: true})
+	return c.Pin(ctx, testCID, pinset.PinOptions{})
 }
 func doUnpin(ctx context.Context, c *Client) error {
 	return c.Unpin(ctx, testCID, pinset.Recursive)

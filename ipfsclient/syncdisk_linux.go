@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 )
 
@@ -52,8 +53,10 @@ func syncSmallDAGs(k *localKubo, dags []cid.Cid) bool {
 			return false
 		}
 		var err error
-		data, isInline := inlineData(dags[i])
-		if !isInline {
+		var data []byte
+		if wrapper.IsInline(dags[i]) {
+			data = wrapper.InlineData(dags[i])
+		} else {
 			name := dshelp.MultihashToDsKey(dags[i].Hash()).BaseNamespace()
 			file := filepath.Join(k.blocks, name[len(name)-3:len(name)-1], name+".data") // with other sharding, no file is found
 			if data, err = os.ReadFile(file); err != nil {

@@ -136,7 +136,6 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoRelay:           {"--help": false},
 	DoShare:           {"--latest": false},
 	DoStatePublish:    {"--stop": false},
-	DoStateTakeOver:   {"--lost-names": false},
 	DoStatus:          {"--filter": true},
 	DoTokenAdd:        {"--dav": false, "--owner": true, "--psa": false, "--quota": true, "--scope": true},
 	DoVolunteer:       {"--give": true},

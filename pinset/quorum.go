@@ -24,8 +24,7 @@ func (s *Summary) Minimum() int {
 func (s *Summary) Stored() bool { return s.Copies >= s.Minimum() }
 
 // HasSloppyQuorum reports whether the CID is Stored, or has a copy online and no other is coming.
-// A pin by the owner of an IPFS node can go at any time, so it is enough only on self, which pins a
-// fallback beside it.
+// Another member's External copy is not enough, because the owner of its IPFS node may remove it at any time.
 func (s *Summary) HasSloppyQuorum(self peer.ID) bool {
 	isFirm := s.Split != nil || slices.ContainsFunc(s.Holdings, func(h Holding) bool {
 		return h.Status == StatusPinned && (!h.External || h.Peer == self)

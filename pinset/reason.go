@@ -21,7 +21,7 @@ const (
 	ReasonDiskFull
 	ReasonInodes
 	ReasonLowerCluster
-	ReasonOwnerPin
+	ReasonOwnerPin // only from members whose data has format 3 or older
 	ReasonSearching
 	ReasonNotFound
 	ReasonNoNetwork

@@ -83,7 +83,7 @@ type Local struct {
 	Reason    Reason    `json:"reason,omitempty"`    // why the copy is missing or temporary
 	Error     string    `json:"error"`               // details of why the peer has failed, refuses the pin, or waits
 	Temporary bool      `json:"temporary,omitempty"` // whether the peer holds the CID only until the assigned members have their copies
-	External  bool      `json:"external,omitempty"`  // whether the owner of the IPFS node has pinned the CID, which counts as a copy
+	External  bool      `json:"external,omitempty"`  // whether the copy is a pin that pinfold does not manage, such as one of ipfs-cluster on a dedicated Kubo
 
 	NoNetwork bool `json:"no_network,omitempty"` // whether the peer has searched in vain, but could not reach the public IPFS network
 }

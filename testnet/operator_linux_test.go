@@ -59,7 +59,7 @@ func BenchmarkOperatorsDay(b *testing.B) {
 		// Each old peer has the ID of its Kubo.
 		oldHolders := func(i int) []peer.ID { return []peer.ID{holders(i)[0].ID(), holders(i)[1].ID()} }
 		export := writeExport(b, all, 2, oldHolders)
-		o := newOperator(b, testnet.Options{Peers: oldPeers, APIs: c.kubos})
+		o := newOperator(b, testnet.Options{Peers: oldPeers, APIs: c.kubos, Env: []string{"PINFOLD_IPFS_DEDICATED=true"}})
 		o.step("`state import`", func() {
 			args := []string{"state", "import", export}
 			for i, p := range o.members {

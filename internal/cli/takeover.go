@@ -14,7 +14,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/takeover"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -23,19 +22,16 @@ import (
 
 func takeOverCommand() *cli.Command {
 	return &cli.Command{
-		Name: "take-over", Usage: "manage pins on Kubo from ipfs-cluster or a move", ArgsUsage: "[FILE]",
+		Name: "take-over", Usage: "manage the pins that ipfs-cluster has made on Kubo", ArgsUsage: "FILE",
 		Description: "Run this on each member, after you have stopped ipfs-cluster and imported its\n" +
 			"export FILE. It takes over the pins that were allocated to the old peer and have\n" +
 			"no name on Kubo, and lists the others. pinfold can then remove these pins, and\n" +
 			"they count towards the space that you lend. It asks first. If it is\n" +
 			"interrupted, run it again.\n\n" +
-			"If you move Kubo's pins to a new repository, they lose pinfold's names. With\n" +
-			"--lost-names and no FILE, it takes over exactly these pins.\n\n" +
 			"Example: pinfold state take-over --dry-run cluster.json",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing it"},
 			yesFlag("do not ask"),
-			&cli.BoolFlag{Name: "lost-names", Usage: "take back pins after a move to a new repository"},
 			&cli.StringFlag{Name: "old-dir", Usage: "`DIR` of the old peer (default: ~/.ipfs-cluster)"},
 			&cli.StringFlag{Name: "old-peer", Usage: "`ID` of the old peer, if you cannot read its directory"},
 			&cli.StringFlag{Name: "old-api", Usage: "`HOST:PORT` of its API (default: 127.0.0.1:9094)"},
@@ -46,15 +42,13 @@ func takeOverCommand() *cli.Command {
 
 // takeOverReport is the result of `state take-over`.
 type takeOverReport struct {
-	DryRun  bool              `json:"dry_run"`
-	Taken   uint64            `json:"taken"`
-	Bytes   uint64            `json:"bytes"`
-	Spare   uint64            `json:"spare"`             // how many of the taken pins are assigned to other members
-	Removed uint64            `json:"removed,omitempty"` // how many of them are no items any more
-	Ours    uint64            `json:"ours"`
-	Absent  uint64            `json:"absent"`
-	Left    []pinset.TakeOver `json:"left"`
-	Pins    []pinset.TakeOver `json:"pins,omitempty"` // those that would be taken over; only with --lost-names, because no file lists them
+	DryRun bool              `json:"dry_run"`
+	Taken  uint64            `json:"taken"`
+	Bytes  uint64            `json:"bytes"`
+	Spare  uint64            `json:"spare"` // how many of the taken pins are assigned to other members
+	Ours   uint64            `json:"ours"`
+	Absent uint64            `json:"absent"`
+	Left   []pinset.TakeOver `json:"left"`
 }
 
 func takeOver(c *cli.Context, running *restclient.Client) error {
@@ -83,8 +77,6 @@ func takeOver(c *cli.Context, running *restclient.Client) error {
 	q.DryRun = false
 	report.Taken = 0
 	report.Spare = 0
-	report.Removed = 0
-	report.Pins = nil
 	if _, err := report.add(c, running, q, pins); err != nil { // only the pins that the user has agreed to
 		return pinset.Errorf(pinset.KindOf(err), "stopped after %s: %w", count(report.Taken, "pin"), err).WithHint("no data is lost; run the command again")
 	}
@@ -95,19 +87,8 @@ func takeOver(c *cli.Context, running *restclient.Client) error {
 
 // pinsToTakeOver returns the request without its pins, and all pins that it may take over.
 func pinsToTakeOver(c *cli.Context, running *restclient.Client) (q takeover.Request, pins []pinset.PinObject, err error) {
-	q.LostNames = c.Bool("lost-names")
-	if q.LostNames == c.Args().Present() {
-		return q, nil, pinset.Invalid("give either the FILE with ipfs-cluster's pins, or --lost-names").WithHint("%s --help", c.Command.HelpName)
-	}
-
-	if q.LostNames {
-		for p, err := range restclient.Stream(c.Context, running, takeover.ListLostNames, api.None{}) {
-			if err != nil {
-				return q, nil, err
-			}
-			pins = append(pins, pinset.PinObject{CID: p.CID, Name: p.Name, Mode: p.Mode})
-		}
-		return q, pins, nil
+	if !c.Args().Present() {
+		return q, nil, pinset.Invalid("give the FILE with ipfs-cluster's pins").WithHint("%s --help", c.Command.HelpName)
 	}
 
 	q.OldAPI = cmp.Or(c.String("old-api"), "127.0.0.1:9094")
@@ -127,12 +108,7 @@ func confirmTakeOver(c *cli.Context, plan takeOverReport) (bool, error) {
 		return false, pinset.Invalid("nothing was changed, because pinfold cannot ask you without a terminal").WithHint("to take over %s, add --yes", count(plan.Taken, "pin"))
 	}
 
-	warning := "pinfold may then remove these pins from Kubo, even if you have also pinned the same CID yourself, without a name."
-	if c.Bool("lost-names") {
-		warning += " To keep one as yours, first give it a name with ipfs pin add --name."
-	} else {
-		warning += " ipfs-cluster must not run again."
-	}
+	warning := "pinfold may then remove these pins from Kubo, even if you have also pinned the same CID yourself, without a name. ipfs-cluster must not run again."
 	fmt.Fprintln(c.App.ErrWriter, wrap(warning, 0))
 	return agrees(c, fmt.Sprintf("Take over %s?", count(plan.Taken, "pin"))), nil
 }
@@ -165,12 +141,6 @@ func (r *takeOverReport) add(c *cli.Context, running *restclient.Client, q takeo
 				r.Bytes += out.Bytes
 				if out.Spare {
 					r.Spare++
-				}
-				if out.Removed {
-					r.Removed++
-				}
-				if q.LostNames && q.DryRun {
-					r.Pins = append(r.Pins, out)
 				}
 			case pinset.PinOurs:
 				r.Ours++
@@ -247,13 +217,6 @@ func printTakeOver(c *cli.Context, r takeOverReport) {
 		}
 	}
 
-	if len(r.Pins) > 0 {
-		fmt.Fprintln(out, "made by pinfold, and now without a name:")
-	}
-	for _, p := range r.Pins {
-		fmt.Fprintf(out, "  %s  %s\n", p.CID, p.Name)
-	}
-
 	if r.DryRun {
 		fmt.Fprintf(out, "%s would be taken over, and count towards the space that you lend\n", count(r.Taken, "pin"))
 	} else {
@@ -261,9 +224,6 @@ func printTakeOver(c *cli.Context, r takeOverReport) {
 	}
 	if r.Spare > 0 {
 		fmt.Fprintf(out, "%d of them assigned to other members, and kept here until those confirm theirs\n", r.Spare)
-	}
-	if r.Removed > 0 {
-		fmt.Fprintf(out, "%d of them no longer in the cluster; the rules of the trash apply\n", r.Removed)
 	}
 	if r.Ours > 0 {
 		fmt.Fprintf(out, "%d already managed by pinfold\n", r.Ours)

@@ -145,8 +145,6 @@ type Tracker interface {
 	// Protect keeps data that was just pinned on the IPFS node, until enough members hold it.
 	// Call settled once the pin is in the pinset, or has failed. dag.Name comes from PinName.
 	Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error)
-	// RequireFallback makes sure that added data stays if the owner of the IPFS node removes their own pin of it.
-	RequireFallback(ctx context.Context, c cid.Cid) error
 	PinName(name string) string
 	// BaseOf returns the version of a placement key on which a DAG can be pinned, or zero.
 	BaseOf(c cid.Cid, placementKey pinset.PlacementKey) pinset.Base

@@ -497,7 +497,8 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 	if err != nil {
 		return "", err
 	}
-	return p.Owner, f.cluster.finishAdd(ctx, p.CID)
+	f.cluster.announce(p.CID)
+	return p.Owner, nil
 }
 
 func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

@@ -203,7 +203,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		Block: l.fetcher.Blocks().Get, LocalBlock: l.fetcher.Blocks().Local, RemovedSplit: l.splitter.Removed,
 	})
 	l.folders = cluster.NewFolders(l.cluster)
-	l.pinner = pinner.New(pinner.Config{Self: l.self, Cluster: l.cluster, Status: l.reporter, Tracker: l.tracker, Now: l.clock.Now, Log: l.log})
+	l.pinner = pinner.New(pinner.Config{Self: l.self, Cluster: l.cluster, Status: l.reporter, Tracker: l.tracker, Now: l.clock.Now})
 
 	l.late.bindCore(l)
 
@@ -234,7 +234,6 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "status", run: l.reporter.Run, health: l.reporter.Health, isVital: true},
 		{name: "cluster", run: l.cluster.Run, routes: cluster.Routes(l.cluster), metrics: l.cluster.Metrics()},
 		{name: "watch", routes: cluster.WatchRoutes(l.timedState, func() cluster.Feed { return l.state.Subscribe() })},
-		{name: "pinner", run: l.pinner.Run},
 		{name: "split", run: l.splitter.Run, routes: split.Routes(l.splitter), health: l.splitter.Health},
 		{name: "remnants", run: l.remnants.Run, routes: remnants.Routes(l.remnants)},
 		{name: "paths", run: l.paths.Run, health: l.paths.Health},
@@ -317,6 +316,8 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		Remnants:       &l.late.parts,
 		Keep:           l.keep(),
 		Stale:          stale,
+		Dedicated:      l.cfg.IPFS.Dedicated && !l.node.BuiltIn && !l.node.Remote,
+		OthersKeep:     l.late.othersKeep,
 		LacksNetwork:   l.networkCheck(),
 		FetchEnded:     l.late.fetchEnded,
 		CatchUps:       l.catchUps,
@@ -418,7 +419,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	l.follower, err = follow.New(ms, follow.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
 		Dir: l.clusterDir.Path("follows"), DataDir: string(l.opts.Dir.Home()), Reserve: l.cfg.Tracker.Reserve,
-		State: l.timedState, Feed: l.state.SubscribeRecords(), Pins: l.cluster, Node: l.node.Node,
+		State: l.timedState, Feed: l.state.SubscribeRecords(), Pins: l.cluster, Node: l.node.Node, PinOf: l.tracker.PinOf,
 		Status: l.reporter.Status, Reported: l.reporter.ReportedCopies, Answer: status.Answers{Reporter: l.reporter}.Status, Recover: l.reporter.Recover, Reader: l.fetcher.Reader, PlanSplit: l.splitter.Plan, Room: l.cluster.Room,
 		Batches: l.tracker.Batches(), Work: &l.progressBoard, PublishSize: l.fetcher.PublishSize,
 		StrangersRead: func() bool { return !l.membersOnly() },

@@ -207,6 +207,10 @@ func (lb *lateBindings) formerPins(ctx context.Context) iter.Seq2[pinset.Pin, er
 	return lb.history.FormerPins(ctx)
 }
 
+func (lb *lateBindings) othersKeep(ctx context.Context, k cid.Cid) bool {
+	return lb.history.OthersKeep(ctx, k)
+}
+
 func (lb *lateBindings) lateChanges() []health.Finding { return lb.history.LateHealth() }
 
 // The follower and the replacer end and renew share links, which the gateway keeps. The gateway asks the

@@ -59,9 +59,8 @@ func (l *linkedCluster) close() error { return errors.Join(l.client.Close(), l.n
 
 var portNumber = regexp.MustCompile(`/(tcp|udp)/\d+`)
 
-// dialLink creates a client for another cluster, but does not connect yet. The names of
-// this peer's pins on that cluster begin with prefix.
-func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, prefix string, public *publicnodes.List) (*linkedCluster, error) {
+// dialLink creates a client for another cluster, but does not connect yet.
+func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, public *publicnodes.List) (*linkedCluster, error) {
 	network := o.network(cfg, invite.Key, public)
 	for i, a := range network.Listen { // the system chooses the ports, because the peer itself uses the configured ones
 		network.Listen[i] = ma.StringCast(portNumber.ReplaceAllString(a.String(), "/$1/0"))
@@ -73,14 +72,14 @@ func (o Options) dialLink(cfg config.Config, invite identity.LinkInvite, prefix 
 		return nil, err
 	}
 
-	l.client, err = ipfsclient.New(ipfsclient.Config{API: invite.Name, Dial: l.network.Dial, Failover: l.network.Failover, PinPrefix: prefix, IdleTimeout: 30 * time.Second})
+	l.client, err = ipfsclient.New(ipfsclient.Config{API: invite.Name, Dial: l.network.Dial, Failover: l.network.Failover, IdleTimeout: 30 * time.Second})
 	if err != nil {
 		return nil, errors.Join(err, l.network.Close())
 	}
 	return l, nil
 }
 
-func (l *nodeLayer) openLink(ctx context.Context, prefix string) (*ipfsNode, error) {
+func (l *nodeLayer) openLink(ctx context.Context) (*ipfsNode, error) {
 	dir := l.opts.Dir
 	invite, lent, err := dir.ReadLink()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -92,7 +91,7 @@ func (l *nodeLayer) openLink(ctx context.Context, prefix string) (*ipfsNode, err
 	}
 
 	l.settings.setNodeSpace(lent)
-	linked, err := l.opts.dialLink(l.cfg, invite, prefix, l.publicNodes)
+	linked, err := l.opts.dialLink(l.cfg, invite, l.publicNodes)
 	if err != nil {
 		return nil, err
 	}
@@ -264,7 +263,7 @@ func (o Options) tryLink(ctx context.Context, invite identity.LinkInvite, own []
 		return nil, err
 	}
 
-	l, err := o.dialLink(cfg, invite, "", o.publicNodes(cfg))
+	l, err := o.dialLink(cfg, invite, o.publicNodes(cfg))
 	if err != nil {
 		return nil, err
 	}

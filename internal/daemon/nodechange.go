@@ -135,7 +135,7 @@ func (o Options) nodeID(ctx context.Context, cfg config.Config) peer.ID {
 		if err != nil {
 			return ""
 		}
-		l, err := o.dialLink(cfg, invite, "", o.publicNodes(cfg))
+		l, err := o.dialLink(cfg, invite, o.publicNodes(cfg))
 		if err != nil {
 			return ""
 		}

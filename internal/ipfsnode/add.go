@@ -61,7 +61,7 @@ func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f
 	}
 	if !a.opts.OnlyHash && a.pinName != "" {
 		pinName, _ := a.opts.PinFor(root, a.pinName) // the session has all blocks, so the base does not matter
-		done, err := a.node.pins.checkAdded(root.CID, pinName)
+		done, err := a.node.pins.isRecursive(root.CID)
 		if err == nil && !done {
 			err = a.node.storePin(session, pinRecord{cid: root.CID, name: pinName})
 		}
@@ -94,7 +94,7 @@ func (hashOnly) Add(ctx context.Context, _ ipld.Node) error { return ctx.Err() }
 func (hashOnly) AddMany(ctx context.Context, _ []ipld.Node) error { return ctx.Err() }
 
 func (n *Node) PinAdded(ctx context.Context, root cid.Cid, pinName string, base pinset.Base) error {
-	if done, err := n.pins.checkAdded(root, pinName); done || err != nil {
+	if done, err := n.pins.isRecursive(root); done || err != nil {
 		return err
 	}
 	return n.Pin(ctx, root, pinset.PinOptions{Name: pinName, Base: base})

@@ -150,19 +150,13 @@ func readPin(tx *bolt.Tx, c cid.Cid) (pinRecord, error) {
 	return decodePin(c.Bytes(), value)
 }
 
-// checkAdded reports whether the root of an added file already has a recursive pin. The
-// error is KindConflict if the new pin would rename a direct pin.
-func (p *pins) checkAdded(c cid.Cid, name string) (done bool, err error) {
+// isRecursive reports whether a CID has a recursive pin.
+func (p *pins) isRecursive(c cid.Cid) (bool, error) {
 	old, err := p.get(c)
-	switch {
-	case pinset.KindOf(err) == pinset.KindNotFound:
+	if pinset.KindOf(err) == pinset.KindNotFound {
 		return false, nil
-	case err != nil:
-		return false, err
-	case old.mode == pinset.Direct && old.name != name:
-		return false, pinset.Errorf(pinset.KindConflict, "%s was not pinned, because its root block is already pinned with the name %q", c, old.name)
 	}
-	return old.mode == pinset.Recursive, nil
+	return err == nil && old.mode == pinset.Recursive, err
 }
 
 func (p *pins) put(r pinRecord) error {
@@ -417,3 +411,6 @@ func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 		}
 	}
 }
+
+// HasOwner implements ipfsclient.Pinner. Only pinfold pins on the embedded node.
+func (*Node) HasOwner() bool { return false }

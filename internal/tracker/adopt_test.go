@@ -1,7 +1,6 @@
 package tracker
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -24,7 +23,7 @@ func TestAdopt(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r := newRig(t, self, other).start()
+				r := newOwnedRig(t, self, other).start()
 				defer r.stop()
 				c := testCID(1)
 				r.ownerPins(c, tc.mode, "mine")
@@ -73,8 +72,7 @@ func TestAdoptLeavesAloneWhatItCannotKeep(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r := newRig(t)
-				r.node = r.world.Node()
+				r := newOwnedRig(t)
 				c := testCID(1)
 				r.ownerPins(c, pinset.Recursive, "mine")
 				tc.damage(r)
@@ -89,47 +87,53 @@ func TestAdoptLeavesAloneWhatItCannotKeep(t *testing.T) {
 
 				settle(time.Minute)
 				r.wantPinned(c, "recursive mine")
-				r.wantPinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID, "")
 			})
 		})
 	}
 }
 
-// If Adopt fails at any point, the data ends up with either the owner's pin or pinfold's.
-func TestAdoptSurvivesACrashAtEachStep(t *testing.T) {
-	const ownersPinGoes = 6 // the guard takes four steps
+// Whenever Adopt or TakeOver fail, the data keeps a pin, and the call can be repeated.
+func TestHandOverSurvivesAKillAtEachStep(t *testing.T) {
+	for name, handOver := range map[string]func(besideRig) error{
+		"adopt": func(r besideRig) error { return r.Adopt(r.t.Context(), ownersCID) },
+		"take over": func(r besideRig) error {
+			_, err := r.TakeOver(r.t.Context(), ownersCID, pinset.TakeOverOptions{})
+			return err
+		},
+	} {
+		for when, faults := range interruptions {
+			t.Run(name+"/"+when, func(t *testing.T) {
+				bubble(t, func(t *testing.T) {
+					r := newBesideRig(t, pinAt(ownersCID, "x", "bob"), gb)
+					r.start()
+					r.ownerPins(ownersCID, pinset.Recursive, "")
+					r.sets.pin(r.item)
+					r.wantPins("owner")
 
-	for step := 1; step <= 10; step++ {
-		t.Run(fmt.Sprint("step ", step), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				r := newRig(t)
-				c := testCID(1)
-				r.crashAt(step, c)
-				r.start()
-				r.ownerPins(c, pinset.Recursive, "mine")
-				r.sets.pin(pinAt(c, "x"))
-				settle(time.Minute)
-				if err := r.Adopt(t.Context(), c); err == nil {
-					t.Error("no crash")
-				}
+					r.node.Break(faults)
+					if handOver(r) == nil {
+						t.Error("no interruption")
+					}
+					r.kill()
+					r.node.Break(ipfsclienttest.Faults{})
+					if len(r.pins()) == 0 {
+						t.Fatal("the data has no pin")
+					}
 
-				r.kill()
-				r.deps = nil
-				defer r.start().stop()
-				settle(time.Minute)
-				r.wantStatus(c, pinset.StatusPinned)
-				r.wantPinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID, "")
+					r.start()
+					settle(time.Minute)
+					if err := handOver(r); err != nil {
+						t.Error(err)
+					}
+					r.wantPins("wrapper")
+					r.wantUsesSpace(true)
 
-				now, afterRemoval := "recursive "+r.PinName("x"), ""
-				if step < ownersPinGoes {
-					now, afterRemoval = "recursive mine", "recursive mine"
-				}
-				r.wantPinned(c, now)
-				r.sets.unpin(c, "")
-				settle(5 * time.Minute)
-				r.wantPinned(c, afterRemoval)
+					r.sets.unpin(ownersCID, "")
+					settle(besideTrash)
+					r.wantPins()
+				})
 			})
-		})
+		}
 	}
 }
 

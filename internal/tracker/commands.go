@@ -3,7 +3,6 @@ package tracker
 import (
 	"context"
 	"io"
-	"iter"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -11,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/deletion"
-	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/reclaimer"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,13 +56,12 @@ func (t *Tracker) KeepFetched(ctx context.Context) error {
 // The caller must call the returned function once the DAG is in the pinset, or could not
 // be added to it.
 //
-// The error is KindConflict if the node's owner has pinned only the root block, and
-// KindRefused if the DAG exceeds the disk quota.
+// The error is KindRefused if the DAG exceeds the disk quota.
 func (t *Tracker) Protect(ctx context.Context, dag pinset.ImportedDAG) (settled func(), err error) {
 	return t.importer.Protect(ctx, dag)
 }
 
-// Adopt turns a pin that the node's owner made into a pin by pinfold. Call Adopt only at
+// Adopt replaces a pin that the node's owner made by a pin of pinfold's. Call Adopt only at
 // the owner's request. The data is pinned at all times, also after an error or a crash.
 //
 // The error is KindRefused if the DAG exceeds the disk quota, and KindConflict if blocks
@@ -73,52 +70,27 @@ func (t *Tracker) Adopt(ctx context.Context, c cid.Cid) error {
 	return t.importer.Adopt(ctx, c)
 }
 
-// AddFallback makes sure that a CID of the pinset stays on the node when the node's owner removes their
-// pin of it. That pin then counts as a copy even if this peer is no holder. AddFallback does nothing if
-// the owner has not pinned all that the pinset needs, and never fails for want of lent space.
-func (t *Tracker) AddFallback(ctx context.Context, c cid.Cid) error {
-	return t.importer.AddFallback(ctx, c)
-}
+// Hold makes a copy of a CID of the pinset if the node's owner has pinned its data, also if this peer is no holder or
+// lacks the space. The owner can then remove that pin. Hold waits for the node only a moment, and the work goes on after that.
+func (t *Tracker) Hold(ctx context.Context, c cid.Cid) { t.importer.Hold(ctx, c) }
 
-// RequireFallback is AddFallback if the owner's pin is this peer's copy of a CID, and otherwise asks the
-// node nothing. Call it before a user is told that data is stored. Its error is for that user.
-func (t *Tracker) RequireFallback(ctx context.Context, c cid.Cid) error {
-	isCopy, _, err := t.OwnersPin(context.WithoutCancel(ctx), c) // a node that hangs can have used up the request's time
-	if err != nil || !isCopy {
-		return err
-	}
-	if err := t.AddFallback(ctx, c); err != nil {
-		return pinset.Errorf(pinset.KindUnavailable, "pin %s: saved, but this computer's copy still depends on your own pin on the IPFS node: %w", c, err).
-			WithHint("keep that pin until pinning the CID here succeeds")
-	}
-	return nil
-}
-
-// OwnersPin reports whether a pin by the node's owner is this peer's copy of a CID, and whether a fallback
-// for all of it has been ordered. It reads only the ledger.
-func (t *Tracker) OwnersPin(ctx context.Context, c cid.Cid) (isCopy, hasFallback bool, err error) {
+// PinOf returns the pin on the node that holds this peer's copy of a CID. The error is KindNotFound if there is none.
+func (t *Tracker) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
 	e, err := t.account.Get(ctx, pinset.V1(c))
-	isCopy = e.External > ledger.Nothing && e.State == pinset.StatusPinned && t.node.TakesFallbacks()
-	return isCopy, e.Fallback > ledger.Nothing && e.Fallback >= e.Desired, err
+	if err != nil {
+		return pinset.NodePin{}, err
+	}
+	return t.node.FindPin(ctx, pinset.V1(c), e)
 }
 
 // TakeOver turns a pin that ipfs-cluster has made on the IPFS node into a pin by pinfold. Call it
 // only at the request of the node's owner, for a CID that ipfs-cluster has allocated to this node.
 // It leaves the pin alone unless the pin has no name, has the given mode, and is in the pinset.
 //
-// With o.LostName, it instead takes only a pin that LostNames lists, also if the pinset no longer has it.
-// Its data then goes into the trash.
-//
 // The data is pinned at all times, also after an error or a crash, and the call can be repeated.
 // The result's CID and Name are not set.
 func (t *Tracker) TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error) {
 	return t.importer.TakeOver(ctx, c, o)
-}
-
-// LostNames yields the pins that pinfold has made, and that have lost their names in a move to another
-// repository. Each has the name that it had in the cluster. They count as the owner's until TakeOver.
-func (t *Tracker) LostNames(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
-	return t.lostNames.All(ctx)
 }
 
 // UnlistedPins returns the CIDs that have an unlisted pin. It reads all pins of the node.

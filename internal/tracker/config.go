@@ -40,6 +40,10 @@ type Config struct {
 	// KeepsUnpinned tells that the node keeps unpinned data until the next garbage
 	// collection, as Kubo does.
 	KeepsUnpinned bool
+	// Dedicated tells that nobody else pins on the node, so that the ledger alone says which pins are this peer's.
+	Dedicated bool
+	// OthersKeep reports whether another member has the data of a removed pin in its trash. It can be nil.
+	OthersKeep func(context.Context, cid.Cid) bool
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error

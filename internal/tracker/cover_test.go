@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -188,7 +189,7 @@ func (r *rig) add(name, text string) cid.Cid {
 	r.t.Helper()
 	var c cid.Cid
 	dir := files.NewMapDirectory(map[string]files.Node{name: files.NewBytesFile([]byte(text))})
-	for a, err := range r.node.Add(context.Background(), dir, pinset.AddOptions{CIDVersion: 1}, PinName(testMark, name)) {
+	for a, err := range r.node.Add(context.Background(), dir, pinset.AddOptions{CIDVersion: 1}, ledger.PinPrefix(testMark).PinName(name)) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -238,7 +239,7 @@ func TestProtect(t *testing.T) {
 		{"and assigned here", func(r *rig, c cid.Cid) { r.sets.pin(pinAt(c, "file", self)) }, 0, true, "recursive M", pinset.StatusPinned},
 		{"and never pinned in the cluster", func(*rig, cid.Cid) {}, 0, true, "", pinset.StatusUnpinned},
 		{"what came in unpinned", func(r *rig, c cid.Cid) {
-			r.node.Forget(c)
+			r.node.Forget(ledger.PinPrefix(testMark).Wrapper(c, ledger.WholeDAG))
 			r.sets.pin(pinAt(c, "file", self))
 		}, 0, true, "recursive M", pinset.StatusPinned},
 		{"what the owner has", func(r *rig, c cid.Cid) {
@@ -246,16 +247,15 @@ func TestProtect(t *testing.T) {
 			r.sets.pin(pinAt(c, "file", self))
 		}, 0, true, "recursive mine", pinset.StatusPinned},
 		{"what the owner has directly", func(r *rig, c cid.Cid) {
-			r.node.Forget(c)
 			r.ownerPins(c, pinset.Direct, "mine")
-		}, pinset.KindConflict, false, "direct mine", pinset.StatusUnpinned},
+			r.sets.pin(pinAt(c, "file", self))
+		}, 0, true, "direct mine", pinset.StatusPinned},
 		{"beyond the lent bytes", func(r *rig, c cid.Cid) { r.cfg.Lent = func() uint64 { return 5 } }, pinset.KindRefused, false, "", pinset.StatusUnpinned},
 		{"while the node is away", func(r *rig, c cid.Cid) { r.node.Stop() }, pinset.KindUnavailable, false, "recursive M", pinset.StatusUnpinned},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r := newRig(t, self, other)
-				r.node = r.world.Node()
+				r := newOwnedRig(t, self, other)
 				r.world.SimulatedDAG = nil
 				c := r.add("file", "some text")
 				r.cfg.GracePeriod = anHour

@@ -30,13 +30,9 @@
 //
 // The tracker guarantees, most important first:
 //
-//   - It never changes a pin that the node's owner made. It only removes pins that are in
-//     its ledger and still have the name that pinfold gave them. Nodes have no
-//     compare-and-set, so the owner could still pin the same CID between the check and the
-//     action. That gap includes the queue at Kubo's pin lock. In a stream of 50 pins a second,
-//     pinfold took 18 of 403 pins that the owner made of the same files within 1.5 seconds.
-//     Only the owner can hand a pin over (Adopt and TakeOver).
-//   - After AddFallback, a copy survives the removal of the owner's pin, even beyond the disk quota.
+//   - It never changes a pin that the node's owner made. On a node that has an owner, it pins and unpins
+//     only wrappers, whose CIDs have its mark. Only the owner can hand a pin over (Adopt and TakeOver).
+//   - A copy survives the removal of the owner's pin of the same data, even beyond the disk quota.
 //   - It keeps a copy that is no longer assigned here until enough other members have
 //     reported that they hold it, plus a grace period. It then asks them, and deletes the
 //     copy only if they confirm theirs.

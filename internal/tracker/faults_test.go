@@ -13,6 +13,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -69,7 +70,7 @@ func script(r *rig, pause func()) {
 	r.ownerPins(root, pinset.Direct, "root")
 	pause()
 	r.sets.pin(pinAt(testCID(1), "stays", self), pinAt(testCID(2), "goes", self), pinAt(testCID(3), "moves", self),
-		pinAt(mine, "borrowed", self), pinAt(root, "refused", self))
+		pinAt(mine, "borrowed", self), pinAt(root, "beside", self))
 	pause()
 	for range 20 { // retry as a user would
 		if r.bringIn(context.Background(), testCID(4), r.PinName("added"), 1024) == nil {
@@ -104,8 +105,8 @@ func audit(r *rig, t *testing.T) {
 	}
 
 	consistent(r, t)
-	if rep := r.Report(); !rep.Ready || len(rep.Missing) != 1 || rep.Items != 1 {
-		t.Errorf("report %+v, want 1 item held and 1 missing", rep)
+	if rep := r.Report(); !rep.Ready || len(rep.Missing) != 0 || rep.Items != 2 {
+		t.Errorf("report %+v, want 2 items held", rep)
 	}
 }
 
@@ -122,8 +123,12 @@ func consistent(r *rig, t *testing.T) {
 		counts[e.State]++
 		used += e.UsedBytes()
 		if e.Held() > ledger.Nothing {
-			if got, want := r.pinned(e.PinnedCID(it.CID)), fmt.Sprintf("%s %s", e.Held().Mode(), e.NodeName()); got != want {
-				t.Errorf("%s: the ledger says %q, the node %q", it.CID, want, got)
+			name := e.Name
+			if e.Actual == ledger.Nothing {
+				name = e.ExternalName
+			}
+			if got, err := r.PinOf(context.Background(), it.CID); err != nil || got.Mode != e.Held().Mode() || got.Name != name {
+				t.Errorf("%s: the ledger has %+v, the node %+v, %v", it.CID, e, got, err)
 			}
 		}
 	}
@@ -135,14 +140,14 @@ func consistent(r *rig, t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e, _ := r.account.Get(context.Background(), pinset.V1(p.CID)); ledger.PinPrefix(testMark).Matches(p.Name) && e.Name != p.Name {
+		w, _ := wrapper.Parse(p.CID)
+		if e, _ := r.account.Get(context.Background(), pinset.V1(w.Item)); ledger.PinPrefix(testMark).Matches(p.Name) && e.Name != p.Name {
 			t.Errorf("%s: pinned as %q, and the ledger has %q", p.CID, p.Name, e.Name)
 		}
 	}
 }
 
-// lastNewEffect is the number of ledger writes in about two hours. After these, the tracker only
-// retries the refused pin, once a minute.
+// lastNewEffect is the number of ledger writes after which nothing new happens.
 const lastNewEffect = 150
 
 // Every effect fails once before it happens, and once after it, with the answer lost. In
@@ -176,8 +181,7 @@ func TestEveryEffectFailsBeforeAndAfter(t *testing.T) {
 
 func failAt(t *testing.T, b *injectedFault) (struck bool) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, self, other)
-		r.node = r.world.Node()
+		r := newOwnedRig(t, self, other)
 		armed := false
 		r.cfg.GracePeriod = anHour
 		life := func(d time.Duration) {

@@ -77,6 +77,7 @@ func TestOnlyFreshTrashGivesWay(t *testing.T) {
 			}
 		}, true},
 		"adopted from the node's owner": {func(r *rig, p pinset.Pin) {
+			r.node.SetOwner(true)
 			r.ownerPins(p.CID, pinset.Recursive, "mine")
 			pin(r, p)
 			if err := r.Adopt(r.t.Context(), p.CID); err != nil {

@@ -94,8 +94,6 @@ func (t *Tracker) Health() (out []health.Finding) {
 	lost := s.Items[pinset.StatusUnexpected]
 	refused := s.Items[pinset.StatusRefused]
 	add(lost > 0, kindUnexpectedlyUnpinned.Found(health.Args{"number": lost}))
-	unnamed := t.lostNames.Count()
-	add(unnamed > 0, kindLostNames.Found(health.Args{"pins": english.Plural(unnamed, "pin", "")}))
 	unmirrored := t.scheduler.RefusedAsMirror()
 	add(unmirrored > 0, kindMirrorFull.Found(health.Args{"items": english.Plural(unmirrored, "item", "")}).Counting(unmirrored))
 	if refused > 0 && t.scheduler.RefusesOnlyExcess() {
@@ -104,7 +102,9 @@ func (t *Tracker) Health() (out []health.Finding) {
 	}
 
 	add(refused > 0, kindRefused.Found(health.Args{"number": refused}))
-	if s.Used > s.Lent+s.Lent/100 {
+	if t.reclaimer.HasOverflow() {
+		out = append(out, kindOverflow.Found(health.Args{"size": pinset.FormatSize(t.account.Totals().Inherited)}))
+	} else if s.Used > s.Lent+s.Lent/100 {
 		out = append(out, t.quotaExceeded(s))
 	}
 	hasOldTrash := s.Trash.Bytes > t.account.Totals().Fresh.Bytes

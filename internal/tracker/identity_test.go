@@ -11,8 +11,10 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -110,6 +112,12 @@ func (n *replaceableNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOpt
 
 func (n *replaceableNode) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	return n.Load().Unpin(ctx, c, mode)
+}
+
+func (n *replaceableNode) HasOwner() bool { return n.Load().HasOwner() }
+
+func (n *replaceableNode) ImportBlocks(ctx context.Context, source batch.Source, opts ipfsclient.ImportOptions) error {
+	return n.Load().ImportBlocks(ctx, source, opts)
 }
 
 func (n *replaceableNode) RepoStat(ctx context.Context) (pinset.RepoStat, error) {

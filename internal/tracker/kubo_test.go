@@ -36,7 +36,7 @@ type kuboRig struct {
 
 func newKuboRig(t *testing.T, change ...kubotest.Config) *kuboRig {
 	k := &kuboRig{rig: newRig(t, self, other), kubo: kubotest.Start(t, change...)}
-	client, err := ipfsclient.New(ipfsclient.Config{API: k.kubo.API})
+	client, err := ipfsclient.New(ipfsclient.Config{API: k.kubo.API, HasOwner: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,17 +62,7 @@ func (k *kuboRig) add(text string) cid.Cid {
 	return c
 }
 
-func (k *kuboRig) pinned(c cid.Cid) string {
-	p, err := k.client.PinOf(context.Background(), c)
-	switch {
-	case err == nil:
-		return fmt.Sprintf("%s %s", p.Mode, p.Name)
-	case pinset.KindOf(err) == pinset.KindNotFound:
-		return ""
-	}
-	k.t.Fatal(err)
-	return ""
-}
+func (k *kuboRig) pinned(c cid.Cid) string { return k.pinnedOn(k.client, c) }
 
 func (k *kuboRig) awaitPinned(c cid.Cid, what, want string) {
 	k.t.Helper()
@@ -193,7 +183,7 @@ func TestKuboStaysBelowQuota(t *testing.T) {
 }
 
 func kuboClient(t *testing.T, d *kubotest.Daemon) *ipfsclient.Client {
-	client, err := ipfsclient.New(ipfsclient.Config{API: d.API})
+	client, err := ipfsclient.New(ipfsclient.Config{API: d.API, HasOwner: true})
 	if err != nil {
 		t.Fatal(err)
 	}

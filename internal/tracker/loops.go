@@ -29,7 +29,7 @@ func (t *Tracker) resyncAlways(ctx context.Context) error {
 		if !t.node.IsOffline() { // when the node is back, Node.NoteOnline requests a resync
 			err := t.resync(ctx)
 			if err == nil {
-				err = errors.Join(t.reclaimer.CollectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.trash.ForgetUnlisted(ctx))
+				err = errors.Join(t.reclaimer.DropOverflow(ctx), t.reclaimer.CollectGarbage(ctx), t.holders.ForgetConfirmations(ctx, t.account.Get), t.trash.ForgetUnlisted(ctx))
 			}
 			if err != nil && !errors.Is(err, node.ErrOffline) {
 				t.cfg.Log.Debug("cannot check the pins on the IPFS node, will retry", "err", err)
@@ -60,22 +60,12 @@ func (t *Tracker) resync(ctx context.Context) error {
 		t.postponeUnlisted(0)
 	}
 
-	for _, guard := range listing.Guards {
-		if err := t.importer.ClearGuard(ctx, guard); err != nil {
-			t.cfg.Log.Debug("cannot clean up after an interrupted take-over, will retry", "pin", guard.Name, "err", err)
-		}
-	}
-
 	if err := t.claimBatches(ctx, listing.Batches); err != nil {
 		t.cfg.Log.Debug("cannot clean up after an interrupted import, will retry", "err", err)
 	}
 
-	if t.node.IdentityError() == nil { // otherwise the list says nothing about the right node
-		err := t.lostNames.Prune(ctx, listing)
-		if t.cfg.SawBatches != nil {
-			err = errors.Join(err, t.cfg.SawBatches(ctx, listing.Batches))
-		}
-		if err != nil {
+	if t.cfg.SawBatches != nil && t.node.IdentityError() == nil { // otherwise the list says nothing about the right node
+		if err := t.cfg.SawBatches(ctx, listing.Batches); err != nil {
 			t.cfg.Log.Debug("cannot update the list of pins that pinfold may not remove, will retry", "err", err)
 		}
 	}
@@ -89,7 +79,25 @@ func (t *Tracker) resync(ctx context.Context) error {
 	}
 
 	t.scheduler.NoteResync()
+	wait.Signal(t.resynced)
 	return nil
+}
+
+// convertAlways replaces plain pins by wrappers. It has its own goroutine, because one pin can take hours.
+func (t *Tracker) convertAlways(ctx context.Context) error {
+	for {
+		select {
+		case <-t.resynced:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+
+		began := time.Now()
+		if err := t.reconciler.Convert(ctx); err != nil && ctx.Err() == nil {
+			t.cfg.Log.Debug("cannot convert the pins on the IPFS node, will retry", "err", err)
+		}
+		_ = wait.Sleep(ctx, min(10*time.Since(began), time.Hour)) // the select notices the end of ctx
+	}
 }
 
 const (

@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -34,6 +35,7 @@ type life struct {
 	rng     *rand.Rand
 	log     []string
 	owner   map[cid.Cid]pinset.NodePin // pins that the node's owner made
+	plain   map[cid.Cid]pinset.NodePin // the pins that were no wrappers at the last call of nodePins
 	torn    map[cid.Cid]bool           // pinfold's pins that the owner removed since the last resync
 	covered bool
 	noticed bool      // the others have held nothing for long enough that the tracker must have noticed
@@ -88,6 +90,7 @@ func (l *life) event() {
 	case n < 82:
 		l.note("kill")
 		l.kill()
+		l.node.SetOwner(true) // a life can begin with plain pins, which are converted from now on
 		l.start()
 	case n < 88:
 		l.away = !l.away
@@ -115,36 +118,53 @@ func (l *life) event() {
 // ownerPin pins a CID as the node's owner, like `ipfs pin add`.
 func (l *life) ownerPin(c cid.Cid) {
 	p := pinset.NodePin{CID: c, Mode: pinset.Mode(l.rng.IntN(2)), Name: []string{"", "mine"}[l.rng.IntN(2)]}
-	synctest.Wait() // the tracker could replace a pin made between its check and its own pin, because nodes have no compare-and-set
+	if !l.node.HasOwner() {
+		return
+	}
+	if l.account.Totals().Plain > 0 { // a conversion has no compare-and-set for the plain pin
+		synctest.Wait()
+	}
 	err := l.node.Pin(context.Background(), c, pinset.PinOptions{Mode: p.Mode, Name: p.Name})
 	l.note("owner pins %s %s %q: %v", c, p.Mode, p.Name, err)
 	if err == nil {
 		l.owner[c] = p
+		l.torn[c] = l.torn[c] || l.account.Totals().Plain > 0 // she may have replaced a plain pin of pinfold's
 	}
 }
 
 // ownerUnpin removes a pin of the owner or of pinfold, like `ipfs pin rm`.
 func (l *life) ownerUnpin(c cid.Cid) {
+	if _, isHers := l.owner[c]; !isHers {
+		_ = l.node.Unpin(context.Background(), ledger.PinPrefix(testMark).Wrapper(c, ledger.WholeDAG), pinset.Recursive)
+		l.torn[c] = true
+	}
 	err := l.node.Unpin(context.Background(), c, pinset.Recursive)
 	l.note("owner unpins %s: %v", c, err)
 	if err == nil {
 		delete(l.owner, c)
-		l.torn[c] = true
 	}
 }
 
-// nodePins returns the node's pins, even if the node is offline for the tracker.
+// nodePins returns the deepest pin that pinfold has of each CID, even if the node is offline for the tracker.
 func (l *life) nodePins() map[cid.Cid]pinset.NodePin {
 	if l.away {
 		l.node.Start()
 		defer l.node.Stop()
 	}
 	out := map[cid.Cid]pinset.NodePin{}
+	l.plain = map[cid.Cid]pinset.NodePin{}
 	for p, err := range l.node.Pins(context.Background()) {
 		if err != nil {
 			l.fatalf("list pins: %v", err)
 		}
-		out[p.CID] = p
+		if w, ok := wrapper.Parse(p.CID); ok {
+			p.CID, p.Mode = w.Item, w.Mode
+		} else {
+			l.plain[p.CID] = p
+		}
+		if _, has := out[p.CID]; ledger.PinPrefix(testMark).Matches(p.Name) && (!has || p.Mode == pinset.Recursive) {
+			out[p.CID] = p
+		}
 	}
 	return out
 }
@@ -171,13 +191,13 @@ func (l *life) check(before map[cid.Cid]pinset.NodePin) {
 	l.t.Helper()
 	now := l.nodePins()
 	for c, want := range l.owner {
-		if got, ok := now[c]; !ok || got != want {
+		if got, ok := l.plain[c]; !ok || got != want {
 			l.fatalf("the owner's pin of %s is %+v, was %+v", c, got, want)
 		}
 	}
 
 	for c, was := range before {
-		if _, still := now[c]; still || !ledger.PinPrefix(testMark).Matches(was.Name) || l.torn[c] {
+		if _, still := now[c]; still || l.torn[c] {
 			continue
 		}
 		pins, _ := l.sets.PinsOf(context.Background(), c)
@@ -219,9 +239,8 @@ func (l *life) checkTemporaryCopies() {
 			}
 		}
 
-		_, mine := l.owner[p.CID]
 		got, there := now[p.CID]
-		mustStandIn := turn && !mine && len(away) > 0
+		mustStandIn := turn && len(away) > 0
 		lacks := !there || ledger.DepthOf(got.Mode) < ledger.DepthOf(p.Mode)
 		if mustStandIn && !l.torn[p.CID] && lacks {
 			e, _ := l.account.Get(context.Background(), pinset.V1(p.CID))
@@ -263,23 +282,13 @@ func (l *life) end() {
 	l.note("the end")
 	settle(8 * time.Hour)
 	now := l.nodePins()
-	var missing []cid.Cid
 	for i := range uint64(lifeCIDs) {
 		c := testCID(i)
 		x := l.assigned(c)
 		got, there := now[c]
 		pins, _ := l.sets.PinsOf(context.Background(), c)
-		if mine, ok := l.owner[c]; ok {
-			if got != mine {
-				l.fatalf("the owner's pin of %s is %+v, was %+v", c, got, mine)
-			}
-			if ledger.DepthOf(mine.Mode) < x {
-				missing = append(missing, c)
-				l.wantStatus(c, pinset.StatusRefused)
-			} else if x > ledger.Nothing {
-				l.wantStatus(c, pinset.StatusPinned)
-			}
-			continue
+		if l.plain[c] != l.owner[c] && l.node.HasOwner() {
+			l.fatalf("the plain pin of %s is %+v, want the owner's %+v", c, l.plain[c], l.owner[c])
 		}
 
 		switch {
@@ -301,15 +310,8 @@ func (l *life) end() {
 		}
 	}
 
-	rep := l.Report()
-	got := rep.Missing
-	same := len(got) == len(missing)
-	for _, c := range missing {
-		same = same && slices.Contains(got, c)
-	}
-
-	if !rep.Ready || !same {
-		l.fatalf("report ready %v, exceptions %v, want %v", rep.Ready, got, missing)
+	if rep := l.Report(); !rep.Ready || len(rep.Missing) > 0 {
+		l.fatalf("report ready %v, exceptions %v, want none", rep.Ready, rep.Missing)
 	}
 	consistent(l.rig, l.t)
 	if l.t.Failed() {
@@ -338,7 +340,7 @@ func TestRandomLives(t *testing.T) {
 
 func play(t *testing.T, seed int64) {
 	r := newRig(t, self, other)
-	r.node = r.world.NodeWith(ipfsclienttest.Config{})
+	r.node = r.world.NodeWith(ipfsclienttest.Config{HasOwner: seed%2 == 0})
 	r.cfg.GracePeriod = anHour
 	r.cfg.ResyncInterval = time.Hour
 	l := &life{rig: r, t: t, rng: rand.New(rand.NewPCG(uint64(seed), 0)), owner: map[cid.Cid]pinset.NodePin{}, torn: map[cid.Cid]bool{}, noticed: true}

@@ -25,7 +25,7 @@ const other = peer.ID("other")
 // same CID in the cluster, with node B as its holder. ipfs-cluster unpins the CID on A.
 func TestM1UsersPinSurvivesAPinForSomebodyElse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r := newRig(t, self, other).start()
+		r := newOwnedRig(t, self, other).start()
 		defer r.stop()
 		c := testCID(1)
 		r.ownerPins(c, pinset.Recursive, "mine")
@@ -40,15 +40,13 @@ func TestM1UsersPinSurvivesAPinForSomebodyElse(t *testing.T) {
 // that the user had made on the node.
 func TestM2UsersPinSurvivesAnUnpinInTheCluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r := newRig(t).start()
+		r := newOwnedRig(t).start()
 		defer r.stop()
 		c := testCID(1)
 		r.ownerPins(c, pinset.Recursive, "mine")
 		r.sets.pin(pinAt(c, "ours"))
 		settle(time.Minute)
-		if l := r.wantStatus(c, pinset.StatusPinned); !l.External {
-			t.Error("the owner's pin is not shown as borrowed")
-		}
+		r.wantStatus(c, pinset.StatusPinned)
 		if s := r.Stats(); s.Used != 0 {
 			t.Errorf("stats %+v: the owner's bytes are not ours", s)
 		}
@@ -62,23 +60,16 @@ func TestM2UsersPinSurvivesAnUnpinInTheCluster(t *testing.T) {
 
 func TestOwnersDirectPinIsNotReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r := newRig(t).start()
+		r := newOwnedRig(t).start()
 		defer r.stop()
 		c := testCID(1)
 		r.ownerPins(c, pinset.Direct, "root only")
 		r.sets.pin(pinAt(c, "all of it"))
 		settle(time.Hour)
-		l := r.wantStatus(c, pinset.StatusRefused)
-		if !strings.Contains(l.Error, "owner") {
-			t.Errorf("refused without the reason: %q", l.Error)
-		}
-
+		r.wantStatus(c, pinset.StatusPinned)
 		r.wantPinned(c, "direct root only")
-		if got := r.exceptions(); len(got) != 1 || got[0] != c {
-			t.Errorf("exceptions %v, want %s", got, c)
-		}
 
-		r.node.Forget(c) // the owner removes the pin that was in the way
+		r.node.Forget(c)
 		settle(2 * time.Hour)
 		r.wantPinned(c, "recursive "+r.PinName("all of it"))
 	})
@@ -86,7 +77,7 @@ func TestOwnersDirectPinIsNotReplaced(t *testing.T) {
 
 func TestOwnersPinIsReplacedByOursWhenRemoved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r := newRig(t).start()
+		r := newOwnedRig(t).start()
 		defer r.stop()
 		c := testCID(1)
 		r.ownerPins(c, pinset.Recursive, "mine")
@@ -103,7 +94,7 @@ func TestOwnersPinIsReplacedByOursWhenRemoved(t *testing.T) {
 
 func TestPinTakenOverByTheOwnerIsLeftAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r := newRig(t).start()
+		r := newOwnedRig(t).start()
 		defer r.stop()
 		c := testCID(1)
 		r.sets.pin(pinAt(c, "ours"))
@@ -303,7 +294,7 @@ func TestPinNameIsCutToKubosLimit(t *testing.T) {
 // case, the tracker first checks that the node's owner has not pinned the CID.
 func TestPinTakenOverByTheOwnerIsLeftAloneWithoutGrace(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r := newRig(t, self, other)
+		r := newOwnedRig(t, self, other)
 		r.cfg.GracePeriod = func() time.Duration { return 0 }
 		r.start()
 		defer r.stop()
@@ -380,7 +371,7 @@ func TestOwnersPinDuringOurUnpinStays(t *testing.T) {
 	for when := range int32(3) { // one of them is the write before unpinning
 		t.Run(fmt.Sprint("sync ", when+1), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r := newRig(t)
+				r := newOwnedRig(t)
 				store := &slowStore{Batching: mapStore()}
 				r.store = store
 				r.start()

@@ -93,7 +93,7 @@ func TestOwnershipMatrix(t *testing.T) {
 	for _, o := range ownerships() {
 		t.Run(o.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r := newRig(t).start()
+				r := newOwnedRig(t).start()
 				defer r.stop()
 				o.play(t, fakeStage{r}, cid.NewCidV1(cid.DagProtobuf, testCID(1).Hash()))
 			})

@@ -85,12 +85,11 @@ var (
 		Cure:  pinset.Advise("list them: %s", pinset.DoStatus.With("--filter", "unexpectedly_unpinned")),
 	})
 
-	kindLostNames = health.Declare(health.Kind{
-		Code: "lost-names", Severity: health.Warning,
-		HiddenBy: []string{"ipfs-offline", "disk-away", "wrong-ipfs-node"},
-		Title:    "Kubo has lost the names of {pins} that pinfold made, as after a move to a new repository",
-		Detail:   "pinfold treats such pins as yours: it never removes them, and they do not count towards the space that you lend",
-		Cure:     pinset.Advise("to see them, and give them back to pinfold: %s", pinset.DoStateTakeOver.With("--lost-names")),
+	kindOverflow = health.Declare(health.Kind{
+		Code: "unpinned-but-kept", Severity: health.Warning, For: health.TenMinutes,
+		Title:  "pinfold keeps {size} that you have unpinned on Kubo, beyond the space that you lend",
+		Detail: "the cluster needs this data, and other members have not confirmed enough copies; pinfold unpins it once they have",
+		Cure:   pinset.Advise("wait for the other members, or lend more disk space: %s\nFor removed items, an admin can empty the trash: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoTrashEmpty),
 	})
 
 	kindExtraRefused = health.Declare(health.Kind{

@@ -27,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -500,6 +501,13 @@ func newRig(t testing.TB, members ...peer.ID) *rig {
 	return r
 }
 
+// newOwnedRig is like newRig, with a node that has an owner.
+func newOwnedRig(t testing.TB, members ...peer.ID) *rig {
+	r := newRig(t, members...)
+	r.node = r.world.NodeWith(ipfsclienttest.Config{HasOwner: true})
+	return r
+}
+
 // allDeps returns the tracker's dependencies, after r.deps has changed them.
 func (r *rig) allDeps() Deps {
 	caughtUp := make(chan struct{})
@@ -585,17 +593,30 @@ func (r *rig) wantStatus(c cid.Cid, want pinset.Status) pinset.Local {
 	return l
 }
 
-// pinned returns the node's pin of a CID in the form "recursive name", or "".
+// pinned returns the node's pin of a CID, or else that of the tracker's wrapper, in the form "recursive name", or "".
 func (r *rig) pinned(c cid.Cid) string {
 	r.t.Helper()
-	p, err := r.node.PinOf(context.Background(), c)
-	if pinset.KindOf(err) == pinset.KindNotFound && err != nil {
-		return ""
+	return r.pinnedOn(r.node, c)
+}
+
+func (r *rig) pinnedOn(node Node, c cid.Cid) string {
+	r.t.Helper()
+	for _, x := range []ledger.Depth{ledger.Nothing, ledger.WholeDAG, ledger.OneBlock} {
+		target := c
+		if x > ledger.Nothing {
+			target = ledger.PinPrefix(r.cfg.PinPrefix).Wrapper(c, x)
+		}
+
+		switch p, err := node.PinOf(context.Background(), target); {
+		case err == nil && target == c:
+			return fmt.Sprintf("%s %s", p.Mode, p.Name)
+		case err == nil:
+			return fmt.Sprintf("%s %s", x.Mode(), p.Name)
+		case pinset.KindOf(err) != pinset.KindNotFound:
+			r.t.Fatal(err)
+		}
 	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return fmt.Sprintf("%s %s", p.Mode, p.Name)
+	return ""
 }
 
 func (r *rig) wantPinned(c cid.Cid, want string) {

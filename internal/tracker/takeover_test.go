@@ -2,8 +2,6 @@ package tracker
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -38,7 +36,7 @@ func TestTakeOverLeavesOtherPinsAlone(t *testing.T) {
 	} {
 		t.Run(tc.reason, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r := newRig(t)
+				r := newOwnedRig(t)
 				c := testCID(1)
 				r.cfg.Lent = func() uint64 { return tc.lent }
 				defer r.start().stop()
@@ -64,7 +62,7 @@ func TestTakeOverLeavesOtherPinsAlone(t *testing.T) {
 func TestSpareCopyThatWasTakenOverGoesByTheUsualRules(t *testing.T) {
 	tiertest.Second(t, "days pass, in which the tracker wakes every few seconds")
 	bubble(t, func(t *testing.T) {
-		r := newRig(t, self, other)
+		r := newOwnedRig(t, self, other)
 		r.cfg.TrashPeriod = func() time.Duration { return 2 * time.Hour }
 		r.cfg.GracePeriod = func() time.Duration { return time.Hour }
 		defer r.start().stop()
@@ -95,85 +93,4 @@ func TestSpareCopyThatWasTakenOverGoesByTheUsualRules(t *testing.T) {
 		settle(2 * time.Hour)
 		r.wantPinned(spare, "")
 	})
-}
-
-// renamingNode removes a pin before it pins the CID again, as Kubo does. It calls step before and
-// after each change, and stops there if step fails.
-type renamingNode struct {
-	Node
-	step func() error
-}
-
-func (n renamingNode) do(change func() error) error {
-	if err := n.step(); err != nil {
-		return err
-	}
-	return errors.Join(change(), n.step())
-}
-
-func (n renamingNode) Pin(ctx context.Context, c cid.Cid, o pinset.PinOptions) error {
-	if err := n.Unpin(ctx, c, o.Mode); err != nil {
-		return err
-	}
-	return n.do(func() error { return n.Node.Pin(ctx, c, o) })
-}
-
-func (n renamingNode) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
-	return n.do(func() error { return n.Node.Unpin(ctx, c, mode) })
-}
-
-// crashAt makes the next tracker's node fail from the given step on. Until then, c must have a pin or a guard.
-func (r *rig) crashAt(step int, c cid.Cid) {
-	steps := 0
-	r.deps = func(d *Deps) {
-		d.Node = renamingNode{d.Node, func() error {
-			if r.pinned(c) == "" && r.pinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID) == "" {
-				r.t.Error("the data has no pin")
-			}
-			steps++
-			if steps >= step {
-				return errKilled
-			}
-			return nil
-		}}
-	}
-}
-
-func TestTakeOverSurvivesACrashAtEachStep(t *testing.T) {
-	for _, holder := range []peer.ID{self, other} {
-		for crashAt := 1; crashAt <= 10; crashAt++ {
-			t.Run(fmt.Sprintf("held by %s, step %d", string(holder), crashAt), func(t *testing.T) {
-				bubble(t, func(t *testing.T) {
-					r := newRig(t, self, other)
-					c := testCID(1)
-					r.crashAt(crashAt, c)
-					r.start()
-					r.ownerPins(c, pinset.Recursive, "")
-					r.sets.pin(pinAt(c, "x", holder))
-					r.sets.cover(func(pinset.Pin, peer.ID) bool { return true })
-					settle(time.Minute)
-					if _, err := r.TakeOver(t.Context(), c, pinset.TakeOverOptions{}); err == nil {
-						t.Error("no crash")
-					}
-
-					r.kill()
-					r.deps = nil
-					defer r.start().stop()
-					settle(time.Minute)
-					r.wantPinned(r.Tracker.node.GuardOf(c, pinset.Recursive).CID, "")
-					if _, err := r.TakeOver(t.Context(), c, pinset.TakeOverOptions{}); err != nil {
-						t.Error(err)
-					}
-
-					settle(5 * time.Minute)
-					r.wantPinned(c, "recursive "+r.PinName("x"))
-					r.sets.unpin(c, "")
-					settle(5 * time.Minute)
-					for pin := range r.node.Pins(t.Context()) {
-						t.Errorf("after the removal, the node still pins %+v", pin)
-					}
-				})
-			})
-		}
-	}
 }

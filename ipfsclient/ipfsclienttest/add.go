@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,7 +45,7 @@ func (f *Fake) Add(ctx context.Context, dir files.Directory, opts pinset.AddOpti
 				root, err := im.Import(ctx, dag, name, n)
 				if err == nil && !opts.OnlyHash && pinName != "" {
 					name, _ := opts.PinFor(root, pinName)
-					err = f.pinComplete(root.CID, name)
+					f.pinComplete(root.CID, name)
 				}
 				if err != nil {
 					return err
@@ -65,7 +66,7 @@ func (f *Fake) PinAdded(ctx context.Context, c cid.Cid, name string, base pinset
 	}
 	defer f.gcLock.Release(1)
 
-	if old, err := f.pinOf(c); err == nil && old.Mode == pinset.Recursive {
+	if old, err := f.pinOf(f.addedPin(c, name)); err == nil && old.Mode == pinset.Recursive {
 		return nil
 	}
 
@@ -76,20 +77,25 @@ func (f *Fake) PinAdded(ctx context.Context, c cid.Cid, name string, base pinset
 	if _, err := f.dagSize(ctx, c, checked); err != nil {
 		return pinset.Invalid("add %s (fake): the data is incomplete: %w", c, err)
 	}
-	return f.pinComplete(c, name)
+	f.pinComplete(c, name)
+	return nil
+}
+
+// addedPin returns the CID that gets the pin of an added root.
+func (f *Fake) addedPin(root cid.Cid, name string) cid.Cid {
+	if mark := wrapper.MarkIn(name); mark != "" && f.HasOwner() {
+		return wrapper.Wrapper{Mark: mark, Item: root}.CID()
+	}
+	return root
 }
 
 // pinComplete pins a DAG of which the node has all blocks. gcLock must be held.
-func (f *Fake) pinComplete(c cid.Cid, name string) error {
+func (f *Fake) pinComplete(root cid.Cid, name string) {
+	c := f.addedPin(root, name)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch old, ok := f.pins[c]; {
-	case !ok:
-		f.pins[c] = pinned{name: name}
-	case old.mode == pinset.Direct && old.name != name:
-		return pinset.Errorf(pinset.KindConflict, "add %s (fake): pinned directly under the name %q", c, old.name)
-	case old.mode == pinset.Direct:
+	if old, ok := f.pins[c]; !ok || old.mode == pinset.Direct {
 		f.pins[c] = pinned{name: name}
 	}
-	return nil
+	f.noteWrapper(root, c)
 }

@@ -31,6 +31,7 @@ type Config struct {
 	Max           uint64  // value that RepoStat returns as Max, in bytes; the node can exceed it, like Kubo
 	Speed         uint64  // download speed for simulated DAGs in bytes per second; 0 means unlimited
 	Block         uint64  // block size of simulated DAGs in bytes, or 0 for two blocks per second
+	HasOwner      bool    // see ipfsclient.Pinner
 	HideSize      bool    // omit the size of a simulated DAG from its root block
 	DeleteOnUnpin bool    // delete simulated DAGs when they are unpinned, and not only at the next garbage collection
 
@@ -50,6 +51,7 @@ type Fake struct {
 	faults         atomic.Pointer[Faults]
 	down           atomic.Bool
 	diskFailed     atomic.Bool
+	hasOwner       atomic.Bool
 	otherPrograms  atomic.Uint64 // disk space that other programs use, in bytes
 	simulatedBytes atomic.Uint64 // total size of the stored parts of all simulated DAGs, in bytes
 
@@ -60,8 +62,9 @@ type Fake struct {
 	mu       sync.Mutex
 	calls    map[Op]int
 	pins     map[cid.Cid]pinned
-	unpinned map[cid.Cid]uint64 // for each simulated DAG without a pin, the number of bytes that are still stored
-	blocks   *content           // block store; nil until the node needs it
+	wrappers map[cid.Cid][]cid.Cid // for each DAG, the wrappers that were ever pinned
+	unpinned map[cid.Cid]uint64    // for each simulated DAG without a pin, the number of bytes that are still stored
+	blocks   *content              // block store; nil until the node needs it
 }
 
 // pinned is a pin on a fake node. The struct is small, because benchmarks have hundreds
@@ -79,8 +82,9 @@ var _ ipfsclient.Node = (*Fake)(nil)
 
 func newFake(w *World, cfg Config, addr string) *Fake {
 	f := &Fake{world: w, id: cfg.ID, addr: addr, cfg: cfg, gcLock: semaphore.NewWeighted(gcAlone),
-		calls: map[Op]int{}, pins: map[cid.Cid]pinned{}, unpinned: map[cid.Cid]uint64{}}
+		calls: map[Op]int{}, pins: map[cid.Cid]pinned{}, wrappers: map[cid.Cid][]cid.Cid{}, unpinned: map[cid.Cid]uint64{}}
 	f.faults.Store(&Faults{})
+	f.SetOwner(cfg.HasOwner)
 	return f
 }
 
@@ -128,9 +132,11 @@ func (f *Fake) Forget(c cid.Cid) {
 func (f *Fake) Lose(c cid.Cid) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if p, ok := f.pins[c]; ok {
-		p.lost = true
-		f.pins[c] = p
+	for _, k := range f.pinsOf(c) {
+		if p, ok := f.pins[k]; ok {
+			p.lost = true
+			f.pins[k] = p
+		}
 	}
 	if f.blocks != nil {
 		f.blocks.remove(c)

@@ -17,6 +17,11 @@ import (
 func (f *Fake) Holds(c cid.Cid) bool {
 	f.mu.Lock()
 	p, pinned := f.pins[c]
+	for _, k := range f.wrappers[c] {
+		if !pinned {
+			p, pinned = f.pins[k]
+		}
+	}
 	f.mu.Unlock()
 	if !pinned || p.simulated {
 		return pinned && !p.lost && !f.diskFailed.Load()

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,6 +21,11 @@ const progressInterval = 500 * time.Millisecond
 // Pin implements ipfsclient.Pinner. It treats existing pins in the same way as Kubo.
 func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
 	call := Call{Op: OpPin, CID: c, Mode: opts.Mode, Name: opts.Name, MayBatch: opts.LeftGarbage != nil}
+	w, isWrapper := wrapper.Parse(c)
+	if isWrapper {
+		call.CID, call.Mode = w.Item, w.Mode
+	}
+
 	return f.do(ctx, call, func() error {
 		if len(opts.Name) > 255 {
 			return pinset.Invalid("pin %s (fake): name of %d bytes: at most 255", c, len(opts.Name))
@@ -30,6 +37,14 @@ func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 
 		if err := f.diskError(); err != nil {
 			return err
+		}
+		if opts.Stored {
+			if old, err := f.pinOf(c); err == nil && old.Mode == pinset.Recursive {
+				return nil
+			}
+			if _, err := f.dagSize(ctx, call.CID, call.Mode); err != nil {
+				return err
+			}
 		}
 		if err := f.dropForRepin(c, opts.Mode); err != nil {
 			return err
@@ -44,10 +59,37 @@ func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 		p.mode = opts.Mode
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.unpinned, c)
+		delete(f.unpinned, call.CID)
 		f.pins[c] = p
+		f.noteWrapper(call.CID, c)
 		return nil
 	})
+}
+
+// HasOwner implements ipfsclient.Pinner.
+func (f *Fake) HasOwner() bool { return f.hasOwner.Load() }
+
+// SetOwner changes the result of HasOwner.
+func (f *Fake) SetOwner(has bool) { f.hasOwner.Store(has) }
+
+// noteWrapper records the CID under which a DAG was pinned. f.mu must be held.
+func (f *Fake) noteWrapper(item, pinned cid.Cid) {
+	if !slices.Contains(f.pinsOf(item), pinned) {
+		f.wrappers[item] = append(f.wrappers[item], pinned)
+	}
+}
+
+// pinsOf returns the CIDs whose pins can hold a DAG. f.mu must be held.
+func (f *Fake) pinsOf(c cid.Cid) []cid.Cid { return append([]cid.Cid{c}, f.wrappers[c]...) }
+
+// largestPin returns the pin that holds most of a simulated DAG, or zero. f.mu must be held.
+func (f *Fake) largestPin(c cid.Cid) (largest pinned) {
+	for _, k := range f.pinsOf(c) {
+		if p := f.pins[k]; p.simulated && p.bytes >= largest.bytes {
+			largest = p
+		}
+	}
+	return largest
 }
 
 // dropForRepin removes the recursive pin of a CID before the CID is pinned again, as Kubo
@@ -137,7 +179,7 @@ func (f *Fake) fetchSimulated(ctx context.Context, call Call, size pinset.Progre
 	p := pinned{simulated: true, bytes: size.Bytes, count: uint32(size.Blocks)}
 	block := cmp.Or(f.cfg.Block, f.cfg.Speed*uint64(progressInterval)/uint64(time.Second), size.Bytes)
 	for got := uint64(0); ; {
-		here := min(f.leftover(call.CID), size.Bytes)
+		here := min(max(f.leftover(call.CID), f.pinnedBytes(call.CID)), size.Bytes)
 		n := max(min(block, size.Bytes-got), here-min(here, got))
 		if opts.Reserve != nil && !opts.Reserve(got+n) {
 			return p, noRoom(call)
@@ -168,15 +210,22 @@ func (f *Fake) leftover(c cid.Cid) uint64 {
 	return f.unpinned[c]
 }
 
+// pinnedBytes returns how many intact bytes of a simulated DAG the pins hold.
+func (f *Fake) pinnedBytes(c cid.Cid) uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if p := f.largestPin(c); !p.lost {
+		return p.bytes
+	}
+	return 0
+}
+
 // storeSimulated stores a range of bytes of a simulated DAG. Bytes that the node still
 // has from an earlier pin do not need additional space.
 func (f *Fake) storeSimulated(c cid.Cid, offset, length uint64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	have := f.unpinned[c]
-	if p, ok := f.pins[c]; ok && p.simulated {
-		have = max(have, p.bytes)
-	}
+	have := max(f.unpinned[c], f.largestPin(c).bytes)
 	if offset+length <= have {
 		return nil
 	}
@@ -194,7 +243,8 @@ func (f *Fake) storeSimulated(c cid.Cid, offset, length uint64) error {
 
 // Unpin implements ipfsclient.Pinner.
 func (f *Fake) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
-	return f.do(ctx, Call{Op: OpUnpin, CID: c, Mode: mode}, func() error {
+	w, _ := wrapper.Parse(c)
+	return f.do(ctx, Call{Op: OpUnpin, CID: w.Item, Mode: mode}, func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if p, ok := f.pins[c]; ok && p.mode == pinset.Recursive && mode == pinset.Direct {
@@ -211,7 +261,10 @@ func (f *Fake) unpinLocked(c cid.Cid) {
 		return
 	}
 	delete(f.pins, c)
+	w, _ := wrapper.Parse(c)
+	c = w.Item
 	switch {
+	case f.largestPin(c).bytes >= p.bytes && p.bytes > 0:
 	case p.simulated && f.cfg.DeleteOnUnpin:
 		f.simulatedBytes.Add(-p.bytes)
 		f.callWatch(c, 0)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -84,9 +85,9 @@ func (f *Fake) dagSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset
 		return pinset.Progress{}, err
 	}
 	f.mu.Lock()
-	p, ok := f.pins[c]
+	p := f.largestPin(c)
 	f.mu.Unlock()
-	if ok && p.simulated && !p.lost {
+	if p.simulated && !p.lost {
 		return pinset.Progress{Blocks: uint64(p.count), Bytes: p.bytes}, nil
 	}
 	if n := f.leftover(c); n > 0 && mode == pinset.Direct { // the node still has a part of this simulated DAG from an earlier fetch
@@ -248,6 +249,9 @@ func (f *Fake) mark(ctx context.Context, b *content) (map[string]bool, error) {
 		f.mu.Unlock()
 		if !ok { // it has just been unpinned
 			continue
+		}
+		if w, ok := wrapper.Parse(c); ok {
+			c, p.mode = w.Item, w.Mode
 		}
 		if p.simulated || p.lost && !f.Holds(c) { // a repair can have fetched the lost block again
 			continue

@@ -122,7 +122,7 @@ func suitePinAddedGone(t *testing.T, s suite) {
 	wantNoPin(t, s.Node, gone)
 }
 
-// suiteAddOwners checks that Add does not change pins that the node's owner has created.
+// suiteAddOwners checks that Add leaves a recursive pin as it is, and replaces a direct one.
 func suiteAddOwners(t *testing.T, s suite) {
 	root := add(t, s.Node, oneFile(t, "f", 1000), pinset.AddOptions{}, "").CID
 	pin(t, s.Node, root, pinset.PinOptions{Name: "the owner's"})
@@ -130,15 +130,10 @@ func suiteAddOwners(t *testing.T, s suite) {
 	wantPin(t, s.Node, pinset.NodePin{CID: root, Name: "the owner's"})
 	unpin(t, s.Node, root, pinset.Recursive)
 
-	pin(t, s.Node, root, pinset.PinOptions{Mode: pinset.Direct, Name: "the owner's"})
-	var last error
-	for _, err := range s.Node.Add(within(t, testTimeout), oneFile(t, "f", 1000), pinset.AddOptions{}, "ours") {
-		last = err
-	}
-
-	wantKind(t, "add of a root with a direct pin", last, pinset.KindConflict)
-	wantPin(t, s.Node, pinset.NodePin{CID: root, Mode: pinset.Direct, Name: "the owner's"})
-	unpin(t, s.Node, root, pinset.Direct)
+	pin(t, s.Node, root, pinset.PinOptions{Mode: pinset.Direct, Name: "the root"})
+	add(t, s.Node, oneFile(t, "f", 1000), pinset.AddOptions{}, "ours")
+	wantPin(t, s.Node, pinset.NodePin{CID: root, Name: "ours"})
+	unpin(t, s.Node, root, pinset.Recursive)
 }
 
 func suiteAddSeveral(t *testing.T, s suite) {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
@@ -54,8 +55,8 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		"PINFOLD_TRACKER_KEEP=20s", // so long, the members are new to each other
 	}
 	var oldDirs [][]string
-	for _, old := range m.old {
-		oldDirs = append(oldDirs, []string{"IPFS_CLUSTER_PATH=" + old.Dir})
+	for i, old := range m.old { // only the first Kubo has an owner
+		oldDirs = append(oldDirs, []string{"IPFS_CLUSTER_PATH=" + old.Dir, fmt.Sprint("PINFOLD_IPFS_DEDICATED=", i > 0)})
 	}
 
 	m.peers = testnettest.Start(t, testnet.Options{Peers: 3, APIs: []string{m.kubos[0].API, m.kubos[1].API, m.kubos[2].API}, Env: env, PeerEnv: oldDirs}).Peers
@@ -87,6 +88,11 @@ func TestGuideToMovingFromIPFSCluster(t *testing.T) {
 		out := m.sh(i, m.fromGuide("pinfold state take-over cluster.json")+" --yes")
 		t.Logf("take-over at member %d:\n%s", i, out)
 		m.contains(out, "sharded pin")
+		for k, name := range m.pins(i) {
+			if i > 0 && name != before[k] {
+				t.Errorf("the pin of %s on the dedicated Kubo %d is now named %q", k, i, name)
+			}
+		}
 		if i == 0 {
 			m.contains(out, "has a name on Kubo")
 		}
@@ -300,13 +306,18 @@ func (m *move) decode(lines string) (pins []pinset.PinObject) {
 	return pins
 }
 
-// pins returns the names of a Kubo's pins by their CIDs.
+// pins returns the names of a Kubo's pins by their CIDs. A wrapper stands for its item, unless that has a pin itself.
 func (m *move) pins(i int) map[string]string {
 	out := map[string]string{}
 	for _, kind := range []string{"direct", "recursive"} {
 		for line := range strings.Lines(m.kubos[i].Run("pin", "ls", "--names", "--type="+kind)) {
-			if words := strings.Fields(line); len(words) > 1 {
-				out[words[0]] = strings.Join(words[2:], " ")
+			words := strings.Fields(line)
+			if len(words) < 2 {
+				continue
+			}
+			w, isWrapper := wrapper.Parse(cid.MustParse(words[0]))
+			if _, has := out[w.Item.String()]; !has || !isWrapper {
+				out[w.Item.String()] = strings.Join(words[2:], " ")
 			}
 		}
 	}
@@ -410,8 +421,8 @@ func (m *move) awaitOnlyAssignedCopies() {
 		all := []map[string]string{m.pins(0), m.pins(1), m.pins(2)}
 		for name, k := range m.cids {
 			copies := 0
-			for _, pins := range all {
-				if pinName, ok := pins[k]; ok && pinName == "" {
+			for i, pins := range all {
+				if pinName, ok := pins[k]; ok && pinName == "" && i == 0 {
 					return fmt.Errorf("%s is not taken over", name)
 				} else if ok {
 					copies++

@@ -29,7 +29,6 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	car "github.com/ipld/go-car/v2"
 	"github.com/ipld/go-car/v2/storage"
-	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/api/client"
@@ -83,8 +82,7 @@ func fileOf(via frontEnd) ipld.Node {
 	return merkledag.NewRawNode(content)
 }
 
-// fullerNode adds two things that real nodes can do to the fake: it resolves a name in a folder, and
-// pins an inline CID, as that of a fallback.
+// fullerNode adds something that real nodes can do to the fake: it resolves a name in a folder.
 type fullerNode struct{ daemontest.EmbeddedNode }
 
 func (n fullerNode) Resolve(ctx context.Context, at string) (cid.Cid, error) {
@@ -94,15 +92,6 @@ func (n fullerNode) Resolve(ctx context.Context, at string) (cid.Cid, error) {
 		}
 	}
 	return cid.Undef, pinset.NotFound("%s does not exist", at)
-}
-
-func (n fullerNode) Pin(ctx context.Context, k cid.Cid, opts pinset.PinOptions) error {
-	if hash := daemontest.Must(multihash.Decode(k.Hash())); hash.Code == multihash.IDENTITY {
-		if err := storeBlock(ctx, n.Node, daemontest.Must(blocks.NewBlockWithCid(hash.Digest, k))); err != nil {
-			return err
-		}
-	}
-	return n.Node.Pin(ctx, k, opts)
 }
 
 func storeBlock(ctx context.Context, n ipfsclient.Node, b blocks.Block) error {
@@ -128,6 +117,7 @@ func newPinScene(t *testing.T, r *daemontest.Rig, c pinCase) *pinScene {
 			set["api.listen"] = "127.0.0.1:0"
 		}
 		p, node := r.Prepare(set), r.World.NodeWith(m.node)
+		node.SetOwner(true)
 		p.Node, p.HasProxy = fullerNode{daemontest.EmbeddedNode{Node: node}}, true
 		r.Add(p, "")
 		if i == 0 {

@@ -94,9 +94,6 @@ var reasonCases = map[pinset.Reason]reasonCase{
 		s.Add(s.bob, below.Link("above", 0))
 		s.run(lower, "config", "set", "give", "50MB")
 	}},
-	pinset.ReasonOwnerPin: {before: func(s *reasonScene) {
-		daemontest.NoError(s.t, s.node.Pin(s.t.Context(), s.item.CID, pinset.PinOptions{Mode: pinset.Direct}))
-	}},
 	pinset.ReasonSearching: {before: (*reasonScene).useDeadData, isStep: true},
 	pinset.ReasonNotFound:  {before: (*reasonScene).useDeadData},
 	pinset.ReasonNoNetwork: {before: (*reasonScene).useDeadData, wrap: func(s *reasonScene) ipfsclient.Node { return &publicNode{Node: s.node} }},
@@ -151,6 +148,8 @@ func TestEveryViewPrintsTheReason(t *testing.T) {
 		switch why {
 		case pinset.ReasonOffline, pinset.ReasonUnreported, pinset.ReasonDisputed, pinset.ReasonUnfinished, pinset.ReasonWrongPath:
 			continue // neither the tracker nor the allocation gives these
+		case pinset.ReasonOwnerPin:
+			continue // only older members do
 		}
 
 		t.Run(why.String(), func(t *testing.T) {

@@ -27,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -353,22 +354,28 @@ func checkReleasedKubo(t *testing.T) {
 	photo := versionsNamed(t, dave, "photo")[0].CID
 	report := versionsNamed(t, dave, "report")[0].CID
 
-	// Only the ledger tells whose pin a copy is.
-	for name, c := range map[string]cid.Cid{"photo": photo, "report": report} {
-		kubotest.Eventually(t, time.Minute, name+" is pinned", func() error {
-			if l, err := dave.Daemon.Tracker().Local(t.Context(), c); err != nil || l.Status != pinset.StatusPinned {
-				return fmt.Errorf("copy = %+v, %v", l, err)
+	// The owner's pins stay, and each copy gets a wrapper.
+	kubotest.Eventually(t, time.Minute, "the plain pins are converted", func() error {
+		pins := kuboPins()
+		for _, line := range pins {
+			root, _, _ := strings.Cut(line, " ")
+			_, isWrapper := wrapper.Parse(daemontest.Must(cid.Decode(root)))
+			if isWrapper != strings.Contains(line, "pinfold:") || !isWrapper && !slices.Contains(before, line) {
+				return fmt.Errorf("pins = %q", pins)
 			}
-			return nil
-		})
-		isOwners, hasFallback, err := dave.Daemon.Tracker().OwnersPin(t.Context(), c)
-		daemontest.NoError(t, err)
-		wantSame(t, name+" rests on the owner's pin", isOwners, c == photo)
-		wantSame(t, name+" has a fallback", hasFallback, c == photo)
+		}
+		if len(pins) != len(before) {
+			return fmt.Errorf("pins = %q, want as many as %q", pins, before)
+		}
+		return nil
+	})
+	for name, c := range map[string]cid.Cid{"photo": photo, "report": report} {
+		l := daemontest.Must(dave.Daemon.Tracker().Local(t.Context(), c))
+		wantSame(t, "status of "+name, l.Status, pinset.StatusPinned)
+		wantSame(t, name+" uses lent space", l.Size > 0, c == report)
 	}
-	wantSame(t, "pins on Kubo", kuboPins(), before)
 
-	// The fallback keeps the photo without the owner's pin.
+	// The wrapper keeps the photo without the owner's pin.
 	kubo.Run("pin", "rm", photo.String())
 	kubo.Run("repo", "gc")
 	wantSame(t, "photo", textAt(t, dave, photo.String()), "the owner's and the cluster's")

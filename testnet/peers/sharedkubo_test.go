@@ -123,9 +123,9 @@ func (s *sharedKubo) step(rnd *rand.Rand, clusters []int) {
 	if rnd.IntN(8) == 0 {
 		if !it.owner {
 			s.store(it)
-			s.must(s.node.Pin(s.t.Context(), it.cid, pinset.PinOptions{Name: "the owner's", ReplaceExternal: true}))
+			s.must(s.node.Pin(s.t.Context(), it.cid, pinset.PinOptions{Name: "the owner's"}))
 			it.owner = true
-		} else if it.clusters == [2]bool{} {
+		} else {
 			s.must(s.node.Unpin(s.t.Context(), it.cid, pinset.Recursive))
 			it.owner = false
 		}

@@ -99,8 +99,6 @@ func (f *Tracker) Measure(ctx context.Context, c cid.Cid, _ pinset.PlacementKey)
 	return pinset.Added{CID: c, Distinct: size.Bytes}, err
 }
 
-func (f *Tracker) RequireFallback(context.Context, cid.Cid) error { return nil }
-
 func (f *Tracker) Protect(_ context.Context, dag pinset.ImportedDAG) (settled func(), err error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()

@@ -3,7 +3,6 @@ package pinner
 import (
 	"context"
 	"iter"
-	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -33,15 +32,8 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	r := &rig{peer: clustertest.New(t, 3).Peers[0], status: &fakeStatus{}, tracker: &fakeTracker{}}
-	r.Pinner = New(Config{Self: "self", Cluster: r.peer.Cluster, Status: r.status, Tracker: r.tracker, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	r.Pinner = New(Config{Self: "self", Cluster: r.peer.Cluster, Status: r.status, Tracker: r.tracker, Now: time.Now})
 	return r
-}
-
-// run runs the Pinner until the test ends.
-func (r *rig) run(t *testing.T) {
-	var running sync.WaitGroup
-	running.Go(func() { _ = r.Run(t.Context()) })
-	t.Cleanup(running.Wait)
 }
 
 // stored returns the default owner's pin of a CID, or zero.
@@ -86,12 +78,8 @@ func (f *fakeStatus) CountsAsPinned(_ context.Context, s pinset.Summary) bool {
 func (f *fakeStatus) Seen(context.Context, pinset.ChangeID) (int, error) { return f.seen, nil }
 
 type fakeTracker struct {
-	isCopy bool                        // whether the owner's pin is this peer's copy
-	node   func(context.Context) error // is asked for each fallback; nil for a node that works
-
-	mu          sync.Mutex
-	calls       []string
-	hasFallback bool
+	mu    sync.Mutex
+	calls []string
 }
 
 func (f *fakeTracker) record(call string) {
@@ -113,36 +101,7 @@ func (f *fakeTracker) Adopt(context.Context, cid.Cid) error {
 	return nil
 }
 
-func (f *fakeTracker) AddFallback(ctx context.Context, _ cid.Cid) error {
-	f.record("add")
-	return f.pinFallback(ctx)
-}
-
-func (f *fakeTracker) RequireFallback(ctx context.Context, _ cid.Cid) error {
-	f.record("require")
-	if !f.isCopy {
-		return nil
-	}
-	return f.pinFallback(ctx)
-}
-
-// pinFallback notes the fallback before it asks the node, as the real tracker does.
-func (f *fakeTracker) pinFallback(ctx context.Context) error {
-	f.mu.Lock()
-	f.hasFallback = true
-	f.mu.Unlock()
-
-	if f.node == nil {
-		return nil
-	}
-	return f.node(ctx)
-}
-
-func (f *fakeTracker) OwnersPin(context.Context, cid.Cid) (isCopy, hasFallback bool, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.isCopy, f.hasFallback, nil
-}
+func (f *fakeTracker) Hold(context.Context, cid.Cid) { f.record("hold") }
 
 // The states of a member that should hold a copy.
 var (

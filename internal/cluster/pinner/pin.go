@@ -103,6 +103,7 @@ func (pn *Pinner) Pin(ctx context.Context, r Request) (done Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
+	pn.cfg.Tracker.Hold(ctx, r.CID)
 
 	done.Repeated = before.CID.Defined() && before.Mode == done.Pin.Mode
 	if r.continues(before) {

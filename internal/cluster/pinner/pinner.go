@@ -4,22 +4,18 @@
 //   - target.go decides which pin of a CID a request means.
 //   - pin.go decides which options a pin keeps or inherits, and what a token may change.
 //   - wait.go knows the quorums, and each reason why a wait ends.
-//   - fallback.go keeps data that only the owner of the IPFS node has pinned.
 //
 // The package guarantees:
 //
 //   - A request that names only a CID never changes or removes an item that another person has added.
 //   - An expired pin counts as removed, except that its name still decides which tokens may replace it.
 //   - A replaced pin stays until the new one has its minimum of copies.
-//   - No wait for copies succeeds while the owner of this peer's IPFS node could take the data away.
-//
-// Uploads write their pins in package cluster, which gives the last guarantee for them, too.
+//   - Data that the owner of this peer's IPFS node has pinned gets a pin of pinfold's with the request.
 package pinner
 
 import (
 	"context"
 	"iter"
-	"log/slog"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -36,7 +32,6 @@ type Config struct {
 	Status  Status
 	Tracker Tracker
 	Now     func() time.Time
-	Log     *slog.Logger
 }
 
 // Status counts copies; see package status.
@@ -52,22 +47,14 @@ type Status interface {
 type Tracker interface {
 	Adopt(ctx context.Context, k cid.Cid) error
 	RestartFetches(ctx context.Context) error
-	AddFallback(ctx context.Context, k cid.Cid) error
-	RequireFallback(ctx context.Context, k cid.Cid) error
-	OwnersPin(ctx context.Context, k cid.Cid) (isCopy, hasFallback bool, err error)
+	Hold(ctx context.Context, k cid.Cid)
 }
 
 // Pinner is safe for concurrent use.
 type Pinner struct {
-	cfg       Config
-	cluster   *cluster.Cluster
-	fallbacks *fallbackQueue
+	cfg     Config
+	cluster *cluster.Cluster
 }
 
-// New returns a Pinner. Call Run for the work that follows an answer.
-func New(cfg Config) *Pinner {
-	return &Pinner{cfg: cfg, cluster: cfg.Cluster, fallbacks: newFallbackQueue(cfg.Tracker, cfg.Log)}
-}
-
-// Run makes the fallbacks for which no request waits, until ctx ends.
-func (pn *Pinner) Run(ctx context.Context) error { return pn.fallbacks.run(ctx) }
+// New returns a Pinner.
+func New(cfg Config) *Pinner { return &Pinner{cfg: cfg, cluster: cfg.Cluster} }

@@ -20,8 +20,6 @@ type Quorum uint8
 const (
 	// None waits for no copy. The answer must say only that the pin is saved.
 	None Quorum = iota
-	// Later waits for no copy either. It is for a protocol whose clients take the data for pinned anyway.
-	Later
 	// Sloppy is like Strict, but one copy is enough if no other is coming; see pinset.Summary.HasSloppyQuorum.
 	Sloppy
 	// Count waits for Goal.Copies copies.
@@ -115,21 +113,8 @@ func (pn *Pinner) Wait(ctx context.Context, of Result, goal Goal, report func(Pr
 	k := of.Pin.CID
 	var at Progress
 	state, err := pn.waitSeen(limited, of, goal.Seen)
-	switch {
-	case err != nil, goal.Quorum == None:
-	case goal.Quorum == Later:
-		pn.fallbacks.add(k)
-	default:
-		awaitFallback, stop := pn.startFallback(limited, k)
-		defer stop()
-		if at, err = pn.waitCopies(limited, of, goal, report); err == nil {
-			if pn.restsOnThisPeer(at) {
-				// requireFallbacks learns of a pin by the node's owner only from the ledger, which may not know
-				// that pin until the first try has ended.
-				awaitFallback()
-			}
-			return pn.requireFallbacks(limited, at.Status)
-		}
+	if err == nil && goal.Quorum != None {
+		at, err = pn.waitCopies(limited, of, goal, report)
 		state = at.words()
 	}
 
@@ -209,38 +194,11 @@ func about(of Result, err error) error {
 	return pinset.Wrap(pinset.KindOf(err), err, "pin %s", of.Pin.CID)
 }
 
-// Check is for clients that poll. Given the status of a pin, it returns the progress of a strict wait. It asks
-// neither the members nor the IPFS node. So an owner's pin on this peer counts only once it has its fallback.
-func (pn *Pinner) Check(ctx context.Context, p pinset.Pin, s pinset.Summary) (Progress, error) {
-	at := pn.Describe(ctx, p, s)
-	if !at.Done || s.Copies > at.Want {
-		return at, nil
-	}
-
-	isCopy, isOrdered, err := pn.cfg.Tracker.OwnersPin(ctx, p.CID)
-	isQueued, isMade := pn.fallbacks.state(p.CID)
-	switch {
-	case isQueued: // the ledger may not know the owner's pin yet
-		at.Done = !isCopy && !pn.restsOnThisPeer(at)
-	case isCopy && !(isOrdered && isMade): // the ledger names a fallback before the node has it, and a crash can come in between
-		pn.fallbacks.add(p.CID)
-		at.Done = false
-	}
-	at.Done = at.Done && err == nil
-	return at, err
-}
-
-// Describe is like Check, for a pin that the client only lists, such as an imported one. There can be
-// thousands of these, so an owner's pin counts without a fallback.
+// Describe is for clients that poll. Given the status of a pin, it returns the progress of a strict wait. It asks
+// neither the members nor the IPFS node.
 func (pn *Pinner) Describe(ctx context.Context, p pinset.Pin, s pinset.Summary) Progress {
 	s.StandIns = pn.cfg.Status.StandIns(s)
 	return pn.progress(ctx, Result{Pin: p}, Goal{Quorum: Strict}, s)
-}
-
-// restsOnThisPeer reports whether a wait may be done only because of this peer's copy.
-func (pn *Pinner) restsOnThisPeer(at Progress) bool {
-	isOwnCopy := func(h pinset.Holding) bool { return h.Peer == pn.cfg.Self && h.Status == pinset.StatusPinned }
-	return at.Status.Copies <= at.Want && slices.ContainsFunc(at.Status.Holdings, isOwnCopy)
 }
 
 var errRemoved = pinset.NotFound("the item was removed in the meantime")

@@ -34,8 +34,6 @@ func TestQuorums(t *testing.T) {
 		isReached  bool
 	}{
 		{name: "None needs no copy", goal: Goal{}, status: heldBy(fetches, fetches), isReached: true},
-		{name: "Later needs no copy", goal: Goal{Quorum: Later}, status: heldBy(fetches, fetches), isReached: true},
-
 		{name: "Count can be below the minimum", goal: Goal{Quorum: Count, Copies: 1}, status: heldBy(has, fetches), isReached: true},
 		{name: "Count can be above the minimum", goal: Goal{Quorum: Count, Copies: 3}, status: heldBy(has, has, fetches)},
 
@@ -251,9 +249,9 @@ func TestCheckFailsOnlyIfNoMemberTakesTheData(t *testing.T) {
 		{"the other holder fetches", heldBy(full, fetches), nil, ok},
 	} {
 		r.status.standIns = tc.standIns
-		at, err := r.Check(t.Context(), awaited.Pin, tc.status)
-		if err != nil || at.Done || outcome(at.Failure) != tc.want {
-			t.Errorf("%s: done = %t and failure = %v (%v), want false and %s", tc.name, at.Done, at.Failure, err, tc.want)
+		at := r.Describe(t.Context(), awaited.Pin, tc.status)
+		if at.Done || outcome(at.Failure) != tc.want {
+			t.Errorf("%s: done = %t and failure = %v, want false and %s", tc.name, at.Done, at.Failure, tc.want)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func (log *incidentLog) storedOf(root cid.Cid) stored.Value[[]Incident] {
 }
 
 func incidentKey(root cid.Cid) ds.Key {
-	return ds.RawKey(incidentPrefix + "/" + itemOf(root).Hash().B58String())
+	return ds.RawKey(incidentPrefix + "/" + root.Hash().B58String())
 }
 
 func openIncidents(ctx context.Context, store ds.Datastore) (*incidentLog, error) {
@@ -173,7 +173,7 @@ func (log *incidentLog) end(ctx context.Context, root cid.Cid) error {
 	}
 
 	log.repairs.Count++
-	log.repairs.Latest = itemOf(root)
+	log.repairs.Latest = root
 	log.repairs.At = time.Now()
 	return errors.Join(log.storedOf(root).SaveAndSync(ctx, list), log.storedRepairs().SaveAndSync(ctx, log.repairs))
 }

@@ -53,7 +53,7 @@ func (r reading) isWithin(d time.Duration) bool {
 }
 
 func readKey(root cid.Cid) ds.Key {
-	return ds.RawKey(readPrefix + "/" + pinset.V1(itemOf(root)).String())
+	return ds.RawKey(readPrefix + "/" + pinset.V1(root).String())
 }
 
 // noteKey is the key of a reading of a DAG inside a copy. It has the codec, because a walk does

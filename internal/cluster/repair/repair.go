@@ -30,7 +30,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
-	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -150,22 +150,17 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// keyOf returns the same key for all CIDs under which the node can pin an item: both versions,
-// and a CID that only contains a link to the item.
-func keyOf(c cid.Cid) string { return storePrefix + "/" + pinset.V1(itemOf(c)).String() }
+// keyOf returns the same key for both versions of a CID.
+func keyOf(c cid.Cid) string { return storePrefix + "/" + pinset.V1(c).String() }
 
 // blockKeyOf returns the key for a copy of only the root block, which the node can pin under its raw
 // CID. Damage to such a copy is damage to every DAG with that root, but not the other way round.
-func blockKeyOf(c cid.Cid) string { return keyOf(pinset.BlockCID(itemOf(c))) }
+func blockKeyOf(c cid.Cid) string { return keyOf(pinset.BlockCID(c)) }
 
-// itemOf returns the item to which a CID only links, or else the CID itself.
-func itemOf(c cid.Cid) cid.Cid {
-	if data, ok := inlineData(c); ok && c.Type() == cid.DagCBOR {
-		if links, _ := dagwalk.Links(c, data); len(links) == 1 {
-			return links[0].CID
-		}
-	}
-	return c
+// itemOf returns the item that the pin of a CID holds: that of a wrapper, or else the CID itself.
+func (n *Node) itemOf(ctx context.Context, pinned cid.Cid) cid.Cid {
+	w, _ := wrapper.Read(ctx, n.Node, pinned)
+	return w.Item
 }
 
 // inlineData returns the data of a block that no node needs to store.
@@ -234,8 +229,9 @@ func (n *Node) deleteMark(ctx context.Context, key string) error {
 }
 
 // PinOf implements ipfsclient.Pinner. A pin that has lost blocks is incomplete.
-func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
-	pin, err := n.Node.PinOf(ctx, c)
+func (n *Node) PinOf(ctx context.Context, pinned cid.Cid) (pinset.NodePin, error) {
+	pin, err := n.Node.PinOf(ctx, pinned)
+	c := n.itemOf(ctx, pinned)
 	if err == nil {
 		n.offerProbe(c)
 	}
@@ -250,11 +246,12 @@ func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
 func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 	return func(yield func(pinset.NodePin, error) bool) {
 		for pin, err := range n.Node.Pins(ctx) {
-			if err == nil && n.isDamaged(pin.CID) {
-				continue
-			}
 			if err == nil {
-				n.offerProbe(pin.CID)
+				item := n.itemOf(ctx, pin.CID)
+				if n.isDamaged(item) {
+					continue
+				}
+				n.offerProbe(item)
 			}
 			if !yield(pin, err) {
 				return
@@ -263,16 +260,21 @@ func (n *Node) Pins(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 	}
 }
 
-// Pin implements ipfsclient.Pinner. If the copy is damaged, Pin replaces the lost blocks. If
-// its pin has another name, Pin leaves the pin as it is, and returns pinset.ErrPinnedByOwner.
-func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
-	opts.Base = n.intactBase(c, opts.Base)
+// Pin implements ipfsclient.Pinner. If the copy is damaged, Pin replaces the lost blocks, and leaves
+// an existing pin as it is.
+func (n *Node) Pin(ctx context.Context, pinned cid.Cid, opts pinset.PinOptions) error {
+	c, itemOpts := pinned, opts
+	if w, ok := wrapper.Read(ctx, n.Node, pinned); ok {
+		c, itemOpts.Mode = w.Item, w.Mode
+	}
+
+	opts.Base = n.intactBase(ctx, c, opts.Base)
 	if !n.isDamaged(c) {
-		if err := n.Node.Pin(ctx, c, opts); err != nil {
+		if err := n.Node.Pin(ctx, pinned, opts); err != nil {
 			return err
 		}
 		n.offerProbe(c)
-		n.markIfTruncated(ctx, c, opts.Mode)
+		n.markIfTruncated(ctx, c, itemOpts.Mode)
 		if !n.isDamaged(c) {
 			n.noteWhole(ctx, c)
 			return nil
@@ -282,26 +284,17 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 	if err := n.checkDisk(ctx); err != nil { // Kubo would take all blocks for damaged, and delete them if it can
 		return err
 	}
-
-	pin, err := n.Node.PinOf(ctx, c)
-	if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
-		return err
-	}
-
-	pinned := err == nil
-	if err := n.repair(ctx, c, opts); err != nil {
+	if err := n.repair(ctx, c, itemOpts); err != nil {
 		return fmt.Errorf("repair %s: %w", c, err)
 	}
-	if !pinned { // the owner can have pinned the CID during the repair
-		pin, err = n.Node.PinOf(ctx, c)
-		pinned = err == nil
-	}
 
-	foreign := pinned && pin.Name != opts.Name && !opts.ReplaceExternal && !pin.Incomplete
-	if foreign || pinned && pin == (pinset.NodePin{CID: pin.CID, Mode: opts.Mode, Name: opts.Name}) { // Kubo would drop the pin for a moment
+	pin, err := n.Node.PinOf(ctx, pinned)
+	isEnough := pin.Mode == opts.Mode || pin.Mode == pinset.Recursive
+	switch {
+	case err == nil && isEnough && !pin.Incomplete: // Kubo would drop the pin for a moment
 		err = n.Sync(ctx)
-	} else {
-		err = n.Node.Pin(ctx, c, opts)
+	case err == nil || pinset.KindOf(err) == pinset.KindNotFound:
+		err = n.Node.Pin(ctx, pinned, opts)
 	}
 	if err == nil {
 		err = n.unmark(ctx, c)
@@ -315,9 +308,6 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 	defer n.mu.Unlock()
 	n.repaired = time.Now()
 	clear(n.failed)
-	if foreign {
-		return pinset.ErrPinnedByOwner
-	}
 	return nil
 }
 
@@ -427,10 +417,15 @@ func (n *Node) dropReference(ctx context.Context, k cid.Cid) bool {
 }
 
 // Unpin implements ipfsclient.Pinner.
-func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
-	if err := n.Node.Unpin(ctx, c, mode); err != nil {
+func (n *Node) Unpin(ctx context.Context, pinned cid.Cid, mode pinset.Mode) error {
+	c := n.itemOf(ctx, pinned)
+	if err := n.Node.Unpin(ctx, pinned, mode); err != nil {
 		return err
 	}
+	if _, isHeld := n.held(ctx, c); isHeld && c == pinned && n.HasOwner() { // a wrapper has taken this pin's place
+		return nil
+	}
+
 	_ = n.cfg.Store.Delete(ctx, readKey(c)) // a record that stays does no harm
 	return n.unmark(ctx, c)
 }

@@ -52,6 +52,7 @@ type Config struct {
 		Auth      string   `key:"ipfs.auth" options:"secret" doc:"login for Kubo's RPC API: 'bearer:TOKEN' or 'basic:USER:PASSWORD'"`
 		Repo      string   `key:"ipfs.repo" default:"found by itself" doc:"directory of Kubo's repository as this computer sees it, so that pinfold watches the disk that has the blocks; needed only if 'pinfold health' asks for it"`
 		ID        string   `key:"ipfs.id" doc:"peer ID of your IPFS node; change it only when you switch to another IPFS node"`
+		Dedicated bool     `key:"ipfs.dedicated" doc:"nobody but this cluster pins on this Kubo, so pinfold pins each CID itself, as ipfs-cluster does. With false, it pins a small block that links to the data, and leaves the pins of all CIDs to you"`
 		GC        bool     `key:"ipfs.gc" doc:"collect garbage on Kubo when pinfold needs space; this also deletes everything that you have not pinned"`
 		Listen    []string `key:"ipfs.listen" default:"port 4011, TCP and QUIC" doc:"addresses on which the embedded node listens"`
 		Path      string   `key:"ipfs.path" default:"pinfold's directory" doc:"directory on another disk where the embedded node keeps its data; the disk may be exFAT"`

@@ -28,11 +28,10 @@ const firstMark = "1 r6"
 // upgrades contains the steps from each format to the next one, beginning with the step from 1
 // to 2. A step runs while the directory is locked, and before anything in it is opened. It must
 // sync what it writes, and must be able to run again after it was stopped at any point.
-var upgrades = []func(Dir) error{addChoices, allowFallbacks}
+var upgrades = []func(Dir) error{addChoices, keepOlderOut, keepOlderOut}
 
-// allowFallbacks is the step to format 3. It has nothing to convert: the number only keeps out older
-// versions, which would drop the fallback pins from the ledger.
-func allowFallbacks(Dir) error { return nil }
+// keepOlderOut is a step that has nothing to convert. Older versions would drop fields of the ledger that protect pins.
+func keepOlderOut(Dir) error { return nil }
 
 // LatestFormat is the format of the directories that this version writes.
 func LatestFormat() int { return len(upgrades) + 1 }

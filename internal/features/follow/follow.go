@@ -64,6 +64,9 @@ type Config struct {
 	Pins  Pins
 	Node  ipfsclient.Node
 
+	// PinOf returns the pin on Node that holds this peer's copy of a CID; see package tracker.
+	PinOf func(ctx context.Context, k cid.Cid) (pinset.NodePin, error)
+
 	// LocalKubo returns the address that the source "node" stands for, or "" for Node. It may be nil.
 	LocalKubo func(ctx context.Context, auth string) string
 

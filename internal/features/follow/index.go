@@ -133,7 +133,7 @@ func (p *folderPass) whyUnusable(ctx context.Context, x index) string {
 		return ""
 	}
 
-	if pin, err := p.cfg.Node.PinOf(ctx, x.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
+	if pin, err := p.cfg.PinOf(ctx, x.Root); err != nil || pin.Incomplete || pin.Mode != pinset.Recursive {
 		return "the IPFS node does not have the last version"
 	}
 	return ""

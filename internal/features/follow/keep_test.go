@@ -290,7 +290,7 @@ func newMember(t *testing.T, p *clustertest.Peer) member {
 		Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), Predecessors: p.Rights.NewComputers.Predecessors,
 		Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {},
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
-		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node, Removed: p.History.Removed,
+		Dir:           t.TempDir(), State: p.State, Pins: p.Cluster, Node: p.Node, PinOf: p.Node.PinOf, Removed: p.Removed,
 		Reader:    func(ctx context.Context, _ cid.Cid) ipld.DAGService { return p.Node.Reader(ctx) },
 		Room:      func(bool) uint64 { return 1 << 40 },
 		PlanSplit: func(pinset.Pin, uint64, bool) (bool, error) { return false, nil },

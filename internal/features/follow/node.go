@@ -13,6 +13,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/dag/batch"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
 	"github.com/pinfold/pinfold/internal/stall"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -291,6 +292,7 @@ func originsOf(id pinset.NodeID) (origins []string) {
 // and not pinfold or Kubo itself.
 func IsOwnersPin(p pinset.NodePin) bool {
 	isKubos := p.Name == "" && isEmpty(p.CID)
-	isPinfolds := strings.HasPrefix(p.Name, "pinfold:") || batch.IsRoot(p.CID)
+	_, isWrapper := wrapper.Parse(p.CID)
+	isPinfolds := isWrapper || strings.HasPrefix(p.Name, "pinfold:") || batch.IsRoot(p.CID)
 	return !isKubos && !isPinfolds && p.CID.Type() != cid.Libp2pKey
 }

@@ -88,7 +88,7 @@ func (f *followed) restart() {
 		Removed: func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error] {
 			return func(func(history.Removed, error) bool) {}
 		},
-		Dir: f.dir, State: f.peer.State, Pins: f.peer.Cluster, Node: f,
+		Dir: f.dir, State: f.peer.State, Pins: f.peer.Cluster, Node: f, PinOf: f.PinOf,
 		Status: func(ctx context.Context, k cid.Cid, _ bool) (pinset.Summary, error) { return f.status(ctx, k) }, Reported: f.status,
 		Answer: func(context.Context, cid.Cid, bool) (pinset.Summary, error) {
 			return pinset.Summary{State: pinset.StateSafe}, nil

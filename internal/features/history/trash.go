@@ -140,6 +140,16 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 	}
 }
 
+// OthersKeep reports whether another member answers that it keeps the data of a removed pin.
+func (h *History) OthersKeep(ctx context.Context, k cid.Cid) bool {
+	for id, answer := range members.AskAnswering(ctx, h.members, trashRequest, ask.Items{CIDs: []cid.Cid{k}}) {
+		if id != h.self && len(answer) == 1 && answer[0].Until > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // EmptyTrash asks all connected members to delete the data of the removed pins that a filter
 // selects, or everything in their trash if it is nil. Only an admin can do that. A member deletes
 // the data when its owner accepts, or when its tracker.keep is over. This peer deletes it at once

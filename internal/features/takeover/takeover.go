@@ -2,9 +2,7 @@
 // Until then, they count as pins of the node's owner, which pinfold uses but never removes.
 //
 // The package decides from ipfs-cluster's list of pins whether the old peer was meant to hold a
-// CID. The tracker checks the pin on the node, and renames it.
-//
-// It does the same for pinfold's own pins, if they have lost their names in a move to a new repository.
+// CID. The tracker checks the pin on the node, and makes the copy its own.
 package takeover
 
 import (
@@ -26,34 +24,21 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The endpoints of this package.
-var (
-	Run = api.Stream[Request, pinset.TakeOver]{Method: "POST", Path: "/state/take-over", Scope: pinset.ScopeAdmin,
-		Doc: "Take over the pins that a stopped ipfs-cluster peer has made on this computer's Kubo, or those that have lost pinfold's names there. Return one line for each pin."}
-	ListLostNames = api.Stream[api.None, LostName]{Method: "GET", Path: "/state/lost-names", Scope: pinset.ScopeAdmin,
-		Doc: "List the pins that pinfold has made on this computer's Kubo, and that have lost their names in a move to a new repository."}
-)
-
-// LostName is a pin that has lost pinfold's name on Kubo.
-type LostName struct {
-	CID  string      `json:"cid"`
-	Name string      `json:"name"` // name of its item at that time
-	Mode pinset.Mode `json:"mode"`
-}
+// Run is the endpoint of this package.
+var Run = api.Stream[Request, pinset.TakeOver]{Method: "POST", Path: "/state/take-over", Scope: pinset.ScopeAdmin,
+	Doc: "Take over the pins that a stopped ipfs-cluster peer has made on this computer's Kubo. Return one line for each pin."}
 
 // Request contains the parameters of Run.
 type Request struct {
-	Peer      peer.ID            `query:"peer"`                             // ID of the ipfs-cluster peer that has used this Kubo; required without lost-names
-	LostNames bool               `query:"lost-names"`                       // the pins are those of GET /state/lost-names, and not those of ipfs-cluster
-	OldAPI    string             `query:"old-api" default:"127.0.0.1:9094"` // host and port of its REST API; the request is refused if the peer answers there
-	DryRun    bool               `query:"dry-run"`                          // change nothing, and do not check whether the data is complete and fits
-	Pins      []pinset.PinObject `body:"json"`
+	Peer   peer.ID            `query:"peer"`                             // ID of the ipfs-cluster peer that has used this Kubo; required
+	OldAPI string             `query:"old-api" default:"127.0.0.1:9094"` // host and port of its REST API; the request is refused if the peer answers there
+	DryRun bool               `query:"dry-run"`                          // change nothing, and do not check whether the data is complete and fits
+	Pins   []pinset.PinObject `body:"json"`
 }
 
 // Tracker changes the pins on the IPFS node. See tracker.Tracker.
 type Tracker interface {
 	TakeOver(ctx context.Context, c cid.Cid, o pinset.TakeOverOptions) (pinset.TakeOver, error)
-	LostNames(ctx context.Context) iter.Seq2[pinset.NodePin, error]
 	UnnamedPins() uint64
 }
 
@@ -65,17 +50,7 @@ type Taker struct {
 
 // Routes returns the endpoints of this package with their handlers.
 func (t Taker) Routes() []api.Route {
-	return []api.Route{api.HandleStream(Run, t.run), api.HandleStream(ListLostNames, t.lostNames)}
-}
-
-func (t Taker) lostNames(ctx context.Context, _ api.None) iter.Seq2[LostName, error] {
-	return func(yield func(LostName, error) bool) {
-		for pin, err := range t.Tracker.LostNames(ctx) {
-			if !yield(LostName{CID: pin.CID.String(), Name: pin.Name, Mode: pin.Mode}, err) {
-				return
-			}
-		}
-	}
+	return []api.Route{api.HandleStream(Run, t.run)}
 }
 
 func (t Taker) run(ctx context.Context, q Request) iter.Seq2[pinset.TakeOver, error] {
@@ -85,11 +60,7 @@ func (t Taker) run(ctx context.Context, q Request) iter.Seq2[pinset.TakeOver, er
 	return func(yield func(pinset.TakeOver, error) bool) {
 		for _, p := range q.Pins {
 			c, _ := cid.Decode(p.CID) // check has decoded it
-			o := pinset.TakeOverOptions{LostName: q.LostNames, Mode: p.Mode, DryRun: q.DryRun}
-			if !q.LostNames {
-				o.Objection = objection(p, q.Peer)
-			}
-
+			o := pinset.TakeOverOptions{Mode: p.Mode, Objection: objection(p, q.Peer), DryRun: q.DryRun}
 			out, err := t.Tracker.TakeOver(ctx, c, o)
 			out.CID, out.Name = p.CID, p.Name
 			if !yield(out, err) || err != nil {
@@ -106,9 +77,6 @@ func (t Taker) check(ctx context.Context, q Request) error {
 		}
 	}
 
-	if q.LostNames {
-		return nil // the tracker knows which pins these are
-	}
 	if q.Peer == "" {
 		return pinset.Invalid("the parameter peer is required")
 	}

@@ -80,7 +80,7 @@ func (s *Server) routes() []route {
 var pinsetPaths = strings.Fields(`
 	/allocations /audit /balance /deficit /folders /items /lists /merges /mirrors /name-conflicts /pins /plan
 	/remnants /removed /rules /shares /sources /split-pins /trash /unlisted /versions /watch
-	/state/export /state/import /state/lost-names /state/take-over`)
+	/state/export /state/import /state/take-over`)
 
 func (r route) needsPinset() bool {
 	return slices.ContainsFunc(pinsetPaths, func(p string) bool { return strings.HasPrefix(r.path, p) })

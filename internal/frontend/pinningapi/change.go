@@ -165,11 +165,8 @@ func (s *Service) pin(ctx context.Context, r request, asked pinner.Request) erro
 		return nil
 	}
 
-	done, err := s.cfg.Pinner.Pin(ctx, asked)
-	if err != nil {
-		return err
-	}
-	return s.cfg.Pinner.Wait(ctx, done, pinner.Goal{Quorum: pinner.Later}, nil)
+	_, err := s.cfg.Pinner.Pin(ctx, asked)
+	return err
 }
 
 // markReplaced hides a request from its client, and leaves the rest to settle.

@@ -57,8 +57,6 @@ type Pinner interface {
 	Pin(ctx context.Context, r pinner.Request) (pinner.Result, error)
 	Find(ctx context.Context, means pinner.Means, k cid.Cid, owner string) (pinset.Pin, error)
 	Remove(ctx context.Context, by api.Caller, means pinner.Means, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
-	Wait(ctx context.Context, of pinner.Result, goal pinner.Goal, report func(pinner.Progress) error) error
-	Check(ctx context.Context, p pinset.Pin, s pinset.Summary) (pinner.Progress, error)
 	Describe(ctx context.Context, p pinset.Pin, s pinset.Summary) pinner.Progress
 }
 

@@ -32,13 +32,13 @@ func TestRequestFailsOnlyIfNoMemberTakesIt(t *testing.T) {
 		status, details string
 		holders         []peer.ID
 	}{
-		"the copy is there":                 {done, []pinset.Holding{has}, pinned, "copies: 1", []peer.ID{"e"}},
-		"the copy still lacks its fallback": {pinner.Progress{}, []pinset.Holding{has}, pinning, "copies: 1", []peer.ID{"e"}},
-		"the only copy is offline":          {done, []pinset.Holding{sleeper}, pinning, "No member that has the data is online", nil},
-		"nobody has space":                  {noSpace, []pinset.Holding{full}, failed, "no member has enough space", []peer.ID{"a"}},
-		"the status lacks the pin":          {removed, nil, queued, "copies: 0", nil},
-		"the other holder is offline":       {pinner.Progress{}, []pinset.Holding{full, away}, queued, "alice: the disk is full", []peer.ID{"a"}},
-		"the other holder fetches":          {pinner.Progress{}, []pinset.Holding{full, busy}, pinning, "copies: 0", []peer.ID{"a", "c"}},
+		"the copy is there":                     {done, []pinset.Holding{has}, pinned, "copies: 1", []peer.ID{"e"}},
+		"a copy, and no answer of a member yet": {pinner.Progress{}, []pinset.Holding{has}, pinning, "copies: 1", []peer.ID{"e"}},
+		"the only copy is offline":              {done, []pinset.Holding{sleeper}, pinning, "No member that has the data is online", nil},
+		"nobody has space":                      {noSpace, []pinset.Holding{full}, failed, "no member has enough space", []peer.ID{"a"}},
+		"the status lacks the pin":              {removed, nil, queued, "copies: 0", nil},
+		"the other holder is offline":           {pinner.Progress{}, []pinset.Holding{full, away}, queued, "alice: the disk is full", []peer.ID{"a"}},
+		"the other holder fetches":              {pinner.Progress{}, []pinset.Holding{full, busy}, pinning, "copies: 0", []peer.ID{"a", "c"}},
 	} {
 		s := pinset.Summary{Pins: []pinset.Pin{{}}, Holdings: tc.holdings}
 		for _, h := range tc.holdings {

@@ -35,8 +35,15 @@ func (a *Account) FindBase(c cid.Cid, placementKey pinset.PlacementKey) (base ci
 
 // SuspectBase has the base of an incomplete DAG checked. The missing block can be one that they share.
 func (a *Account) SuspectBase(c cid.Cid, placementKey pinset.PlacementKey) {
-	if base, size := a.FindBase(c, placementKey); size > 0 && a.cfg.Checks != nil {
-		a.cfg.Checks.CheckSoon(base)
+	if base, size := a.FindBase(c, placementKey); size > 0 {
+		a.Suspect(base)
+	}
+}
+
+// Suspect has a copy checked, because it may have lost blocks.
+func (a *Account) Suspect(c cid.Cid) {
+	if a.cfg.Checks != nil {
+		a.cfg.Checks.CheckSoon(c)
 	}
 }
 

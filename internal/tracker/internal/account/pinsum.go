@@ -14,11 +14,11 @@ var pinSeed = maphash.MakeSeed()
 
 // PinHash returns the same number for equal pins, until the program ends. Its seed is secret, so
 // nobody can choose two sets of pins with the same sum.
-func PinHash(p pinset.NodePin) uint64 { return maphash.Comparable(pinSeed, p) }
+func PinHash(p ledger.PinKey) uint64 { return maphash.Comparable(pinSeed, p) }
 
 // PinSum lets a resync compare the node's pins with the ledger without reading the ledger.
 type PinSum struct {
-	Hashes  uint64    // sum of PinHash over the pins that pinfold has made on the node, except wrappers
+	Hashes  uint64    // sum of PinHash over the pins that pinfold has made on the node
 	Special int       // number of entries that a resync must read even if the node has all those pins
 	Garbage []cid.Cid // entries with nothing but garbage; those beyond maxListedGarbage count as Special
 }
@@ -31,14 +31,14 @@ func (s *PinSum) count(k cid.Cid, e ledger.Entry, n int) {
 	if e.State == pinset.StatusUndefined {
 		return
 	}
-	if e.Actual > ledger.Nothing && !e.Wrapped {
-		s.Hashes += uint64(n) * PinHash(pinset.NodePin{CID: e.PinnedCID(k), Mode: e.Actual.Mode(), Name: e.Name})
+	if e.Actual > ledger.Nothing {
+		s.Hashes += uint64(n) * PinHash(e.PinKey(k))
 	}
 
 	if e.IsGarbage() && e.Held() == ledger.Nothing && s.listGarbage(k, n) {
 		return
 	}
-	hasOtherPin := e.Wrapped || e.External > ledger.Nothing || e.Fallback > ledger.Nothing
+	hasOtherPin := e.Beside || e.External > ledger.Nothing
 	if hasOtherPin || e.HasGarbage() || e.InTrash() {
 		s.Special += n
 	}

@@ -64,7 +64,6 @@ func TestRunSaysWhyItHasEnded(t *testing.T) {
 		{"the data is too large", partstest.DAGSize - 1, nil, nil, OverQuota, pinset.StatusRefused},
 		{"the node fails", plenty, ipfsclienttest.Fail(errors.New("broken")), nil, Failed, pinset.StatusPinError},
 		{"the node is offline", plenty, ipfsclienttest.Refuse, nil, Interrupted, pinset.StatusQueued},
-		{"the owner pins it", plenty, ipfsclienttest.Fail(pinset.ErrPinnedByOwner), nil, OwnerPinned, pinset.StatusQueued},
 		{"nobody has the data", plenty, ipfsclienttest.Hang, nil, Stalled, pinset.StatusWaiting},
 		{"the pin is removed", plenty, ipfsclienttest.Hang, unpin, Abandoned, pinset.StatusQueued},
 	} {

@@ -32,7 +32,6 @@ const (
 	NotBegun    // there was no space or no traffic to reserve
 	Interrupted // the peer stops, the node is offline, or the ledger cannot be written
 	Abandoned   // the CID is no longer assigned to this peer
-	OwnerPinned // the node's owner has pinned the same data meanwhile
 	NearQuota   // the next attempt must check the disk quota before each block
 )
 

@@ -29,7 +29,6 @@ type Ledger struct {
 	store    ds.Batching
 	others   []ds.Key // for each cluster that this peer has left, the key under which its entries are stored
 	replicas ds.Key
-	cluster  string
 
 	unsynced atomic.Bool // whether some changes may not be on disk yet
 
@@ -41,7 +40,7 @@ var clustersKey = ds.NewKey("/tracker/clusters")
 
 // Open returns the ledger of a cluster.
 func Open(ctx context.Context, store ds.Batching, cluster string) (*Ledger, error) {
-	l := &Ledger{store: store, replicas: replicasKey(cluster), cluster: cluster}
+	l := &Ledger{store: store, replicas: replicasKey(cluster)}
 	known, err := store.Has(ctx, clustersKey.ChildString(cluster))
 	if err == nil && !known { // write the key that marks the cluster only once, not at each start
 		if err = store.Put(ctx, clustersKey.ChildString(cluster), []byte{}); err == nil {
@@ -71,12 +70,6 @@ func Open(ctx context.Context, store ds.Batching, cluster string) (*Ledger, erro
 }
 
 func replicasKey(cluster string) ds.Key { return ds.NewKey("/tracker/items/" + cluster) }
-
-// LostNames returns a second ledger of the same cluster. It has the last entries of the pins that have lost
-// their names on the node.
-func (l *Ledger) LostNames() *Ledger {
-	return &Ledger{store: l.store, replicas: ds.NewKey("/tracker/lost-names/" + l.cluster), cluster: l.cluster}
-}
 
 // Get returns a replica's entry, or the zero value if there is none.
 func (l *Ledger) Get(ctx context.Context, c cid.Cid) (Entry, error) {

@@ -55,7 +55,6 @@ func (n *Node) CheckIdentity(ctx context.Context) error {
 				pinset.DoConfigSet.With("ipfs.id", now)))
 		return nil
 	case string(known) != now:
-		n.isNew.Store(len(known) > 0)
 		if err := n.cfg.Store.Put(ctx, nodeKey, []byte(now)); err != nil {
 			return err
 		}
@@ -68,9 +67,6 @@ func (n *Node) CheckIdentity(ctx context.Context) error {
 	wait.Signal(n.usable)
 	return nil
 }
-
-// IsNew reports whether the owner has confirmed another node since this peer has started.
-func (n *Node) IsNew() bool { return n.isNew.Load() }
 
 // DiskError returns pinset.ErrDiskAway while the node's disk is away.
 func (n *Node) DiskError() error {

@@ -18,6 +18,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,11 +39,13 @@ type Reader interface {
 	DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode) (pinset.Progress, error)
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
 	LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error)
+	HasOwner() bool
 }
 
 // Client is everything that the tracker needs from the IPFS node. See ipfsclient.Node.
 type Client interface {
 	Reader
+	ipfsclient.Importer
 	Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
 	Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
@@ -64,6 +67,7 @@ type Config struct {
 	Prefix        ledger.PinPrefix
 	NodeID        string
 	KeepsUnpinned bool
+	Dedicated     bool
 	Checks        interface{ DiskError() error }
 	Resync        chan struct{} // gets a signal when the node is back online
 	Log           *slog.Logger
@@ -78,21 +82,17 @@ type Node struct {
 	usable         chan struct{}
 	writable       chan struct{}
 	isCluster      atomic.Bool
-	isNew          atomic.Bool
-	dropsNames     atomic.Bool
 	outageIsStored atomic.Bool
 
 	mu       sync.Mutex
 	status   Status
 	answered time.Time // when the node last answered, or when Start was called
-
-	onlineSince time.Time
 }
 
 // Open returns a Node, and sends no request yet. An outage from before the start goes on, so that a
 // restart of this peer does not give the node another restartTime.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
-	n := &Node{Reader: cfg.Client, cfg: cfg, usable: make(chan struct{}, 1), writable: make(chan struct{}, 1), onlineSince: time.Now()}
+	n := &Node{Reader: cfg.Client, cfg: cfg, usable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
 	found, err := cfg.Store.Has(ctx, outageKey)
 	if err != nil {
 		return nil, err
@@ -127,15 +127,9 @@ func (n *Node) RepoStat(ctx context.Context) (pinset.RepoStat, error) {
 	stat, err := n.cfg.Client.RepoStat(ctx)
 	if err == nil {
 		n.isCluster.Store(stat.Cluster != "")
-		n.dropsNames.Store(stat.DropsNames)
 	}
 	return stat, err
 }
-
-// TakesFallbacks reports whether an owner's pin on the node can get a fallback. It cannot if another cluster
-// serves as the node, because that shows no pins of an owner. Nor can it if the node keeps no names of pins:
-// pinfold's own pins then look like the owner's, so it could never recognise a fallback and remove it.
-func (n *Node) TakesFallbacks() bool { return !n.IsCluster() && !n.dropsNames.Load() }
 
 // IsCluster reports whether another cluster serves as the node, according to the last RepoStat.
 func (n *Node) IsCluster() bool { return n.isCluster.Load() }

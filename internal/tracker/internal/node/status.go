@@ -93,13 +93,6 @@ func (n *Node) set(p *Problem, err error) {
 // IsOffline reports whether requests to the node fail.
 func (n *Node) IsOffline() bool { return n.Status().Offline.Present() }
 
-// OnlineSince returns when the node has last come back online, or else when Open was called.
-func (n *Node) OnlineSince() time.Time {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.onlineSince
-}
-
 // Usable gets a signal when the node is back online, or has been found to be the right one.
 func (n *Node) Usable() <-chan struct{} { return n.usable }
 
@@ -120,7 +113,6 @@ func (n *Node) NoteOnline() {
 		n.cfg.Log.Info("IPFS node is back online", logs.Ends(offlineMessage))
 		wait.Signal(n.usable)
 		wait.Signal(n.cfg.Resync)
-		n.onlineSince = time.Now()
 	}
 	if n.status.Outage.Present() {
 		n.cfg.Log.Info("the copies on this computer count again", logs.Ends(outageMessage))

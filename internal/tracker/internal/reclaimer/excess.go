@@ -100,10 +100,10 @@ func (r *Reclaimer) findCopies(ctx context.Context, bytes uint64, why purpose) (
 				// Trash is left to findFresh, which takes only copies without a pin. A cut copy still has its
 				// pin, so it is a candidate here if it is fresh.
 				mustStay := e.InTrash() && !(e.Retention.IsCut() && e.Retention.IsFresh())
-				if mustStay || e.Actual == ledger.Nothing || e.State != pinset.StatusPinned || (e.Desired > ledger.Nothing) != assigned {
+				if mustStay || e.Actual == ledger.Nothing || e.Beside || e.State != pinset.StatusPinned || (e.Desired > ledger.Nothing) != assigned {
 					continue
 				}
-				if c, err := r.asExcess(ctx, it, k); err != nil {
+				if c, err := r.asExcess(ctx, it, k, k); err != nil {
 					return nil, false, err
 				} else if c != nil && why.takes(c) {
 					candidates = append(candidates, *c)
@@ -122,12 +122,13 @@ func (r *Reclaimer) findCopies(ctx context.Context, bytes uint64, why purpose) (
 	return found, soon, nil
 }
 
-// asExcess returns nil if this peer's copy of a DAG is not of the given kind, if a pin needs it, or if it
+// asExcess returns nil if this peer's copy of a DAG is of no kind between the given ones, if a pin needs it, or if it
 // is not pinned any more, and so belongs into the trash.
-func (r *Reclaimer) asExcess(ctx context.Context, it ledger.Replica, k kind) (*Candidate, error) {
+func (r *Reclaimer) asExcess(ctx context.Context, it ledger.Replica, first, last kind) (*Candidate, error) {
 	view := r.holders.View()
 	pins, w, err := r.holders.Read(ctx, view, it.CID)
-	if err != nil || ledger.PinnedDepth(pins) < it.Entry.Actual || kindOf(w) != k {
+	k := kindOf(w)
+	if err != nil || ledger.PinnedDepth(pins) < it.Entry.Actual || k < first || k > last {
 		return nil, err
 	}
 

@@ -53,9 +53,10 @@ type Config struct {
 	Trash      *trash.Trash
 	Reconciler *reconciler.Reconciler
 
-	CollectGarbage  func(context.Context) error   // see tracker.Config
-	ExplainShortage func(pinset.Todo) pinset.Todo // likewise
-	Resync          chan struct{}                 // gets a signal when the method CollectGarbage should be called soon
+	CollectGarbage  func(context.Context) error         // see tracker.Config
+	ExplainShortage func(pinset.Todo) pinset.Todo       // likewise
+	OthersKeep      func(context.Context, cid.Cid) bool // likewise
+	Resync          chan struct{}                       // gets a signal when the method CollectGarbage should be called soon
 	Log             *slog.Logger
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
@@ -24,8 +25,9 @@ type facts struct {
 	incomplete      nodePin      // the node's pin if some of its blocks are missing; otherwise zero
 	sharedPin       bool         // pinfold made the pin on the node for a cluster that this peer has left
 	heldElsewhere   bool         // a cluster that this peer has left still needs the copy
-	pinnedByOthers  bool         // this peer has no wrapper, but the node has another pin of the CID
-	onlyFallback    bool         // the node has a fallback, and no pin of the CID itself
+	plain           nodePin      // if the entry is Wrapped, the node's complete pin of the CID itself, whoever has made it
+	converts        bool         // pinfold's pin of the CID itself is to be replaced by a wrapper
+	elsewhere       bool         // see deletion.Facts
 	importing       bool         // the DAG was just imported, and its pin is not in the pinset yet
 	neededByParent  bool         // the DAG is the largest remnant of a DAG that this peer is fetching
 	covered         bool         // this peer can remove data that is not assigned to it, because enough other members hold it
@@ -61,20 +63,21 @@ const (
 	actNothing verb = iota // the CID needs no action
 	actKeep                // keep the copy and decide again at action.at
 	actFetch               // pin the CID on the node
+	actWrap                // pin the wrapper of data that another pin holds, then decide again
 	actUnpin               // unpin the CID on the node, then decide again
 	actForget              // delete the ledger entry
 	actRefuse              // the CID cannot be held for now; the reason is in the ledger entry
 )
 
 func (v verb) String() string {
-	return [...]string{"nothing", "keep", "fetch", "unpin", "forget", "refuse"}[v]
+	return [...]string{"nothing", "keep", "fetch", "wrap", "unpin", "forget", "refuse"}[v]
 }
 
 // action is what the tracker does next with a CID.
 type action struct {
 	verb  verb
 	entry ledger.Entry     // new ledger entry of the CID; stored before the IPFS node is asked to pin or unpin
-	mode  pinset.Mode      // mode of the pin to add or remove; only used with actFetch and actUnpin
+	mode  pinset.Mode      // mode of the pin to add or remove; only used with actFetch, actWrap and actUnpin
 	at    time.Time        // when to decide again; only used with actKeep
 	why   deletion.Verdict // only used with actUnpin
 	kept  pinset.Reason    // why a copy stays that is not assigned to this peer; only used with actKeep
@@ -83,7 +86,7 @@ type action struct {
 
 func (a *action) done() bool {
 	switch a.verb {
-	case actFetch, actUnpin:
+	case actFetch, actWrap, actUnpin:
 		return a.ended
 	}
 	return true
@@ -120,24 +123,39 @@ func decide(now time.Time, f facts) action {
 		return action{verb: actForget, entry: garbageEntry(now, &f)}
 	case target == ledger.Nothing:
 		return unpinOurs(now, &f, why)
+	case ours && f.node.depth >= target && !f.broken && f.converts && !e.Wrapped:
+		return action{verb: actWrap, entry: *e, mode: f.node.depth.Mode()}
 	case ours && f.node.depth >= target && !f.broken:
 		return useOurPin(now, &f, target, st, why)
+	case f.node.depth < target && f.ownersDepth() >= target:
+		return wrapOwnersData(now, &f, target)
 	case !ours && f.node.depth >= target:
 		return useExternalPin(now, &f, st)
 	case !ours && f.assigned.Depth > ledger.Nothing && f.node.depth >= f.assigned.Depth:
-		e.Handoff = ledger.Nothing // pinfold's temporary pin is gone, but a pin by the node's owner covers the assigned part
+		e.Handoff = ledger.Nothing // pinfold's temporary pin is gone, but the other pin covers the assigned part
 		return useExternalPin(now, &f, st)
 	}
 
 	recordMissing(now, &f, target, ours)
-	if f.node.depth > ledger.Nothing && !ours {
-		return refuse(now, &f, pinset.ReasonOwnerPin, externalPinInTheWay)
-	}
+	e.Wrapped = e.Wrapped || f.node.depth > ledger.Nothing && !ours // a new pin would replace that one
 	return fetchMissing(now, &f, target)
 }
 
 func (f *facts) isOurs(p nodePin) bool {
 	return p.depth > ledger.Nothing && f.prefix.Matches(p.name) && (p.name == f.entry.Name || f.sharedPin)
+}
+
+// ownersDepth returns how much of the DAG the node's owner has pinned beside the place of pinfold's wrapper.
+func (f *facts) ownersDepth() ledger.Depth {
+	if wrapper.MarkIn(f.plain.name) != "" {
+		return ledger.Nothing
+	}
+	return f.plain.depth
+}
+
+// isBeside reports whether the owner's pin holds all that pinfold's does.
+func (f *facts) isBeside() bool {
+	return f.node.depth > ledger.Nothing && f.ownersDepth() >= f.node.depth
 }
 
 // garbage is the verdict on data that has never counted as a copy, such as a fetch that does not fit.
@@ -147,7 +165,7 @@ func garbage() deletion.Verdict { return deletion.Decide(deletion.Facts{Claim: d
 // CID's data counts towards the disk quota until the IPFS node has deleted it.
 func garbageEntry(now time.Time, f *facts) ledger.Entry {
 	bytes := f.entry.UsedBytes()
-	if !f.keepsUnpinned || f.collected || bytes == 0 || f.node.depth > ledger.Nothing || f.pinnedByOthers {
+	if !f.keepsUnpinned || f.collected || bytes == 0 || max(f.node.depth, f.plain.depth) > ledger.Nothing {
 		return ledger.Entry{}
 	}
 	if f.entry.IsGarbage() {
@@ -186,6 +204,7 @@ func keepDepth(now time.Time, f *facts, ours bool) (ledger.Depth, stay, deletion
 		e.Apply(retention.Removed{At: f.periods.At(now)})
 		removal := e.Retention.Removal(now, f.periods)
 		removal.Awaited = f.awaited
+		removal.Elsewhere = f.elsewhere && f.pinCount == 0
 		if why = deletion.Decide(removal); !why.Allowed() {
 			if damaged && f.pinCount == 0 {
 				e.Apply(retention.Damaged{})
@@ -291,7 +310,7 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 	// ledger was restored, or a crash has lost that record. So keep it, unless it is larger than expected.
 	unrecorded := due && e.Actual == ledger.Nothing && e.UsedBytes() > 0 && e.Size > max(e.Expected, f.assigned.Size)
 	fresh := f.fetched && (due || e.Actual < target) || unrecorded // a copy that was just fetched must fit into the disk quota, even if it is only temporary
-	mustStay := f.sharedPin || e.Fallback >= f.node.depth
+	mustStay := f.sharedPin || f.isBeside() || e.Beside || e.Inherited
 	exceedsQuota := fresh && !mustStay && f.space.Over(e.Size)
 	if exceedsQuota {
 		e.Expected = max(e.Expected, e.Size)
@@ -312,8 +331,7 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 
 	e.Actual = f.node.depth
 	e.Name = f.node.name
-	e.External = ledger.Nothing
-	e.ExternalName = ""
+	f.recordOwnersPin(f.node.depth)
 	clearFailure(e)
 
 	needsOnlyRoot := due && f.node.depth > target && !f.heldElsewhere && !f.sharedPin
@@ -330,9 +348,37 @@ func useOurPin(now time.Time, f *facts, target ledger.Depth, st stay, why deleti
 	return action{verb: actNothing, entry: *e}
 }
 
-// useExternalPin records in the ledger entry that the node's owner has pinned the CID.
-// It returns an action that changes nothing on the node, because pinfold needs no pin of
-// its own.
+// recordOwnersPin updates the entry for a pin of pinfold's that has the given depth.
+func (f *facts) recordOwnersPin(x ledger.Depth) {
+	e := &f.entry
+	isBeside := f.ownersDepth() >= x
+	e.Inherited = !isBeside && (e.Inherited || e.Beside)
+	e.Beside = isBeside
+	e.External = ledger.Nothing
+	e.ExternalName = ""
+	if isBeside {
+		e.Size = 0
+		e.ExternalName = f.plain.name
+		e.Apply(retention.Protected{}) // the node's owner had the data without pinfold
+	}
+}
+
+// wrapOwnersData decides to pin data that the node's owner has. That needs neither space nor traffic.
+func wrapOwnersData(now time.Time, f *facts, target ledger.Depth) action {
+	e := &f.entry
+	if !e.Exists() || e.Unpinning() {
+		e.SetState(pinset.StatusQueued, now)
+	}
+	if e.Name == "" {
+		e.Name = f.assigned.Name
+	}
+
+	e.Beside = true // so that the copy stays, even if the owner's pin goes before the next inspection
+	return action{verb: actWrap, entry: *e, mode: target.Mode()}
+}
+
+// useExternalPin records in the ledger entry that a pin holds the CID which pinfold does not manage.
+// It returns an action that changes nothing on the node.
 func useExternalPin(now time.Time, f *facts, st stay) action {
 	e := &f.entry
 	recordExternalPin(e, f.node)
@@ -349,7 +395,7 @@ func recordExternalPin(e *ledger.Entry, by nodePin) {
 	e.Size = 0
 	e.External = by.depth
 	e.ExternalName = by.name
-	e.Apply(retention.Protected{}) // the node's owner had the data without pinfold
+	e.Apply(retention.Protected{}) // the data is older than this entry
 }
 
 func clearFailure(e *ledger.Entry) {
@@ -372,8 +418,10 @@ func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 	placed := f.node.depth
 	external := ledger.Nothing
 	if !ours {
-		placed = ledger.Nothing
 		external = f.node.depth
+	}
+	if !ours || f.broken {
+		placed = ledger.Nothing
 	}
 	if target > f.assigned.Depth {
 		e.Handoff = target
@@ -381,7 +429,7 @@ func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 
 	switch {
 	case e.Held() <= f.node.depth && e.Actual <= placed:
-	case e.Actual > placed && !e.Unpinning() && f.incomplete.depth == ledger.Nothing:
+	case e.Actual > placed && !e.Unpinning() && f.incomplete.depth == ledger.Nothing && !f.broken:
 		e.SetState(pinset.StatusUnexpected, now)
 		e.Explain(pinset.ReasonUnpinned, "another program removed the pin from the IPFS node")
 	default:
@@ -397,14 +445,14 @@ func recordMissing(now time.Time, f *facts, target ledger.Depth, ours bool) {
 	}
 
 	e.Actual = min(e.Actual, placed)
+	e.Inherited = f.broken && (e.Inherited || e.Beside)
+	e.Beside = false
 	e.External = external
 	e.ExternalName = ""
 	if external > ledger.Nothing {
 		e.ExternalName = f.node.name
 	}
 }
-
-const externalPinInTheWay = "the owner of the IPFS node has pinned only the first block of this data. Before pinfold can pin all of it, remove that pin: ipfs pin rm CID"
 
 func refuse(now time.Time, f *facts, why pinset.Reason, details string) action {
 	return action{verb: actRefuse, entry: scheduler.Refuse(now, f.cid, f.entry, why, details)}
@@ -447,9 +495,6 @@ func fetchMissing(now time.Time, f *facts, target ledger.Depth) action {
 		// create a pin with this name.
 		e.Name = f.assigned.Name
 		e.V0 = f.assigned.V0
-	}
-	if f.broken && f.onlyFallback { // to pin the fallback again, Kubo would first remove it
-		e.Wrapped = false
 	}
 	return action{verb: actFetch, entry: *e, mode: target.Mode()}
 }

@@ -39,8 +39,9 @@ func TestDecide(t *testing.T) {
 		{"wanted, not there", facts{assigned: whole, pinCount: 1, entry: queued, space: roomy}, actFetch, pinset.StatusQueued},
 		{"wanted, there", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.WholeDAG, ourName}}, actNothing, pinset.StatusPinned},
 		{"wanted, only the root there, ours", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.OneBlock, ourName}, space: roomy}, actFetch, pinset.StatusQueued},
-		{"wanted, the owner's is there", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.WholeDAG, "mine"}}, actNothing, pinset.StatusPinned},
-		{"wanted, the owner has the root", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.OneBlock, "mine"}, space: roomy}, actRefuse, pinset.StatusRefused},
+		{"wanted, an external pin is there", facts{assigned: whole, pinCount: 1, entry: queued, node: nodePin{ledger.WholeDAG, "mine"}}, actNothing, pinset.StatusPinned},
+		{"wanted, the owner has the root", facts{assigned: whole, pinCount: 1, entry: queued, plain: nodePin{ledger.OneBlock, "mine"}, space: roomy}, actFetch, pinset.StatusQueued},
+		{"wanted, the owner has it, and no space", facts{assigned: whole, pinCount: 1, entry: queued, plain: nodePin{ledger.WholeDAG, "mine"}}, actWrap, pinset.StatusQueued},
 		{"wanted, gone", facts{assigned: whole, pinCount: 1, entry: placed, space: roomy}, actFetch, pinset.StatusUnexpected},
 		{"wanted, gone, no room now", facts{assigned: whole, pinCount: 1, entry: placed}, actRefuse, pinset.StatusRefused},
 		{"wanted, blocks gone", facts{assigned: whole, pinCount: 1, entry: placed, node: nodePin{ledger.WholeDAG, ourName}, broken: true, space: roomy}, actFetch, pinset.StatusQueued},
@@ -125,7 +126,7 @@ func naive(now time.Time, f facts) verb {
 	}
 
 	need := max(e.Expected, f.assigned.Size)
-	if e.Actual > f.node.depth || e.Actual > ledger.Nothing && !mine {
+	if e.Actual > f.node.depth || e.Actual > ledger.Nothing && (!mine || f.broken) {
 		need = max(need, e.Size)
 	}
 
@@ -150,17 +151,17 @@ func naive(now time.Time, f facts) verb {
 		return actUnpin
 	case goal == ledger.Nothing:
 		return actForget
-	case foreign && tooShallow:
-		return actRefuse
-	case foreign && f.assigned.Depth == ledger.Nothing:
+	case f.node.depth < goal && f.plain.depth >= goal:
+		return actWrap
+	case foreign && !tooShallow && f.assigned.Depth == ledger.Nothing:
 		return actKeep
-	case foreign:
+	case foreign && !tooShallow:
 		return actNothing
 	case needsFetch && fits:
 		return actFetch
 	case needsFetch:
 		return actRefuse
-	case mustFit && !f.sharedPin && overQuota:
+	case mustFit && !f.sharedPin && overQuota && f.plain.depth < f.node.depth:
 		return actUnpin
 	case obliged:
 		return actKeep
@@ -200,6 +201,9 @@ func randomFacts(rng *rand.Rand) facts {
 		f.node.name = []string{ourName, ourName, "mine", "", ourName + "y"}[rng.IntN(5)]
 		f.heldElsewhere = rng.IntN(4) == 0
 		f.sharedPin = f.heldElsewhere && flip()
+	}
+	if flip() {
+		f.plain = nodePin{ledger.Depth(rng.IntN(3)), "mine"}
 	}
 	return f
 }
@@ -241,7 +245,7 @@ func safe(t *testing.T, f facts, a action) {
 			t.Fatalf("%+v:\nunpins what is wanted", f)
 		}
 	case actFetch:
-		if f.node.depth > ledger.Nothing && !exact && !f.sharedPin {
+		if f.node.depth > ledger.Nothing && !exact && !f.sharedPin && !a.entry.Wrapped {
 			t.Fatalf("%+v:\npins over somebody else's pin", f)
 		}
 		if !f.prefix.Matches(a.entry.Name) {

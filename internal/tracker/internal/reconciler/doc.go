@@ -13,12 +13,13 @@
 //     of that time, but not tracker.keep.
 //   - "kept by others": the copy is not assigned to this peer, the grace period is over, and the holders
 //     have confirmed theirs (checkExcess). With the cause Confirmed, the space was needed, so there is no grace period.
-//     If a change of options has left only one holder, the time in the trash is over, too.
+//     If a change of options has left only one holder, the time in the trash is over, too. With the cause
+//     Elsewhere, the copy has never fitted, and another member has the data in its trash.
 //   - "the owner says so": the person at this computer has emptied the trash, or has deleted unlisted
 //     data (also DeleteUnlistedPin).
 //   - "not a copy": the data was provisional, such as an import whose pin never came. Or it has just
-//     arrived, and does not fit into the quota (useOurPin, unpinOversized, protect). Or the pin is a
-//     fallback, and another pin holds its data (unpinFallback).
+//     arrived, and does not fit into the quota (useOurPin, unpinOversized, protect). Or a wrapper
+//     has taken the pin's place (unpinPlain).
 //
 // A peer that leaves the cluster asks for the same verdicts in leaveVerdict.
 package reconciler

@@ -38,11 +38,7 @@ func (im *Importer) Protect(ctx context.Context, dag pinset.ImportedDAG) (settle
 		dag.Name = im.rc.prefix.PinName(dag.Name)
 	}
 	settled = im.rc.markImporting(pinset.V1(dag.CID))
-	protect := func(g *inspection) error { return im.protect(ctx, g, dag) }
-	if err = im.rc.pinLocalData(ctx, dag.CID, protect); errors.Is(err, pinset.ErrPinnedByOwner) {
-		err = im.rc.pinLocalData(ctx, dag.CID, protect) // try again to record the owner's pin, which an ipfs-cluster lists only after a moment
-	}
-	if err != nil {
+	if err = im.rc.pinLocalData(ctx, dag.CID, func(g *inspection) error { return im.protect(ctx, g, dag) }); err != nil {
 		settled()
 		return nil, pinset.Wrap(pinset.KindOf(err), err, "pin the imported data %s", dag.CID)
 	}
@@ -61,15 +57,13 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 	ours := g.node.name == dag.Name || g.lease.Entry().Actual > ledger.Nothing && g.node.name == g.lease.Entry().Name
 	switch {
 	case g.node.depth == ledger.WholeDAG && ours:
-		e.Name = g.node.name // a worker could have mistaken the new pin for one by the node's owner, so correct the entry
+		e.Name = g.node.name // a worker could have mistaken the new pin for an external one, so correct the entry
 		e.External = ledger.Nothing
-		e.ExternalName = ""
 	case g.node.depth == ledger.WholeDAG:
 		recordExternalPin(e, g.node)
-	case g.node.depth == ledger.OneBlock && !ours:
-		return pinset.Errorf(pinset.KindConflict, "%s", externalPinInTheWay)
-	default:
+	case e.Actual == ledger.Nothing:
 		e.Name = dag.Name
+		e.External = ledger.Nothing
 	}
 
 	if e.Actual == ledger.Nothing {
@@ -82,7 +76,7 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 		g.incomplete = nodePin{}
 	}
 
-	isNew := e.External == ledger.Nothing && e.Actual < ledger.WholeDAG
+	isNew := max(e.Held(), g.ownersDepth()) < ledger.WholeDAG
 	if dag.PlacementKey != 0 && isNew {
 		e.PlacementKey = uint64(dag.PlacementKey)
 		im.rc.account.NoteOverlap(&g.lease.Space, im.rc.account.MeasureOverlap(ctx, g.cid, e, dag.Size))
@@ -104,58 +98,69 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 // Adopt turns a pin that the node's owner made into a pin by pinfold.
 // See the tracker's method of this name.
 func (im *Importer) Adopt(ctx context.Context, c cid.Cid) error {
-	err := im.rename(ctx, c, func(g *inspection) error { return im.adopt(ctx, g) })
+	err := im.rc.pinLocalData(ctx, c, func(g *inspection) error {
+		if err := errors.Join(g.readPins(ctx), g.inspectNode(ctx)); err != nil {
+			return err
+		}
+		x := g.adoptable()
+		if x == ledger.Nothing {
+			return nil
+		}
+
+		size, err := g.measureStored(ctx, x)
+		if pinset.KindOf(err) == pinset.KindNotFound {
+			return pinset.Errorf(pinset.KindConflict, "the IPFS node does not have all blocks of the data").WithHint("list the missing blocks: ipfs pin verify")
+		}
+		if err != nil {
+			return err
+		}
+		return im.adopt(ctx, g, x, size)
+	})
 	return pinset.Wrap(pinset.KindOf(err), err, "adopt %s", c)
 }
 
-func (im *Importer) adopt(ctx context.Context, g *inspection) error {
-	if err := errors.Join(g.readPins(ctx), g.inspectNode(ctx)); err != nil {
-		return err
+// adoptable returns the depth of the CID's own pin, unless a pinfold has made that.
+func (g *inspection) adoptable() ledger.Depth {
+	if g.entry.Wrapped || g.prefix.Matches(g.node.name) {
+		return g.ownersDepth()
 	}
-	if g.node.depth == ledger.Nothing || im.rc.prefix.Matches(g.node.name) {
-		return nil
-	}
+	return g.node.depth
+}
 
-	call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
+// measureStored returns the size of a part of the DAG. The error is KindNotFound if the node lacks a block.
+func (g *inspection) measureStored(ctx context.Context, x ledger.Depth) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 	defer cancel()
-	c := g.entry.PinnedCID(g.cid)
-	mode := g.node.depth.Mode()
-	size, err := im.rc.node.DAGSize(call, c, mode)
-	switch {
-	case pinset.KindOf(err) == pinset.KindNotFound && err != nil: // to rename a pin, Kubo pins the DAG again, which needs all blocks
-		return pinset.Errorf(pinset.KindConflict, "the IPFS node does not have all blocks of the data").WithHint("list the missing blocks: ipfs pin verify")
-	case err != nil:
-		return err
-	}
+	size, err := g.rc.node.DAGSize(ctx, g.pinnedCID(), x.Mode())
+	return size.Bytes, err
+}
 
-	// A refusal must leave no guard, which would keep the data after the owner has unpinned it.
-	if err := im.reserve(ctx, g, g.node.depth, size.Bytes); err != nil {
-		return err
-	}
-	// A guard is a wrapper, like a fallback. Another cluster gets none, because it would list the guard as an
-	// item of its own.
-	isGuarded := im.rc.node.TakesFallbacks()
-	if isGuarded {
-		if err := im.rc.node.AddGuard(call, c, mode); err != nil {
-			return err
-		}
-	}
-
+// adopt makes the data of the adoptable pin an ordinary copy. If the entry is Wrapped, the wrapper replaces that pin.
+// Otherwise only the ledger changes. A copy that is not assigned to this peer stays until the holders confirm theirs.
+func (im *Importer) adopt(ctx context.Context, g *inspection, x ledger.Depth, size uint64) error {
 	e := &g.entry
-	e.Name = g.assigned.Name
+	if e.Actual == ledger.Nothing {
+		e.Name = g.assigned.Name
+	}
 	e.External = ledger.Nothing
-	e.ExternalName = ""
-	e.Apply(retention.Protected{}) // the data is older than its pin
-	g.assigned.Record(e, len(g.pins))
-	if err := im.pinAs(ctx, g, g.node.depth, size.Bytes, true); err != nil || !isGuarded {
+	e.Beside = false
+	e.Apply(retention.Protected{})          // the data is older than its pin
+	g.assigned.Record(e, 1)                 // the pinset has had a pin, even if it was just removed
+	im.rc.trash.NotePins(e, g.view, g.pins) // so that a removal goes through the trash from now on
+
+	owners := g.plain
+	g.plain = nodePin{}
+	if err := im.pinAs(ctx, g, max(x, e.Actual), size, e.Wrapped && g.node.depth < x); err != nil || !e.Wrapped {
 		return err
 	}
-	return im.rc.node.RemoveGuard(ctx, c, mode)
+	g.plain = owners
+	return g.unpinPlain(ctx)
 }
 
 // reserve reserves the lent space that a new pin of size bytes needs, until the lease ends.
 func (im *Importer) reserve(ctx context.Context, g *inspection, x ledger.Depth, size uint64) error {
-	if g.lease.Entry().Actual >= x || im.room.ReserveImport(ctx, &g.lease.Space, g.lease.Entry(), size) {
+	old := g.lease.Entry()
+	if old.Actual >= x && !old.Beside || g.ownersDepth() >= x || im.room.ReserveImport(ctx, &g.lease.Space, old, size) {
 		return nil
 	}
 	return pinset.NoSpace("the data needs %s, and too little is left of the disk space lent to pinfold", pinset.FormatSize(size)).
@@ -177,6 +182,7 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, si
 		if pin {
 			// Write the pin's name to the ledger first. After a crash, the tracker then knows that
 			// the pin is its own.
+			e.Wrapped = e.Wrapped || im.rc.node.HasOwner()
 			asked := *e
 			asked.SetState(pinset.StatusQueued, time.Now())
 			asked.TrafficWait = false
@@ -186,7 +192,7 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, si
 
 			call, cancel := context.WithTimeout(ctx, node.WalkTimeout)
 			defer cancel()
-			if err := im.rc.node.Pin(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name, ReplaceExternal: g.node.depth > ledger.Nothing && !im.rc.prefix.Matches(g.node.name)}); err != nil {
+			if err := im.rc.node.Pin(call, g.cid, *e, pinset.PinOptions{Mode: x.Mode(), Name: e.Name}); err != nil {
 				return err
 			}
 		}
@@ -197,6 +203,7 @@ func (im *Importer) pinAs(ctx context.Context, g *inspection, x ledger.Depth, si
 		}
 		e.Actual = x
 		e.Size = max(e.Size, size)
+		g.recordOwnersPin(x)
 	}
 
 	clearFailure(e)

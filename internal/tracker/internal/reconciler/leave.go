@@ -91,51 +91,50 @@ func (d *Departure) leaveCopy(ctx context.Context, it ledger.Replica, why deleti
 	}
 	defer l.Release(scheduler.Outcome{}) // no worker runs any more
 
-	f := facts{entry: it.Entry, keepsUnpinned: d.rc.node.KeepsUnpinned()}
-	c := it.Entry.PinnedCID(it.CID)
-	pin, err := d.rc.node.FindPin(ctx, it.CID, it.Entry)
-	if err == nil {
-		f.node = nodePin{ledger.DepthOf(pin.Mode), pin.Name}
-	} else if pinset.KindOf(err) != pinset.KindNotFound {
-		return err
-	}
-
-	to := garbageEntry(time.Now(), &f)
-	if d.rc.prefix.Matches(pin.Name) && pin.Name == it.Entry.Name {
-		claimed, err := isKeptForFormerCluster(d.rc.account.Others(ctx, it.CID))
-		switch {
-		case err != nil:
+	g := &inspection{rc: d.rc, lease: l, facts: facts{cid: it.CID, entry: it.Entry, prefix: d.rc.prefix, keepsUnpinned: d.rc.node.KeepsUnpinned()}}
+	g.assigned.V0 = it.Entry.V0
+	for range rounds { // a copy can have a plain pin and two wrappers
+		if err := g.inspectNode(ctx); err != nil {
 			return err
-		case !goes: // the fetch was cancelled, or its ledger update was lost in a crash, or blocks are missing
-			w.Need(c.String(), it.Entry.Expected)
-			to = it.Entry
-			to.Actual = f.node.depth
-		case !claimed:
-			if err := d.rc.node.Unpin(ctx, it.CID, it.Entry, pin.Mode, why); err != nil {
-				return err
-			}
-			if it.Entry.Wrapped && pin.Mode == pinset.Recursive {
-				_ = d.rc.node.Unpin(ctx, it.CID, it.Entry, pinset.Direct, why) // this wrapper exists only if the pin was once direct
-			}
-			f.node = nodePin{}
-			to = garbageEntry(time.Now(), &f)
+		}
+		g.node = cmp.Or(g.node, g.incomplete)
+		if !g.isOurs(g.node) {
+			break
+		}
+
+		if !goes { // the fetch was cancelled, or its ledger update was lost in a crash, or blocks are missing
+			w.Need(g.pinnedCID().String(), it.Entry.Expected)
+			g.entry.Actual = g.node.depth
+			return l.WriteBuffered(ctx, g.entry)
+		}
+		isKept, err := isKeptForFormerCluster(d.rc.sharers(ctx, it.CID, g.entry.Wrapped))
+		if err != nil {
+			return err
+		}
+		if isKept {
+			break
+		}
+		if err := d.rc.node.Unpin(ctx, it.CID, g.entry, g.node.depth.Mode(), why); err != nil {
+			return err
 		}
 	}
-	return l.WriteBuffered(ctx, to)
+	return l.WriteBuffered(ctx, garbageEntry(time.Now(), &g.facts))
 }
 
 // addToLeaveResult counts a copy in the LeaveResult. goes is true if this peer can
 // unpin the copy.
 func (d *Departure) addToLeaveResult(ctx context.Context, it ledger.Replica, goes bool, w *pinset.LeaveResult) error {
 	e := it.Entry
-	switch {
-	case e.Actual == ledger.Nothing && e.External > ledger.Nothing:
+	if e.Beside || e.External > ledger.Nothing {
 		w.Owned++
-	case e.Actual == ledger.Nothing: // the copy was never fetched, or a crash has undone the record of its fetch
+	}
+
+	switch {
+	case e.Actual == ledger.Nothing: // the copy is external or was never fetched, or a crash has undone the record of its fetch
 	case !goes:
 		w.Need(e.PinnedCID(it.CID).String(), e.Size)
 	default:
-		claimed, err := isKeptForFormerCluster(d.rc.account.Others(ctx, it.CID))
+		claimed, err := isKeptForFormerCluster(d.rc.sharers(ctx, it.CID, e.Wrapped))
 		if err != nil {
 			return err
 		}
@@ -149,7 +148,7 @@ func (d *Departure) addToLeaveResult(ctx context.Context, it ledger.Replica, goe
 }
 
 // isKeptForFormerCluster reports whether this peer keeps a copy for a cluster that it has
-// left. The arguments are the results of Ledger.Others.
+// left. The arguments are the results of sharers.
 func isKeptForFormerCluster(others []ledger.Entry, err error) (bool, error) {
 	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Desired > ledger.Nothing || o.Held() > ledger.Nothing }), err
 }
@@ -184,12 +183,6 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 		}
 
 		for _, it := range batch {
-			// After this peer has left, nobody notices if the owner removes their pin. So the fallback is
-			// judged as this peer's copy.
-			if it.Entry.Fallback > ledger.Nothing && it.Entry.Actual == ledger.Nothing {
-				it.Entry = it.Entry.OnFallback()
-			}
-
 			list := required[it.CID]
 			ownerDecides := how == trustReports && consent
 			goes := d.rc.holders.IsCovered(ctx, list) && (ownerDecides || d.rc.holders.IsConfirmed(ctx, list, got[it.CID]))

@@ -129,7 +129,7 @@ func isBeyondHelp(err error) bool {
 	case pinset.KindNotFound, pinset.KindConflict, pinset.KindRefused, pinset.KindInvalid:
 		return true
 	}
-	return errors.Is(err, pinset.ErrPinnedByOwner) || errors.Is(err, pinset.ErrDiskFull)
+	return errors.Is(err, pinset.ErrDiskFull)
 }
 
 // MakeRemnant pins the remnant of all that the node has of a DAG.
@@ -194,7 +194,7 @@ func (g *inspection) pinRemnant(ctx context.Context, size uint64, handover sched
 		return g.rc.scheduler.Write(ctx, account.Synced, handover, scheduler.Update{Lease: g.lease, Entry: *e})
 	}
 	if g.node.depth > ledger.Nothing && !g.isOurs(g.node) {
-		return pinset.ErrPinnedByOwner
+		return pinset.Errorf(pinset.KindConflict, "the remnant has a pin that pinfold does not manage")
 	}
 
 	e.Parent = pinset.CIDText(handover.Lease.CID())

@@ -2,39 +2,32 @@ package reconciler
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/deletion"
+	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/tracker/internal/retention"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// An unlisted pin is a pin on the IPFS node that has this peer's name, but is in none of its ledgers,
+// An unlisted pin is a pin on the IPFS node that has this peer's mark, but is in none of its ledgers,
 // because the ledger was lost or comes from a backup. The tracker never removes it by itself.
 
 // UnlistedPins returns the CIDs that have an unlisted pin.
 // See the tracker's method of this name.
 func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unlisted, err error) {
 	// Reading the whole ledger is faster than looking up each pin.
-	seed := maphash.MakeSeed()
-	hashOf := func(c cid.Cid, name string) uint64 {
-		return maphash.Comparable(seed, pinset.NodePin{CID: pinset.V1(c), Name: name})
-	}
 	var listed []uint64
 	for it, err := range im.rc.account.All(ctx) {
 		if err != nil {
 			return nil, err
 		}
-		listed = append(listed, hashOf(it.CID, it.Entry.Name))
-		if it.Entry.Wrapped || it.Entry.Fallback > ledger.Nothing { // the wrapper of a direct pin links to a raw block
-			listed = append(listed, hashOf(cid.NewCidV1(cid.Raw, it.CID.Hash()), it.Entry.Name))
-		}
+		listed = append(listed, account.PinHash(it.Entry.PinKey(it.CID)))
 	}
 	slices.Sort(listed)
 
@@ -42,33 +35,33 @@ func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unliste
 		if err != nil {
 			return nil, err
 		}
-		if _, _, isGuard := im.rc.node.Guarded(pin); isGuard || !im.rc.prefix.Matches(pin.Name) {
+		key := im.rc.node.KeyOf(ctx, pin)
+		if _, found := slices.BinarySearch(listed, account.PinHash(key)); found || !key.Wrapped && !im.rc.prefix.Matches(pin.Name) {
 			continue
 		}
 
-		c := im.rc.node.Unwrap(pin.CID)
-		if _, found := slices.BinarySearch(listed, hashOf(c, pin.Name)); found {
-			continue
-		}
-		known, err := im.isInLedger(ctx, pinset.V1(c), pin.Name)
+		known, err := im.isInLedger(ctx, pinset.V1(key.CID), pin.Name, key.Wrapped)
 		if err != nil {
 			return nil, err
 		}
 		if !known {
-			unlisted = append(unlisted, pinset.Unlisted{CID: c, Mode: pin.Mode, Name: im.rc.prefix.ClusterName(pin.Name)})
+			unlisted = append(unlisted, pinset.Unlisted{CID: key.CID, Mode: key.Depth.Mode(), Name: im.rc.prefix.ClusterName(pin.Name)})
 		}
 	}
 	return unlisted, nil
 }
 
-// isInLedger reports whether this cluster or a former one knows the pin of a CID with this name.
-func (im *Importer) isInLedger(ctx context.Context, k cid.Cid, name string) (bool, error) {
+// isInLedger reports whether this cluster or a former one knows the pin of a CID or its wrapper.
+func (im *Importer) isInLedger(ctx context.Context, k cid.Cid, name string, isWrapped bool) (bool, error) {
+	knows := func(e ledger.Entry) bool {
+		return name != "" && e.Name == name || isWrapped && e.Wrapped && e.Actual > ledger.Nothing
+	}
 	e, err := im.rc.account.Get(ctx, k)
-	if err != nil || e.Name == name || im.rc.IsImporting(k) {
+	if err != nil || knows(e) || im.rc.IsImporting(k) {
 		return true, err
 	}
 	others, err := im.rc.account.Others(ctx, k)
-	return slices.ContainsFunc(others, func(o ledger.Entry) bool { return o.Name == name }), err
+	return slices.ContainsFunc(others, knows), err
 }
 
 // findUnlistedPin returns the unlisted pin of the inspected CID, and an entry that describes it.
@@ -82,7 +75,7 @@ func (im *Importer) findUnlistedPin(ctx context.Context, g *inspection, c cid.Ci
 			return pin, e, false, err
 		}
 		if err == nil && im.rc.prefix.Matches(pin.Name) {
-			known, err := im.isInLedger(ctx, g.cid, pin.Name)
+			known, err := im.isInLedger(ctx, g.cid, pin.Name, wrapped)
 			return pin, e, !known, err
 		}
 	}

@@ -158,18 +158,6 @@ type Protected struct{}
 
 func (Protected) apply(s *Stored) { s.Protected = true }
 
-// Regained means that a copy is pinfold's again, after a time in which this peer has not followed its pins.
-// They can have come and gone meanwhile, so a time in the trash begins anew. Unlisted data stays unlisted.
-type Regained struct{}
-
-func (Regained) apply(s *Stored) {
-	s.Provisional = false
-	s.Trashed = 0
-	s.TrashedUp = 0
-	s.Requested = false
-	s.Accepted = false
-}
-
 // Removed means that the pins need less than the copy. It starts the time in the trash, unless that runs.
 type Removed struct{ At Clocks }
 
