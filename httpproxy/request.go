@@ -12,7 +12,6 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
-	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -34,7 +33,8 @@ func (c *call) parse(pathArgs []string) error {
 	if enc, ok := c.options["encoding"]; ok && enc != "json" && c.remote == nil {
 		return badRequest("invalid encoding: %s", enc)
 	}
-	if w, given := c.options["pinfold-wait"]; given && goals[w].Quorum == pinner.None {
+	w, given := c.options["pinfold-wait"]
+	if _, known := goals[w]; given && !known {
 		return badRequest("pinfold-wait %q: want accepted, one, min or all", w)
 	}
 
