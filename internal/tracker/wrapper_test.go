@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -282,11 +283,11 @@ func TestInheritedCopyThatDoesNotFitGoesOnceOthersHaveIt(t *testing.T) {
 				r.pinBoth(pinset.Recursive)
 				r.node.Forget(ownersCID)
 				r.wantPins("wrapper")
-				r.wantWarning(true)
+				alarm := healthtest.Raised(t, "unpinned-but-kept", r.Health())
 
 				test(r)
 				r.wantPins()
-				r.wantWarning(false)
+				alarm.Ended(r.Health())
 			})
 		})
 	}
