@@ -1,10 +1,8 @@
 package ipfsnode
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 
 	"github.com/ipfs/boxo/blockservice"
@@ -18,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -142,53 +141,12 @@ func (n *Node) LocalSize(ctx context.Context, root cid.Cid) (size uint64, comple
 	return 0, false, ctx.Err()
 }
 
-// IndirectPins yields each block below the root of a recursive pin once. It skips each pin
-// for which filter(pin) returns false.
-func (n *Node) IndirectPins(ctx context.Context, filter func(pin cid.Cid) bool) iter.Seq2[cid.Cid, error] {
-	return func(yield func(cid.Cid, error) bool) {
-		seen := [2]*store.BlockSet{store.NewBlockSet(), store.NewBlockSet()} // one for each CID version, because Kubo lists both CIDs of a block
-		isNew := func(c cid.Cid) bool { return seen[c.Version()].Add(c) }
-		for pin, err := range n.pins.all(ctx) {
-			if err == nil && (pin.mode != pinset.Recursive || pin.incomplete || !filter(pin.cid)) {
-				continue
-			}
-			if err == nil {
-				err = dagwalk.InOrder(ctx, isNew, pin.cid, func(c cid.Cid) ([]pinset.Link, error) {
-					if !c.Equals(pin.cid) && !yield(c, nil) {
-						return nil, errStopped
-					}
-					links, _, err := n.localLinks(ctx, c)
-					return links, err
-				})
-			}
-			if errors.Is(err, errStopped) {
-				return
-			}
-			if err != nil {
-				yield(cid.Undef, fmt.Errorf("read the blocks of the pin %s: %w", pin.cid, err))
-				return
-			}
-		}
-	}
+// IndirectPins is ipfsclient.IndirectPins.
+func (n *Node) IndirectPins(ctx context.Context, include func(root cid.Cid) bool) iter.Seq2[cid.Cid, error] {
+	return ipfsclient.IndirectPins(ctx, n, include)
 }
 
-// PinAbove returns a recursive pin whose DAG contains the given block, or KindNotFound. It
-// skips each pin for which filter(pin) returns false.
-func (n *Node) PinAbove(ctx context.Context, c cid.Cid, filter func(pin cid.Cid) bool) (pin cid.Cid, err error) {
-	if has, err := n.store.Has(ctx, c); err != nil || !has {
-		return cid.Undef, pinset.NotFound("%s is not pinned indirectly", c)
-	}
-
-	// IndirectPins first passes a pin to the filter, and then yields the blocks of this pin.
-	// So the block that is found belongs to the last pin that the filter received.
-	below := n.IndirectPins(ctx, func(root cid.Cid) bool { pin = root; return filter(root) })
-	for found, err := range below {
-		if err != nil {
-			return cid.Undef, err
-		}
-		if bytes.Equal(found.Hash(), c.Hash()) { // compare only the hashes, because a block can have several CIDs
-			return pin, nil
-		}
-	}
-	return cid.Undef, pinset.NotFound("%s is not pinned indirectly", c)
+// PinAbove is ipfsclient.PinAbove.
+func (n *Node) PinAbove(ctx context.Context, c cid.Cid, include func(root cid.Cid) bool) (cid.Cid, error) {
+	return ipfsclient.PinAbove(ctx, n, c, include)
 }
