@@ -4,11 +4,12 @@ package ipfsnode
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	dssync "github.com/ipfs/go-datastore/sync"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/routing"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
@@ -36,6 +38,7 @@ type publicKubo struct {
 func startPublicKubo(t *testing.T, ip string, bootstrap ...string) publicKubo {
 	t.Helper()
 	d := kubotest.Start(t, kubotest.Set("Addresses.Swarm", []string{"/ip4/" + ip + "/tcp/4001"}), kubotest.Set("Swarm.AddrFilters", nil),
+		kubotest.Set("Provide.DHT.SweepEnabled", false), // so that routing/provide announces at once
 		kubotest.Set("Routing.Type", "dhtserver"), kubotest.Set("Provide.Enabled", true), kubotest.Set("Bootstrap", bootstrap))
 	client, err := ipfsclient.New(ipfsclient.Config{API: d.API})
 	if err != nil {
@@ -55,11 +58,17 @@ func (k publicKubo) finds(c cid.Cid, id peer.ID) error {
 		return err
 	}
 	defer resp.Body.Close()
-	body, _ := io.ReadAll(resp.Body) // without a provider, Kubo searches until the timeout
-	if !strings.Contains(string(body), id.String()) {
-		return fmt.Errorf("%s is not among the providers of %s: %s", id, c, body)
+
+	// The response also names the nodes that Kubo asks. Without a provider, it searches until the timeout.
+	for events := json.NewDecoder(resp.Body); ; {
+		var e routing.QueryEvent
+		if err := events.Decode(&e); err != nil {
+			return fmt.Errorf("%s is not among the providers of %s: %w", id, c, err)
+		}
+		if e.Type == routing.Provider && slices.ContainsFunc(e.Responses, func(p *peer.AddrInfo) bool { return p.ID == id }) {
+			return nil
+		}
 	}
-	return nil
 }
 
 func TestPublicNetwork(t *testing.T) {
@@ -92,7 +101,14 @@ func TestPublicNetwork(t *testing.T) {
 	}()
 
 	theirs := add(t, second, file(noise(1, 1_000_000)), pinset.AddOptions{}, "theirs")
-	kubotest.Eventually(t, 3*time.Minute, "Kubo has announced its file", func() error { // a new Kubo may do so only after a minute
+	kubotest.Eventually(t, 3*time.Minute, "Kubo has announced its file", func() error {
+		resp, err := http.Post("http://"+second.api+"/api/v0/routing/provide?arg="+theirs.String(), "", nil)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		_, _ = io.Copy(io.Discard, resp.Body) // the search shows whether it has worked
+
 		_, id := peer.SplitAddr(second.addr)
 		return first.finds(theirs, id)
 	})
