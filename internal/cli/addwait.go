@@ -84,14 +84,20 @@ func (w *copyWait) await(c *cli.Context, running *restclient.Client) error {
 			return err
 		}
 
-		text := summaryName(s) + ": " + copyProgress(s)
-		if c.String("wait") == "pinned" && s.Short > 0 {
-			printProblem(c.App.ErrWriter, "warning", text+"; no further member can hold it")
-		} else {
-			fmt.Fprintln(notes, text)
+		if !warnIfShort(c, s) {
+			fmt.Fprintln(notes, summaryName(s)+": "+copyProgress(s))
 		}
 	}
 	return nil
+}
+
+// warnIfShort follows a wait that has succeeded. It warns if the default policy has adapted to too few members, and reports whether it has.
+func warnIfShort(c *cli.Context, s pinset.Summary) bool {
+	isShort := c.String("wait") == "pinned" && s.Short > 0
+	if isShort {
+		printProblem(c.App.ErrWriter, "warning", summaryName(s)+": "+copyProgress(s)+"; no further member can hold it")
+	}
+	return isShort
 }
 
 // showCopies shows the progress of a CID while the peer waits for its copies, until stop is called.

@@ -466,7 +466,7 @@ func printPinned(c *cli.Context, p api.Pin) error {
 	}
 
 	if c.Bool("adopt") {
-		notes = append(notes, "your own pin on this IPFS node now belongs to the cluster")
+		notes = append(notes, "any pin of your own on this IPFS node now belongs to the cluster")
 	}
 	state := "accepted" // perhaps no IPFS node has fetched the data yet, so do not say "pinned"
 	if strings.HasPrefix(c.String("wait"), "pinned") {

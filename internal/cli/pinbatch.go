@@ -150,10 +150,17 @@ func (b *pinBatch) importCARs(names []string) (requests []pinRequest, err error)
 
 func (b *pinBatch) task(r pinRequest) task {
 	var p api.Pin
-	t := task{arg: r.arg, print: func() error { return b.print(r, p) }}
+	var copies pinset.Summary
+	t := task{arg: r.arg}
 	t.send = func() (err error) {
-		p, err = b.send(r)
+		if p, err = b.send(r); err == nil && b.c.String("wait") == "pinned" {
+			copies, _ = b.running.Status(b.c.Context, p.CID, false) // the wait has succeeded, and a token may not be allowed to read
+		}
 		return err
+	}
+	t.print = func() error {
+		warnIfShort(b.c, copies)
+		return b.print(r, p)
 	}
 	t.watch = func() func() { return watchPin(b.c, b.running, r.path) }
 
