@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -60,7 +62,12 @@ func (o Options) checkSetting(ctx context.Context, s config.Setting, before, nex
 			return ipfsnode.CheckFolder(o.Dir.IPFS(), o.Dir.Blocks(next))
 		}
 		return err
-	case "ipfs.repo", "proxy.certificate", "proxy.certificate_key":
+	case "ipfs.repo":
+		if err := checkPath(s.Key, value); err != nil || value == "" || disk.Exists(filepath.Join(value, "datastore_spec")) {
+			return err
+		}
+		return pinset.Invalid("ipfs.repo: %s is no repository of Kubo that this user can enter", value).WithHint("name the directory that has the file datastore_spec, such as ~/.ipfs")
+	case "proxy.certificate", "proxy.certificate_key":
 		return checkPath(s.Key, value)
 	case "api.listen", "pinning.listen", "api.allow_remote":
 		if !next.API.AllowRemote {

@@ -148,6 +148,8 @@ var scenes = map[string]func(*reader){
 	},
 	"disk-and-traffic": func(r *reader) {
 		r.alice.up()
+		r.alice.run("mkdir kubo && touch kubo/datastore_spec")
+		r.let("/srv/ipfs", r.alice.home+"/kubo")
 		r.before("pinfold config set ipfs.node embedded")
 		r.at = r.bob // for a first start
 		r.bob.run("mkdir disk")
