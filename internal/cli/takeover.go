@@ -87,10 +87,6 @@ func takeOver(c *cli.Context, running *restclient.Client) error {
 
 // pinsToTakeOver returns the request without its pins, and all pins that it may take over.
 func pinsToTakeOver(c *cli.Context, running *restclient.Client) (q takeover.Request, pins []pinset.PinObject, err error) {
-	if !c.Args().Present() {
-		return q, nil, pinset.Invalid("give the FILE with ipfs-cluster's pins").WithHint("%s --help", c.Command.HelpName)
-	}
-
 	q.OldAPI = cmp.Or(c.String("old-api"), "127.0.0.1:9094")
 	if q.Peer, err = stoppedOldPeer(c); err != nil {
 		return q, nil, err

@@ -317,7 +317,7 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		Keep:           l.keep(),
 		Stale:          stale,
 		Dedicated:      l.cfg.IPFS.Dedicated && !l.node.BuiltIn && !l.node.Remote,
-		OthersKeep:     l.late.othersKeep,
+		TrashKeepers:   l.late.trashKeepers,
 		LacksNetwork:   l.networkCheck(),
 		FetchEnded:     l.late.fetchEnded,
 		CatchUps:       l.catchUps,

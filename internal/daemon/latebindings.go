@@ -207,8 +207,8 @@ func (lb *lateBindings) formerPins(ctx context.Context) iter.Seq2[pinset.Pin, er
 	return lb.history.FormerPins(ctx)
 }
 
-func (lb *lateBindings) othersKeep(ctx context.Context, k cid.Cid) bool {
-	return lb.history.OthersKeep(ctx, k)
+func (lb *lateBindings) trashKeepers(ctx context.Context, k cid.Cid) []peer.ID {
+	return lb.history.TrashKeepers(ctx, k)
 }
 
 func (lb *lateBindings) lateChanges() []health.Finding { return lb.history.LateHealth() }

@@ -36,7 +36,7 @@ type Facts struct {
 	Rescued   bool // the data came from the network, so Needed counts only after UndoTime
 	Collected bool // a client has asked this peer to collect garbage, which ends UndoTime
 	Requested bool // an admin has asked to empty the trash, which ends Trash but not Keep
-	Elsewhere bool // the copy has never had lent space, and another member keeps the data in its trash
+	Elsewhere bool // the copy has never had lent space, and another member has confirmed the data in its trash
 	Awaited   bool // a restored split pin may need the data, although its pin is not back yet
 
 	// The following fields matter if the data is pinned.

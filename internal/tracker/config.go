@@ -42,8 +42,8 @@ type Config struct {
 	KeepsUnpinned bool
 	// Dedicated tells that nobody else pins on the node, so that the ledger alone says which pins are this peer's.
 	Dedicated bool
-	// OthersKeep reports whether another member has the data of a removed pin in its trash. It can be nil.
-	OthersKeep func(context.Context, cid.Cid) bool
+	// TrashKeepers returns the other members for which KeptInTrash is true. It can be nil.
+	TrashKeepers func(context.Context, cid.Cid) []peer.ID
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error

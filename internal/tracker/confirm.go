@@ -43,6 +43,30 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 	return t.stillKept(ctx, kept)
 }
 
+// KeptInTrash is like Kept for a copy of a removed pin. It is true only if the node has all blocks, and if this
+// peer will not give the copy up for space. So two members never rely on each other for it.
+func (t *Tracker) KeptInTrash(ctx context.Context, c cid.Cid) (bool, error) {
+	k := pinset.V1(c)
+	stays := func() (ledger.Entry, bool) {
+		e, _ := t.account.Get(ctx, k) // after an error, it is not in the trash
+		mayGo := e.Inherited || e.Retention.IsAccepted() || e.Retention.IsRequested()
+		return e, e.InTrash() && e.State == pinset.StatusPinned && e.Actual == ledger.WholeDAG && !mayGo
+	}
+	e, ok := stays()
+	if !ok || t.node.IdentityError() != nil {
+		return false, nil
+	}
+
+	if _, err := t.node.DAGSize(ctx, e.PinnedCID(k), pinset.Recursive); err != nil {
+		return false, err
+	}
+	if err := t.trash.Protect(ctx, []pinset.Local{{CID: k}}); err != nil {
+		return false, err
+	}
+	_, ok = stays()
+	return ok, nil
+}
+
 // stillKept leaves out the copies that this peer has begun to give up while it read them.
 func (t *Tracker) stillKept(ctx context.Context, copies []pinset.Local) (out []pinset.Local, err error) {
 	for _, l := range copies {

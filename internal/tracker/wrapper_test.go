@@ -41,7 +41,9 @@ func newBesideRig(t *testing.T, item pinset.Pin, lent uint64) besideRig {
 	r.cfg.ResyncInterval = time.Minute
 	r.cfg.KeepsUnpinned = true
 	r.cfg.TrashPeriod = func() time.Duration { return besideTrash }
-	r.cfg.OthersKeep = func(context.Context, cid.Cid) bool { return r.othersKeep.Load() }
+	r.cfg.TrashKeepers = func(context.Context, cid.Cid) []peer.ID {
+		return map[bool][]peer.ID{true: {"bob"}}[r.othersKeep.Load()]
+	}
 	t.Cleanup(func() { r.stop() })
 	return r
 }
@@ -273,8 +275,11 @@ func TestInheritedCopyThatDoesNotFitGoesOnceOthersHaveIt(t *testing.T) {
 		"in the trash": func(r besideRig) {
 			r.sets.unpin(ownersCID, "")
 			r.wantPins("wrapper")
-			r.wantWarning(true)
+			r.sets.set(func() { r.sets.guests = []peer.ID{"bob"} })
 			r.othersKeep.Store(true)
+			r.wantPins("wrapper")
+			r.wantWarning(true)
+			r.sets.set(func() { r.sets.guests = nil })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -291,6 +296,84 @@ func TestInheritedCopyThatDoesNotFitGoesOnceOthersHaveIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTrashIsConfirmedOnlyIfItStays(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before func(besideRig)
+		want   bool
+	}{
+		"an ordinary copy": {func(besideRig) {}, true},
+		"a block is lost":  {func(r besideRig) { r.node.Lose(ownersCID) }, false},
+		"it may be given up itself": {func(r besideRig) {
+			r.ownerPins(ownersCID, pinset.Recursive, "mine")
+			r.scheduler.Check(pinset.V1(ownersCID))
+			settle(time.Second)
+			r.node.Forget(ownersCID)
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newBesideRig(t, newPin(ownersCID), gb)
+				r.sets.setMembers(self)
+				r.start()
+				r.sets.pin(r.item)
+				settle(time.Minute)
+				if kept, _ := r.KeptInTrash(t.Context(), ownersCID); kept {
+					t.Error("a copy that is still pinned is confirmed as trash")
+				}
+
+				tc.before(r)
+				r.sets.unpin(ownersCID, "")
+				settle(twoResyncs)
+				if kept, err := r.KeptInTrash(t.Context(), ownersCID); kept != tc.want {
+					t.Fatalf("KeptInTrash = %t, %v, want %t", kept, err, tc.want)
+				}
+
+				r.DeleteFreshTrash(t.Context())
+				if tc.want {
+					r.wantPins("wrapper")
+				}
+			})
+		})
+	}
+}
+
+func TestBothVersionsOfACIDShareOneCopy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		other := pinset.V1(ownersCID)
+		r := newBesideRig(t, pinAt(ownersCID, "x", self), gb)
+		r.pinBoth(pinset.Recursive)
+		r.ownerPins(other, pinset.Recursive, "mine")
+		if err := r.Adopt(t.Context(), other); pinset.KindOf(err) != pinset.KindConflict {
+			t.Errorf("Adopt of the other version = %v, want a conflict", err)
+		}
+		r.wantPins("owner", "owner", "wrapper")
+
+		r.ownerPins(ledger.PinPrefix(testMark).Wrapper(other, ledger.WholeDAG), pinset.Recursive, r.PinName("added"))
+		if err := r.bringIn(t.Context(), other, r.PinName("added"), 1024); err != nil {
+			t.Fatal(err)
+		}
+		r.wantPins("owner", "owner", "wrapper")
+		r.wantPinned(r.wrapper(), "recursive "+r.PinName("x"))
+	})
+}
+
+// In format 3, the wrapper of a direct pin was that of the block's raw CID.
+func TestRawWrapperOfADirectPinIsReplaced(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		item := pinAt(ownersCID, "x", self)
+		item.Mode = pinset.Direct
+		r := newBesideRig(t, item, gb)
+		r.pinBoth(pinset.Direct)
+		r.stop()
+		r.node.Forget(r.wrapper())
+		r.ownerPins(ledger.PinPrefix(testMark).Wrapper(pinset.BlockCID(ownersCID), ledger.WholeDAG), pinset.Recursive, r.PinName("x"))
+
+		r.start()
+		r.wantPins("owner", "wrapper")
+		r.wantPinned(r.wrapper(), "recursive "+r.PinName("x"))
+	})
 }
 
 func TestDamagedWrapperIsNoCopyButStays(t *testing.T) {

@@ -157,6 +157,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 	}
 
 	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
+	ask.Handle(ms.Mux(), keptRequest, h.answerKept)
 	ask.Handle(ms.Mux(), emptyRequest, h.answerEmpty)
 	wait.Signal(h.wake)
 	return h, nil

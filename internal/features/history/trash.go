@@ -24,6 +24,8 @@ type Trash interface {
 	EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (pinset.EmptiedTrash, error)
 	// InTrash says what this peer has of the data of a removed pin.
 	InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error)
+	// KeptInTrash confirms a copy in the trash to a member that wants to delete its own.
+	KeptInTrash(ctx context.Context, c cid.Cid) (bool, error)
 	Usage() pinset.Usage
 }
 
@@ -31,6 +33,9 @@ type Trash interface {
 const (
 	// trashRequest returns for each CID what the member has of its data.
 	trashRequest ask.Kind[ask.Items, []pinset.Trashed] = "trash"
+
+	// keptRequest names one CID, and returns whether the member confirms its copy in the trash.
+	keptRequest ask.Kind[ask.Items, bool] = "trash-kept"
 
 	// emptyRequest asks the member to delete data in its trash. Only admins may send it.
 	emptyRequest ask.Kind[emptyTrashRequest, pinset.EmptiedTrash] = "empty"
@@ -140,14 +145,21 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 	}
 }
 
-// OthersKeep reports whether another member answers that it keeps the data of a removed pin.
-func (h *History) OthersKeep(ctx context.Context, k cid.Cid) bool {
-	for id, answer := range members.AskAnswering(ctx, h.members, trashRequest, ask.Items{CIDs: []cid.Cid{k}}) {
-		if id != h.self && len(answer) == 1 && answer[0].Until > 0 {
-			return true
+func (h *History) answerKept(ctx context.Context, _ peer.ID, items ask.Items) (bool, error) {
+	if len(items.CIDs) != 1 {
+		return false, pinset.Invalid("the request must name one CID")
+	}
+	return h.cfg.Trash.KeptInTrash(ctx, items.CIDs[0])
+}
+
+// TrashKeepers returns the other members that confirm a copy of a CID in their trash.
+func (h *History) TrashKeepers(ctx context.Context, k cid.Cid) (ids []peer.ID) {
+	for id, isKept := range members.AskConnectedSlow(ctx, h.members, keptRequest, ask.Items{CIDs: []cid.Cid{k}}) {
+		if isKept && id != h.self {
+			ids = append(ids, id)
 		}
 	}
-	return false
+	return ids
 }
 
 // EmptyTrash asks all connected members to delete the data of the removed pins that a filter

@@ -33,6 +33,6 @@ func linkedCID(pinned cid.Cid, pins []pinset.Pin, attempts uint64) cid.Cid {
 // pinAsksUnderOtherCID reports whether the node's Pin would ask for a block as raw data, although it is
 // linked otherwise. The wrapper of a direct pin does that, too. Another cluster fetches only what it pins.
 func (x *transfer) pinAsksUnderOtherCID() bool {
-	isWrappedBlock := x.a.entry.Wrapped && x.a.Mode == pinset.Direct
+	isWrappedBlock := x.a.entry.Wrapped && x.a.Mode == pinset.Direct && x.a.pinnedCID().Type() != cid.Raw
 	return (x.linked.Defined() || isWrappedBlock) && !x.a.Node.IsCluster()
 }

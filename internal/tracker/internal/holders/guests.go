@@ -58,3 +58,9 @@ func (h *Holders) checkGuests(lacksSpace bool) []health.Finding {
 	f := kind.Found(health.Args{"members": strings.Join(names, ", "), "member": names[0]})
 	return []health.Finding{f}
 }
+
+// IsConfirmedMember reports whether a member is no guest, so that its word can justify a deletion.
+func (h *Holders) IsConfirmedMember(id peer.ID) bool {
+	_, isGuest := h.cfg.Members.Unconfirmed(id)
+	return !isGuest
+}

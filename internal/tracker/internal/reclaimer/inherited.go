@@ -2,6 +2,7 @@ package reclaimer
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
@@ -36,7 +37,8 @@ func (r *Reclaimer) DropOverflow(ctx context.Context) error {
 }
 
 func (r *Reclaimer) dropInherited(ctx context.Context, it ledger.Replica) error {
-	if it.Entry.InTrash() && r.cfg.OthersKeep != nil && !it.Entry.Retention.IsCut() && r.cfg.OthersKeep(ctx, it.CID) {
+	isRemoved := it.Entry.InTrash() && !it.Entry.Retention.IsCut()
+	if isRemoved && r.cfg.TrashKeepers != nil && slices.ContainsFunc(r.cfg.TrashKeepers(ctx, it.CID), r.holders.IsConfirmedMember) {
 		return r.reconciler.TryReconcile(ctx, it.CID, reconciler.Elsewhere)
 	}
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
@@ -53,10 +54,10 @@ type Config struct {
 	Trash      *trash.Trash
 	Reconciler *reconciler.Reconciler
 
-	CollectGarbage  func(context.Context) error         // see tracker.Config
-	ExplainShortage func(pinset.Todo) pinset.Todo       // likewise
-	OthersKeep      func(context.Context, cid.Cid) bool // likewise
-	Resync          chan struct{}                       // gets a signal when the method CollectGarbage should be called soon
+	CollectGarbage  func(context.Context) error              // see tracker.Config
+	ExplainShortage func(pinset.Todo) pinset.Todo            // likewise
+	TrashKeepers    func(context.Context, cid.Cid) []peer.ID // likewise
+	Resync          chan struct{}                            // gets a signal when the method CollectGarbage should be called soon
 	Log             *slog.Logger
 }
 

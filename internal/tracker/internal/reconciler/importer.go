@@ -83,6 +83,9 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 	}
 
 	err := im.pinAs(ctx, g, ledger.WholeDAG, dag.Size, g.node.depth < ledger.WholeDAG && g.incomplete.depth < ledger.WholeDAG)
+	if err == nil && e.Actual == ledger.WholeDAG && g.pinnedCID() != dag.CID {
+		return g.unpinOtherVersion(ctx, dag.Name)
+	}
 	if pinset.KindOf(err) != pinset.KindRefused || g.sharedPin {
 		return err
 	}
@@ -95,12 +98,26 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 	return pinset.NoSpace("%w", err).WithHint("%s", im.room.RefusedAddHint())
 }
 
+// unpinOtherVersion removes the pin that an import has made if the copy has the other version of its CID.
+func (g *inspection) unpinOtherVersion(ctx context.Context, name string) error {
+	spare := ledger.Entry{V0: !g.entry.V0, Wrapped: g.rc.node.HasOwner()}
+	others, err := g.rc.sharers(ctx, g.cid, spare.Wrapped)
+	if p, _ := g.rc.node.FindPin(ctx, g.cid, spare); p.Name != name || len(others) > 0 || err != nil { // after an error, it has no name
+		return err
+	}
+	return g.rc.node.Unpin(ctx, g.cid, spare, pinset.Recursive, garbage())
+}
+
 // Adopt turns a pin that the node's owner made into a pin by pinfold.
 // See the tracker's method of this name.
 func (im *Importer) Adopt(ctx context.Context, c cid.Cid) error {
 	err := im.rc.pinLocalData(ctx, c, func(g *inspection) error {
 		if err := errors.Join(g.readPins(ctx), g.inspectNode(ctx)); err != nil {
 			return err
+		}
+		if g.pinnedCID() != c {
+			return pinset.Errorf(pinset.KindConflict, "pinfold keeps this data as %s, and your pin has the other form of that CID", g.pinnedCID()).
+				WithHint("once this computer has its copy, remove your pin: %s", pinset.DoOtherProgram.With("ipfs", "pin", "rm", c))
 		}
 		x := g.adoptable()
 		if x == ledger.Nothing {
@@ -116,6 +133,9 @@ func (im *Importer) Adopt(ctx context.Context, c cid.Cid) error {
 		}
 		return im.adopt(ctx, g, x, size)
 	})
+	if pinset.KindOf(err) == pinset.KindRefused { // nothing has arrived that a garbage collection could free
+		return pinset.NoSpace("adopt %s: %w", c, err).WithHint("your pin stays. Lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))
+	}
 	return pinset.Wrap(pinset.KindOf(err), err, "adopt %s", c)
 }
 

@@ -40,7 +40,7 @@ func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unliste
 			continue
 		}
 
-		known, err := im.isInLedger(ctx, pinset.V1(key.CID), pin.Name, key.Wrapped)
+		known, err := im.rc.isInLedger(ctx, pinset.V1(key.CID), pin.Name, key.Wrapped)
 		if err != nil {
 			return nil, err
 		}
@@ -52,15 +52,15 @@ func (im *Importer) UnlistedPins(ctx context.Context) (unlisted []pinset.Unliste
 }
 
 // isInLedger reports whether this cluster or a former one knows the pin of a CID or its wrapper.
-func (im *Importer) isInLedger(ctx context.Context, k cid.Cid, name string, isWrapped bool) (bool, error) {
+func (rc *Reconciler) isInLedger(ctx context.Context, k cid.Cid, name string, isWrapped bool) (bool, error) {
 	knows := func(e ledger.Entry) bool {
 		return name != "" && e.Name == name || isWrapped && e.Wrapped && e.Actual > ledger.Nothing
 	}
-	e, err := im.rc.account.Get(ctx, k)
-	if err != nil || knows(e) || im.rc.IsImporting(k) {
+	e, err := rc.account.Get(ctx, k)
+	if err != nil || knows(e) || rc.IsImporting(k) {
 		return true, err
 	}
-	others, err := im.rc.account.Others(ctx, k)
+	others, err := rc.account.Others(ctx, k)
 	return slices.ContainsFunc(others, knows), err
 }
 
@@ -75,7 +75,7 @@ func (im *Importer) findUnlistedPin(ctx context.Context, g *inspection, c cid.Ci
 			return pin, e, false, err
 		}
 		if err == nil && im.rc.prefix.Matches(pin.Name) {
-			known, err := im.isInLedger(ctx, g.cid, pin.Name, wrapped)
+			known, err := im.rc.isInLedger(ctx, g.cid, pin.Name, wrapped)
 			return pin, e, !known, err
 		}
 	}

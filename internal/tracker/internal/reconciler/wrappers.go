@@ -87,6 +87,12 @@ func (g *inspection) wrap(ctx context.Context, a action) error {
 // finishConversion removes pinfold's plain pin if the ledger has recorded a wrapper in its place.
 func (g *inspection) finishConversion(ctx context.Context) error {
 	e := g.lease.Entry()
+	if e.Wrapped && e.Actual == ledger.OneBlock && g.cid.Type() != cid.Raw {
+		if err := g.unpinRawWrapper(ctx); err != nil {
+			return err
+		}
+	}
+
 	isListed := g.plain.name == e.Name || e.Retention.WasSeen() // otherwise the wrapper could go without the trash
 	if !g.prefix.Matches(g.plain.name) || !isListed || !e.Wrapped || e.Actual < g.plain.depth {
 		return nil
@@ -97,6 +103,19 @@ func (g *inspection) finishConversion(ctx context.Context) error {
 		return err // a cluster that this peer has left relies on it
 	}
 	return g.unpinPlain(ctx)
+}
+
+// unpinRawWrapper removes the wrapper that a direct pin has in format 3, which is that of the block's raw CID.
+func (g *inspection) unpinRawWrapper(ctx context.Context) error {
+	raw, asRaw := pinset.BlockCID(g.cid), ledger.Entry{Wrapped: true}
+	p, err := g.rc.node.FindPin(ctx, raw, asRaw)
+	if err != nil || p.Name != g.lease.Entry().Name || p.Mode != pinset.Recursive {
+		return nil // after an error, the search for unlisted pins finds it
+	}
+	if isCopy, err := g.rc.isInLedger(ctx, raw, p.Name, true); isCopy || err != nil {
+		return err
+	}
+	return g.rc.node.Unpin(ctx, raw, asRaw, pinset.Recursive, garbage())
 }
 
 // unpinPlain removes the plain pin that the inspection has found beside the wrapper, unless it has changed since.
