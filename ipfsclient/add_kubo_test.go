@@ -18,6 +18,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -31,7 +32,10 @@ func fileOf(content []byte) files.Directory {
 // kuboWithoutPins starts a Kubo and removes the pin that every new repository has.
 func kuboWithoutPins(t *testing.T) *ipfsclient.Client {
 	t.Helper()
-	c := client(t, kubotest.Start(t))
+	c, err := ipfsclient.New(ipfsclient.Config{API: kubotest.Start(t).API, HasOwner: true})
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, p := range pinsOf(t, c) {
 		if err := c.Unpin(t.Context(), p.CID, pinset.Recursive); err != nil {
 			t.Fatal(err)
@@ -73,23 +77,23 @@ func TestKuboAddKeepsOwnersPins(t *testing.T) {
 		if err := c.Pin(t.Context(), root, pinset.PinOptions{Mode: mode, Name: "the owner's"}); err != nil {
 			t.Fatal(err)
 		}
-		var last error
-		for _, err := range c.Add(t.Context(), fileOf(content), pinset.AddOptions{}, "ours") {
-			last = err
-		}
+		const name = "pinfold:abcdefghijklmnop ours"
+		lastAdded(t, c, fileOf(content), pinset.AddOptions{}, name)
 
-		if want := mode == pinset.Direct; (pinset.KindOf(last) == pinset.KindConflict) != want || !want && last != nil {
-			t.Errorf("add with a %s pin of the owner: %v", mode, last)
-		}
-		if pins := pinsOf(t, c); !slices.Equal(pins, []pinset.NodePin{{CID: root, Mode: mode, Name: "the owner's"}}) {
-			t.Errorf("pins %+v, want the owner's %s pin alone", pins, mode)
+		want := []pinset.NodePin{{CID: root, Mode: mode, Name: "the owner's"}, {CID: wrapper.Wrapper{Mark: wrapper.MarkIn(name), Item: root}.CID(), Name: name}}
+		if pins := pinsOf(t, c); len(pins) != len(want) || !slices.Contains(pins, want[0]) || !slices.Contains(pins, want[1]) {
+			t.Errorf("pins = %+v, want %+v", pins, want)
 		}
 		if err := c.Unpin(t.Context(), root, pinset.Recursive); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	// An existing recursive pin of ours stays unchanged.
+	if err := c.Unpin(t.Context(), pinsOf(t, c)[0].CID, pinset.Recursive); err != nil {
+		t.Fatal(err)
+	}
+
+	// An existing recursive pin of ours stays unchanged. A name without a mark gets no wrapper.
 	for _, name := range []string{"ours", "ours", "ours again"} {
 		lastAdded(t, c, fileOf(content), pinset.AddOptions{}, name)
 		if pins := pinsOf(t, c); !slices.Equal(pins, []pinset.NodePin{{CID: root, Name: "ours"}}) {

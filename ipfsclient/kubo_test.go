@@ -100,7 +100,7 @@ func TestKuboAuthorizations(t *testing.T) {
 			t.Errorf("%q pins: %v, want %v", tc.auth, last, tc.pins)
 		}
 		if tc.identity == nil {
-			if stat, err := c.RepoStat(t.Context()); err != nil || (stat.Free == 0) != tc.freeUnknown {
+			if stat, err := c.RepoStat(t.Context()); err != nil || (stat.Free == 0) != (tc.freeUnknown && c.BlockFolder() == "") {
 				t.Errorf("%q repo stat: %+v, %v", tc.auth, stat, err)
 			}
 		}
@@ -190,7 +190,7 @@ func TestKuboRestart(t *testing.T) {
 	}()
 	<-progressing
 	kubotest.Eventually(t, 2*time.Minute, "the pin has started", func() error {
-		if out := d.Run("diag", "cmds"); !strings.Contains(out, "block/get") || !strings.Contains(out, "true") {
+		if out := d.Run("diag", "cmds"); !strings.Contains(out, "pin/add") || !strings.Contains(out, "true") {
 			return errors.New(out)
 		}
 		return nil

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -206,7 +206,6 @@ func (c *chaos) kill(which int) {
 		c.t.Logf("killing Kubo %[2]d after %[1]d pins", c.acknowledged.Load(), n+1)
 		k := c.kubos[n]
 		k.Kill()
-		os.Remove(strings.TrimPrefix(k.API, "/unix")) // the killed Kubo did not remove its socket
 		k.Start()
 		return
 	}
@@ -238,19 +237,19 @@ func (c *chaos) awaitNodes() {
 				return errors.New("waiting before the next list")
 			}
 			began := time.Now()
-			have := 0
+			have := map[cid.Cid]bool{}
 			for p, err := range node.Pins(c.t.Context()) {
 				if err != nil {
 					return err
 				}
-				if p.Mode == pinset.Recursive && wanted[p.CID] {
-					have++
+				if w, _ := wrapper.Parse(p.CID); p.Mode == pinset.Recursive && wanted[w.Item] {
+					have[w.Item] = true
 				}
 			}
 
 			nextTry = time.Now().Add(9 * time.Since(began))
-			if have < len(c.cids) {
-				return fmt.Errorf("%d of %d", have, len(c.cids))
+			if len(have) < len(c.cids) {
+				return fmt.Errorf("%d of %d", len(have), len(c.cids))
 			}
 			return nil
 		})
@@ -282,9 +281,9 @@ func (c *chaos) checkNode(n int) {
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		switch {
-		case strings.HasPrefix(p.Name, "pinfold:") && p.Mode == pinset.Recursive && strings.HasSuffix(p.Name, " chaos"):
-			marked[p.CID]++
+		switch w, isWrapper := wrapper.Parse(p.CID); {
+		case isWrapper && strings.HasSuffix(p.Name, " chaos"):
+			marked[w.Item]++
 		default:
 			if _, twice := mine[p.CID]; twice {
 				c.t.Errorf("Kubo %d: duplicate pin: %+v", n+1, p)
@@ -297,12 +296,8 @@ func (c *chaos) checkNode(n int) {
 		c.t.Errorf("Kubo %d: pins of the owner: %v, want %v", n+1, mine, c.owned[n])
 	}
 	for _, k := range c.cids {
-		want := 1
-		if _, owned := c.owned[n][k]; owned {
-			want = 0 // pinfold does not pin again
-		}
-		if marked[k] != want {
-			c.t.Errorf("Kubo %d: %s has %d pins by pinfold, want %d", n+1, k, marked[k], want)
+		if marked[k] != 1 {
+			c.t.Errorf("Kubo %d: %s has %d pins by pinfold, want 1", n+1, k, marked[k])
 		}
 		delete(marked, k)
 	}

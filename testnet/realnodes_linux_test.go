@@ -273,7 +273,7 @@ func (c *realCluster) awaitAll(began time.Time, first int) time.Duration {
 }
 
 func (c *realCluster) hasPinned(member int, k cid.Cid) bool {
-	if !c.embedded {
+	if isIPFSCluster(c.exe) {
 		return c.post(rpcURL(c.nodes[member], "pin/ls?type=recursive&arg="+k.String()), nil) == nil
 	}
 	return bytes.Contains(c.askPeer(member, "/pins/"+k.String()+"?local=true"), []byte(`"status":"pinned"`))
@@ -286,7 +286,7 @@ func (c *realCluster) smallPins(member int) int {
 	if !c.embedded {
 		list, err := c.request(http.MethodPost, rpcURL(c.nodes[member], "pin/ls?type=recursive"), nil)
 		must(c.b, err)
-		return bytes.Count(list, []byte(`"bafk`))
+		return bytes.Count(list, []byte(`"bafk`)) + bytes.Count(list, []byte(`"bafyq`)) // the second are wrappers
 	}
 
 	match := pinnedMetric.FindSubmatch(c.askPeer(member, "/metrics"))

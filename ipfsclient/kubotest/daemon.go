@@ -12,6 +12,11 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Daemon is an ipfs daemon that runs until its test ends.
@@ -150,6 +155,10 @@ func (d *Daemon) command(args ...string) *exec.Cmd {
 func (d *Daemon) Start() {
 	d.t.Helper()
 	os.Remove(filepath.Join(d.Repo, "api"))
+	if socket, ok := strings.CutPrefix(d.API, "/unix"); ok {
+		_ = os.Remove(socket) // a daemon that was killed has left it
+	}
+
 	d.cmd = d.command(append([]string{"daemon"}, d.Flags...)...)
 	d.cmd.Stdout, d.cmd.Stderr = d.log, d.log
 	killWithParent(d.cmd)
@@ -214,6 +223,18 @@ func (d *Daemon) Run(args ...string) string {
 		d.t.Fatalf("ipfs %s: %v\n%s\n%s", strings.Join(args, " "), err, stderr.Bytes(), d.log)
 	}
 	return string(out)
+}
+
+// PinOf returns the CID of a pin that holds an item, which can be that of a wrapper, and its mode. The CID is "" if there is none.
+func (d *Daemon) PinOf(item cid.Cid) (pinned string, mode pinset.Mode) {
+	for _, mode := range []pinset.Mode{pinset.Recursive, pinset.Direct} {
+		for _, k := range strings.Fields(d.Run("pin", "ls", "--quiet", "--type="+mode.String())) {
+			if w, _ := wrapper.Parse(cid.MustParse(k)); w.Item == item {
+				return k, max(mode, w.Mode)
+			}
+		}
+	}
+	return "", pinset.Recursive
 }
 
 // PID returns the process ID of a daemon that has been started.

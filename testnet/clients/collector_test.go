@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -45,7 +47,8 @@ func TestUploadsOutlastKubosCollector(t *testing.T) {
 			body, kind := form(upload)
 			header["Content-Type"] = kind
 			got := ask(t, base, request{path: path, body: slowReader{body}, header: header})
-			if pins := ask(t, p.kubo, request{path: "pin/ls?type=recursive"}).body; !strings.Contains(pins, want) || strings.Contains(pins, "bafya") {
+			pinned, _ := kubo.PinOf(cid.MustParse(want))
+			if pins := ask(t, p.kubo, request{path: "pin/ls?type=recursive"}).body; pinned == "" || strings.Contains(pins, "bafya") {
 				t.Errorf("%s of %d bytes answers %s %s, and leaves the pins %s; want %s, and no batch", path, size, got.body, got.trailer, pins, want)
 			}
 		}

@@ -14,6 +14,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -160,7 +163,8 @@ func mustHold(t *testing.T, p *peer, want ...string) {
 			if err := json.Unmarshal([]byte(line), &at); err != nil {
 				return err
 			}
-			if at.Cid != emptied && !slices.Contains(want, at.Cid) { // a new repository pins that
+			w, _ := wrapper.Parse(cid.MustParse(at.Cid))
+			if at.Cid != emptied && !slices.Contains(want, w.Item.String()) { // a new repository pins that
 				return errors.New(at.Cid)
 			}
 		}

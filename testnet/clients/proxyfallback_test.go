@@ -20,7 +20,7 @@ import (
 
 func TestOwnerCanUnpinAfterPinAddAlone(t *testing.T) {
 	t.Parallel()
-	tiertest.Second(t, "needs Kubo; TestFallbackOutlivesTheOwnersPin is cheaper")
+	tiertest.Second(t, "needs Kubo; TestWrapperOutlivesTheOwnersPin is cheaper")
 
 	for _, give := range []string{"give=8GB", "give=1.5MB", "give=0"} {
 		t.Run(give, func(t *testing.T) {

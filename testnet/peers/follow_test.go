@@ -111,7 +111,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 	t.Parallel()
 	r, own, other := followRig(t)
 	alice, bob := r.Peers[0], r.Peers[1]
-	kuboAdd(t, own, "first", "--pin-name", "first")
+	first := kuboAdd(t, own, "first", "--pin-name", "first")
 	alice.Follow(t, follow.SourceRequest{Source: "node", Name: "mine"})
 	if err := restclient.Do(t.Context(), bob, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 		}
 		return nil
 	})
-	if got := own.Run("pin", "ls", "--names", "-t", "recursive"); strings.Contains(got, "pinfold") || !strings.Contains(got, later+" recursive later") {
+	if got := own.Run("pin", "ls", "--names", "-t", "recursive"); !strings.Contains(got, first+" recursive first\n") || !strings.Contains(got, later+" recursive later\n") {
 		t.Errorf("the owner's pins have changed: %s", got)
 	}
 

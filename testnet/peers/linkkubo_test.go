@@ -71,10 +71,8 @@ func (l *kuboLevels) pin(p *daemontest.Peer, pin pinset.Pin) {
 func (l *kuboLevels) pinTypes(k cid.Cid) (types []string) {
 	for _, kubo := range l.kubos {
 		found := ""
-		for _, kind := range []string{"recursive", "direct"} {
-			if strings.Contains(kubo.Run("pin", "ls", "--type="+kind), k.String()) {
-				found = kind
-			}
+		if pinned, mode := kubo.PinOf(k); pinned != "" {
+			found = mode.String()
 		}
 		types = append(types, found)
 	}
@@ -309,7 +307,8 @@ func (l *kuboLevels) lostData(t *testing.T) {
 
 	proven(true)
 	for _, kubo := range l.kubos {
-		kubo.Run("pin", "rm", k.String())
+		pinned, _ := kubo.PinOf(k)
+		kubo.Run("pin", "rm", pinned)
 		kubo.Run("repo", "gc", "--quiet")
 	}
 	proven(false)

@@ -36,7 +36,7 @@ type ownedKubo struct {
 }
 
 func newOwnedKubo(t *testing.T, isDedicated bool) *ownedKubo {
-	k := &ownedKubo{kubo: kubotest.Start(t), rig: &daemontest.Rig{T: t}}
+	k := &ownedKubo{kubo: kubotest.Start(t, kubotest.Unix(t)), rig: &daemontest.Rig{T: t}} // a port would change at each restart
 	k.t = t
 	k.node = daemontest.Must(ipfsclient.New(ipfsclient.Config{API: k.kubo.API}))
 	k.rig.Join(map[string]string{
@@ -118,7 +118,7 @@ func (k *ownedKubo) round(rnd *rand.Rand) {
 	case 1:
 		k.rig.End(p)
 		acting.Wait()
-		k.rig.Start(p)
+		k.rig.Run(p)
 	}
 	acting.Wait()
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -35,7 +36,8 @@ func markedAt(t testing.TB, p *daemontest.Peer) hashes {
 			t.Fatal(err)
 		}
 		if strings.HasPrefix(pin.Name, "pinfold:") {
-			out[string(pin.CID.Hash())] = true
+			w, _ := wrapper.Parse(pin.CID)
+			out[string(w.Item.Hash())] = true
 		}
 	}
 	return out

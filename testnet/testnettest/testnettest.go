@@ -23,7 +23,9 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
 )
 
@@ -155,7 +157,7 @@ func AwaitStored(t *testing.T, p *testnet.Peer, k cid.Cid) {
 }
 
 // AwaitPins waits until a Kubo has exactly the given pins. The values are the types of the
-// pins.
+// pins. A wrapper counts as a pin of its item.
 func AwaitPins(t *testing.T, kubo *kubotest.Daemon, want map[cid.Cid]string) {
 	t.Helper()
 	kubotest.Eventually(t, 30*time.Second, "Kubo has the right pins", func() error { return checkPins(kubo, want) })
@@ -165,7 +167,11 @@ func checkPins(kubo *kubotest.Daemon, want map[cid.Cid]string) error {
 	got := map[cid.Cid]string{}
 	for _, kind := range []string{"direct", "recursive"} {
 		for _, k := range strings.Fields(kubo.Run("pin", "ls", "-q", "--type="+kind)) {
-			got[cid.MustParse(k)] = kind
+			w, _ := wrapper.Parse(cid.MustParse(k))
+			got[w.Item] = kind
+			if w.Mode == pinset.Direct {
+				got[w.Item] = "direct"
+			}
 		}
 	}
 	delete(got, cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn")) // Kubo pins this empty directory itself
