@@ -106,7 +106,7 @@ func TestPublicNetwork(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close()
+		defer func() { _ = resp.Body.Close() }()
 		_, _ = io.Copy(io.Discard, resp.Body) // the search shows whether it has worked
 
 		_, id := peer.SplitAddr(second.addr)
