@@ -8,11 +8,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/pinfold/pinfold/internal/storage/pebbledb"
 )
 
 func TestPebbleCompactsWithoutATimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := pebbleOptions(vfs.NewMem())
+		o := pebbledb.Options(vfs.NewMem())
 		db, err := pebble.Open("db", o)
 		if err != nil {
 			t.Fatal(err)
