@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/ipfs/go-cid"
+	"github.com/multiformats/go-multihash"
 )
 
 // An address with a path is accepted before anybody knows to which CID it leads. Its pin is an alias: it
@@ -359,4 +360,11 @@ func AddressPinOf(op Op) (Pin, bool) {
 	}
 	p, err := Check(op.Key, op.Value)
 	return p, err == nil && AddressPins.Includes(&p)
+}
+
+// MatchesHash reports whether data has a hash.
+func MatchesHash(hash multihash.Multihash, data []byte) bool {
+	want := cid.NewCidV1(cid.Raw, hash)
+	got, err := want.Prefix().Sum(data)
+	return err == nil && got.Equals(want)
 }

@@ -50,7 +50,7 @@ func WriteStream(path string, write func(io.Writer) error) (err error) {
 		return err
 	}
 	rename := func() error { return os.Rename(f.Name(), path) }
-	if err = retryWhileInUse(runtime.GOOS, rename); err != nil {
+	if err = WhileInUse(rename); err != nil {
 		return err
 	}
 	return SyncDir(dir)
@@ -59,7 +59,9 @@ func WriteStream(path string, write func(io.Writer) error) (err error) {
 // ErrInUse means that Windows does not replace a file, probably because another program has it open.
 var ErrInUse = errors.New("another program may have the file open")
 
-// retryWhileInUse gives a reader, such as a virus scanner, about a second to close a file.
+// WhileInUse renames or removes a file. It gives a reader, such as a virus scanner, about a second to close it.
+func WhileInUse(change func() error) error { return retryWhileInUse(runtime.GOOS, change) }
+
 func retryWhileInUse(system string, rename func() error) error {
 	const accessDenied, sharingViolation = syscall.Errno(5), syscall.Errno(32)
 	for pause := time.Millisecond; ; pause *= 2 {

@@ -14,7 +14,12 @@ func Probe(path string) error {
 		return err
 	}
 	defer f.Close()
-	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // unlike O_DIRECT, it does no harm where it is not supported
+	Evict(f.Fd())
 	_, err = f.Read(make([]byte, 1))
 	return err
+}
+
+// Evict drops the synced bytes of an open file from the page cache, so that the next read asks the device.
+func Evict(fd uintptr) {
+	_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) // unlike O_DIRECT, it does no harm where it is not supported
 }

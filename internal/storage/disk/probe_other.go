@@ -30,3 +30,6 @@ func Probe(path string) error {
 	}
 	return nil
 }
+
+// Evict does nothing, because only Linux lets pinfold drop a file from the page cache.
+func Evict(uintptr) {}

@@ -1,0 +1,230 @@
+package packs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/pinfold/pinfold/internal/storage/disk"
+)
+
+// quickRebuild is how many bytes Open reads besides the ends of its own packs.
+const quickRebuild = 64 << 20
+
+// IsRebuilding reports whether the packs can have blocks that the index lacks.
+func (s *Store) IsRebuilding() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.usage.Unread > 0 || s.index.isDamaged.Load()
+}
+
+// recover loads the index, and compares it with the packs.
+func (s *Store) recover() (err error) {
+	if err := errors.Join(s.fs.MkdirAll(s.path(""), 0o700), s.fs.MkdirAll(s.index.dir, 0o700), syncDir(s.fs, s.cfg.Dir)); err != nil {
+		return err
+	}
+	s.changes, s.unsaved = map[string]change{}, map[uint64]*pack{}
+	s.last, s.packs, err = s.index.load()
+	if s.index.isDamaged.Load() {
+		s.last, s.packs, err = saveRecord{}, map[uint64]*pack{}, s.index.clear()
+		s.index.isDamaged.Store(false)
+	}
+	if err != nil {
+		return err
+	}
+
+	s.recount()
+	own, isChanged, err := s.survey()
+	if err == nil && isChanged {
+		err = s.cfg.OnChanged() // before the save, after which the packs are no longer new
+	}
+	if err != nil {
+		return err
+	}
+
+	s.last.Run = newRun()
+	for _, p := range s.unread() {
+		if own[p.number] || s.Usage().Unread <= quickRebuild {
+			err = cmp.Or(err, s.scan(context.Background(), p))
+		}
+	}
+	return cmp.Or(err, s.save(saveAtOpen))
+}
+
+// survey gives each pack the size of its file. It returns those that the last run has appended to since
+// its last save, and reports whether any others have changed.
+func (s *Store) survey() (own map[uint64]bool, isChanged bool, err error) {
+	names, err := listPacks(s.fs, s.path(""))
+	if err != nil {
+		return nil, false, err
+	}
+	unseen := map[string]*pack{}
+	for _, p := range s.packs {
+		unseen[p.Name] = p
+	}
+
+	own = map[uint64]bool{}
+	for _, name := range names {
+		p := unseen[name]
+		delete(unseen, name)
+		info, err := s.fs.Stat(s.path(name))
+		if err != nil || info.IsDir() || p != nil && p.Size == info.Size() { // a read reports the error for each block
+			continue
+		}
+
+		if p == nil {
+			p = s.addPack(name)
+		}
+		own[p.number] = s.last.Run != "" && strings.HasPrefix(name, s.last.Run) && info.Size() >= p.Size
+		isChanged = isChanged || !own[p.number]
+		s.edit(p, func() {
+			if !own[p.number] && info.Size() > p.Size { // a copy can have stopped in the middle of a section
+				p.Indexed = 0
+			}
+			p.Size, p.Indexed = info.Size(), min(p.Indexed, info.Size())
+		})
+	}
+
+	for _, p := range unseen {
+		isChanged = isChanged || p.Blocks > 0
+		s.dropPack(p)
+	}
+	return own, isChanged, nil
+}
+
+// listPacks returns the sorted names of the packs in a directory. macOS puts hidden files beside them.
+func listPacks(fs vfs.FS, dir string) ([]string, error) {
+	names, err := fs.List(dir)
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, suffix) || name[0] == '.' }), err
+}
+
+// unread returns the packs that must be scanned, in the order in which they became known.
+func (s *Store) unread() []pack {
+	packs := slices.DeleteFunc(s.snapshot(), func(p pack) bool { return p.isIndexed() || p.hasHoles })
+	slices.SortFunc(packs, func(a, b pack) int { return cmp.Compare(a.number, b.number) })
+	return packs
+}
+
+// Rebuild reads what the index does not know yet, and returns at once if there is nothing. Meanwhile, blocks
+// can be stored, and those that it has found can be read.
+func (s *Store) Rebuild(ctx context.Context) error {
+	if !s.IsRebuilding() {
+		return nil
+	}
+	s.compactMu.Lock()
+	defer s.compactMu.Unlock()
+	if s.index.isDamaged.Load() {
+		if err := s.resetIndex(); err != nil {
+			return fmt.Errorf("replace the index of the packs: %w", err)
+		}
+	}
+
+	for _, p := range s.unread() {
+		if err := s.scan(ctx, p); err != nil {
+			return err
+		}
+	}
+	return s.Save()
+}
+
+// resetIndex makes all packs unread.
+func (s *Store) resetIndex() error {
+	s.flushMu.Lock()
+	defer s.flushMu.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	clear(s.lanes)
+	_ = s.finishSync(s.sync(s.beginSync())) // Failures tells the writers
+	if err := s.index.clear(); err != nil {
+		return err
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.changes)
+	for _, p := range s.packs {
+		s.edit(p, func() {
+			p.Indexed, p.Blocks, p.Live, p.Data, p.Damaged = 0, 0, 0, 0, 0
+			p.hasHoles = false
+		})
+	}
+	s.index.isDamaged.Store(false)
+	return nil
+}
+
+// scan adds the sections at the end of a pack to the index. They are intact, so they replace other entries.
+func (s *Store) scan(ctx context.Context, from pack) error {
+	file, err := s.openSynced(from.Name)
+	if err != nil {
+		return s.endScan(from.number, err)
+	}
+	defer func() { _ = file.Close() }()
+
+	sc := scanner{file: file, size: from.Size}
+	for hash, found := range sc.sections(from.Indexed) {
+		err := s.update(string(hash), func(old entry) error {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.set(string(hash), old, entry{section: found, pack: from.number, stored: time.Now().Unix()})
+			if p := s.packs[from.number]; !sc.hasHoles && found.end() < p.Size {
+				s.edit(p, func() { p.Indexed = found.end() })
+			}
+			return nil
+		})
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+
+	if sc.hasHoles {
+		err = ErrDamaged
+	}
+	return s.endScan(from.number, err)
+}
+
+// endScan records that a pack was read. If that has failed and the pack is to blame, it stays as it is.
+func (s *Store) endScan(number uint64, failed error) error {
+	if isPassing(failed) {
+		return failed
+	}
+	if err := s.cfg.Check(); err != nil {
+		return err
+	}
+
+	s.locked(func() {
+		p := s.packs[number]
+		s.edit(p, func() {
+			p.hasHoles = failed != nil
+			if failed == nil {
+				p.Indexed = p.Size
+			}
+		})
+	})
+	return nil
+}
+
+// openSynced opens a pack that a crashed process or another program has written. What is read from it is durable.
+func (s *Store) openSynced(name string) (file vfs.File, err error) {
+	if runtime.GOOS == "windows" { // which syncs only files that are open for writing
+		file, err = s.fs.OpenReadWrite(s.path(name), vfs.WriteCategoryUnspecified)
+	} else {
+		file, err = s.fs.Open(s.path(name))
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	if err := cmp.Or(file.Sync(), syncDir(s.fs, s.path(""))); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	disk.Evict(file.Fd()) // the cache can have bytes whose write has failed
+	return file, nil
+}
