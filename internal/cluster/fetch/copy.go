@@ -163,10 +163,21 @@ func (c *copier) update(change func()) {
 	c.changed.Broadcast()
 }
 
-// add queues links. c.mu must be held.
+// add queues links, so that the first is taken first. c.mu must be held.
 func (c *copier) add(links []dagwalk.Ref) {
+	slices.Reverse(links)
 	c.unchecked = append(c.unchecked, links...)
 	c.open += len(links)
+}
+
+// addMissing queues a block in the order of the files, in which the disks of both sides read fastest. c.mu must be held.
+func (c *copier) addMissing(l dagwalk.Ref) {
+	const window = 4096 // bounds the work
+	i := len(c.missing)
+	for i > max(0, len(c.missing)-window) && c.missing[i-1].Offset < l.Offset {
+		i--
+	}
+	c.missing = slices.Insert(c.missing, i, l)
 }
 
 // finished ends the work on a block, and queues those of its links that are new.
@@ -176,6 +187,12 @@ func (c *copier) finished(ctx context.Context, block dagwalk.Ref, links []dagwal
 		if c.opts.Mode == pinset.Direct {
 			return
 		}
+		offset := block.Offset
+		for i, l := range links {
+			links[i].Offset = offset
+			offset += max(l.Size, 1)
+		}
+
 		links = dagwalk.NewLinks(links, c.seen.Visit)
 		if err := c.limit.Check(links, c.open+c.base.Waiting()+len(links)); err != nil {
 			c.stop(err)
@@ -222,7 +239,7 @@ func (c *copier) check(ctx context.Context, l dagwalk.Ref) error {
 	c.keep(l.CID)
 	links, size, err := c.ft.node.LocalLinks(ctx, l.CID)
 	if err != nil && pinset.KindOf(err) == pinset.KindNotFound {
-		c.update(func() { c.missing = append(c.missing, l) })
+		c.update(func() { c.addMissing(l) })
 		return nil
 	}
 	if err != nil {

@@ -106,7 +106,7 @@ func (b *Base) open(ctx context.Context, parent ranked) {
 	br := b.known[key]
 	for _, l := range links {
 		isChunk := l.Name == "" && l.Size > 0 && l.Size <= maxLeaf
-		if below := b.learn(parent.child(Ref{l.CID, l.Size}), isChunk); below != nil {
+		if below := b.learn(parent.child(Ref{CID: l.CID, Size: l.Size}), isChunk); below != nil {
 			br.below = append(br.below, below)
 		}
 	}

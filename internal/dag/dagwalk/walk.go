@@ -31,17 +31,19 @@ func DeclaredSize(root uint64, links []pinset.Link) uint64 {
 	return sum
 }
 
-// Ref is a link that waits for a walk. It is a fifth of the size of a pinset.Link, and has no name.
+// Ref is a link that waits for a walk. It is a quarter of the size of a pinset.Link, and has no name.
 type Ref struct {
 	CID  cid.Cid
 	Size uint64 // declared size of the DAG in bytes, or 0
+
+	Offset uint64 // declared bytes that come before it, depth first, if the walk needs that
 }
 
 // Refs converts links.
 func Refs(links []pinset.Link) []Ref {
 	refs := make([]Ref, len(links))
 	for i, l := range links {
-		refs[i] = Ref{l.CID, l.Size}
+		refs[i] = Ref{CID: l.CID, Size: l.Size}
 	}
 	return refs
 }
@@ -81,7 +83,7 @@ func isOdd(k cid.Cid) bool {
 	return p.MhType == multihash.IDENTITY || p.MhLength < 20 || p.MhLength > 64
 }
 
-// Walk visits the blocks of a DAG, several at the same time, in no particular order. The
+// Walk visits the blocks of a DAG, several at the same time. It begins them depth first. The
 // function visit returns the links in a block. Walk follows a link only if isNew returns
 // true. It never calls isNew concurrently. The links that visit gets have no names.
 func Walk(ctx context.Context, root cid.Cid, parallel int, isNew func(cid.Cid) bool, visit func(context.Context, pinset.Link) ([]pinset.Link, error)) error {
@@ -93,21 +95,22 @@ func WalkBeside(ctx context.Context, root cid.Cid, base *Base, parallel int, isN
 	type visited struct {
 		parent Ref
 		links  []Ref
+		place  *siblings
 	}
 	isNew(root)
 	g, visitCtx := errgroup.WithContext(ctx)
 	found := make(chan visited, parallel) // results of visit; with this buffer, no call of visit has to wait
 	running := 0
 	var limit Limit
-	for todo := []Ref{{CID: root}}; len(todo) > 0 || running > 0; {
-		if last := len(todo) - 1; last >= 0 && running < parallel {
-			l := todo[last] // visit the latest links first, which keeps the list short
-			todo = todo[:last]
+	var todo frontier
+	for todo.push([]Ref{{CID: root}}); todo.waiting > 0 || running > 0; {
+		if todo.waiting > 0 && running < parallel {
+			l, place := todo.pop()
 			running++
 			g.Go(func() error {
 				links, err := visit(visitCtx, pinset.Link{CID: l.CID, Size: l.Size})
 				if err == nil && visitCtx.Err() == nil {
-					found <- visited{l, Refs(links)}
+					found <- visited{l, Refs(links), place}
 				}
 				return err
 			})
@@ -123,16 +126,58 @@ func WalkBeside(ctx context.Context, root cid.Cid, base *Base, parallel int, isN
 		}
 
 		links := NewLinks(v.links, isNew)
-		if err := limit.Check(links, len(todo)+base.Waiting()+len(links)); err != nil {
+		if err := limit.Check(links, todo.waiting+base.Waiting()+len(links)); err != nil {
 			g.Go(func() error { return err }) // ends the other visits
 			return g.Wait()
 		}
-		todo = append(todo, base.Filter(v.parent, links)...)
-		if len(todo) == 0 && running == 0 {
-			todo, _ = base.Next(visitCtx) // the result below contains the error of the context
+		todo.fill(v.place, base.Filter(v.parent, links))
+		if todo.waiting == 0 && running == 0 {
+			next, _ := base.Next(visitCtx) // the result below contains the error of the context
+			todo.push(next)
 		}
 	}
 	return cmp.Or(g.Wait(), ctx.Err())
+}
+
+// frontier keeps the links that wait in a walk in the order of the files, in which the disks have their blocks.
+type frontier struct {
+	stack   []*siblings // the first link is in the last element
+	waiting int
+}
+
+// siblings are the links of one block that still wait.
+type siblings struct {
+	links     []Ref
+	isUnknown bool // whether the block is being visited
+}
+
+func (f *frontier) push(links []Ref) {
+	f.stack = append(f.stack, &siblings{links: links})
+	f.waiting += len(links)
+}
+
+// pop returns the first link, and the place for the links below it.
+func (f *frontier) pop() (Ref, *siblings) {
+	i := len(f.stack) - 1
+	for ; len(f.stack[i].links) == 0; i-- {
+		if !f.stack[i].isUnknown {
+			f.stack = slices.Delete(f.stack, i, i+1)
+		}
+	}
+
+	first, place := f.stack[i].links[0], &siblings{isUnknown: true}
+	f.stack[i].links = f.stack[i].links[1:]
+	f.stack = slices.Insert(f.stack, i+1, place)
+	if len(f.stack[i].links) == 0 { // so that a long chain needs no memory
+		f.stack = slices.Delete(f.stack, i, i+1)
+	}
+	f.waiting--
+	return first, place
+}
+
+func (f *frontier) fill(place *siblings, links []Ref) {
+	*place = siblings{links: links}
+	f.waiting += len(links)
 }
 
 // NewLinks returns the links for which isNew returns true. It overwrites its argument.
