@@ -4,11 +4,9 @@ package testnet_test
 
 import (
 	"context"
-	"encoding/base32"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -22,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
@@ -80,7 +79,7 @@ func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
 		must(t, err)
 	}
 
-	onDisks := countBlockFiles(t, n)
+	onDisks := countBlocks(n)
 	for i, d := range samples {
 		expectOnDisks(t, d, onDisks)
 		for _, f := range d.Files {
@@ -177,16 +176,17 @@ func awaitSamples(t *testing.T, c *restclient.Client, samples []*kindtest.Data) 
 	})
 }
 
-// countBlockFiles returns how many peers have each file of a block, by its name.
-func countBlockFiles(t *testing.T, n *testnet.Network) map[string]int {
+// countBlocks returns how many peers have each block in a pack, by its hash.
+func countBlocks(n *testnet.Network) map[string]int {
 	count := map[string]int{}
 	for _, p := range n.Peers {
-		must(t, filepath.WalkDir(p.Dir, func(_ string, e fs.DirEntry, err error) error {
-			if err == nil { // the peer runs, and can remove a temporary file
-				count[e.Name()]++
-			}
-			return nil
-		}))
+		has := map[string]bool{}
+		for _, s := range packstest.Sections(p.Dir) {
+			has[string(s.CID.Hash())] = true
+		}
+		for hash := range has {
+			count[hash]++
+		}
 	}
 	return count
 }
@@ -197,7 +197,7 @@ func expectOnDisks(t *testing.T, d *kindtest.Data, onDisks map[string]int) {
 		want = 1
 	}
 	for _, b := range d.Living {
-		name := base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(b.Cid().Hash()) + ".data"
+		name := string(b.Cid().Hash())
 		if onDisks[name] < want {
 			t.Errorf("%s: %d disks have the block %s, want %d", d.Name, onDisks[name], b.Cid(), want)
 			return

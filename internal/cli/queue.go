@@ -124,7 +124,8 @@ func gcCommand() *cli.Command {
 	return &cli.Command{
 		Name: "gc", Usage: "delete unpinned data from this computer's IPFS node",
 		Description: "Keeps everything that is pinned, by the cluster or by you. The embedded IPFS\n" +
-			"node does this by itself when it needs the space.",
+			"node does this by itself when it needs the space. There, gc also erases deleted\n" +
+			"data that is still in packs.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the CIDs of the deleted blocks"}},
 		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 			stop := showWork(c, running, pinset.WorkGC, "")

@@ -56,7 +56,7 @@ func (a *adder) addRoot(ctx context.Context, im *unixfs.Importer, name string, f
 	folders := &folderDAG{DAGService: a.dag(session), sizes: map[cid.Cid]uint64{}}
 	dag := ipld.NewBufferedDAG(ctx, folders)
 	root, err := im.Import(ctx, dag, name, f)
-	if err = cmp.Or(err, dag.Commit(), ctx.Err(), a.node.store.Flush()); err != nil {
+	if err = cmp.Or(err, dag.Commit(), ctx.Err(), session.Flush()); err != nil {
 		return err
 	}
 	if !a.opts.OnlyHash && a.pinName != "" {

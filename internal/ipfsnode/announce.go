@@ -220,8 +220,6 @@ func (a *announcer) entitiesIn(ctx context.Context, c cid.Cid) ([]pinset.Link, e
 		return nil, err
 	}
 
-	a.node.store.NoteLeaf(b)
-
 	var entry pinset.Link
 	if nd, err := dagblock.Decode(c, b.RawData()); err == nil && unixfs.Describe(&entry, nd) && !entry.Dir {
 		return nil, nil

@@ -16,7 +16,7 @@ func (n *Node) pinBeside(ctx context.Context, c cid.Cid, opts pinset.PinOptions)
 	if opts.Mode != pinset.Recursive || !n.isBase(opts.Base.CID) {
 		return false
 	}
-	if old, err := n.PinOf(ctx, c); err == nil && old.Incomplete { // the base can lack the same blocks
+	if old, err := n.pinOf(ctx, c); err == nil && old.Incomplete { // the base can lack the same blocks
 		return false
 	}
 
@@ -31,7 +31,7 @@ func (n *Node) pinBeside(ctx context.Context, c cid.Cid, opts pinset.PinOptions)
 	}
 
 	base := dagwalk.NewBase(opts.Base.CID, n.localLinks)
-	if dagwalk.WalkBeside(ctx, c, base, localReads, session.Protect, visit) != nil || n.store.Flush() != nil {
+	if dagwalk.WalkBeside(ctx, c, base, localReads, session.Protect, visit) != nil || session.Flush() != nil {
 		return false
 	}
 

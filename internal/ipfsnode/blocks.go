@@ -8,10 +8,10 @@ import (
 
 	"github.com/ipfs/boxo/blockservice"
 	"github.com/ipfs/boxo/ipld/unixfs"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	bolt "go.etcd.io/bbolt"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
@@ -63,10 +63,6 @@ func (n *Node) IsLeaf(c cid.Cid) bool { return n.store.IsLeaf(c) }
 // localLinks returns the links in a block, and the size of the block in bytes. If the
 // block is not on disk, it returns ipld.ErrNotFound.
 func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64, error) {
-	if c.Type() == cid.Raw {
-		size, err := n.store.RawSize(ctx, c)
-		return nil, uint64(max(size, 0)), err
-	}
 	if size, ok := n.store.StatLeaf(c); ok {
 		return nil, uint64(size), nil
 	}
@@ -76,7 +72,6 @@ func (n *Node) localLinks(ctx context.Context, c cid.Cid) ([]pinset.Link, uint64
 		return nil, 0, err
 	}
 
-	n.store.NoteLeaf(b)
 	links, err := dagwalk.Links(c, b.RawData())
 	return links, uint64(len(b.RawData())), err
 }
@@ -97,7 +92,7 @@ func (n *Node) Import(_ context.Context, f func(ipld.DAGService) error) error {
 func (n *Node) importInto(session *store.Session, f func(ipld.DAGService) error) (err error) {
 	defer n.noteGarbage(&err)
 	err = f(sessionDAG{n.dag, session})
-	return cmp.Or(err, n.store.Flush())
+	return cmp.Or(err, session.Flush())
 }
 
 // sessionDAG protects new blocks from garbage collection until the session ends.
@@ -107,20 +102,18 @@ type sessionDAG struct {
 }
 
 func (d sessionDAG) Add(ctx context.Context, nd ipld.Node) error {
-	if err := cmp.Or(ctx.Err(), checkHash(nd.Cid())); err != nil {
-		return err
-	}
-	return d.session.Put(ctx, nd)
+	return d.AddMany(ctx, []ipld.Node{nd})
 }
 
-// AddMany writes several blocks at the same time.
 func (d sessionDAG) AddMany(ctx context.Context, nds []ipld.Node) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(16)
-	for _, nd := range nds {
-		g.Go(func() error { return d.Add(ctx, nd) })
+	blks := make([]blocks.Block, len(nds))
+	for i, nd := range nds {
+		if err := checkHash(nd.Cid()); err != nil {
+			return err
+		}
+		blks[i] = nd
 	}
-	return g.Wait()
+	return d.session.PutMany(ctx, blks...)
 }
 
 // mfsKey is the key of the CID of the MFS root in stateBucket.
@@ -199,7 +192,7 @@ func (n *Node) UpdateMFS(ctx context.Context, change func(ipld.DAGService, ipld.
 	if err != nil || root.Cid().Equals(oldRoot.Cid()) {
 		return err
 	}
-	if err := n.store.Flush(); err != nil {
+	if err := session.Flush(); err != nil {
 		return err
 	}
 

@@ -63,7 +63,7 @@ func (n *Node) storeBatch(ctx context.Context, session *store.Session, b *batch.
 	}
 
 	list, root := b.Seal(session.Size() - before)
-	if err := cmp.Or(dag.Add(ctx, dagblock.Opaque{Block: list}), n.store.Flush()); err != nil {
+	if err := cmp.Or(dag.Add(ctx, dagblock.Opaque{Block: list}), session.Flush()); err != nil {
 		return err
 	}
 	return n.pins.put(pinRecord{cid: root}) // it is no item, so it is not announced

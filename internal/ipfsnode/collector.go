@@ -68,6 +68,9 @@ func (c *collector) collectIfDue(ctx context.Context, now time.Time) error {
 	if taken := n.store.Taken(); taken > n.cfg.StorageMax() || taken > 0 && n.isDiskFull() {
 		n.makeSpace(ctx)
 	}
+	if err := n.store.Reclaim(ctx); err != nil && !store.IsDiskError(err) { // a health check reports those
+		return err
+	}
 
 	unpins, since := n.pins.unpins()
 	if since.IsZero() || now.Before(c.notBefore) {

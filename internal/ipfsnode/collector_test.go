@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"os"
 	"testing"
 	"time"
 
@@ -40,7 +39,7 @@ func TestCollectsADayAfterAnUnpin(t *testing.T) {
 	}
 
 	n.cfg.Tracker = fakeTracker{beforeGC: func(ctx context.Context) error { return n.Pin(ctx, fetched, pinset.PinOptions{}) }}
-	check(t, os.Chtimes(blockFile(n, young), time.Time{}, time.Now().Add(20*time.Hour)))
+	check(t, n.store.Touch(young.Hash(), time.Now().Add(20*time.Hour)))
 	expect(23*time.Hour, map[cid.Cid]bool{removed: true})
 	expect(25*time.Hour, map[cid.Cid]bool{removed: false, young: true, fetched: true})
 	expect(48*time.Hour, map[cid.Cid]bool{young: true})
@@ -51,7 +50,7 @@ func TestCollectsADayAfterAnUnpin(t *testing.T) {
 func TestBlockThatIsStoredAgainIsYoung(t *testing.T) {
 	n := testNode(t)
 	k := add(t, n, file(noise(1, 1000)), pinset.AddOptions{}, "")
-	check(t, os.Chtimes(blockFile(n, k), time.Time{}, time.Now().Add(-2*garbageTime)))
+	check(t, n.store.Touch(k.Hash(), time.Now().Add(-2*garbageTime)))
 	add(t, n, file(noise(1, 1000)), pinset.AddOptions{}, "")
 
 	check(t, n.collectOld(t.Context(), time.Now()))

@@ -57,7 +57,7 @@ func (n *Node) blockageFindings() []health.Finding {
 	if b == nil {
 		return nil
 	}
-	if pin, err := n.PinOf(context.Background(), b.pin); err != nil || !pin.Incomplete {
+	if pin, err := n.pinOf(context.Background(), b.pin); err != nil || !pin.Incomplete {
 		return nil
 	}
 

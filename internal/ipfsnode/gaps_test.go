@@ -92,13 +92,23 @@ func TestBlocksBelowALostBlockOfFoundDataAreFound(t *testing.T) {
 
 func TestBlocksThatWereCopiedInAreFound(t *testing.T) {
 	t.Parallel()
+	for _, crash := range []bool{false, true} {
+		testBlocksThatWereCopiedIn(t, crash)
+	}
+}
+
+func testBlocksThatWereCopiedIn(t *testing.T, crash bool) {
 	dir := t.TempDir()
 	other := testNode(t)
 	blocks := filepath.Join(dir, "blocks")
-	root := add(t, other, file([]byte("from another disk")), pinset.AddOptions{}, "x")
+	add(t, other, file([]byte("from another disk")), pinset.AddOptions{}, "x")
 	n := nodeOn(t, dir, blocks)
+	if crash {
+		dir = copyOf(t, dir)
+		blocks = filepath.Join(dir, "blocks")
+	}
 	check(t, n.Close())
-	check(t, os.CopyFS(filepath.Dir(blockFile(n, root)), os.DirFS(filepath.Dir(blockFile(other, root)))))
+	check(t, os.CopyFS(filepath.Join(blocks, "packs"), os.DirFS(filepath.Join(other.cfg.Blocks, "packs"))))
 	n = nodeOn(t, dir, blocks)
 	defer n.Close()
 

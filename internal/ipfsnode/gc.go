@@ -21,8 +21,18 @@ import (
 // GC deletes the blocks that neither a pin nor the mutable file system (MFS) needs, except
 // unlisted data and those of running calls of Add and Pin. If it cannot read a pinned block that can have
 // links, it deletes nothing. If such a block is lost, see gaps.go. GC does not look at known leaves.
+// At its end, no file has any byte of a deleted block.
 func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
-	return n.collect(ctx, n.neededBlocks)
+	return func(yield func(cid.Cid, error) bool) {
+		for c, err := range n.collect(ctx, n.neededBlocks) {
+			if !yield(c, err) || err != nil {
+				return
+			}
+		}
+		if err := n.store.Erase(ctx); err != nil {
+			yield(cid.Undef, err)
+		}
+	}
 }
 
 // collect deletes the blocks that are not in the set that needed returns.
@@ -193,7 +203,7 @@ func (n *Node) makeSpace(ctx context.Context) {
 	}
 
 	var err error
-	for _, err = range n.GC(ctx) {
+	for _, err = range n.collect(ctx, n.neededBlocks) {
 		if ctx.Err() != nil {
 			return // the garbage is still there, so the next call must try again
 		}
@@ -219,16 +229,13 @@ func (n *Node) makeSpaceForBlock(ctx context.Context, isUpload bool) {
 	}
 }
 
-// isFull reports whether a large block would exceed StorageMax, or leave less than KeepFree, or too few inodes.
+// isFull reports whether a large block would exceed StorageMax, or leave less than KeepFree.
 func (n *Node) isFull() bool {
-	return n.store.Taken()+pinset.MaxSentBlock > n.cfg.StorageMax() || n.isDiskFull()
+	return n.store.Taken()+n.store.Spare()+pinset.MaxSentBlock > n.cfg.StorageMax() || n.isDiskFull()
 }
 
 // isDiskFull is like isFull, but ignores StorageMax.
 func (n *Node) isDiskFull() bool {
-	if n.store.Inodes().Lack(1) {
-		return true
-	}
 	free, err := n.store.Free()
 	return err == nil && free < n.cfg.KeepFree+pinset.MaxSentBlock
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/ipfsnode/store"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -181,11 +181,12 @@ func TestGCDeletesNothingIfAPinIsIncomplete(t *testing.T) {
 	}
 }
 
-// deleteFile deletes the file of a block.
+// deleteFile takes a block from the store, and tells the node nothing.
 func deleteFile(t *testing.T, n *Node, c cid.Cid) {
 	t.Helper()
-	if err := os.Remove(blockFile(n, c)); err != nil {
-		t.Fatal(err)
+	nothing := func(context.Context) (*store.BlockSet, error) { return store.NewBlockSet(), nil }
+	if results, err := n.store.Remove(t.Context(), nothing, []cid.Cid{c}); err != nil || results[0] != nil {
+		t.Fatal(results, err)
 	}
 }
 

@@ -3,32 +3,25 @@ package ipfsnode
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // A block that is read is found to be damaged, so damage that goes unnoticed shows that it was not read.
 func TestWalksReadNoFileData(t *testing.T) {
-	for _, forgotten := range []bool{false, true} {
-		n := testNode(t)
-		root := add(t, n, file(noise(60, 1<<20)), pinset.AddOptions{}, "x")
-		if forgotten {
-			check(t, os.Remove(filepath.Join(n.cfg.Blocks, "leaves.cache")))
-			collect(t, n)
-		}
-
-		links, _, err := n.localLinks(t.Context(), root)
-		check(t, err)
-		damageFile(t, n, links[0].CID)
-		collect(t, n)
-		_, err = n.DAGSize(t.Context(), root, pinset.Recursive)
-		if err != nil || len(n.Health()) > 0 {
-			t.Errorf("file data was read: %v, %v", err, n.Health())
-		}
+	n := testNode(t)
+	root := add(t, n, file(noise(60, 1<<20)), pinset.AddOptions{}, "x")
+	links, _, err := n.localLinks(t.Context(), root)
+	check(t, err)
+	damageFile(t, n, links[0].CID)
+	collect(t, n)
+	_, err = n.DAGSize(t.Context(), root, pinset.Recursive)
+	if err != nil || len(n.Health()) > 0 {
+		t.Errorf("file data was read: %v, %v", err, n.Health())
 	}
 }
 
@@ -41,8 +34,8 @@ func TestKnownLeafThatIsLostDoesNotCount(t *testing.T) {
 		root := add(t, n, file(noise(61, 1<<20)), pinset.AddOptions{}, "x")
 		links, _, err := n.localLinks(t.Context(), root)
 		check(t, err)
-		check(t, lose(blockFile(n, links[0].CID)))
-		if _, err := n.DAGSize(t.Context(), root, pinset.Recursive); pinset.KindOf(err) != pinset.KindNotFound {
+		check(t, lose(packstest.Find(t, n.cfg.Blocks, links[0].CID).Path))
+		if _, err := n.DAGSize(t.Context(), links[0].CID, pinset.Recursive); pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("%s: %v, want a missing block", name, err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/ipfs/boxo/ipns"
 	"github.com/ipfs/boxo/namesys"
 	"github.com/ipfs/boxo/routing/offline"
@@ -59,7 +60,8 @@ type Config struct {
 	Privacy    Privacy                             // if nil, only a context can keep strangers from being asked; see pinset.MembersOnly
 	Log        *slog.Logger
 
-	FewConnections bool // keep fewer connections to strangers, for a weak router
+	FewConnections bool   // keep fewer connections to strangers, for a weak router
+	FS             vfs.FS // for the packs; nil for the real disk
 }
 
 // Tracker decides what the node pins.
@@ -94,6 +96,8 @@ type Node struct {
 	searching chan struct{} // held while searchUnlisted runs
 
 	blockage atomic.Pointer[blockage] // nil unless a pin had a gap at the last garbage collection
+
+	unconverted atomic.Uint64 // size of the block files when their conversion began, or 0 while none runs
 
 	damage  damage
 	autoGC  autoGC
@@ -132,20 +136,26 @@ func New(cfg Config) (n *Node, err error) {
 		return n, err
 	}
 
-	n.store, err = store.Open(store.Config{
-		Dir: cfg.Blocks, PinsFile: n.pins.db.Path(), Limit: cfg.StorageMax, KeepFree: cfg.KeepFree, CountOverhead: true,
-		OnNewBlock: func(ctx context.Context, b blocks.Block) { n.swarm.notifyNewBlock(ctx, b) },
-		OnDamaged:  n.recordDamage, MakeSpace: n.makeSpaceForBlock,
-	})
-	if err != nil {
+	if err := os.MkdirAll(cfg.Blocks, 0o700); err != nil {
+		return n, store.DiskError(cfg.Blocks, fmt.Errorf("create block directory: %w", err))
+	}
+	if err := n.lockFolder(); err != nil {
 		return n, err
 	}
-	if err := n.lockFolder(); err != nil { // a new folder could not be locked earlier
+
+	n.store, err = store.Open(store.Config{
+		Dir: cfg.Blocks, PinsFile: n.pins.db.Path(), Limit: cfg.StorageMax, KeepFree: cfg.KeepFree, FS: cfg.FS,
+		OnNewBlock: func(ctx context.Context, b blocks.Block) { n.swarm.notifyNewBlock(ctx, b) },
+		OnDamaged:  n.recordDamage, OnChanged: n.noteChangedBlocks, MakeSpace: n.makeSpaceForBlock,
+	})
+	if err != nil {
 		return n, err
 	}
 	if err := n.ownFolder(); err != nil {
 		return n, err
 	}
+
+	n.store.SetOwnerCheck(n.checkOwner)
 	if n.swarm, err = newSwarm(cfg, key, n.store); err != nil {
 		return n, fmt.Errorf("start network of the IPFS node: %w", err)
 	}
@@ -166,11 +176,10 @@ func New(cfg Config) (n *Node, err error) {
 }
 
 // checkBlocks returns an error if the blocks are on a disk that is not mounted. Without
-// this check, the node would fetch everything again, and fill the wrong disk. It also locks a
-// block folder that exists.
+// this check, the node would fetch everything again, and fill the wrong disk.
 func (n *Node) checkBlocks() error {
 	if store.Exists(n.cfg.Blocks) {
-		return n.lockFolder()
+		return nil
 	}
 	disk := filepath.Dir(n.cfg.Blocks)
 	if _, err := os.Stat(disk); err != nil {
@@ -238,17 +247,12 @@ func (n *Node) Close() error {
 // Run does the node's background work until ctx ends: it checks the pins, and collects
 // garbage. It retries what fails, because a full disk or a lack of file descriptors can pass.
 func (n *Node) Run(ctx context.Context) error {
-	recoverErr := n.store.Recover(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wg.Go(func() {
-		if err := n.searchUnlisted(ctx); err != nil && ctx.Err() == nil {
-			n.cfg.Log.Warn("cannot look for data that no pin lists, will retry before the next garbage collection", "err", err)
-		}
-	})
+	wg.Go(func() { n.tendStore(ctx) })
 	wg.Go(func() { n.collectAlways(ctx) })
 	if n.announcer != nil {
 		wg.Go(func() { n.announcer.run(ctx) })
@@ -269,10 +273,7 @@ func (n *Node) Run(ctx context.Context) error {
 
 		err := n.store.Checkpoint()
 		if start := time.Now(); err == nil && start.After(nextCheck) {
-			if recoverErr != nil {
-				recoverErr = n.store.Recover(ctx)
-			}
-			err = errors.Join(recoverErr, n.checkPins(ctx))
+			err = n.checkPins(ctx)
 			// If some pins cannot be checked, each call of checkPins checks all pins again. So call
 			// it only rarely.
 			nextCheck = time.Now().Add(20 * time.Since(start))
@@ -289,6 +290,11 @@ func (n *Node) CheckDisk() error {
 	if err := n.store.ProbeDisk(); err != nil {
 		return err
 	}
+	return n.checkOwner()
+}
+
+// checkOwner is like CheckOwnerFile, but the error wraps pinset.ErrDiskAway.
+func (n *Node) checkOwner() error {
 	if err := n.CheckOwnerFile(); err != nil {
 		return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).WithHint("%s", pinset.TodoOf(err))
 	}
@@ -302,7 +308,7 @@ func (n *Node) RepoStat(context.Context) (pinset.RepoStat, error) {
 	if err != nil && !errors.Is(err, disk.ErrNoSize) { // 0 means that the free space is not known
 		return pinset.RepoStat{}, err
 	}
-	return pinset.RepoStat{Used: n.store.Used(), Overhead: n.store.Overhead(), Max: n.cfg.StorageMax(), Free: free, Inodes: n.store.Inodes(), Exact: true}, nil
+	return pinset.RepoStat{Used: n.store.Used(), Overhead: n.store.Overhead(), Max: n.cfg.StorageMax(), Spare: n.store.Spare(), Free: free, Exact: n.store.IsExact()}, nil
 }
 
 // loadKey returns the private key of this IPFS node, from which its peer ID is made. If

@@ -51,9 +51,6 @@ type folderRecord struct {
 
 // lockFolder keeps other nodes out of the block folder, which must exist.
 func (n *Node) lockFolder() error {
-	if n.folder.lock != nil {
-		return nil
-	}
 	n.folder.lock = flock.New(filepath.Join(n.cfg.Blocks, blockdir.LockFile))
 	locked, err := n.folder.lock.TryLock()
 	if err != nil || locked {
@@ -106,9 +103,12 @@ func (n *Node) noticeNewBlocks(last folderRecord) error {
 	if last.Shards == "" || !n.store.HasBlocks() || last.Shards == n.store.Fingerprint() {
 		return nil
 	}
+	return n.noteChangedBlocks()
+}
+
+func (n *Node) noteChangedBlocks() error {
 	n.cfg.Log.Info("the blocks have changed while pinfold was stopped; it keeps all of them", "blocks", n.cfg.Blocks)
-	n.store.Recount()
-	return n.pins.orderSearch()
+	return errors.Join(n.pins.orderSearch(), n.checkPinsLater())
 }
 
 // staleKey is a key in stateBucket. It exists while Stale reports true.

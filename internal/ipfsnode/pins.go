@@ -277,8 +277,9 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f := dagFetch{node: n, mode: opts.Mode, meter: dagwalk.NewMeter(c, opts, pinset.Progress{}), session: session, exchange: n.swarm.fetcher.NewSession(ctx)}
-	if old, err := n.PinOf(ctx, c); err == nil {
+	if old, err := n.pinOf(ctx, c); err == nil {
 		f.readAll = old.Incomplete
+		session.IsRepair = old.Incomplete
 	}
 
 	err = dagwalk.Walk(ctx, c, maxParallelFetches, session.Protect, f.visit)
@@ -288,7 +289,7 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 	if err == nil && opts.Fetched != nil {
 		opts.Fetched()
 	}
-	if err = cmp.Or(err, n.store.Flush()); err != nil {
+	if err = cmp.Or(err, session.Flush()); err != nil {
 		return fmt.Errorf("pin %s: %w", c, err)
 	}
 	return n.storePin(session, pinRecord{cid: c, mode: opts.Mode, name: opts.Name})
@@ -375,7 +376,7 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	n.folder.mu.RLock()
 	defer n.folder.mu.RUnlock()
 
-	if _, err := n.PinOf(ctx, c); err == nil {
+	if _, err := n.pinOf(ctx, c); err == nil {
 		n.listLine(blockdir.Line{CID: c, Removed: true}) // first, so that a crash does not turn the pin into unlisted data
 	}
 	err := n.pins.remove(c, mode)
@@ -387,7 +388,15 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 	return err
 }
 
-func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pin pinset.NodePin, err error) {
+// PinOf implements ipfsclient.Pinner. It confirms no pin while the store does not know which blocks it has.
+func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
+	if err := n.store.CheckIndex(); err != nil {
+		return pinset.NodePin{}, err
+	}
+	return n.pinOf(ctx, c)
+}
+
+func (n *Node) pinOf(ctx context.Context, c cid.Cid) (pin pinset.NodePin, err error) {
 	if err := ctx.Err(); err != nil {
 		return pinset.NodePin{}, fmt.Errorf("read pin %s: %w", c, err)
 	}

@@ -22,6 +22,18 @@ var (
 		Cure:   pinset.Advise("check the disk, and delete the damaged file. Then check all blocks: %s", pinset.DoVerify),
 	})
 
+	kindConverting = health.Declare(health.Kind{
+		Code: "converting-blocks", Severity: health.Note,
+		Title: "pinfold is moving its data into packs, which the disk reads faster: {moved} of {all}",
+		Cure:  pinset.Advise("you need not do anything, and can stop pinfold at any time"),
+	})
+
+	kindRebuilding = health.Declare(health.Kind{
+		Code: "rebuilding-index", Severity: health.Warning, For: health.Day,
+		Title: "pinfold is reading its packs to make a new index, and {left} are left; until then, the copies on this computer do not count",
+		Cure:  pinset.Advise("let pinfold run. It deletes nothing meanwhile"),
+	})
+
 	kindDamagedBlocks = health.Declare(health.Kind{
 		Code: "damaged-blocks", Severity: health.Note,
 		Title:  "damaged data was found on the disk of the IPFS node; pinfold fetches it again",

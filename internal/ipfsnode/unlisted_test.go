@@ -184,4 +184,8 @@ func TestTwoNodesNeverShareABlockFolder(t *testing.T) {
 			t.Errorf("deleted %s in the folder of another node", c)
 		}
 	}
+	if err := first.store.Checkpoint(); err == nil {
+		t.Error("saved the index in the folder of another node")
+	}
+	check(t, blockdir.WriteOwnerFile(cfg.Blocks, blockdir.Owner{Start: first.folder.start}))
 }

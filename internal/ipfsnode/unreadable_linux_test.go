@@ -6,28 +6,24 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// badSector makes each read of a block's file fail with an I/O error, until the result is called.
+func onBadDisk(c *Config) { c.FS = packstest.NewBadDisk(vfs.Default) }
+
+// badSector makes each read of a block fail with an I/O error, until the result is called. The node must be onBadDisk.
 func badSector(t *testing.T, n *Node, c cid.Cid) (heal func()) {
 	t.Helper()
-	path := blockFile(n, c)
-	saved := t.TempDir() + "/block"
-	if err := errors.Join(os.Rename(path, saved), os.Symlink("/proc/self/mem", path)); err != nil {
-		t.Fatal(err)
-	}
-	return func() {
-		if err := os.Rename(saved, path); err != nil {
-			t.Fatal(err)
-		}
-	}
+	return n.cfg.FS.(*packstest.BadDisk).Fail(packstest.Find(t, n.cfg.Blocks, c), syscall.EIO)
 }
 
 func wantIncomplete(t *testing.T, n *Node, root cid.Cid) {
@@ -43,7 +39,7 @@ func wantIncomplete(t *testing.T, n *Node, root cid.Cid) {
 }
 
 func TestUnreadableBlockIsReplaced(t *testing.T) {
-	a, b := testNode(t), testNode(t)
+	a, b := testNode(t, onBadDisk), testNode(t)
 	connect(t, a, b)
 	data := noise(51, 1<<20)
 	root := add(t, a, file(data), pinset.AddOptions{CIDVersion: 1}, "x")
@@ -64,7 +60,7 @@ func TestUnreadableBlockIsReplaced(t *testing.T) {
 }
 
 func TestErrorThatPassesCostsNoData(t *testing.T) {
-	n := testNode(t)
+	n := testNode(t, onBadDisk)
 	data := noise(52, 1<<20)
 	root := add(t, n, file(data), pinset.AddOptions{CIDVersion: 1}, "x")
 	heal := badSector(t, n, root)
@@ -110,7 +106,7 @@ func TestNothingIsWrittenToAnEmptyMountPoint(t *testing.T) {
 
 func TestDiskWhoseFilesOpenButCannotBeReadIsAway(t *testing.T) {
 	n := testNode(t)
-	path := filepath.Join(n.cfg.Blocks, "SHARDING")
+	path := filepath.Join(n.cfg.Blocks, "usage.json", "README")
 	check(t, errors.Join(os.Remove(path), os.Symlink("/proc/self/mem", path)))
 	err := n.CheckDisk()
 	if !errors.Is(err, pinset.ErrDiskAway) {

@@ -2,7 +2,6 @@ package ipfsnode
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -61,15 +60,9 @@ func (n *Node) Verify(ctx context.Context) iter.Seq2[cid.Cid, error] {
 
 func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
 	damaged := 0
-	var unreadable error
-	for c, err := range n.store.All(ctx) {
+	for c, err := range n.store.Verify(ctx) {
 		if err != nil {
 			return err
-		}
-		isDamaged, err := n.store.Verify(ctx, c.Hash())
-		unreadable = cmp.Or(unreadable, err)
-		if !isDamaged {
-			continue
 		}
 		damaged++
 		if !found(c) {
@@ -77,9 +70,6 @@ func (n *Node) verify(ctx context.Context, found func(cid.Cid) bool) error {
 		}
 	}
 
-	if unreadable != nil {
-		return fmt.Errorf("some blocks could not be read: %w", unreadable)
-	}
 	if damaged == 0 {
 		n.damage.mu.Lock()
 		defer n.damage.mu.Unlock()
@@ -166,7 +156,7 @@ func (n *Node) checkPins(ctx context.Context) error {
 
 // Health returns findings if the node has found damage on its disk.
 func (n *Node) Health() []health.Finding {
-	return slices.Concat(n.damageFindings(), n.blockageFindings(), n.rebuildFindings())
+	return slices.Concat(n.damageFindings(), n.blockageFindings(), n.rebuildFindings(), n.storeFindings())
 }
 
 func (n *Node) damageFindings() []health.Finding {

@@ -3,37 +3,22 @@ package ipfsnode
 import (
 	"bytes"
 	"context"
-	"errors"
-	"os"
-	"path/filepath"
+	"syscall"
 	"testing"
 
-	"github.com/ipfs/boxo/datastore/dshelp"
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/ipfs/go-cid"
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// blockFile returns the path of the file that contains a block.
-func blockFile(n *Node, c cid.Cid) string {
-	name := dshelp.MultihashToDsKey(c.Hash()).BaseNamespace()
-	return filepath.Join(n.cfg.Dir, "blocks", name[len(name)-3:len(name)-1], name+".data")
-}
-
-// damageFile changes a byte in the file of a block.
+// damageFile changes a byte of a block.
 func damageFile(t *testing.T, n *Node, c cid.Cid) {
 	t.Helper()
-	path := blockFile(n, c)
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data[len(data)/2]++
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	packstest.Flip(t, n.cfg.Blocks, c)
 }
 
 func TestDamagedBlockIsFetchedAgain(t *testing.T) {
@@ -105,17 +90,14 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 }
 
 func TestPinsAreCheckedAgainIfABlockCannotBeRead(t *testing.T) {
-	n := testNode(t)
+	disk := packstest.NewBadDisk(vfs.Default)
+	n := testNode(t, func(c *Config) { c.FS = disk })
 	root := add(t, n, file(noise(51, 1<<20)), pinset.AddOptions{}, "x")
 	if err := n.recordDamage(mustHash(t, "a damaged block")); err != nil {
 		t.Fatal(err)
 	}
 
-	path := blockFile(n, root)
-	if err := errors.Join(os.Rename(path, path+".old"), os.Mkdir(path, 0o700)); err != nil { // reading a directory fails
-		t.Fatal(err)
-	}
-
+	heal := disk.Fail(packstest.Find(t, n.cfg.Blocks, root), syscall.EMFILE)
 	for _, unchecked := range []bool{true, false} {
 		if err := n.checkPins(t.Context()); err != nil {
 			t.Fatal(err)
@@ -126,10 +108,6 @@ func TestPinsAreCheckedAgainIfABlockCannotBeRead(t *testing.T) {
 			}
 			return nil
 		})
-		if unchecked {
-			if err := errors.Join(os.Remove(path), os.Rename(path+".old", path)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		heal()
 	}
 }

@@ -4,20 +4,19 @@ import (
 	"bytes"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/ipfs/boxo/datastore/dshelp"
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/internal/ipfsnode"
+	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -202,11 +201,5 @@ func damageLastBlock(t *testing.T, n *ipfsnode.Node, dir string, root cid.Cid) {
 		last = b.Cid()
 	}
 
-	found, err := filepath.Glob(filepath.Join(dir, "blocks", "*", dshelp.MultihashToDsKey(last.Hash()).BaseNamespace()+".data"))
-	if err != nil || len(found) != 1 {
-		t.Fatalf("files of block %s: %v, %v", last, found, err)
-	}
-	if err := os.WriteFile(found[0], []byte("damaged"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	packstest.Flip(t, dir, last)
 }

@@ -9,14 +9,15 @@ import (
 var (
 	kindIPFSOffline = health.Declare(health.Kind{
 		Code: "ipfs-offline", Severity: health.Error, For: health.TenMinutes,
-		Title:   "the IPFS node does not work; nothing new is stored{copies}",
-		Cure:    pinset.Advise("start the IPFS node; pinfold continues by itself"),
-		Meaning: "the IPFS node does not work, so nothing new is stored",
+		HiddenBy: []string{"rebuilding-index"},
+		Title:    "the IPFS node does not work; nothing new is stored{copies}",
+		Cure:     pinset.Advise("start the IPFS node; pinfold continues by itself"),
+		Meaning:  "the IPFS node does not work, so nothing new is stored",
 	})
 
 	kindDiskAway = health.Declare(health.Kind{
 		Code: "disk-away", Severity: health.Error, For: health.TenMinutes,
-		HiddenBy: []string{"ipfs-offline"},
+		HiddenBy: []string{"ipfs-offline", "rebuilding-index"},
 		Title:    "the disk of the IPFS node is not mounted or has failed; the copies on this computer do not count",
 		Cure:     pinset.Advise("mount or replace the disk"),
 	})

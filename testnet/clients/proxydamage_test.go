@@ -9,10 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -28,6 +30,26 @@ func blockFile(dir, text string) (found string) {
 		return nil
 	})
 	return found
+}
+
+// sectionsWith returns the blocks in the packs below a directory that contain the given text.
+func sectionsWith(dir, text string) []packstest.Section {
+	return slices.DeleteFunc(packstest.Sections(dir), func(s packstest.Section) bool { return !bytes.Contains(s.Bytes, []byte(text)) })
+}
+
+func hasBlock(dir, text string) bool {
+	return blockFile(dir, text) != "" || len(sectionsWith(dir, text)) > 0
+}
+
+// loseBlock changes the file of such a block, or fills its sections with zeros.
+func loseBlock(dir, text string, change func(file string) error) (err error) {
+	if file := blockFile(dir, text); file != "" {
+		return change(file)
+	}
+	for _, s := range sectionsWith(dir, text) {
+		err = errors.Join(err, s.Overwrite(s.Data, make([]byte, len(s.Bytes))))
+	}
+	return err
 }
 
 func TestLostBlocksAreRepaired(t *testing.T) {
@@ -65,15 +87,17 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 				kubotest.Eventually(t, 30*time.Second, what, func() error {
 					status, _ := bad.pinfold("--json", "status", "--local", "d")
 					health, _ := bad.pinfold("health")
-					if blockFile(blocks, text) == "" || !strings.Contains(status, `"pinned"`) || strings.Contains(health, "do not count") {
+					if !hasBlock(blocks, text) || !strings.Contains(status, `"pinned"`) || strings.Contains(health, "do not count") {
 						return errors.New(status + health)
 					}
 					return nil
 				})
 			}
 
-			rot := func() error { return os.WriteFile(blockFile(blocks, text), []byte("rotten"), 0o600) }
-			vanish := func() error { return os.Remove(blockFile(blocks, text)) }
+			rot := func() error {
+				return loseBlock(blocks, text, func(file string) error { return os.WriteFile(file, []byte("rotten"), 0o600) })
+			}
+			vanish := func() error { return loseBlock(blocks, text, os.Remove) }
 			repaired("the first copy")
 			for _, c := range []struct {
 				lose    func() error
@@ -94,7 +118,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			}
 			kubotest.Eventually(t, 30*time.Second, "a challenge meets the lost block", func() error {
 				out, _ := good.pinfold("audit", "--challenge", "1")
-				if blockFile(blocks, text) == "" {
+				if !hasBlock(blocks, text) {
 					return errors.New(out)
 				}
 				return nil
@@ -126,7 +150,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			}
 
 			// Without an intact block anywhere, the copy does not count.
-			if err := errors.Join(vanish(), os.Remove(blockFile(string(good.dir), text))); err != nil {
+			if err := errors.Join(vanish(), loseBlock(string(good.dir), text, os.Remove)); err != nil {
 				t.Fatal(err)
 			}
 

@@ -3,6 +3,7 @@
 package commands
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -231,12 +232,14 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 		}
 		return nil
 	})
-	if err := syscall.Mount("tmpfs", blocks, "tmpfs", syscall.MS_REMOUNT|syscall.MS_RDONLY, "size=256m,mode=700"); err != nil {
+
+	// The index is open for writing, so only an error could make the disk itself read-only. A second mount stands in for that.
+	if err := cmp.Or(syscall.Mount(blocks, blocks, "", syscall.MS_BIND, ""), syscall.Mount("", blocks, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, "")); err != nil {
 		t.Fatal(err)
 	}
 
 	p.Expect(testnettest.Command{Args: "add " + small(t, "read-only"), Code: 7, Text: []string{"cannot be written", "hint: make " + blocks}})
-	if err := syscall.Mount("tmpfs", blocks, "tmpfs", syscall.MS_REMOUNT, "size=256m,mode=700"); err != nil {
+	if err := syscall.Unmount(blocks, syscall.MNT_DETACH); err != nil {
 		t.Fatal(err)
 	}
 

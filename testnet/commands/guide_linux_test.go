@@ -88,7 +88,7 @@ func newReader(t *testing.T, commands []string) *reader {
 	return r
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

@@ -8,11 +8,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -91,6 +93,7 @@ type stoppedPeer struct {
 	rig    *daemontest.Rig
 	backup string
 	files  []string
+	blocks []packstest.Section
 }
 
 func newStoppedPeer(t *testing.T, store string) stoppedPeer {
@@ -118,6 +121,9 @@ func newStoppedPeer(t *testing.T, store string) stoppedPeer {
 		}
 		return err
 	}))
+	if p.blocks = packstest.Sections(string(p.Dir)); len(p.blocks) < itemsOfStoppedPeer {
+		t.Fatalf("the packs have %d blocks", len(p.blocks))
+	}
 	return p
 }
 
@@ -162,9 +168,11 @@ func placeOf(path string) string {
 }
 
 func (p stoppedPeer) checkBlocks(t *testing.T, damaged string) {
-	for _, path := range p.files {
-		if _, err := os.Stat(path); err != nil && filepath.Ext(path) == ".data" && path != damaged {
-			t.Errorf("with damage to %q, a block is gone: %v", damaged, err)
+	now := packstest.Sections(string(p.Dir))
+	for _, was := range p.blocks {
+		isKept := slices.ContainsFunc(now, func(s packstest.Section) bool { return s.CID == was.CID && s.IsIntact() })
+		if !isKept && was.Path != damaged {
+			t.Errorf("with damage to %q, a block is gone: %s", damaged, was.CID)
 		}
 	}
 }

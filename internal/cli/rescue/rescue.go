@@ -5,8 +5,10 @@ package rescue
 import (
 	"context"
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/blockdir"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/storage/packs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,9 +25,16 @@ const parallelReads = 8
 
 // Disks is the blocks of several block folders together. After Scan, it is safe for concurrent use.
 type Disks struct {
-	folders []blockdir.Folder
+	dirs    []string
+	layouts []layout // those with packs come first, because they know their blocks only after Hashes
 	graph   graph
 	stripes stripes
+}
+
+// layout reads the blocks of one kind in a folder. A folder has both kinds while pinfold converts it.
+type layout interface {
+	Hashes() iter.Seq[multihash.Multihash]
+	Read(multihash.Multihash) (data []byte, isIntact bool)
 }
 
 // Open finds the block folder in each directory. A directory can be the folder itself, the
@@ -32,27 +42,39 @@ type Disks struct {
 func Open(dirs []string) (*Disks, error) {
 	d := &Disks{}
 	for _, dir := range dirs {
-		f, err := findFolder(dir)
-		if err != nil {
+		if err := d.add(dir); err != nil {
 			return nil, err
 		}
-		d.folders = append(d.folders, f)
 	}
 	return d, nil
 }
 
-func findFolder(dir string) (blockdir.Folder, error) {
+func (d *Disks) add(dir string) error {
 	if _, err := os.ReadDir(dir); err != nil {
-		return blockdir.Folder{}, pinset.Invalid("%w", err).WithHint("check that the disk is mounted, and that you may read it")
+		return pinset.Invalid("%w", err).WithHint("check that the disk is mounted, and that you may read it")
 	}
+	if filepath.Base(dir) == packs.Dir {
+		dir = filepath.Dir(filepath.Clean(dir))
+	}
+
 	for _, below := range []string{"pinfold-blocks", "blocks", "ipfs/blocks", ".pinfold/ipfs/blocks", ".ipfs/blocks", "."} {
-		if f, ok := blockdir.Open(filepath.Join(dir, below)); ok {
-			return f, nil
+		folder := filepath.Join(dir, below)
+		inPacks, hasPacks := packs.NewReader(folder)
+		if hasPacks {
+			d.layouts = slices.Insert(d.layouts, 0, layout(inPacks))
+		}
+		inFiles, hasFiles := blockdir.Open(folder)
+		if hasFiles {
+			d.layouts = append(d.layouts, inFiles)
+		}
+		if hasPacks || hasFiles {
+			d.dirs = append(d.dirs, folder)
+			return nil
 		}
 	}
 
-	return blockdir.Folder{}, pinset.NotFound("there are no blocks in %s, or you may not read them", dir).
-		WithHint("name the folder that contains the file SHARDING, such as ~/.pinfold/ipfs/blocks, DISK/pinfold-blocks or ~/.ipfs/blocks")
+	return pinset.NotFound("there are no blocks in %s, or you may not read them", dir).
+		WithHint("name the folder that contains the folder packs or the file SHARDING, such as ~/.pinfold/ipfs/blocks, DISK/pinfold-blocks or ~/.ipfs/blocks")
 }
 
 // Contains reports whether a path is in one of the block folders.
@@ -60,8 +82,8 @@ func (d *Disks) Contains(path string) bool {
 	path, _ = filepath.Abs(path) // fails only without a working directory, where nothing can be saved
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
 		at, err := os.Stat(path)
-		for _, f := range d.folders {
-			if blocks, blocksErr := os.Stat(f.Dir); err == nil && blocksErr == nil && os.SameFile(at, blocks) {
+		for _, dir := range d.dirs {
+			if blocks, blocksErr := os.Stat(dir); err == nil && blocksErr == nil && os.SameFile(at, blocks) {
 				return true
 			}
 		}
@@ -74,12 +96,12 @@ func (d *Disks) stored(hash multihash.Multihash) (data []byte, found bool) {
 	if decoded, err := multihash.Decode(hash); err == nil && decoded.Code == multihash.IDENTITY {
 		return decoded.Digest, true
 	}
-	for _, f := range d.folders {
+	for _, f := range d.layouts {
 		if data, found := f.Read(hash); found {
 			return data, true
 		}
 	}
-	return nil, blockdir.Matches(hash, nil) // the embedded node does not store the empty block
+	return nil, pinset.MatchesHash(hash, nil) // the embedded node does not store the empty block
 }
 
 // DAG returns a DAG service that reads from the disks, and rebuilds missing blocks from parity.

@@ -41,7 +41,7 @@ func (d *Disks) Scan(ctx context.Context, progress func(bytes int)) error {
 	d.stripes.init()
 	var reads errgroup.Group
 	reads.SetLimit(parallelReads)
-	for _, f := range d.folders {
+	for _, f := range d.layouts {
 		for hash := range f.Hashes() {
 			if ctx.Err() != nil {
 				break
@@ -169,11 +169,11 @@ func (d *Disks) Items() (items []pinset.Pin) {
 // also returns the names of removed pins by their hashes. Damaged lists cost only names.
 func (d *Disks) listed() (listed []pinset.Pin, formerNames map[string]string) {
 	formerNames = map[string]string{}
-	for _, f := range d.folders {
-		splitPins, _ := blockdir.ReadSplitPins(f.Dir)
+	for _, dir := range d.dirs {
+		splitPins, _ := blockdir.ReadSplitPins(dir)
 		splitPins = slices.DeleteFunc(splitPins, func(p pinset.Pin) bool { return d.graph.blocks[string(p.CID.Hash())] == nil })
 		pins := map[cid.Cid]pinset.Pin{}
-		_ = blockdir.ReadList(f.Dir, func(l blockdir.Line) {
+		_ = blockdir.ReadList(dir, func(l blockdir.Line) {
 			name, isPinfolds := pinset.NameInCluster(l.Name)
 			delete(pins, l.CID)
 			if isPinfolds && l.Mode == pinset.Recursive {

@@ -7,10 +7,11 @@ import (
 	"strings"
 
 	"github.com/ipfs/boxo/datastore/dshelp"
-	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	flatfs "github.com/ipfs/go-ds-flatfs"
 	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 const blockSuffix = ".data"
@@ -29,23 +30,24 @@ func Open(dir string) (Folder, bool) {
 	if layout, err := flatfs.ReadShardFunc(dir); err == nil {
 		return Folder{dir, layout.Func()}, true
 	}
-	usual := Folder{dir, flatfs.NextToLast(2).Func()} // the file that names the layout can be lost
+	usual := Usual(dir) // the file that names the layout can be lost
 	for range usual.Hashes() {
 		return usual, true
 	}
 	return Folder{}, false
 }
 
+// Usual returns a directory as a Folder with Kubo's default layout.
+func Usual(dir string) Folder { return Folder{dir, flatfs.NextToLast(2).Func()} }
+
 // Hashes yields the hashes of all blocks. It skips what a failing disk cannot list.
 func (f Folder) Hashes() iter.Seq[multihash.Multihash] {
 	return func(yield func(multihash.Multihash) bool) {
 		shards, _ := os.ReadDir(f.Dir)
 		for _, shard := range shards {
-			files, _ := os.ReadDir(filepath.Join(f.Dir, shard.Name()))
-			for _, file := range files {
-				key, isBlock := strings.CutSuffix(file.Name(), blockSuffix)
-				hash, err := dshelp.DsKeyToMultihash(ds.NewKey(key))
-				if isBlock && err == nil && !yield(hash) {
+			hashes, _ := f.HashesIn(shard.Name())
+			for _, hash := range hashes {
+				if !yield(hash) {
 					return
 				}
 			}
@@ -53,19 +55,29 @@ func (f Folder) Hashes() iter.Seq[multihash.Multihash] {
 	}
 }
 
+// HashesIn returns the hashes of the blocks in one subdirectory, as far as it can be listed.
+func (f Folder) HashesIn(shard string) (hashes []multihash.Multihash, err error) {
+	files, err := os.ReadDir(filepath.Join(f.Dir, shard))
+	for _, file := range files {
+		key, isBlock := strings.CutSuffix(file.Name(), blockSuffix)
+		if hash, err := dshelp.DsKeyToMultihash(ds.NewKey(key)); isBlock && err == nil {
+			hashes = append(hashes, hash)
+		}
+	}
+	return hashes, err
+}
+
+// Path returns the file of a block.
+func (f Folder) Path(hash multihash.Multihash) string {
+	key := dshelp.MultihashToDsKey(hash).BaseNamespace()
+	return filepath.Join(f.Dir, f.shard(key), key+blockSuffix)
+}
+
 // Read returns a block, and reports whether the folder has it intact.
 func (f Folder) Read(hash multihash.Multihash) (data []byte, found bool) {
-	key := dshelp.MultihashToDsKey(hash).BaseNamespace()
-	data, err := os.ReadFile(filepath.Join(f.Dir, f.shard(key), key+blockSuffix))
-	if err != nil || !Matches(hash, data) {
+	data, err := os.ReadFile(f.Path(hash))
+	if err != nil || !pinset.MatchesHash(hash, data) {
 		return nil, false
 	}
 	return data, true
-}
-
-// Matches reports whether data has a hash.
-func Matches(hash multihash.Multihash, data []byte) bool {
-	want := cid.NewCidV1(cid.Raw, hash)
-	got, err := want.Prefix().Sum(data)
-	return err == nil && got.Equals(want)
 }

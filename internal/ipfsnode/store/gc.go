@@ -1,26 +1,25 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"iter"
-	"os"
 	"time"
 
-	"github.com/ipfs/boxo/datastore/dshelp"
 	"github.com/ipfs/go-cid"
-	ds "github.com/ipfs/go-datastore"
-	"github.com/ipfs/go-datastore/query"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
+
+	"github.com/pinfold/pinfold/internal/storage/packs"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 var errStopped = errors.New("the caller has stopped the iteration")
 
 // Collect deletes the blocks that are neither in the set that mark returns nor protected by
-// a session. It yields their CIDs, converted to version 1 with codec raw.
+// a session. It yields their CIDs, converted to version 1 with codec raw. Their bytes can stay until
+// their space is needed; see Erase.
 func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockSet, error)) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
 		unlock, err := s.lockDeletions(ctx)
@@ -37,12 +36,24 @@ func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockS
 			yield(cid.Undef, err)
 			return
 		}
-		defer s.removeEmptyShards()
 
-		if err := s.sweep(ctx, needed, yield); err != nil && !errors.Is(err, errStopped) {
-			yield(cid.Undef, fmt.Errorf("delete blocks: %w", err))
+		if err = s.sweep(ctx, needed, yield); err == nil {
+			err = s.packs.RemoveEmpty(ctx)
+		}
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(cid.Undef, s.writeError("delete blocks", err))
 		}
 	}
+}
+
+// Erase removes all bytes of deleted blocks from the files.
+func (s *Store) Erase(ctx context.Context) error {
+	err := s.packs.Erase(ctx)
+	if _, isKept := errors.AsType[*packs.KeptError](err); isKept {
+		return pinset.Errorf(pinset.KindUnavailable, "%w", err).
+			WithHint("check the disk. The file goes when pinfold has fetched that data from another member, or you have removed its item. To see it: %s", pinset.DoQueue)
+	}
+	return s.writeError("erase deleted blocks", err)
 }
 
 // Unneeded returns the blocks that Collect would delete.
@@ -74,23 +85,17 @@ func (s *Store) Unneeded(ctx context.Context, mark func(context.Context) (*Block
 // AddYoung adds the blocks to a set that were stored within the given time of now, also for a second
 // time. It reports whether the set lacked any.
 func (s *Store) AddYoung(ctx context.Context, set *BlockSet, now time.Time, age time.Duration) (added bool, err error) {
-	for c, err := range s.All(ctx) {
+	for b, err := range s.list(ctx) {
 		if err != nil {
 			return false, err
 		}
-		if set.Has(c.Hash()) {
-			continue
-		}
-		if info, err := os.Stat(s.pathOf(c.Hash())); err != nil || now.Sub(info.ModTime()).Abs() < age {
-			set.Add(c)
+		if !set.Has(b.Hash) && now.Sub(b.Stored).Abs() < age {
+			set.Add(cid.NewCidV1(cid.Raw, b.Hash))
 			added = true
 		}
 	}
 	return added, nil
 }
-
-// HasBlocks reports whether the store may contain blocks.
-func (s *Store) HasBlocks() bool { return hasBlocks(s.cfg.Dir) }
 
 // ErrNeeded means that Remove has kept a block.
 var ErrNeeded = errors.New("the block is needed")
@@ -116,11 +121,11 @@ func (s *Store) Remove(ctx context.Context, mark func(context.Context) (*BlockSe
 	for i, c := range blocks {
 		deleted := false
 		if !needed.Has(c.Hash()) {
-			deleted, results[i] = s.deleteUnprotected(ctx, c.Hash())
+			deleted, results[i] = s.deleteUnprotected(c.Hash())
 		}
 		if !deleted {
 			results[i] = ErrNeeded
-		} else if errors.Is(results[i], ds.ErrNotFound) {
+		} else if errors.Is(results[i], packs.ErrNotFound) {
 			results[i] = ipld.ErrNotFound{Cid: c}
 		}
 	}
@@ -133,8 +138,13 @@ func (s *Store) LockDeletions(ctx context.Context) (unlock func(), err error) {
 	return s.lockDeletions(ctx)
 }
 
-// lockDeletions prevents garbage collections until the caller calls unlock.
+// lockDeletions prevents garbage collections until the caller calls unlock. It fails while the store does
+// not know all its blocks.
 func (s *Store) lockDeletions(ctx context.Context) (unlock func(), err error) {
+	if err := s.CheckIndex(); err != nil {
+		return nil, err
+	}
+
 	select {
 	case s.deletions <- struct{}{}:
 		return func() { <-s.deletions }, nil
@@ -146,50 +156,36 @@ func (s *Store) lockDeletions(ctx context.Context) (unlock func(), err error) {
 // All yields the CIDs of all blocks on disk, converted to version 1 with codec raw.
 func (s *Store) All(ctx context.Context) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
-		for b, err := range s.list(ctx, false) {
+		for b, err := range s.list(ctx) {
 			if err != nil {
 				yield(cid.Undef, err)
 				return
 			}
-			hash, err := dshelp.DsKeyToMultihash(ds.RawKey(b.Key))
-			if err == nil && !yield(cid.NewCidV1(cid.Raw, hash), nil) { // skip keys that are not the hash of a block
+			if !yield(cid.NewCidV1(cid.Raw, b.Hash), nil) {
 				return
 			}
 		}
 	}
 }
 
-// list yields the keys of all blocks on disk. If sizes is true, it also yields their sizes.
-func (s *Store) list(ctx context.Context, sizes bool) iter.Seq2[query.Entry, error] {
-	return func(yield func(query.Entry, error) bool) {
-		if err := s.CheckDisk(); err != nil {
-			yield(query.Entry{}, err)
-			return
-		}
-
-		results, err := s.disk.Query(ctx, query.Query{KeysOnly: true, ReturnsSizes: sizes})
-		if err != nil {
-			yield(query.Entry{}, fmt.Errorf("list blocks: %w", err))
-			return
-		}
-		defer results.Close()
-
-		for ctx.Err() == nil {
-			r, ok := results.NextSync()
-			if !ok {
-				return
-			}
-			if errors.Is(r.Error, fs.ErrNotExist) {
-				continue // the block was deleted in the meantime
-			}
-			if r.Error != nil {
-				r.Error = fmt.Errorf("list blocks: %w", r.Error)
-			}
-			if !yield(r.Entry, r.Error) || r.Error != nil {
-				return
+// list yields all blocks. The files come first, so that a block that moves into a pack is not missed.
+func (s *Store) list(ctx context.Context) iter.Seq2[packs.Info, error] {
+	return func(yield func(packs.Info, error) bool) {
+		more := true
+		err := cmp.Or(s.CheckDisk(), s.files.each(ctx, func(b packs.Info) bool {
+			more = yield(b, nil)
+			return more
+		}))
+		if err == nil && more {
+			for b, failed := range s.packs.All(ctx) {
+				if err = failed; err != nil || !yield(b, nil) {
+					break
+				}
 			}
 		}
-		yield(query.Entry{}, ctx.Err())
+		if err != nil && more {
+			yield(packs.Info{}, s.writeError("list blocks", err))
+		}
 	}
 }
 
@@ -215,7 +211,10 @@ func (s *Store) sweep(ctx context.Context, needed *BlockSet, yield func(cid.Cid,
 			continue
 		}
 
-		deleted, err := s.deleteUnprotected(ctx, c.Hash())
+		deleted, err := s.deleteUnprotected(c.Hash())
+		if errors.Is(err, packs.ErrNotFound) { // it was listed in both layouts, or found damaged
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -226,13 +225,13 @@ func (s *Store) sweep(ctx context.Context, needed *BlockSet, yield func(cid.Cid,
 	return nil
 }
 
-func (s *Store) deleteUnprotected(ctx context.Context, h multihash.Multihash) (deleted bool, err error) {
+func (s *Store) deleteUnprotected(h multihash.Multihash) (deleted bool, err error) {
 	s.gcLock.Lock()
 	defer s.gcLock.Unlock()
 	if s.protected(h) {
 		return false, nil
 	}
-	return true, s.delete(ctx, h)
+	return true, s.delete(h)
 }
 
 func (s *Store) protected(h multihash.Multihash) bool {
@@ -246,17 +245,19 @@ func (s *Store) protected(h multihash.Multihash) bool {
 	return false
 }
 
-func (s *Store) delete(ctx context.Context, h multihash.Multihash) error {
+// delete returns packs.ErrNotFound if neither layout has the block.
+func (s *Store) delete(h multihash.Multihash) error {
 	defer s.lockBlock(h)()
-	size, err := s.disk.GetSize(ctx, keyOf(h))
+	err := s.packs.Delete(h)
+	if err == nil || errors.Is(err, packs.ErrNotFound) {
+		if fileErr := s.removeFile(h); !errors.Is(fileErr, packs.ErrNotFound) {
+			err = fileErr
+		}
+	}
+
 	if err == nil {
-		err = s.disk.Delete(ctx, keyOf(h))
+		s.neverPinned.removeRaw(h)
+		s.unreadable.Delete(string(h))
 	}
-	if err != nil {
-		return err
-	}
-	s.usage.remove(keyOf(h), int64(size))
-	s.neverPinned.removeRaw(h)
-	s.leaves.remove(h)
-	return nil
+	return err
 }

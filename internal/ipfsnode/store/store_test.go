@@ -3,21 +3,17 @@ package store
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 
-	"github.com/ipfs/boxo/ipld/merkledag"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,7 +23,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-type testStore struct{ *Store }
+type testStore struct {
+	*Store
+	closing sync.Once
+}
 
 func openStore(t *testing.T, dir string, edit ...func(*Config)) *testStore {
 	t.Helper()
@@ -35,32 +34,31 @@ func openStore(t *testing.T, dir string, edit ...func(*Config)) *testStore {
 		Dir:   filepath.Join(dir, "blocks"),
 		Limit: func() uint64 { return 1 << 50 }, OnNewBlock: func(context.Context, blocks.Block) {},
 		OnDamaged: func(multihash.Multihash) error { return nil }, MakeSpace: func(context.Context, bool) {},
+		OnChanged: func() error { return nil },
 	}
 
 	for _, e := range edit {
 		e(&cfg)
 	}
+	check(t, os.MkdirAll(cfg.Dir, 0o700))
 	s, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	b := &testStore{s}
-	t.Cleanup(func() { b.crash(t) })
+	b := &testStore{Store: s}
+	t.Cleanup(func() { b.close(t) })
 	return b
-}
-
-// crash ends the store without saving its usage. Until then, flatfs writes into the folder in the background.
-func (b *testStore) crash(t *testing.T) {
-	t.Helper()
-	if err := b.disk.Close(); err != nil {
-		t.Fatal(err)
-	}
 }
 
 func (b *testStore) close(t *testing.T) {
 	t.Helper()
-	if err := b.Close(); err != nil {
+	b.closing.Do(func() { check(t, b.Close()) })
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
 		t.Fatal(err)
 	}
 }
@@ -96,84 +94,8 @@ func (b *testStore) has(t *testing.T, blk blocks.Block) bool {
 	return err == nil
 }
 
-func TestUsageIsExactAfterACrash(t *testing.T) {
-	dir := t.TempDir()
-	b := openStore(t, dir)
-	ss := b.NewSession()
-	for i := range 200 {
-		b.put(t, ss, block(i, 800))
-	}
-
-	b.put(t, ss, block(7, 800)) // again
-	if got := b.Used(); got != 200*800 {
-		t.Errorf("%d bytes used", got)
-	}
-	b.crash(t)
-
-	b = openStore(t, dir, func(c *Config) { c.Limit = func() uint64 { return 200*800 + 1000 } })
-	ss = b.NewSession()
-	if err := b.Store.put(t.Context(), block(1000, 800)); pinset.KindOf(err) != pinset.KindRefused {
-		t.Errorf("the used space is not known, but the store accepts a block: %v", err)
-	}
-	if err := b.Recover(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-
-	b.put(t, ss, block(1000, 800))
-	if err := ss.Put(t.Context(), block(1001, 800)); pinset.KindOf(err) != pinset.KindRefused {
-		t.Errorf("over the limit: %v", err)
-	}
-
-	b.close(t)
-
-	b = openStore(t, dir)
-	defer b.close(t)
-	if got := b.Used(); got != 201*800 || !b.usage.exact {
-		t.Errorf("after a normal stop: %d bytes used, exact: %v", got, b.usage.exact)
-	}
-}
-
-// A power cut has damaged a block of a file. The user adds the file again before Recover has
-// found the damage.
-func TestDamagedBlockIsReplacedBeforeRecovery(t *testing.T) {
-	dir := t.TempDir()
-	b := openStore(t, dir)
-	blk := block(1, 800)
-	b.put(t, b.NewSession(), blk)
-	name := keyOf(blk.Cid().Hash()).BaseNamespace()
-	if err := os.WriteFile(filepath.Join(b.cfg.Dir, name[len(name)-3:len(name)-1], name+".data"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	b.crash(t)
-
-	b = openStore(t, dir)
-	defer b.close(t)
-	b.put(t, b.NewSession(), blk)
-	if err := b.Recover(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.Get(t.Context(), blk.Cid()); err != nil || b.Used() != 800 {
-		t.Errorf("%v, %d bytes used", err, b.Used())
-	}
-}
-
-func TestBlocksCountWithoutAUsageFile(t *testing.T) {
-	dir := t.TempDir()
-	b := openStore(t, dir)
-	b.put(t, b.NewSession(), block(1, 800))
-	b.close(t)
-	if err := os.Remove(b.usage.path); err != nil {
-		t.Fatal(err)
-	}
-	b = openStore(t, dir)
-	defer b.close(t)
-	if err := b.Recover(t.Context()); err != nil || b.Used() != 800 {
-		t.Errorf("%v, %d bytes used", err, b.Used())
-	}
-}
-
 func TestLimit(t *testing.T) {
-	limit := uint64(250_000)
+	limit := uint64(280_000)
 	b := openStore(t, t.TempDir(), func(c *Config) { c.Limit = func() uint64 { return limit } })
 	defer b.close(t)
 	ss := b.NewSession()
@@ -187,7 +109,7 @@ func TestLimit(t *testing.T) {
 		t.Errorf("a block that no session needs, over the limit: %v", err)
 	}
 
-	limit = 350_000 // while it runs
+	limit = 380_000 // while it runs
 	b.put(t, ss, block(3, 100_000))
 	limit = 100_000
 	if err := ss.Put(t.Context(), block(4, 8)); pinset.KindOf(err) != pinset.KindRefused {
@@ -292,88 +214,6 @@ func TestCollectKeepsNeededBlocks(t *testing.T) {
 	for i := range 300 {
 		if got := b.has(t, block(i, 80)); got != (i < 100) {
 			t.Errorf("block %d there: %v", i, got)
-		}
-	}
-}
-
-// After a crash, the upper bound of the usage is far too high. It must not refuse data that fits.
-func TestCrashTakesNoSpace(t *testing.T) {
-	dir := t.TempDir()
-	limit := func(c *Config) { c.Limit = func() uint64 { return 2000 } }
-	crashed := openStore(t, dir, limit)
-	crashed.put(t, crashed.NewSession(), block(1, 800))
-	if err := crashed.Checkpoint(); err != nil {
-		t.Fatal(err)
-	}
-
-	crashed.put(t, crashed.NewSession(), block(2, 800))
-	crashed.crash(t)
-	openStore(t, dir, limit).crash(t) // before it has recovered
-	b := openStore(t, dir, limit)
-	if got := b.Used(); got < 800 || got > 1600 {
-		t.Errorf("%d bytes used, want 800 to 1600", got)
-	}
-
-	b.put(t, b.NewSession(), block(3, 300))
-	if err := b.NewSession().Put(t.Context(), block(4, 300)); pinset.KindOf(err) != pinset.KindRefused {
-		t.Errorf("a block beyond the limit: %v", err)
-	}
-}
-
-func TestTruncatedLeafDoesNotCountUnderARawCID(t *testing.T) {
-	for _, powerCut := range []bool{false, true} {
-		dir := t.TempDir()
-		b := openStore(t, dir)
-		leaf := merkledag.NewRawNode(merkledag.NodeWithData(make([]byte, 800)).RawData())
-		b.put(t, b.NewSession(), leaf)
-
-		key := keyOf(leaf.Cid().Hash())
-		err := os.Truncate(filepath.Join(b.cfg.Dir, shardOf(key), key.BaseNamespace()+".data"), 100)
-		if powerCut {
-			b.crash(t)
-			err = errors.Join(err, os.Remove(b.leaves.path))
-			b = openStore(t, dir)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		if size, err := b.RawSize(t.Context(), leaf.Cid()); err == nil {
-			t.Errorf("power cut %t: the block counts with %d bytes", powerCut, size)
-		}
-		b.close(t)
-	}
-}
-
-func TestFlushCoversTheNewFilesOfAllSessions(t *testing.T) {
-	b := openStore(t, t.TempDir())
-	next := 0
-	for _, step := range []struct {
-		name        string
-		blocks      int
-		syncsByFile bool
-	}{
-		{"the first flush", 1, false},
-		{"a few blocks", 2, true},
-		{"as many as fit", disk.FewFiles, true},
-		{"one more", disk.FewFiles + 1, false},
-		{"a few again", 3, true},
-	} {
-		var want []string
-		for range step.blocks {
-			next++
-			blk := block(next, 64)
-			b.put(t, b.NewSession(), blk)
-			if step.syncsByFile {
-				want = append(want, b.pathOf(blk.Cid().Hash()))
-			}
-		}
-
-		if _, got := b.unflushed(); !slices.Equal(got, want) {
-			t.Errorf("%s: files = %q, want %q", step.name, got, want)
-		}
-		if err := b.Flush(); err != nil {
-			t.Fatal(err)
 		}
 	}
 }

@@ -2,310 +2,166 @@ package store
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
 	"math"
-	"os"
-	"path/filepath"
-	"slices"
-	"sync"
-	"time"
 
-	"github.com/ipfs/boxo/datastore/dshelp"
-	ds "github.com/ipfs/go-datastore"
-
-	"github.com/pinfold/pinfold/internal/inode"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/storage/packs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// usage counts the bytes of all blocks, so that the store never exceeds its limit.
-//
-// A file on disk contains an upper bound of this number. After a crash, the store uses the
-// upper bound until Recover has counted the blocks.
-type usage struct {
-	path string // path of the file that contains the usageRecord
+// Living blocks may take all that is lent, except the spare space. That has room for the rewrite of one
+// pack, and for some dead bytes. Without those, a full store would rewrite a pack for each small change.
 
-	mu      sync.Mutex
-	used    int64 // total size of all blocks in bytes; after a crash, only an upper bound until Recover has finished
-	slack   int64 // how much of used is probably not in use; 0 if exact is true
-	saved   usageRecord
-	exact   bool             // false if the total size can be too high
-	written map[ds.Key]int64 // sizes of the blocks that were written since Recover began; nil if Recover is not running
+const (
+	maxPack   = 256 << 20
+	packShare = 64 // a pack takes at most this part of what is lent, and so do the dead bytes of a full store
+)
 
-	// The overhead; see overhead.go.
-	unit       int64            // a file takes a multiple of this number of bytes
-	padding    int64            // sum of paddingOf for all blocks
-	shards     map[string]int64 // bytes that each directory takes
-	shardBytes int64            // their sum
+func (s *Store) limit() int64 { return int64(min(s.cfg.Limit(), math.MaxInt64/2)) }
+
+func packSizeIn(space int64) int64 { return min(maxPack, space/packShare) }
+
+// packSize returns the most bytes of a new pack. The disk can have less room than is lent, and
+// a store whose limit was lowered can have much more data.
+func (s *Store) packSize() int64 {
+	return packSizeIn(min(max(s.limit(), int64(s.Taken())), s.free()+s.usage().Files))
 }
 
-// usageFile is the name of the file that contains the usageRecord, next to the blocks.
-const usageFile = "usage.json"
-
-func Exists(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, usageFile))
-	return err == nil
+// Spare returns how many bytes of the limit no living block can take.
+func (s *Store) Spare() uint64 {
+	limit := s.limit()
+	return uint64(packSizeIn(limit) + limit/packShare)
 }
 
-// usageRecord is a JSON file next to the blocks. After a restart, it tells how much disk
-// space the blocks use, and which of them a power cut can have damaged.
-type usageRecord struct {
-	Bound  int64     // upper limit for the total size of all blocks, in bytes
-	Slack  int64     // how much higher Bound is than the total size was when the record was saved
-	Synced time.Time // a power cut cannot damage blocks that were written before this time
-	Clean  bool      // whether the store was closed normally, so that Bound is the exact size of all blocks
-
-	Padding, Unit int64 // see usage; after a crash, Bound+Padding is an upper limit for both together
+// usage covers both layouts.
+func (s *Store) usage() packs.Usage {
+	u := s.packs.Usage()
+	u.Data += s.files.data.Load()
+	u.Files += s.files.taken.Load()
+	return u
 }
 
-// boundStep is how many bytes the saved limit is raised at once. All writers must wait
-// then.
-const boundStep = 1 << 30
+// Used returns the total size of all blocks. It lacks the block files until Recover has counted them.
+func (s *Store) Used() uint64 { return uint64(max(0, s.usage().Data)) }
 
-// unknownSize is an upper bound for the size of any store.
-const unknownSize = math.MaxInt64 / 2
+// Unread returns how many bytes of the packs Recover still has to read.
+func (s *Store) Unread() uint64 { return uint64(s.packs.Usage().Unread) }
 
-func (u *usage) open(dir string) error {
-	u.path = filepath.Join(dir, usageFile)
-	raw, err := os.ReadFile(u.path)
+// IsExact reports whether Used is the size of exactly the blocks.
+func (s *Store) IsExact() bool { return s.files.isCounted.Load() && !s.packs.IsRebuilding() }
+
+// Taken returns how many bytes of the disk the blocks need. Dead bytes come on top until their space is needed.
+func (s *Store) Taken() uint64 {
+	u := s.usage()
+	return uint64(max(0, u.Files-u.Dead))
+}
+
+// Overhead returns the part of Taken that is not Used.
+func (s *Store) Overhead() uint64 {
+	u := s.usage()
+	return uint64(max(0, u.Files-u.Dead-u.Data))
+}
+
+// Free returns how many bytes of the disk are free, or will be when they are needed.
+func (s *Store) Free() (uint64, error) {
+	free, err := disk.Free(s.cfg.Dir)
+	if err != nil {
+		return 0, err
+	}
+	return free + uint64(s.packs.Usage().Reclaimable), nil
+}
+
+// free returns the bytes that are free now. If the disk does not tell, only a write shows that it is full.
+func (s *Store) free() int64 {
+	free, err := disk.Free(s.cfg.Dir)
+	if err != nil {
+		free = math.MaxUint64
+	}
+	return int64(min(free, math.MaxInt64/4))
+}
+
+// shortage says how many bytes the limit and the disk lack for some more. Less than 1 means none.
+type shortage struct {
+	packs.Usage
+	limit, free int64
+
+	living int64 // of the space for living blocks
+	lent   int64 // of the limit, as long as the dead bytes stay
+	disk   int64 // of the disk, likewise
+}
+
+// shortageFor keeps room for the next rewrite, except from a repair, for which that rewrite can be waiting.
+func (s *Store) shortageFor(bytes int64, isRepair bool) shortage {
+	sh := shortage{Usage: s.usage(), limit: s.limit(), free: s.free()}
+	spare, scratch := int64(s.Spare()), max(sh.Scratch, min(packSizeIn(sh.limit), sh.Scratch+bytes))
+	if isRepair {
+		spare, scratch = 0, 0
+	}
+
+	sh.living = sh.Files - sh.Dead + spare + bytes - sh.limit
+	sh.lent = sh.Files + scratch + bytes - sh.limit
+	sh.disk = max(int64(min(s.cfg.KeepFree, math.MaxInt64/2)), min(scratch, sh.Scratch)) + bytes - sh.free
+	return sh
+}
+
+// crowdedError is a refusal that a rewrite of packs can end.
+type crowdedError struct {
+	error
+	bytes    int64
+	isRepair bool
+}
+
+func (e crowdedError) Unwrap() error { return e.error }
+
+// checkRoom returns KindRefused if some more bytes do not fit.
+func (s *Store) checkRoom(bytes int64, isRepair bool) error {
+	var err error
+	sh := s.shortageFor(bytes, isRepair)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && !hasBlocks(dir):
-		u.saved = usageRecord{Clean: true, Unit: u.unit}
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("read disk usage: %w", err)
-	case json.Unmarshal(raw, &u.saved) != nil: // the file is damaged or missing, so store nothing before Recover has finished
-		u.saved = usageRecord{Bound: unknownSize, Slack: unknownSize}
-	}
-
-	u.used = u.saved.Bound
-	u.slack = u.saved.Slack
-	u.exact = u.saved.Clean
-	u.padding = u.saved.Padding
-	if max(u.saved.Unit, 1) != u.unit { // the blocks come from another file system, so Recover must count them
-		u.used, u.slack, u.exact = unknownSize, unknownSize-(u.used-u.slack), false
-	}
-	return u.save(usageRecord{Bound: u.used + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced})
-}
-
-// hasBlocks reports whether the directory contains subdirectories of flatfs, whose names
-// have two characters.
-func hasBlocks(dir string) bool {
-	entries, err := os.ReadDir(dir)
-	return err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return len(e.Name()) == 2 })
-}
-
-// isExact reports whether the total size of all blocks is known exactly. After a crash,
-// this is the case once Recover has finished.
-func (u *usage) isExact() bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.exact
-}
-
-// Checkpoint saves the disk usage, so that Recover reads fewer blocks after a crash.
-func (s *Store) Checkpoint() error {
-	written := s.written.Load()
-	if written == s.checkpoint.Load() {
-		return nil
-	}
-	err := s.save(false)
-	if err == nil {
-		s.checkpoint.Store(written)
-	}
-	return err
-}
-
-func (s *Store) save(clean bool) error {
-	u := &s.usage
-	if !u.isExact() {
-		return nil // save nothing, so that the next start continues with the recovery
-	}
-	if err := s.CheckDisk(); err != nil {
-		return err
-	}
-
-	synced := time.Now()
-	if err := s.Flush(); err != nil {
-		return err
-	}
-
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if clean {
-		return u.save(usageRecord{Bound: u.used, Synced: synced, Clean: true})
-	}
-	return u.save(usageRecord{Bound: u.used + boundStep, Slack: u.slack + boundStep, Synced: synced})
-}
-
-func (u *usage) save(r usageRecord) error {
-	r.Padding, r.Unit = u.padding, u.unit
-	raw, err := json.Marshal(r)
-	if err == nil {
-		err = disk.WriteFile(u.path, raw)
-	}
-	if err != nil {
-		return DiskError(filepath.Dir(u.path), fmt.Errorf("save disk usage: %w", err))
-	}
-	u.saved = r
-	return nil
-}
-
-// reserve counts a block that will be written. It returns KindRefused if there is no
-// space.
-func (s *Store) reserve(key ds.Key, n int64) error {
-	limit := s.cfg.Limit()
-	free, err := s.Free()
-	if err != nil {
-		free = math.MaxUint64 // the free space is not known, so assume that there is enough; if the disk is full, writing the block fails
-	}
-	inodes := s.Inodes()
-
-	u := &s.usage
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	total := u.used + n
-	padding := u.padding + u.paddingOf(n)
-	taken := total + padding + u.shardBytes
-	if _, exists := u.shards[shardOf(key)]; !exists && s.cfg.CountOverhead {
-		taken += u.unit
-	}
-	if limit == 0 {
+	case sh.limit == 0:
 		return pinset.NothingLent()
-	}
-	if uint64(taken) > limit {
-		return pinset.NoSpace("%w: %s lent, %s", pinset.ErrDiskLimit, pinset.FormatSize(limit), u.describe()).
+	case sh.living > 0 || sh.lent > 0:
+		err = pinset.NoSpace("%w: %s lent, %s in use with the new data so far, and pinfold needs %s as working space", pinset.ErrDiskLimit,
+			pinset.FormatSize(uint64(sh.limit)), pinset.FormatSize(s.Taken()), pinset.FormatSize(s.Spare())).
 			WithHint("lend more disk space with %q, or remove something and then run: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoGC)
-	}
-	if free < s.cfg.KeepFree+uint64(n) {
-		return pinset.NoSpace("%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(free), pinset.FormatSize(s.cfg.KeepFree)).
+	case sh.disk > 0:
+		err = pinset.NoSpace("%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(uint64(sh.free)), pinset.FormatSize(s.cfg.KeepFree)).
 			WithHint("free some disk space, or remove something and then run: %s", pinset.DoGC)
-	}
-	if inodes.Lack(1) {
-		return pinset.NoSpace("%w: %s", pinset.ErrDiskFull, inodes.Shortage()).WithHint(inode.Advice)
-	}
-	if total+padding > u.saved.Bound+u.saved.Padding {
-		if err := u.save(usageRecord{Bound: total + boundStep, Slack: u.slack + boundStep, Synced: u.saved.Synced}); err != nil {
-			return err
-		}
-	}
-
-	u.used = total
-	u.padding = padding
-	if u.written != nil {
-		u.written[key] = n
-	}
-	return nil
-}
-
-// describe says how much of the disk is in use. u.mu must be held.
-func (u *usage) describe() string {
-	overhead := u.padding + u.shardBytes
-	text := pinset.FormatSize(uint64(u.used+overhead)) + " in use"
-	if overhead > u.used/10 {
-		text += " for " + pinset.FormatSize(uint64(u.used)) + " of data, because even a small file takes a whole block of the disk"
-	}
-	return text
-}
-
-// remove subtracts a block that was deleted or could not be written.
-func (u *usage) remove(key ds.Key, n int64) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.used -= n
-	u.padding -= u.paddingOf(n)
-	delete(u.written, key)
-}
-
-// Used returns the total size of all blocks, or an estimate until Recover has finished. The
-// estimate lacks the blocks that were written shortly before the crash.
-func (s *Store) Used() uint64 {
-	s.usage.mu.Lock()
-	defer s.usage.mu.Unlock()
-	return uint64(max(0, s.usage.used-s.usage.slack))
-}
-
-// Recount makes Recover count the blocks, because somebody else has changed them.
-func (s *Store) Recount() {
-	s.usage.mu.Lock()
-	defer s.usage.mu.Unlock()
-	s.usage.exact = false
-}
-
-// Recover counts the blocks after a crash, and deletes damaged ones. Meanwhile, blocks can
-// be read and written, but garbage collections wait.
-func (s *Store) Recover(ctx context.Context) error {
-	unlock, err := s.lockDeletions(ctx)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-
-	u := &s.usage
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.exact {
+	default:
 		return nil
 	}
 
-	u.written = map[ds.Key]int64{}
-	u.mu.Unlock()
-	sum, padding, err := s.countOldBlocks(ctx)
-	u.mu.Lock()
-	for _, n := range u.written {
-		sum += n
-		padding += u.paddingOf(n)
+	if sh.living > 0 || sh.disk > sh.Reclaimable {
+		return err
 	}
-
-	u.written = nil
-	if err == nil {
-		u.used = sum
-		u.padding = padding
-		u.slack = 0
-		u.exact = true
-	}
-	return err
+	return crowdedError{err, bytes, isRepair}
 }
 
-// countOldBlocks returns the total size and the padding of the blocks that were on disk when
-// Recover began. It leaves out blocks that a power cut has damaged, and deletes them.
-func (s *Store) countOldBlocks(ctx context.Context) (sum, padding int64, err error) {
-	for b, err := range s.list(ctx, true) {
-		if err != nil {
-			return 0, 0, fmt.Errorf("count blocks: %w", err)
-		}
-		key := ds.RawKey(b.Key)
-		s.usage.mu.Lock()
-		_, isNew := s.usage.written[key]
-		synced := s.usage.saved.Synced
-		s.usage.mu.Unlock()
-		if isNew {
-			continue
-		}
-
-		hash, err := dshelp.DsKeyToMultihash(key)
-		if err != nil {
-			continue // the key does not belong to a block
-		}
-
-		name := key.BaseNamespace()
-		info, err := os.Stat(filepath.Join(s.cfg.Dir, name[len(name)-3:len(name)-1], name+".data"))
-		if err == nil && info.ModTime().After(synced.Add(-syncMargin)) {
-			if damaged, err := s.Verify(ctx, hash); err != nil {
-				return 0, 0, err
-			} else if damaged && !s.isUnreadable(hash) {
-				continue
-			}
-		}
-		sum += int64(b.Size)
-		padding += s.usage.paddingOf(int64(b.Size))
+// reclaimFor rewrites packs if that can end a refusal, and reports whether it did.
+func (s *Store) reclaimFor(ctx context.Context, refusal error) bool {
+	crowded, ok := errors.AsType[crowdedError](refusal)
+	if ok {
+		ok, _ = s.reclaim(ctx, crowded.bytes, crowded.isRepair) // after an error, the refusal stands
 	}
-	return sum, padding, nil
+	return ok
 }
 
-// syncMargin is how old the file of a block must be at a flush, so that the flush has
-// certainly saved the block. A newer file could have got its final name only after the
-// flush.
-const syncMargin = 2 * time.Minute
+// Reclaim rewrites as many packs as it takes to get below a limit that was lowered, or to leave enough of the disk free.
+func (s *Store) Reclaim(ctx context.Context) error {
+	_, err := s.reclaim(ctx, 0, false)
+	return s.writeError("free space", err)
+}
+
+func (s *Store) reclaim(ctx context.Context, bytes int64, isRepair bool) (fits bool, err error) {
+	// Packs from the time of a higher limit are split only at the last moment at which the limit has room for that.
+	maxLive := int64(math.MaxInt64)
+	if sh := s.shortageFor(bytes, isRepair); sh.lent > 0 && sh.living <= 0 {
+		maxLive = packSizeIn(sh.limit) * 3 / 2
+	}
+
+	return s.packs.Reclaim(ctx, maxLive, func() bool {
+		sh := s.shortageFor(bytes, isRepair)
+		return sh.lent <= 0 && sh.disk <= 0
+	})
+}

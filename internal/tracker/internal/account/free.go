@@ -38,8 +38,7 @@ func (a *Account) Collectable() uint64 {
 
 // LeftAfterCollection returns how many bytes of the quota are free once that garbage is gone.
 func (a *Account) LeftAfterCollection() uint64 {
-	s := a.Now().Without(a.Collectable())
-	return s.Lent - min(s.Lent, s.Used)
+	return a.Now().Without(a.Collectable()).Left()
 }
 
 // FreshRoom returns how much space new data can count on, because fresh trash can be reclaimed. That leaves

@@ -151,6 +151,6 @@ func (f failure) aboutSpace() string {
 // attempt then waits until there is more.
 func tooLarge(e *ledger.Entry, s quota.Space) {
 	if e.Growth > 0 {
-		e.Growth = max(e.Growth, s.Lent-min(s.Lent, s.Used)+1)
+		e.Growth = max(e.Growth, s.Left()+1)
 	}
 }

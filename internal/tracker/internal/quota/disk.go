@@ -46,6 +46,14 @@ func (d *diskState) free() uint64 {
 	return d.stat.Free
 }
 
+// spare returns the part of the disk quota that the node gives to no new data. A figure for a higher limit can exceed the whole quota.
+func (d *diskState) spare(lent uint64) uint64 {
+	if d.stat.Max > lent {
+		return 0
+	}
+	return d.stat.Spare
+}
+
 // Fresh reports whether the known disk space is recent enough to use.
 func (q *DiskQuota) Fresh() bool {
 	q.mu.Lock()

@@ -112,7 +112,8 @@ type Reservation struct {
 // replicaLimit returns the total size that a replica can reach without exceeding the disk
 // quota, in bytes. The mutex must be held.
 func (q *DiskQuota) replicaLimit(c *Reservation, lent uint64) uint64 {
-	return lent - min(lent, q.usedByOthers(c, c.used)+q.reserved-c.reserved)
+	limit := excess(lent, q.usedByOthers(c, c.used)+q.reserved-c.reserved)
+	return max(excess(limit, q.disk.spare(lent)), min(limit, max(c.used, c.stored))) // what the node has needs no spare space
 }
 
 // resize changes a reservation so that its replica can grow to the given total size. It does
@@ -136,10 +137,14 @@ func (q *DiskQuota) Space(c *Reservation, size uint64) Space {
 	lent := q.lent()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return Space{
+	s := Space{
 		Lent: lent, Used: q.usedByOthers(c, size) + q.reserved - c.reserved,
 		Free: q.disk.free(), Inodes: q.disk.stat.Inodes, Known: q.disk.known, Reserve: q.disk.reserve, Cluster: q.disk.stat.Cluster, Overhead: q.overhead(c),
 	}
+	if size == 0 && c.stored == 0 {
+		s.Spare = q.disk.spare(lent)
+	}
+	return s
 }
 
 // Reserve reserves disk space for a replica's total size, which is 0 if unknown. It returns
@@ -326,19 +331,29 @@ type Space struct {
 	Reserve  uint64 // bytes that must stay free on the disk
 	Trash    uint64 // the part of Used that the data of removed pins uses, except fresh trash
 	Overhead uint64 // the part of Used that files take in addition to their sizes
+	Spare    uint64 // the part of Lent that the node gives to no new data
 	Wanted   uint64 // bytes that the replica must leave for more important data
 	Inodes   inode.Inodes
 	Known    bool
 	Cluster  string // name of the cluster that provides the space, or "" if a disk does
 }
 
+// Usable returns the most bytes that new data can bring Used to.
+func (s Space) Usable() uint64 { return excess(s.Lent, s.Spare) }
+
+// Left returns how many bytes of the disk quota new data can take.
+func (s Space) Left() uint64 { return excess(s.Usable(), s.Used) }
+
 // Over reports whether a replica of the given size exceeds the disk quota.
-func (s Space) Over(size uint64) bool { return s.Used > s.Lent || size > s.Lent-s.Used }
+func (s Space) Over(size uint64) bool { return s.Used > s.Lent || size > s.Left() }
 
 // Lacking returns how many bytes must be freed so that a replica of the given size fits into the
 // disk quota, and leaves the reserve of the disk.
 func (s Space) Lacking(size uint64) uint64 {
-	lacking := excess(s.Used+size, s.Lent)
+	lacking := excess(s.Used, s.Lent)
+	if size > 0 {
+		lacking = excess(s.Used+size, s.Usable())
+	}
 	if s.Known {
 		lacking = max(lacking, excess(s.Reserve+size, s.Free))
 	}
@@ -347,7 +362,7 @@ func (s Space) Lacking(size uint64) uint64 {
 
 // Room returns the size of the largest replica that fits into the disk quota, and leaves the reserve.
 func (s Space) Room() uint64 {
-	room := excess(s.Lent, s.Used)
+	room := s.Left()
 	if s.Known {
 		room = min(room, excess(s.Free, s.Reserve))
 	}
@@ -375,6 +390,9 @@ func (s Space) Reason(need uint64) string {
 }
 
 func (s Space) aboutOverhead() string {
+	if s.Spare > 0 {
+		return fmt.Sprintf(", and pinfold needs %s as working space", pinset.FormatSize(s.Spare))
+	}
 	if s.Overhead <= s.Lent/10 {
 		return ""
 	}

@@ -222,7 +222,7 @@ func (r *Reclaimer) reclaimForFetches(ctx context.Context) (freed uint64, err er
 // reports whether it does. It waits for copies that other members are about to make, and for a
 // garbage collection if that would help.
 func (r *Reclaimer) reclaimUntil(ctx context.Context, bytes uint64, left func() uint64, timeout time.Duration) bool {
-	if left() >= bytes || bytes > r.account.Lent() || !r.holders.HasPinset() {
+	if left() >= bytes || bytes > r.account.Now().Usable() || !r.holders.HasPinset() {
 		return left() >= bytes
 	}
 	r.account.Demand.ForUpload(bytes)
@@ -253,10 +253,10 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, why purpose) (f
 	upload := why != forFetches
 	space := r.account.AfterCollection()
 	// Excess replicas are deleted until target bytes fit, and fresh trash until forTrash bytes fit.
-	target := fitting(needs, space.Lent)
+	target := fitting(needs, space.Usable())
 	forTrash := target
 	if upload {
-		forTrash = min(needs[0], space.Lent)
+		forTrash = min(needs[0], space.Usable())
 	}
 
 	var fresh []ledger.Replica
@@ -269,7 +269,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, why purpose) (f
 	after := space.Without(usedBy(fresh))
 	var excess []Candidate
 	if target > 0 && after.Over(target) && r.holders.IsMember() {
-		if excess, soon, err = r.findCopies(ctx, after.Used+target-after.Lent, why); err != nil {
+		if excess, soon, err = r.findCopies(ctx, after.Used+target-after.Usable(), why); err != nil {
 			return 0, false, err
 		}
 	}
@@ -277,7 +277,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, needs []uint64, why purpose) (f
 	// Now that it is known how much can go, aim only at the DAGs that would then fit.
 	if !upload {
 		forTrash = fitting(needs, after.Without(totalBytes(excess)).Room())
-		reachable := after.Lent + totalBytes(excess)
+		reachable := after.Usable() + totalBytes(excess)
 		target = fitting(needs, reachable-min(reachable, after.Used))
 		if reason, _ := after.Refusal(target); !r.account.Now().Over(target) && reason != pinset.NoReason {
 			target = 0 // the disk is full, and not the quota

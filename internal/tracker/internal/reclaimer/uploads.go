@@ -78,7 +78,7 @@ func (u *Upload) prepare() error {
 	retryNeedsMore := room > u.r.roomStep() // an upload has just failed for lack of space, and this may be its retry
 	timeout := uploadRoomWait
 	if size := pinset.UploaderOf(u.ctx).Size; size > 0 && size <= u.r.account.Lent() {
-		size = min(size+size/16, u.r.account.Lent()) // blocks take more space than their data
+		size = min(size+size/16, u.r.account.Now().Usable()) // blocks take more space than their data
 		if size <= u.r.account.Left() && !retryNeedsMore {
 			return nil
 		}
@@ -204,7 +204,7 @@ func (u *Upload) Done(pinned bool) {
 
 // roomForUpload returns how much space to free before an upload begins.
 func (r *Reclaimer) roomForUpload() uint64 {
-	return max(r.roomStep(), min(r.account.Demand.TakeRetry(), r.account.Lent()))
+	return max(r.roomStep(), min(r.account.Demand.TakeRetry(), r.account.Now().Usable()))
 }
 
 // roomStep returns how much space to free at once for an upload of unknown size.
@@ -219,7 +219,7 @@ func (r *Reclaimer) MakeMoreRoom(ctx context.Context) {
 		r.reclaimFreshFor(ctx, space.Room()+r.roomStep())
 		return
 	}
-	r.reclaimUntil(ctx, min(r.account.Left()+r.roomStep(), r.account.Lent()), r.account.Left, importRoomWait)
+	r.reclaimUntil(ctx, min(r.account.Left()+r.roomStep(), r.account.Now().Usable()), r.account.Left, importRoomWait)
 }
 
 // ReserveImport counts imported data towards the disk quota. It returns false if the data
