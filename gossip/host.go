@@ -126,7 +126,9 @@ const (
 	maxProxyStreams = 256 // connections from one peer to the IPFS proxy; a peer that uses this cluster as its IPFS node needs many
 )
 
-func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) {
+func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) { return newLimitedHost(false, opts...) }
+
+func newLimitedHost(onlyRelays bool, opts ...libp2p.Option) (host.Host, error) {
 	scaled := rcmgr.DefaultLimits
 	for _, limit := range []*rcmgr.BaseLimit{&scaled.SystemBaseLimit, &scaled.TransientBaseLimit} {
 		limit.ConnsInbound = 3 * maxConnsPerIP
@@ -134,6 +136,7 @@ func newLibp2pHost(opts ...libp2p.Option) (host.Host, error) {
 	}
 
 	libp2p.SetDefaultServiceLimits(&scaled)
+	allowCircuits(&scaled, onlyRelays)
 	for protocol, streams := range map[protocol.ID]int{syncProtocol: maxSyncStreams, rpcProtocol: maxProxyStreams} {
 		limit := rcmgr.BaseLimit{StreamsInbound: streams, StreamsOutbound: streams, Streams: 2 * streams, Memory: 64 << 20}
 		scaled.AddProtocolPeerLimit(protocol, limit, rcmgr.BaseLimitIncrease{})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"testing"
 	"time"
@@ -44,7 +45,7 @@ func startRelay(t *testing.T, key identity.Key) peer.AddrInfo {
 	started := make(chan []ma.Multiaddr, 1)
 	done := make(chan error, 1)
 	go func() {
-		done <- RunRelay(ctx, key, relaySecret, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, func(addrs []ma.Multiaddr) { started <- addrs })
+		done <- RunRelay(ctx, key, relaySecret, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, slog.New(slog.DiscardHandler), func(addrs []ma.Multiaddr) { started <- addrs })
 	}()
 	t.Cleanup(func() {
 		stop()

@@ -61,7 +61,7 @@ func (n *Network) serveRelay(ctx context.Context) error {
 	defer changes.Close()
 
 	h := &relayHost{Host: n.host}
-	limit := relayLimit{n.gater, func(bytes uint64) bool {
+	limit := relayLimit{n.gater, newRelayTracer(n.log), func(bytes uint64) bool {
 		n.relayed.Add(bytes)
 		return n.cfg.Relayed(ctx, bytes)
 	}}

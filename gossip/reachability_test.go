@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -87,7 +88,7 @@ func TestRequestsOverRelayEndBeforeItIsClosed(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() {
-		stopped <- RunRelay(ctx, c.key(), relaySecret, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, func(addrs []ma.Multiaddr) {
+		stopped <- RunRelay(ctx, c.key(), relaySecret, []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/tcp/0")}, slog.New(slog.DiscardHandler), func(addrs []ma.Multiaddr) {
 			p, err := peer.AddrInfosFromP2pAddrs(addrs...)
 			if err != nil {
 				t.Error(err)

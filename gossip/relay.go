@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
-	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/pb"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	ma "github.com/multiformats/go-multiaddr"
@@ -133,6 +133,7 @@ func isQUIC(a ma.Multiaddr) bool {
 // other members. It implements the ACL and the MetricsTracer of libp2p's relay.
 type relayLimit struct {
 	*gater
+	relayTracer
 	relayed func(bytes uint64) bool // counts relayed data, and reports whether the limits allow more; see Config.Relayed
 }
 
@@ -154,25 +155,17 @@ func (l relayLimit) BytesTransferred(n int) {
 	}
 }
 
-func (relayLimit) RelayStatus(bool)                    {}
-func (relayLimit) ConnectionOpened()                   {}
-func (relayLimit) ConnectionClosed(time.Duration)      {}
-func (relayLimit) ConnectionRequestHandled(pb.Status)  {}
-func (relayLimit) ReservationAllowed(bool)             {}
-func (relayLimit) ReservationClosed(int)               {}
-func (relayLimit) ReservationRequestHandled(pb.Status) {}
-
 // RunRelay relays connections to the peers that know the secret, until ctx ends. It cannot
 // read their data. Once it runs, it passes its addresses to onStart.
-func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.Multiaddr, onStart func([]ma.Multiaddr)) (err error) {
-	h, err := newLibp2pHost(append(transportOptions(), libp2p.Identity(key.Private()), libp2p.ListenAddrs(listen...),
+func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.Multiaddr, log *slog.Logger, onStart func([]ma.Multiaddr)) (err error) {
+	h, err := newLimitedHost(true, append(transportOptions(), libp2p.Identity(key.Private()), libp2p.ListenAddrs(listen...),
 		libp2p.UserAgent("pinfold"), p2pmetrics.Off)...)
 	if err != nil {
 		return fmt.Errorf("start the relay: %w", err)
 	}
 	defer func() { err = errors.Join(err, h.Close()) }()
 
-	r, err := relay.New(h, relay.WithACL(relayACL{h, secret}), relay.WithResources(relayResources()), relay.WithInfiniteLimits())
+	r, err := relay.New(h, relay.WithACL(relayACL{h, secret}), relay.WithResources(relayResources()), relay.WithInfiniteLimits(), relay.WithMetricsTracer(newRelayTracer(log)))
 	if err != nil {
 		return fmt.Errorf("start the relay: %w", err)
 	}
@@ -186,15 +179,4 @@ func RunRelay(ctx context.Context, key identity.Key, secret string, listen []ma.
 	onStart(addrs)
 	<-ctx.Done()
 	return nil
-}
-
-func relayResources() relay.Resources {
-	res := relay.DefaultResources()
-	res.Limit = nil
-	res.MaxReservations = 512
-	res.MaxReservationsPerIP = maxConnsPerIP
-	res.MaxReservationsPerASN = 512
-	res.MaxCircuits = identity.MaxMembers
-	res.BufferSize = 64 << 10
-	return res
 }

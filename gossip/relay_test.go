@@ -76,7 +76,7 @@ func TestRemovedLinkGetsNoRelay(t *testing.T) {
 		c := newTestCluster(t, 1)
 		member := c.keys[0].ID()
 		link := identity.Link{Peer: c.key().ID(), Name: "library", Scope: identity.LinkRead}
-		limit := relayLimit{newGater(c.Authority, nil), func(uint64) bool { return true }}
+		limit := relayLimit{newGater(c.Authority, nil), relayTracer{}, func(uint64) bool { return true }}
 		for _, link.Removed = range []bool{false, true} {
 			value, err := link.Encode()
 			if err != nil {

@@ -47,7 +47,7 @@ func RunRelay(ctx context.Context, o Options, started func(addr string)) error {
 
 	sum := sha256.Sum256(signature)
 	secret := hex.EncodeToString(sum[:16])
-	return gossip.RunRelay(ctx, key, secret, config.AddrsIn(cfg.Network.Listen), func(addrs []ma.Multiaddr) {
+	return gossip.RunRelay(ctx, key, secret, config.AddrsIn(cfg.Network.Listen), o.Logger(), func(addrs []ma.Multiaddr) {
 		best := addrs[0]
 		for _, a := range addrs {
 			if !manet.IsIPLoopback(a) && (manet.IsIPLoopback(best) || publicaddr.Is(a) && !publicaddr.Is(best)) {
