@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -106,7 +107,7 @@ func (r *BlockReader) Next() ([]byte, error) {
 	return nil, r.end
 }
 
-// Timeout is how long a single read or write of a TimedStream may take.
+// Timeout is how long a read or write of a TimedStream may go without a byte.
 const Timeout = 30 * time.Second
 
 // writeSize is the maximum number of bytes that TimedStream writes with one deadline.
@@ -134,6 +135,9 @@ func (s TimedStream) Write(b []byte) (n int, err error) {
 		var m int
 		m, err = s.Stream.Write(b[n:min(n+writeSize, len(b))])
 		n += m
+		if m > 0 && os.IsTimeout(err) { // the line is slow, and not silent
+			err = nil
+		}
 	}
 	return n, err
 }
