@@ -3,18 +3,25 @@ package ipfsnode
 import (
 	"context"
 	"fmt"
+	"io"
+	"mime"
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"encoding/json"
 
 	"github.com/ipfs/boxo/routing/http/contentrouter"
 	"github.com/ipfs/boxo/routing/http/filters"
 	"github.com/ipfs/boxo/routing/http/types"
 	"github.com/ipfs/boxo/routing/http/types/iter"
+	routingjson "github.com/ipfs/boxo/routing/http/types/json"
 	"github.com/ipfs/boxo/routing/http/types/ndjson"
 	"github.com/ipfs/go-cid"
 	routinghelpers "github.com/libp2p/go-libp2p-routing-helpers"
 	"github.com/libp2p/go-libp2p/core/routing"
+
+	"github.com/pinfold/pinfold/internal/network/trustless"
 )
 
 const delegatedTimeout = 5 * time.Second
@@ -33,12 +40,13 @@ func withDelegated(dht routing.Routing, clients []*delegatedClient) routing.Cont
 }
 
 // delegatedClient replaces the client in boxo v0.43.0, which depends on the archived module
-// OpenCensus.
+// OpenCensus, and ignores Retry-After.
 type delegatedClient struct {
 	contentrouter.Client // nil, because the node calls only FindProviders
 	url, agent           string
 
-	answered atomic.Int64 // time of the latest answer, in Unix nanoseconds
+	answered  atomic.Int64 // time of the latest answer, in Unix nanoseconds
+	busyUntil atomic.Int64 // likewise
 }
 
 func delegatedClients(cfg Config) (clients []*delegatedClient) {
@@ -57,6 +65,10 @@ func (d *delegatedClient) isReachable() bool {
 }
 
 func (d *delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.ResultIter[types.Record], error) {
+	if until := time.Unix(0, d.busyUntil.Load()); time.Now().Before(until) {
+		return nil, fmt.Errorf("%s wants no requests until %s", d.url, until.Format(time.TimeOnly))
+	}
+
 	protocols := []string{"transport-bitswap", "transport-ipfs-gateway-http", "unknown"}
 	url := filters.AddFiltersToURL(d.url+"/routing/v1/providers/"+c.String(), protocols, nil)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -64,23 +76,43 @@ func (d *delegatedClient) FindProviders(ctx context.Context, c cid.Cid) (iter.Re
 		return nil, err
 	}
 
-	req.Header.Set("Accept", "application/x-ndjson")
+	req.Header.Set("Accept", "application/x-ndjson, application/json")
 	req.Header.Set("User-Agent", d.agent)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err
 	}
-	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusNotFound {
+	switch resp.StatusCode {
+	case http.StatusOK, http.StatusNotFound:
 		d.answered.Store(time.Now().UnixNano())
+	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		d.busyUntil.Store(time.Now().Add(trustless.RetryAfter(resp.Header.Get("Retry-After"))).UnixNano())
 	}
 	if resp.StatusCode != http.StatusOK {
 		resp.Body.Close()
 		return nil, fmt.Errorf("get %s: %s", url, resp.Status)
 	}
 
-	records := filters.ApplyFiltersToIter(ndjson.NewRecordsIter(resp.Body), nil, protocols) // not all routers apply the filter in the URL
+	records, err := readRecords(resp)
+	if err != nil {
+		return nil, fmt.Errorf("get %s: %w", url, err)
+	}
+	records = filters.ApplyFiltersToIter(records, nil, protocols) // not all routers apply the filter in the URL
 	return iter.Filter(records, func(r iter.Result[types.Record]) bool {
 		p, ok := r.Val.(*types.PeerRecord)
 		return ok && p.ID != nil // contentrouter would panic without an ID
 	}), nil
+}
+
+// readRecords reads an answer in either of its forms, and closes it.
+func readRecords(resp *http.Response) (iter.ResultIter[types.Record], error) {
+	if kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); kind != "application/json" {
+		return ndjson.NewRecordsIter(resp.Body), nil
+	}
+
+	const maxAnswer = 1 << 20 // in bytes
+	defer func() { _ = resp.Body.Close() }()
+	var all routingjson.ProvidersResponse
+	err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&all)
+	return iter.ToResultIter(iter.FromSlice(all.Providers)), err
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 	dssync "github.com/ipfs/go-datastore/sync"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -97,4 +101,31 @@ func TestRouterHearsOfNoPrivateBlock(t *testing.T) {
 	}
 	cancel()
 	pinning.Wait()
+}
+
+func TestRouterCanAnswerWithJSONOrAskForAPause(t *testing.T) {
+	provider := identitytest.Key(t, 1).ID()
+	var asked atomic.Int32
+	router := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if asked.Add(1) > 1 {
+			w.Header().Set("Retry-After", "600")
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json; charset=utf-8")
+		fmt.Fprintf(w, `{"Providers":[{"Schema":"peer","ID":"%s"}]}`, provider)
+	}))
+	defer router.Close()
+
+	client := &delegatedClient{url: router.URL}
+	k := cid.MustParse("bafkqaaa")
+	if records, err := client.FindProviders(t.Context(), k); err != nil || !records.Next() {
+		t.Errorf("found no provider: %v", err)
+	}
+	for range 10 {
+		_, _ = client.FindProviders(t.Context(), k)
+	}
+	if n := asked.Load(); n != 2 {
+		t.Errorf("%d requests, want none after the first 429", n)
+	}
 }

@@ -70,21 +70,26 @@ func (h *host) pause(d time.Duration, refusal error) {
 	}
 }
 
-// noteBusy pauses the host for as long as it has asked.
-func (h *host) noteBusy(retryAfter string) {
+// RetryAfter returns for how long a busy host wants no requests, given its header Retry-After.
+func RetryAfter(header string) time.Duration {
 	pause := busyPause
-	if seconds, err := strconv.ParseUint(retryAfter, 10, 32); err == nil {
+	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
 		pause = time.Duration(seconds) * time.Second
-	} else if at, err := http.ParseTime(retryAfter); err == nil {
+	} else if at, err := http.ParseTime(header); err == nil {
 		pause = time.Until(at)
 	}
+	return min(max(pause, time.Second), maxBusyPause)
+}
 
+// noteBusy pauses the host for as long as it has asked.
+func (h *host) noteBusy(retryAfter string) {
+	pause := RetryAfter(retryAfter)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if pause > maxBusyWait {
-		h.pause(min(pause, maxBusyPause), ErrBusy)
+		h.pause(pause, ErrBusy)
 	} else {
-		h.pause(max(pause, time.Second), nil)
+		h.pause(pause, nil)
 	}
 }
 
