@@ -69,7 +69,7 @@ type blockImport struct {
 }
 
 func (c *Client) newImport(ctx context.Context, opts ImportOptions) *blockImport {
-	im := &blockImport{client: c, allowBig: opts.AllowBig}
+	im := &blockImport{client: c, allowBig: opts.AllowBig || opts.NotUpload} // what one member has accepted must reach all
 	im.upload = uncounted{&im.block}
 	if c.startUpload != nil && !opts.NotUpload {
 		im.upload = c.startUpload(ctx, &im.block)
