@@ -17,7 +17,7 @@ var (
 	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
 		Doc: "Leave the cluster. pinfold then exits."}
 	GetWork = Endpoint[None, []pinset.Work]{Method: "GET", Path: "/progress", Scope: pinset.ScopeRead,
-		Doc: "Show how far the running scans, verifications and garbage collections of this computer are."}
+		Doc: "Show how far the running scans, verifications and garbage collections of this computer are, and for whom its downloads wait."}
 	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List what this computer is fetching, and what it will fetch next."}
 	Pause = Endpoint[PauseQuery, None]{Method: "POST", Path: "/pause", Scope: pinset.ScopeAdmin,

@@ -129,6 +129,10 @@ type Caller struct {
 // refuses uploads without it.
 const ClusterHeader = "Pinfold-Cluster"
 
+// DownloadHeader has a random ID that all requests of one download share, a space, and a time such as 10m. Their
+// reads then wait for a member that has the data and is lost meanwhile, until nothing has come for that time.
+const DownloadHeader = "Pinfold-Download"
+
 type callerKey struct{}
 
 // WithCaller returns the context for a handler.

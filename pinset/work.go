@@ -13,12 +13,13 @@ const (
 	WorkVerify = "verify"
 	WorkGC     = "gc"
 	WorkRemove = "remove"
+	WorkWait   = "wait" // a download waits for a member
 )
 
 // Work says how far some long work has come in its present step. Figures that are not known are 0.
 type Work struct {
-	Kind string `json:"kind"`           // scan, verify, gc or remove
-	Name string `json:"name,omitempty"` // name of the source that is scanned, or of the list that is removed
+	Kind string `json:"kind"`           // scan, verify, gc, remove or wait
+	Name string `json:"name,omitempty"` // name of the source that is scanned, or of the list that is removed; ID of a download
 	Step string `json:"step"`           // for people, such as "reading"
 
 	Items      uint64 `json:"items,omitempty"`

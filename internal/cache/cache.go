@@ -1,4 +1,4 @@
-// Package cache has the types for fields that hold a cache of golang-lru. With the library's own types
+// Package cache has caches on golang-lru, and the types for fields that hold one. With the library's own types
 // there, Go would compile their methods again in every package that sees the struct.
 package cache
 

@@ -59,7 +59,7 @@ func followCommand() *cli.Command {
 				&cli.BoolFlag{Name: "once", Usage: "scan only now, and do not remember the source"},
 				&cli.StringFlag{Name: "from", Usage: "on a new computer, bring back the version with this `CID`", DefaultText: "the newest"},
 				&cli.BoolFlag{Name: "yes", Usage: "do not ask before files are brought back"},
-				force, renews,
+				timeoutFlag(), force, renews,
 			}, slices.Concat(folderFlags(), options)...),
 			Action: withPeer(followAdd),
 		}, {
@@ -167,7 +167,7 @@ func folderOptions(c *cli.Context) follow.FolderOptions {
 	return o
 }
 
-func followAdd(c *cli.Context, running *restclient.Client) error {
+func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 	r, err := sourceRequest(c)
 	if err != nil {
 		return err
@@ -189,6 +189,7 @@ func followAdd(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 
+	defer awaitHolders(c, running)(&err)
 	send := func() (follow.Source, error) {
 		defer showWork(c, running, pinset.WorkScan, r.LikelyName())()
 		return restclient.Call(c.Context, running, follow.Add, api.BodyOf(r))

@@ -25,7 +25,8 @@ func getCommand() *cli.Command {
 		Name: "get", Usage: "download a file or directory, or all items", ArgsUsage: "[CID[/PATH]]",
 		Description: "Reads from this computer's IPFS node if it has the data, otherwise from other\n" +
 			"members or from the public IPFS network. If data is missing, get saves all\n" +
-			"the rest, lists what is missing, and fails. Run it again to continue.\n\n" +
+			"the rest, lists what is missing, and fails. Run it again to continue. If a\n" +
+			"member with the data goes offline meanwhile, get waits for it.\n\n" +
 			"If -o names an existing directory, get adds what it lacks, and deletes nothing.\n" +
 			"Files with other content stay and are listed, unless you give --force.\n\n" +
 			"What is neither a file nor a directory is saved as a CAR file. A CAR file that\n" +
@@ -43,13 +44,13 @@ func getCommand() *cli.Command {
 			&cli.BoolFlag{Name: "car", Usage: "save a CAR file, with all blocks as they are"},
 			&cli.BoolFlag{Name: "bag", Usage: "save a BagIt bag, with the checksums of all files"},
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
-			versionFlag(), allVersionsFlag("with --all, save older versions, too"),
+			timeoutFlag(), versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
 		Action: get,
 	}
 }
 
-func get(c *cli.Context) error {
+func get(c *cli.Context) (err error) {
 	if c.Bool("all") == c.Args().Present() || c.Bool("all") && c.String("output") == "" {
 		return pinset.Invalid("%s: name one file or directory, or use --all with -o", c.Command.HelpName).
 			WithHint("usage: pinfold get CID[/PATH], or pinfold get --all -o DIR")
@@ -67,7 +68,8 @@ func get(c *cli.Context) error {
 		return pinset.Invalid("save to %s: the directory %s does not exist", to, filepath.Dir(to)).WithHint("mkdir -p %s", filepath.Dir(to))
 	}
 	if !c.Bool("all") {
-		return download(c, func(running *restclient.Client, path string) error {
+		return download(c, func(running *restclient.Client, path string) (err error) {
+			defer awaitHolders(c, running)(&err)
 			result, err := saveOrBag(c, running, path, to, func(to string, o save.Options) (save.Result, error) {
 				o.IsForeign = isForeign(c, running, path)
 				return save.One(c.Context, sourceToSave(c, running), path, to, o)
@@ -85,6 +87,7 @@ func get(c *cli.Context) error {
 		return err
 	}
 
+	defer awaitHolders(c, running)(&err)
 	var conflict error
 	var saved []string
 	pins := api.Filter(pinsToSave(c, running, &conflict), func(p *pinset.Pin) bool {

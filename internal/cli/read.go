@@ -20,9 +20,10 @@ func catCommand() *cli.Command {
 	return &cli.Command{
 		Name: "cat", Usage: "print the content of a file", ArgsUsage: "CID[/PATH]",
 		Description: "Example: pinfold cat CID/notes.txt",
-		Flags:       []cli.Flag{versionFlag()},
+		Flags:       []cli.Flag{timeoutFlag(), versionFlag()},
 		Action: func(c *cli.Context) error {
-			return download(c, func(running *restclient.Client, path string) error {
+			return download(c, func(running *restclient.Client, path string) (err error) {
+				defer awaitHolders(c, running)(&err)
 				body, err := listfolder.NewReader(running).ReadFrom(c.Context, path, 0)
 				if err != nil && pinset.KindOf(err) == pinset.KindInvalid {
 					return (&pinset.Error{Kind: pinset.KindInvalid, Msg: "cat", Err: err}).WithHint("list a directory with: %s", pinset.DoLs.With(pinset.Name(c.Args().First())))

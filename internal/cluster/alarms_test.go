@@ -8,7 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
-	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
@@ -95,7 +95,7 @@ func TestEvictionEndsTheAlarmAboutASharedIPFSNode(t *testing.T) {
 		node := r.Peers[1].Node
 		r.Uses(1, node)
 		r.Uses(2, node)
-		p.LearnNode(r.IDs.ID(1), fetch.NodeInfo{Peer: node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
+		p.LearnNode(r.IDs.ID(1), nodes.Info{Peer: node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
 		alarm := healthtest.Raised(t, "shared-ipfs-node", p.Fetcher.Health())
 
 		memberstest.Must(t, 0, p.Rights.Departure.Remove(t.Context(), r.IDs.ID(2)))

@@ -10,7 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -82,12 +82,12 @@ const aboutRequest ask.Kind[ask.None, about] = "about"
 
 // about contains what a member reports about itself.
 type about struct {
-	Version string         `cbor:"v,omitempty"`
-	Node    fetch.NodeInfo `cbor:"node"`
-	Used    uint64         `cbor:"used,omitempty"`    // disk space in bytes that the cluster uses on the IPFS node
-	Queued  uint64         `cbor:"queued,omitempty"`  // number of CIDs that wait to be pinned
-	Pins    uint64         `cbor:"pins,omitempty"`    // number of pins in the member's pinset
-	Traffic string         `cbor:"traffic,omitempty"` // description of the traffic limits, "" if there are none
+	Version string     `cbor:"v,omitempty"`
+	Node    nodes.Info `cbor:"node"`
+	Used    uint64     `cbor:"used,omitempty"`    // disk space in bytes that the cluster uses on the IPFS node
+	Queued  uint64     `cbor:"queued,omitempty"`  // number of CIDs that wait to be pinned
+	Pins    uint64     `cbor:"pins,omitempty"`    // number of pins in the member's pinset
+	Traffic string     `cbor:"traffic,omitempty"` // description of the traffic limits, "" if there are none
 }
 
 // Clean makes the texts safe to print on a terminal.
@@ -115,7 +115,7 @@ func addReported(p *pinset.Peer, m about) {
 }
 
 // answerWait is how long Peers waits for the members. A frozen computer stays connected for a
-// while. It must exceed identityWait in package fetch, which a member needs to say that its IPFS
+// while. It must exceed identityWait in package nodes, which a member needs to say that its IPFS
 // node hangs.
 const answerWait = 1250 * time.Millisecond
 

@@ -7,12 +7,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/pinfold/pinfold/internal/cbor"
-	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 )
 
 func TestWhatAMemberSaysAboutItselfIsSafeToPrint(t *testing.T) {
 	with := func(text string, addrs int) about {
-		return about{Version: text, Traffic: text, Node: fetch.NodeInfo{Agent: text, Error: text, Addrs: slices.Repeat([]string{text}, addrs)}}
+		return about{Version: text, Traffic: text, Node: nodes.Info{Agent: text, Error: text, Addrs: slices.Repeat([]string{text}, addrs)}}
 	}
 	frame, err := cbor.Marshal(with("\x1b[2J", 1000))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
-	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
@@ -108,7 +108,6 @@ func TestViewsDoNotWaitForAFrozenMember(t *testing.T) {
 		r := clustertest.New(t, 2)
 		me := r.Peers[0]
 		k := memberstest.CID(1)
-		me.SetSplitPins(me.Reporter)
 		me.MustPin(pinset.Pin{CID: k})
 		me.Net.Set(1, memberstest.Hang)
 		me.Net.Said = map[int]pinset.PeerState{1: {Connected: true, LastSeen: time.Now()}}
@@ -300,13 +299,13 @@ func TestSharedIPFSNodeCountsOnce(t *testing.T) {
 		}
 		synctest.Wait() // the check has asked the members, and a late answer would replace what follows
 
-		c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
+		c.LearnNode(first, nodes.Info{Peer: r.Peers[1].Node.ID(), Addrs: []string{"/ip4/192.0.2.1/tcp/4001"}})
 		if !isReported() {
 			t.Error("health does not warn")
 		}
 
-		c.LearnNode(first, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
-		c.LearnNode(second, fetch.NodeInfo{Peer: r.Peers[1].Node.ID()})
+		c.LearnNode(first, nodes.Info{Peer: r.Peers[1].Node.ID()})
+		c.LearnNode(second, nodes.Info{Peer: r.Peers[1].Node.ID()})
 		if isReported() {
 			t.Error("health warns although the node has no addresses, so it is another cluster")
 		}

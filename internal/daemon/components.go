@@ -18,6 +18,8 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/paths"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
@@ -161,13 +163,14 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		return nil, err
 	}
 
-	sendLimit, strangerLimit := l.node.sendLimits()
+	var sendLimits lines.Limits
+	sendLimits.All, sendLimits.Strangers = l.node.sendLimits()
 	l.fetcher = fetch.New(ms, fetch.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
 		State: l.timedState, Node: l.node, Network: l.network, Store: l.store, SendRate: l.cfg.IPFS.SendRate, FetchRate: l.cfg.IPFS.FetchRate,
-		Open: l.servesStrangers, Offers: l.late.isOffered, SendLimit: sendLimit, StrangerLimit: strangerLimit,
-		Spool: spool.Get, InMemory: spool.InMemory, Repairs: l.late, Newcomers: l.rights.Newcomers.All,
-		Room: l.late.room, Holds: l.late.holds, Job: l.late.job, Yields: l.settings.yields,
+		Local:     uplink.LocalConfig{Open: l.servesStrangers, Offers: l.late.isOffered, Spool: spool.Get, InMemory: spool.InMemory, Repairs: l.late, Holds: l.late.holds},
+		SplitPins: &l.late.reporter, SendLimits: sendLimits, Newcomers: l.rights.Newcomers.All,
+		Room: l.late.room, Job: l.late.job, Yields: l.settings.yields,
 	})
 
 	if err := l.openRepair(ctx); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -32,11 +33,12 @@ type lateBindings struct {
 	core atomic.Pointer[coreLayer]
 
 	// Each of these is set when it is built. Nothing calls it before Serve, except where a method says so.
-	parts   laterParts
-	secret  *rights.SharedSecret
-	history *history.History
-	gateway *gateway.Gateway
-	metrics *metrics.Metrics
+	parts    laterParts
+	reporter struct{ *status.Reporter }
+	secret   *rights.SharedSecret
+	history  *history.History
+	gateway  *gateway.Gateway
+	metrics  *metrics.Metrics
 }
 
 // laterParts has what repair and the tracker ask of the components after them.
@@ -56,7 +58,7 @@ func (lb *lateBindings) bindCore(c *coreLayer) {
 	lb.parts.Remnants = c.remnants
 
 	// The fetcher asks which shards can rebuild a block. The reporter reads the manifests through the fetcher.
-	c.fetcher.SetSplitPins(c.reporter)
+	lb.reporter.Reporter = c.reporter
 
 	// The cluster hands over a pin that is too large, or is an alias. Both write their own pins through the cluster.
 	c.cluster.SetSplitter(c.splitter)

@@ -14,6 +14,9 @@ import (
 // Board knows the running work of a peer. The zero value is ready to use. It is safe for concurrent use.
 type Board struct {
 	running sync.Map // the keys are of type *meter
+
+	mu        sync.Mutex
+	downloads []*Download // the oldest first
 }
 
 type meter struct {
@@ -32,7 +35,7 @@ func (b *Board) Begin(ctx context.Context, kind, name string) (_ context.Context
 
 // All returns the running work, sorted by kind and name.
 func (b *Board) All() []pinset.Work {
-	all := []pinset.Work{}
+	all := append([]pinset.Work{}, b.waits()...)
 	for key := range b.running.Range {
 		m := key.(*meter)
 		m.mu.Lock()

@@ -79,6 +79,7 @@ var contextValues = map[string]string{
 	"internal/network/kuborpc/path.go":       "the linked clusters through which a request has come",
 	"internal/stall/stall.go":                "the watched work to which a call belongs, like a span in a trace",
 	"internal/progress/progress.go":          "the shown work to which a call belongs, likewise",
+	"internal/progress/download.go":          "how long the reads of a command wait, like its deadline",
 	"internal/ipfsnode/fetcher.go":           "that a read is offline, which passes through boxo's DAG service",
 	"internal/dag/unixfs/file.go":            "that a block is read ahead, which passes through boxo's DAG service",
 	"pinset/upload.go":                       "who waits for an upload, which passes through boxo's importer",

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -124,6 +125,9 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 	}
 	if c.cluster != "" {
 		r.Header.Set(api.ClusterHeader, c.cluster)
+	}
+	if d := progress.DownloadOf(ctx); d != nil {
+		r.Header.Set(api.DownloadHeader, d.String())
 	}
 	if q.kind != "" {
 		r.Header.Set("Content-Type", q.kind)

@@ -175,15 +175,17 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 			return p.Reporter.OnlyOn(ctx, ids)
 		},
 	}))
+	reporter := &struct{ *status.Reporter }{}
 	p.Fetcher = fetch.New(p.Members, fetch.Config{
 		Self: key.ID(), Clock: clock, Log: log,
-		State: state, Node: p.Node, Network: net, Store: p.Store,
+		State: state, Node: p.Node, Network: net, Store: p.Store, SplitPins: reporter,
 	})
 	p.Reporter = status.New(p.Members, status.Config{
 		Self: key.ID(), Clock: clock, Log: log,
 		State: state, Feed: subscribe(), Tracker: p.Tracker, Network: net, Nodes: p.Fetcher, Block: p.block,
 		FormerPins: func(ctx context.Context) iter.Seq2[pinset.Pin, error] { return p.FormerPins(ctx) },
 	})
+	reporter.Reporter = p.Reporter
 	p.Cluster = cluster.New(p.Members, cluster.Config{
 		Clock: clock, Log: log,
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Status: p.Reporter.Status,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -46,10 +47,8 @@ func TestInterruptedCopyContinues(t *testing.T) {
 func TestCopyKeepsTheRateLimits(t *testing.T) {
 	for _, limits := range []struct{ send, receive uint64 }{{send: 10_000}, {receive: 10_000}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, 2)
+			r := newRig(t, 2, func(_ int, cfg *fetch.Config) { cfg.SendRate, cfg.FetchRate = limits.send, limits.receive })
 			from, to := r.Peers[1], r.Peers[0]
-			from.LimitRates(limits.send, 0)
-			to.LimitRates(0, limits.receive)
 			content := make([]byte, pinset.MaxSentBlock+3_000_000) // the limits allow a burst of one block
 			_, _ = rand.NewChaCha8([32]byte{}).Read(content)       // never fails
 			file := from.add(t, content)

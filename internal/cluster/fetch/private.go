@@ -60,7 +60,7 @@ func (ft *Fetcher) isPrivatePin(ctx context.Context, p pinset.Pin, steps int) bo
 	case p.IsRemnant():
 		return isPrivate(p.ParentCID())
 	case p.IsPart():
-		parents := ft.stripes.splitPins.ParentsOf(ctx, p)
+		parents := ft.splitPins.ParentsOf(ctx, p)
 		if len(parents) == 0 { // the split pin is in the trash
 			return !p.Rescued
 		}

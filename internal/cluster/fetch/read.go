@@ -12,10 +12,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/recovery"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/swarm"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -39,13 +43,14 @@ func (ft *Fetcher) Blocks() *Blocks { return ft.blocks }
 // arrive in time, the error is KindNotFound. Only for a root that is not pinned, the service
 // waits until ctx ends. It does not wait at all for what the holders have searched for in vain.
 // If ctx marks a listing (see package browse), it does not wait for data without a copy online.
+// If it belongs to a progress.Download, it also waits for a holder that has just been lost.
 func (ft *Fetcher) Reader(ctx context.Context, root cid.Cid) ipld.DAGService {
 	return unixfs.NewReader(parallelReads, ft.newReading(ctx, root).block)
 }
 
 // OfflineReader is like Reader, but reads only from this peer's IPFS node.
 func (ft *Fetcher) OfflineReader(root cid.Cid) ipld.DAGService {
-	return unixfs.NewReader(parallelReads, func(ctx context.Context, k cid.Cid) ([]byte, error) { return ft.blocks.stored(ctx, root, k) })
+	return unixfs.NewReader(parallelReads, func(ctx context.Context, k cid.Cid) ([]byte, error) { return ft.local.Get(ctx, root, k) })
 }
 
 // CountingReader is like Reader, but also searches for what the holders have not found. It calls
@@ -64,10 +69,12 @@ func (ft *Fetcher) newReading(ctx context.Context, root cid.Cid) *reading {
 		ft.ConnectForReading(ctx, root)
 		return ft.node.Reader(ctx)
 	})
+	r.download = progress.DownloadOf(ctx)
+	r.keepers = sync.OnceValue(func() []peer.ID { return ft.keepers(ctx, root) })
 	r.isSkipped = sync.OnceValue(func() bool { return r.pinned && ft.listingSkips(ctx, root) })
 
-	own, _ := ft.nodeOf(ctx, ft.self) // after an error, the members can still send the data
-	r.linked = isLink(own)
+	own, _ := ft.NodeOf(ctx, ft.self) // after an error, the members can still send the data
+	r.linked = nodes.IsLink(own)
 	return r
 }
 
@@ -76,7 +83,7 @@ func (ft *Fetcher) OnMembers(ctx context.Context, k cid.Cid) bool {
 	if ft.isPinned(ctx, k) {
 		return true
 	}
-	if _, err := ft.blocks.stored(ctx, cid.Undef, k); err == nil {
+	if _, err := ft.local.Get(ctx, cid.Undef, k); err == nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, members.NodeTimeout)
@@ -92,7 +99,7 @@ func (ft *Fetcher) OnMembers(ctx context.Context, k cid.Cid) bool {
 func (ft *Fetcher) SeemsStored(ctx context.Context, k cid.Cid) bool {
 	const maxDepth = 32
 
-	if own, _ := ft.nodeOf(ctx, ft.self); isLink(own) { // after an error, the first read fails, too
+	if own, _ := ft.NodeOf(ctx, ft.self); nodes.IsLink(own) { // after an error, the first read fails, too
 		return false
 	}
 	pinned := ft.isPinned(ctx, k)
@@ -102,7 +109,7 @@ func (ft *Fetcher) SeemsStored(ctx context.Context, k cid.Cid) bool {
 	}
 
 	for range maxDepth {
-		data, err := ft.blocks.stored(ctx, cid.Undef, k)
+		data, err := ft.local.Get(ctx, cid.Undef, k)
 		if err != nil {
 			return ipfsclient.IsLost(err) && (pinned || pinset.KindOf(err) != pinset.KindNotFound)
 		}
@@ -128,7 +135,7 @@ func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
 	}
 	pins, err := ft.state.PinsOf(ctx, root)
 	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Split }); i >= 0 {
-		return ft.stripes.splitPins != nil && ft.stripes.splitPins.LacksOnlyHoles(ctx, pins[i])
+		return ft.splitPins != nil && ft.splitPins.LacksOnlyHoles(ctx, pins[i])
 	}
 	if err != nil {
 		return false
@@ -147,10 +154,10 @@ func (ft *Fetcher) wasSearchedInVain(ctx context.Context, root cid.Cid) bool {
 // pinned DAG online.
 func (ft *Fetcher) listingSkips(ctx context.Context, root cid.Cid) bool {
 	listed := browse.In(ctx)
-	if listed == browse.Nothing || ft.stripes.splitPins == nil {
+	if listed == browse.Nothing || ft.splitPins == nil {
 		return false
 	}
-	s, err := ft.stripes.splitPins.ReportedCopies(ctx, root)
+	s, err := ft.splitPins.ReportedCopies(ctx, root)
 	if err != nil {
 		return false
 	}
@@ -183,8 +190,10 @@ type reading struct {
 	searches  bool                   // whether the read also waits for what the holders have searched for in vain
 	network   func() ipld.DAGService // reads with the IPFS node, which fetches and stores missing blocks
 	isSkipped func() bool            // see listingSkips
-	onFetch   func(bytes int) error  // can be nil
-	missed    atomic.Int64           // time at which the members last lacked a block, in Unix nanoseconds
+	download  *progress.Download     // can be nil
+	keepers   func() []peer.ID
+	onFetch   func(bytes int) error // can be nil
+	missed    atomic.Int64          // time at which the members last lacked a block, in Unix nanoseconds
 }
 
 func (r *reading) block(ctx context.Context, k cid.Cid) (data []byte, err error) {
@@ -193,7 +202,7 @@ func (r *reading) block(ctx context.Context, k cid.Cid) (data []byte, err error)
 	// If the IPFS node is another cluster, it needs a long time to find out that it lacks a block. So r.fetch asks
 	// it only when the members have failed or are slow.
 	if !r.linked {
-		if data, err := r.ft.blocks.stored(ctx, r.root, k); err == nil {
+		if data, err := r.ft.local.Get(ctx, r.root, k); err == nil {
 			return data, nil
 		}
 	}
@@ -215,18 +224,24 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 
 	results := make(chan fetched, 2)
 	missed := make(chan struct{})
-	running.Go(func() { r.askMembers(ctx, k, sync.OnceFunc(func() { close(missed) }), results) })
-	slow := time.NewTimer(slowSource)
+	var isAsking atomic.Bool
+	running.Go(func() { r.askMembers(ctx, k, &isAsking, sync.OnceFunc(func() { close(missed) }), results) })
+	slow := time.NewTimer(swarm.SilentTime)
 	defer slow.Stop()
+	look := time.NewTicker(time.Second)
+	defer look.Stop()
 
 	askNode := sync.OnceFunc(func() { running.Go(func() { results <- r.askNode(ctx, r.network(), k) }) })
 	var giveUp <-chan time.Time
 	for unanswered := missed; ; {
 		select {
 		case f := <-results:
-			return f.data, f.err
+			if f.data != nil || f.err == nil || len(r.awaited(unanswered == nil)) == 0 {
+				r.download.Progress()
+				return f.data, f.err
+			}
 		case <-unanswered:
-			if r.pinned && !r.linked && !r.searches && (r.isSkipped() || r.ft.wasSearchedInVain(ctx, r.root)) {
+			if r.pinned && !r.linked && !r.searches && len(r.awaited(true)) == 0 && (r.isSkipped() || r.ft.wasSearchedInVain(ctx, r.root)) {
 				return nil, r.ft.errMissing(k) // further searches are the job of package tracker
 			}
 			unanswered = nil
@@ -236,25 +251,40 @@ func (r *reading) fetch(ctx context.Context, k cid.Cid) ([]byte, error) {
 			if !r.pinned || r.linked { // a member that hangs must not block data that may not need it
 				askNode()
 			}
+		case <-look.C:
 		case <-giveUp:
+			if isAsking.Load() && r.ft.isReceiving() { // the block can be on its way over a slow line
+				giveUp = time.After(time.Second)
+				break
+			}
 			r.ft.gaveUp.Store(time.Now().UnixNano())
 			return nil, r.ft.errMissing(k)
 		case <-ctx.Done():
 			return nil, ctx.Err()
+		}
+
+		if awaited := r.awaited(unanswered == nil); len(awaited) > 0 {
+			if !r.mayWaitFor(awaited) {
+				return nil, r.ft.errMissing(k)
+			}
+			if giveUp != nil { // it counts from the member's return
+				giveUp = time.After(pinnedTimeout)
+			}
 		}
 	}
 }
 
 // askMembers asks the members until one sends the block. It calls missed after each round in
 // which none has.
-func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), results chan<- fetched) {
+func (r *reading) askMembers(ctx context.Context, k cid.Cid, isAsking *atomic.Bool, missed func(), results chan<- fetched) {
 	// If the members lack data that is not pinned, they probably lack the next blocks, too.
-	skip := !r.pinned && time.Since(time.Unix(0, r.missed.Load())) < retryInterval
+	skip := !r.pinned && time.Since(time.Unix(0, r.missed.Load())) < nodes.RetryInterval
 	for ; ; skip = false {
 		if !skip {
+			isAsking.Store(true)
 			data, err := r.ft.blocks.remote(ctx, r.root, k)
 			if err != nil {
-				if rebuilt, ok := r.ft.fromParity(ctx, wanted{cid: k, kind: blockRequest}, r.scope()); ok {
+				if rebuilt, ok := r.ft.recovery.FromParity(ctx, forMember(k), r.scope()); ok {
 					data, err = rebuilt, nil
 				}
 			}
@@ -267,18 +297,19 @@ func (r *reading) askMembers(ctx context.Context, k cid.Cid, missed func(), resu
 			r.missed.Store(time.Now().UnixNano())
 		}
 
+		isAsking.Store(false)
 		missed()
-		if wait.Sleep(ctx, retryInterval) != nil {
+		if wait.Sleep(ctx, nodes.RetryInterval) != nil {
 			return
 		}
 	}
 }
 
-func (r *reading) scope() scope {
+func (r *reading) scope() recovery.Scope {
 	if r.pinned {
-		return scope{root: r.root, isInPin: true}
+		return recovery.Scope{Root: r.root, IsInPin: true}
 	}
-	return scope{}
+	return recovery.Scope{}
 }
 
 func (r *reading) askNode(ctx context.Context, network ipld.NodeGetter, k cid.Cid) fetched {

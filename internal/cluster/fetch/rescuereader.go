@@ -43,14 +43,14 @@ type rescueReading struct {
 
 func (r *rescueReading) find(ctx context.Context, k cid.Cid, patient bool) ([]byte, error) {
 	if !r.linked {
-		if data, err := r.ft.blocks.stored(ctx, cid.Undef, k); err == nil {
+		if data, err := r.ft.local.Get(ctx, cid.Undef, k); err == nil {
 			return data, nil
 		}
 	}
 	if data, err := r.ft.blocks.remote(ctx, cid.Undef, k); err == nil {
 		return data, nil
 	}
-	if data, ok := r.ft.fromParity(ctx, wanted{cid: k, kind: blockRequest}, r.scope()); ok {
+	if data, ok := r.ft.recovery.FromParity(ctx, forMember(k), r.scope()); ok {
 		return data, nil
 	}
 	return r.findOutside(ctx, k, patient)
@@ -71,7 +71,7 @@ func (r *rescueReading) findOutside(ctx context.Context, k cid.Cid, patient bool
 	fromGateway := make(chan fetched, 1)
 	asking.Go(func() { fromNode <- r.askNode(ctx, network, k) })
 	asking.Go(func() {
-		data, err := r.ft.GatewayBlock(ctx, r.pin, k, patient)
+		data, err := r.ft.outside.GatewayBlock(ctx, r.pin, k, patient)
 		fromGateway <- fetched{data, err}
 	})
 

@@ -3,12 +3,12 @@ package fetch_test
 import (
 	"context"
 	"log/slog"
+	"net/http"
 	"sync"
 	"testing"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
-	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
@@ -24,22 +24,31 @@ type rig struct {
 type member struct {
 	*memberstest.Peer
 	*fetch.Fetcher
+	gateways *gateways
 }
 
-func newRig(t *testing.T, n int) *rig {
+// gateways leads to what UseTransport has set.
+type gateways struct{ http.RoundTripper }
+
+func (m *member) UseTransport(t http.RoundTripper) { m.gateways.RoundTripper = t }
+
+func newRig(t *testing.T, n int, changes ...func(member int, cfg *fetch.Config)) *rig {
 	r := &rig{Rig: memberstest.New(t, n)}
 	for _, p := range r.Rig.Peers {
-		r.Peers = append(r.Peers, withFetcher(p))
+		r.Peers = append(r.Peers, withFetcher(p, changes...))
 	}
 	return r
 }
 
-func withFetcher(p *memberstest.Peer) *member {
-	return &member{p, fetch.New(p.Members, fetch.Config{Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), State: p.State, Node: p.Node, Network: p.Net})}
+func withFetcher(p *memberstest.Peer, changes ...func(member int, cfg *fetch.Config)) *member {
+	m := &member{Peer: p, gateways: &gateways{}}
+	cfg := fetch.Config{Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), State: p.State, Node: p.Node, Network: p.Net, Gateways: m.gateways}
+	for _, change := range changes {
+		change(p.Index, &cfg)
+	}
+	m.Fetcher = fetch.New(p.Members, cfg)
+	return m
 }
-
-// Open returns a new instance of member i, as after a restart with the given store.
-func (r *rig) Open(i int, store ds.Datastore) *member { return withFetcher(r.Rig.Open(i, store)) }
 
 // Run runs the fetchers of some members until stop is called.
 func (r *rig) Run(t *testing.T, members ...int) (stop func()) {

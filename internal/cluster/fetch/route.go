@@ -2,7 +2,6 @@ package fetch
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,24 +9,33 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// The IPFS node needs fewer round trips than a copy. So it gets an item while few bytes wait.
 const (
-	hasTimeout = 5 * time.Second        // how long the members have to say that they have a block; see answerTimeout in the tracker's package attempt
-	hasSpread  = 100 * time.Millisecond // how long the others have after the first one has said so
-
-	smallItem = 512 << 10 // size in bytes up to which the IPFS node needs fewer round trips than a copy
+	tinyItem    = 32 << 10  // in bytes; the line carries it faster than a copy could ask for it
+	maxWaiting  = 512 << 10 // in bytes
+	waitingRate = 64 << 10  // in bytes per second; a stream that is slower harms no line
 )
 
-// HasRequest reports whether the member has a block.
-const HasRequest ask.Kind[ask.Item, bool] = "has"
+// waitingBytes is a leaky bucket of the items that were routed lately.
+type waitingBytes struct {
+	mu      sync.Mutex
+	emptyAt time.Time
+}
 
-// wholeRequest reports whether the member has all of a DAG. One that is still fetching it only has its root.
-const wholeRequest ask.Kind[ask.Item, bool] = "whole"
+// add returns the bytes that wait with another item.
+func (w *waitingBytes) add(size uint64) uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	bytes := uint64(max(0, time.Until(w.emptyAt).Seconds())*waitingRate) + min(size, 2*maxWaiting)
+	w.emptyAt = time.Now().Add(time.Duration(min(bytes, 2*maxWaiting)) * time.Second / waitingRate)
+	return bytes
+}
 
 // Route decides how a DAG of the given size comes to this peer. It returns the members from which to
 // copy it, or none if the IPFS node should fetch it. why is for the log. The answer changes as members
@@ -36,20 +44,20 @@ const wholeRequest ask.Kind[ask.Item, bool] = "whole"
 // An IPFS node gets all from whoever answers first, and knows nothing of that member's uplink. But in a local
 // network, a copy would only cost processor time.
 func (ft *Fetcher) Route(ctx context.Context, k cid.Cid, size uint64, holders []peer.ID) (from []peer.ID, why string) {
-	if size <= smallItem {
-		return nil, "it is small, or its size is not known"
+	if size <= tinyItem || ft.waiting.add(size) <= maxWaiting {
+		return nil, "few bytes wait, or its size is not known"
 	}
-	if own, err := ft.nodeOf(ctx, ft.self); err != nil || isLink(own) {
+	if own, err := ft.NodeOf(ctx, ft.self); err != nil || nodes.IsLink(own) {
 		return nil, "the node is another cluster, or does not answer"
 	}
 
-	asked := ft.sources(ctx, k, holders)
-	near := ft.which(ctx, asked, pingTimeout, func(ctx context.Context, id peer.ID) (bool, error) { return ft.blocks.lines.isNearby(ctx, id), nil })
-	if !slices.ContainsFunc(ft.network.Connected(), func(id peer.ID) bool { return slices.Contains(asked, id) && !slices.Contains(near, id) }) {
+	asked := ft.Sources(ctx, k, holders)
+	near := ft.down.Which(ctx, asked, lines.MeasureTimeout, func(ctx context.Context, id peer.ID) (bool, error) { return ft.down.Lines.Measure(ctx, id), nil })
+	if !slices.ContainsFunc(ft.down.Network.Connected(), func(id peer.ID) bool { return slices.Contains(asked, id) && !slices.Contains(near, id) }) {
 		return nil, "no member in another home is connected"
 	}
 
-	from = ft.whoHasWhole(ctx, k, asked)
+	from = ft.down.WhoHasWhole(ctx, k, asked)
 	switch {
 	case len(from) == 0:
 		return nil, "no member has all of it"
@@ -69,15 +77,15 @@ func (ft *Fetcher) CopySources(ctx context.Context, k cid.Cid, opts pinset.PinOp
 	if err := ft.findAll(ctx, k, opts); err == nil || pinset.KindOf(err) == pinset.KindConflict {
 		return nil, false
 	}
-	_, isShard := ft.shardPin(ctx, k) // this peer can rebuild it
-	hasGateway := !opts.SkipGateways && len(ft.gatewaysOf(ctx, k)) > 0
-	if _, ok := ft.blocks.spooled(k); ok || isShard || hasGateway {
+	_, isShard := ft.recovery.ShardPin(ctx, k) // this peer can rebuild it
+	hasGateway := !opts.SkipGateways && ft.outside.HasGateway(ctx, k)
+	if _, ok := ft.local.Spooled(k); ok || isShard || hasGateway {
 		from = append(from, ft.self)
 	}
 
-	withRoot := ft.whoHas(ctx, k, ft.sources(ctx, k, holders))
+	withRoot := ft.down.WhoHas(ctx, k, ft.Sources(ctx, k, holders))
 	if len(withRoot) > 1 {
-		if whole := ft.whoHasWhole(ctx, k, withRoot); len(whole) > 0 {
+		if whole := ft.down.WhoHasWhole(ctx, k, withRoot); len(whole) > 0 {
 			return append(from, whole...), true
 		}
 	}
@@ -92,70 +100,4 @@ func (ft *Fetcher) findAll(ctx context.Context, k cid.Cid, opts pinset.PinOption
 		_, err = ft.node.DAGSize(ctx, k, opts.Mode)
 	}
 	return err
-}
-
-// whoHas returns those of the given members that are connected, and quickly say that they have a block.
-func (ft *Fetcher) whoHas(ctx context.Context, k cid.Cid, ids []peer.ID) []peer.ID {
-	return ft.which(ctx, ids, hasSpread, ft.asks(HasRequest, k))
-}
-
-// whoHasWhole is like whoHas, for a DAG. Older builds can only say whether they have its root.
-func (ft *Fetcher) whoHasWhole(ctx context.Context, k cid.Cid, ids []peer.ID) []peer.ID {
-	return ft.which(ctx, ids, hasSpread, func(ctx context.Context, id peer.ID) (bool, error) {
-		if has, err := ft.asks(wholeRequest, k)(ctx, id); err == nil || ctx.Err() != nil {
-			return has, err
-		}
-		return ft.asks(HasRequest, k)(ctx, id)
-	})
-}
-
-func (ft *Fetcher) asks(question ask.Kind[ask.Item, bool], k cid.Cid) func(context.Context, peer.ID) (bool, error) {
-	return func(ctx context.Context, id peer.ID) (bool, error) {
-		return members.AskSlow(ctx, ft.members, id, question, ask.Item{CID: k})
-	}
-}
-
-// which asks those of the given members that are connected, and returns those that say yes. After the first
-// yes, the others have the time spread. It also returns a member that does not answer in time while this peer
-// copies from it, because its answer can be stuck behind that data.
-func (ft *Fetcher) which(ctx context.Context, ids []peer.ID, spread time.Duration, says func(context.Context, peer.ID) (bool, error)) (from []peer.ID) {
-	ctx, cancel := context.WithTimeout(ctx, hasTimeout)
-	defer cancel()
-	var asking sync.WaitGroup
-	connected := ft.network.Connected()
-	found := make(chan peer.ID, len(ids))
-	for _, id := range ids {
-		if !slices.Contains(connected, id) {
-			continue
-		}
-		asking.Go(func() {
-			yes, err := says(ctx, id)
-			isBehindData := err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && ft.isCopyingFrom(id)
-			if yes && err == nil || isBehindData {
-				found <- id
-				time.AfterFunc(spread, cancel)
-			}
-		})
-	}
-
-	asking.Wait()
-	for len(found) > 0 {
-		from = append(from, <-found)
-	}
-	return from
-}
-
-func (ft *Fetcher) isCopyingFrom(id peer.ID) bool {
-	slots, ok := ft.copying.Load(id)
-	return ok && len(slots.(chan struct{})) > 0
-}
-
-func (b *Blocks) answerHas(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
-	_, err := b.stored(ctx, cid.Undef, r.CID)
-	return err == nil, nil
-}
-
-func (b *Blocks) answerWhole(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
-	_, isSpooled := b.spooled(r.CID)
-	return isSpooled || b.holds != nil && b.holds(ctx, r.CID), nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,10 +27,9 @@ func TestStrangersLeaveTheMembersHalfOfTheUploadLimit(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, 2)
+			r := newRig(t, 2, func(_ int, cfg *fetch.Config) { cfg.SendRate = perSecond })
 			random := rand.NewChaCha8([32]byte{})
 			holder, other := r.Peers[1], r.Peers[0]
-			holder.LimitRates(perSecond, 0)
 			add := func(size int) cid.Cid {
 				content := make([]byte, size)
 				_, _ = random.Read(content) // never fails

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
@@ -34,7 +34,7 @@ type Config struct {
 	SplitPins SplitPins
 
 	// OwnNode describes this peer's IPFS node.
-	OwnNode func(context.Context) fetch.NodeInfo
+	OwnNode func(context.Context) nodes.Info
 	// Condition describes this peer's copy of a CID.
 	Condition func(context.Context, cid.Cid) (repair.Condition, error)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -249,6 +250,13 @@ func (c *call) serve() (err error) {
 		if err := check(c.caller().Cluster); err != nil {
 			return err
 		}
+	}
+	if header := c.r.Header.Get(api.DownloadHeader); header != "" {
+		d, err := c.daemon.Work().Download(header)
+		if err != nil {
+			return pinset.Wrap(pinset.KindInvalid, err, "header %s", api.DownloadHeader)
+		}
+		c.r = c.r.WithContext(progress.WithDownload(c.ctx(), d))
 	}
 	return c.route.handle(c)
 }

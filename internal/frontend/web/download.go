@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
+	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 	"github.com/pinfold/pinfold/pinset"
@@ -34,6 +35,7 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	r = r.WithContext(progress.WithDownload(r.Context(), progress.NewDownload(progress.DownloadTimeout)))
 	first, err := s.openDownload(r.Context(), paths[0])
 	if err != nil && len(paths) == 1 {
 		s.fail(w, r, err)

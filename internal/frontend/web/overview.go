@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -27,6 +28,7 @@ const maxListed = 20
 const maxNewest = 8 // two rows of covers
 
 type overviewData struct {
+	Download         string           // for whom a download waits
 	Problems         []health.Finding // problems of this computer, such as a full disk
 	Elsewhere        []health.Finding // problems on the computers of other members
 	Notes            []health.Finding // worth knowing, although nothing is wrong
@@ -95,6 +97,11 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 	}
 	if d.Volunteers, err = s.volunteerSums(r.Context()); err != nil {
 		return "", err
+	}
+
+	work, _ := restclient.Get(r.Context(), s.API, api.GetWork) // the page can do without it
+	if i := slices.IndexFunc(work, func(w pinset.Work) bool { return w.Kind == pinset.WorkWait }); i >= 0 {
+		d.Download = work[i].Step
 	}
 
 	v.Data = &d

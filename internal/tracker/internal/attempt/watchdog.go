@@ -30,7 +30,7 @@ const (
 	searchTimeout = 30 * time.Second // time without progress after which a search for a provider is postponed
 
 	// answerTimeout is how long a fetch without any activity waits for the members and the gateway. It
-	// must exceed firstBlockTime plus hasTimeout in package fetch, the time that the members have to
+	// must exceed firstBlockTime plus HasTimeout in package downlink, the time that the members have to
 	// answer.
 	answerTimeout = 8 * time.Second
 
