@@ -28,5 +28,7 @@ type NewVersion struct {
 	Owner       string    `json:"owner,omitempty"`        // owner of the newest version's pin
 	BeforeOwner string    `json:"before_owner,omitempty"` // the same for the version before
 	ExpireAt    time.Time `json:"expire_at,omitzero"`     // when the newest version expires
+	Number      int       `json:"number,omitempty"`       // of the newest version, if it is new
+	WasNumber   int       `json:"was_number,omitempty"`   // the number that it had, if its content has returned
 	Renamed     []string  `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,22 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 )
+
+// VersionNumber returns the number under which people know a version. It stays when other versions go.
+func (p Pin) VersionNumber() int { return int(min(p.Number, math.MaxInt-1)) + 1 }
+
+// maxEarlier is the number of earlier times that a version remembers.
+const maxEarlier = 32
+
+// WithEarlier returns a version that also counts as made at some times, in Unix seconds; see Notes.Earlier.
+func (p Pin) WithEarlier(times ...int64) Pin {
+	times = slices.Concat(p.Noted().Earlier, times)
+	slices.Sort(times)
+	if len(times) > maxEarlier {
+		times = slices.Delete(times, maxEarlier/2, len(times)-maxEarlier/2)
+	}
+	return p.WithNotes(func(n *Notes) { n.Earlier = times })
+}
 
 // CompareVersions orders the versions of an item from the oldest to the newest: by Number, then by
 // CID and owner. No clock takes part, and all peers get the same order.

@@ -54,7 +54,7 @@ func conflictError(c *cli.Context, item pinset.Item) error {
 
 func conflictText(item pinset.Item, i int) string {
 	name := cmp.Or(item.Name, item.Newest().CID.String())
-	return fmt.Sprintf("the newest version of %q lacks the changes of version %d, which was made at the same time", name, i+1)
+	return fmt.Sprintf("the newest version of %q lacks the changes of version %d, which was made at the same time", name, item.Versions[i].VersionNumber())
 }
 
 // unmergedFiles names the files of a version that the newest one lacks, after an introduction. It
@@ -70,9 +70,8 @@ func unmergedFiles(c *cli.Context, running *restclient.Client, v pinset.Pin, int
 // warnOfReplacedConflicts says so if new data comes after versions that nobody has merged.
 func warnOfReplacedConflicts(c *cli.Context, running *restclient.Client, item pinset.Item) {
 	for _, i := range item.Conflicts {
-		text := fmt.Sprintf("versions %d and %d of %q were made at the same time. The new version replaces both, and they stay as older versions",
-			i+1, len(item.Versions), item.Name)
-		text += unmergedFiles(c, running, item.Versions[i], fmt.Sprintf(". Of the two, only version %d has ", i+1))
+		text := fmt.Sprintf("two versions of %q were made at the same time. The new version replaces both, and they stay as older versions", item.Name)
+		text += unmergedFiles(c, running, item.Versions[i], fmt.Sprintf(". Of the two, only %s has ", item.Versions[i].CID))
 		printProblem(c.App.ErrWriter, "warning", text)
 	}
 }

@@ -29,7 +29,7 @@ import (
 func findInFolder(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, error) {
 	at, item, err := findFolder(c, running, arg)
 	for _, i := range item.Conflicts {
-		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a change of %q also brings in the files of version %d, which was made at the same time as the newest", item.Name, i+1))
+		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a change of %q also brings in the files of version %d, which was made at the same time as the newest", item.Name, item.Versions[i].VersionNumber()))
 	}
 	return at, err
 }
@@ -216,6 +216,9 @@ func printVersion(c *cli.Context, made api.NewVersion, text string) error {
 		text = made.CID
 	}
 	_, err := fmt.Fprintln(c.App.Writer, text)
+	if made.WasNumber > 0 {
+		printProblem(c.App.ErrWriter, "note", cluster.Renumbered(made.WasNumber, made.Number))
+	}
 	printEnd(c, "the new version", made.ExpireAt)
 	return err
 }
@@ -289,9 +292,14 @@ func checkIsNoFile(c *cli.Context, running *restclient.Client, name, id string) 
 
 // removeFromFolders is `pinfold pin rm NAME/PATH`. It checks all paths before it removes the first.
 func removeFromFolders(c *cli.Context, running *restclient.Client, args []string) error {
-	if c.IsSet("version") || c.IsSet("all-versions") {
-		return pinset.Invalid("a file cannot be removed from older versions").
-			WithHint("leave out --version and --all-versions to make a new version without it")
+	switch {
+	case c.IsSet("version"):
+		return pinset.Invalid("a file cannot be removed from a single older version").
+			WithHint("leave out --version to make a new version without it, or use --all-versions")
+	case c.Bool("all-versions") && len(args) > 1:
+		return pinset.Invalid("--all-versions takes one path at a time")
+	case c.Bool("all-versions"):
+		return withdraw(c, running, args[0])
 	}
 
 	var changes []api.FolderChange

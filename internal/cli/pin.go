@@ -61,10 +61,11 @@ func pinCommand() *cli.Command {
 				"show`. For some time, `pinfold pin restore` brings removed items back.\n" +
 				"A name stands for all versions, and the command asks before it removes several.\n\n" +
 				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
-				"without that file or folder. An address that was pinned stands for its item.\n\n" +
+				"without that file or folder. An address that was pinned stands for its item.\n" +
+				"With --all-versions, the older versions lose that file or folder, too.\n\n" +
 				"With -, each line of standard input is an argument, and a question counts as no.\n\n" +
 				"Example: pinfold pin rm CID",
-			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking"), yesToRemovalFlag(),
+			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking, or a path from all versions"), yesToRemovalFlag(),
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has"}},
 			Action: withPeer(pinRemove),
 		},

@@ -193,5 +193,5 @@ func confirmRescueRemoval(c *cli.Context, running *restclient.Client) error {
 }
 
 func yesToRemovalFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "yes", Usage: "do not ask if other items are waiting for the space"}
+	return &cli.BoolFlag{Name: "yes", Usage: "do not ask if other items are waiting for the space, or before a path leaves all versions"}
 }

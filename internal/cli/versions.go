@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -58,7 +59,7 @@ func listVersions(c *cli.Context, running *restclient.Client) error {
 				what = v.Changes.String()
 			}
 
-			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", i+1, v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
+			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", v.Pin.VersionNumber(), v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
 			if v.Conflict && versions[len(versions)-1].Pin.Type().Purpose == pinset.PurposeSource {
 				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; copy them to the source to keep both")
 			} else if v.Conflict {
@@ -125,10 +126,15 @@ func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) 
 	}
 	n := c.Int("version")
 	name := versions[0].Name
-	if n < 1 || n > len(versions) {
-		return nil, pinset.NotFound("%q has %s, so there is no version %d", name, count(len(versions), "version"), n).WithHint("%s", pinset.DoPinVersions.With(shell.Quote(name)))
+	chosen := slices.DeleteFunc(slices.Clone(versions), func(v pinset.Pin) bool { return v.VersionNumber() != n })
+	hint := pinset.DoPinVersions.With(shell.Quote(name))
+	switch len(chosen) {
+	case 0:
+		return nil, pinset.NotFound("%q has no version %d", name, n).WithHint("%s", hint)
+	case 1:
+		return chosen, nil
 	}
-	return versions[n-1 : n], nil
+	return nil, pinset.Errorf(pinset.KindConflict, "%q has %d versions with the number %d", name, len(chosen), n).WithHint("name one by its CID. To list them: %s", hint)
 }
 
 // rename gives pins the name in the option --name.

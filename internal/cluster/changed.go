@@ -54,14 +54,14 @@ func (f *Folders) ChangedFiles(ctx context.Context, k cid.Cid, owner *string) (C
 
 // lastSteady finds the last version before p in which a file kept still.
 func (f *Folders) lastSteady(ctx context.Context, item pinset.Item, p pinset.Pin, path string) ChangedFile {
-	for i, v := range slices.Backward(item.Versions) {
+	for _, v := range slices.Backward(item.Versions) {
 		changed := v.ChangedFiles()
 		mayBeMixed := changed.Unnamed > 0 || slices.Contains(changed.Paths, path)
 		if mayBeMixed || pinset.CompareVersions(v, p) >= 0 {
 			continue
 		}
 		if _, err := f.entryOf(ctx, v.CID, path); err == nil {
-			return ChangedFile{[]byte(path), i + 1, refOf(v)}
+			return ChangedFile{[]byte(path), v.VersionNumber(), refOf(v)}
 		}
 	}
 	return ChangedFile{Path: []byte(path)}

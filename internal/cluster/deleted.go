@@ -25,7 +25,7 @@ type DeletedFiles struct {
 // DeletedFile is a file as it was in the last version that had it.
 type DeletedFile struct {
 	File    api.Link   `json:"file"`    // its name is its path in the item
-	Version int        `json:"version"` // number of that version; the oldest one is 1
+	Version int        `json:"version"` // number of that version
 	Pin     VersionRef `json:"pin"`
 	Gone    time.Time  `json:"gone"` // time of the next version that was made from that one
 }
@@ -38,7 +38,7 @@ type VersionRef struct {
 
 // FileVersion says what one version of an item has at a path.
 type FileVersion struct {
-	Version int        `json:"version"` // number of the item's version; the oldest one is 1
+	Version int        `json:"version"` // number of the item's version
 	Pin     VersionRef `json:"pin"`
 	Created time.Time  `json:"created"`
 	Change  string     `json:"change"`         // added, changed, same, removed, absent, or unknown if the data could not be read; a new time or mode alone is no change
@@ -74,7 +74,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 		}
 		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
 		if err != nil {
-			out.Unread = append(out.Unread, i+1)
+			out.Unread = append(out.Unread, v.Pin.VersionNumber())
 			continue
 		}
 
@@ -82,7 +82,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 		gone := versions[i+1+next].Pin.Created
 		for _, f := range later.deleted(d) {
 			if path == "" || strings.HasPrefix(f.Name+"/", path+"/") {
-				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), i + 1, refOf(v.Pin), gone})
+				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), v.Pin.VersionNumber(), refOf(v.Pin), gone})
 			}
 		}
 		newer = v.Pin
@@ -122,7 +122,7 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 	out := []FileVersion{}
 	contents := map[string]string{} // by the key of the version
 	for i, v := range versions {
-		row := FileVersion{Version: i + 1, Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
+		row := FileVersion{Version: v.Pin.VersionNumber(), Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
 		f, err := dagwalk.StatContent(ctx, c.fetcher.Reader(browse.Mark(ctx, browse.Items), v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
 		isAbsent := pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing)
 		if err == nil {

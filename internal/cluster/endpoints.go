@@ -38,6 +38,12 @@ var (
 		Doc: "Return one page of a folder, or search it for names. Names without an extension come first, and the rest is sorted by name."}
 	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
+	GetWithdrawal = api.Endpoint[api.FolderChange, Withdrawal]{Method: "GET", Path: "/versions/{cid}/withdrawal", Scope: pinset.ScopeRead,
+		Doc: "List the versions of an item that have a path. This fails if the path cannot be withdrawn."}
+	Withdraw = api.Endpoint[api.FolderChange, Withdrawal]{Method: "POST", Path: "/versions/{cid}/withdrawal", Scope: pinset.ScopePin,
+		Doc: "Take a file or folder out of all versions of an item. An old version goes to the trash when its replacement has its copies. The request can be repeated."}
+	FindTraces = api.Endpoint[TraceQuery, Traces]{Method: "POST", Path: "/traces", Scope: pinset.ScopeRead,
+		Doc: "Search all items, for up to 30 seconds, for the content that some versions have at a path. This changes nothing."}
 	MakeFolder = api.Endpoint[NewFolderQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/new", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item with an empty folder. The error is 409 if the name is taken."}
 	MoveInFolder = api.Endpoint[MoveQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/move", Scope: pinset.ScopePin, ForOwners: true,
@@ -143,6 +149,9 @@ type folderService interface {
 	RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
 	ChangedFiles(ctx context.Context, k cid.Cid, owner *string) (ChangedFiles, error)
 	ReportChanged(ctx context.Context, by api.Caller, r ChangedReport) error
+	WithdrawalOf(ctx context.Context, at api.FolderChange) (Withdrawal, error)
+	Withdraw(ctx context.Context, by api.Caller, at api.FolderChange) (Withdrawal, error)
+	FindTraces(ctx context.Context, q TraceQuery) (Traces, error)
 	MakeFolder(ctx context.Context, by api.Caller, q NewFolderQuery) (api.NewVersion, error)
 	MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) (api.NewVersion, error)
 	MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error)
@@ -215,6 +224,11 @@ func FolderRoutes(s folderService) []api.Route {
 		}),
 		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
 			return s.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
+		}),
+		api.Handle(GetWithdrawal, s.WithdrawalOf),
+		api.Handle(FindTraces, s.FindTraces),
+		api.Handle(Withdraw, func(ctx context.Context, at api.FolderChange) (Withdrawal, error) {
+			return s.Withdraw(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
 		}),
 		api.Handle(MakeFolder, func(ctx context.Context, q NewFolderQuery) (api.NewVersion, error) {
 			return s.MakeFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)

@@ -204,7 +204,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		}
 		return overOlder(p, old), nil
 	})
-	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner}, err
+	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner, Number: last.VersionNumber() + 1, WasNumber: numberOf(item, k)}, err
 }
 
 // overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
@@ -236,7 +236,7 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item 
 		return item, nil, err
 	}
 
-	lock := &f.editing[uint64(p.ID())%uint64(len(f.editing))]
+	lock := f.lockOf(p.ID())
 	lock.Lock()
 	item, err = f.changeableItem(ctx, p, by.Owner)
 	if err != nil {
@@ -244,6 +244,10 @@ func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item 
 		return item, nil, err
 	}
 	return item, lock.Unlock, nil
+}
+
+func (f *Folders) lockOf(id pinset.ItemID) *sync.Mutex {
+	return &f.editing[uint64(id)%uint64(len(f.editing))]
 }
 
 // changeableItem returns a pin's item, if an owner can change the newest version.
@@ -360,6 +364,10 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 	if result.Owner, err = f.pinVersion(ctx, next, size.Distinct); err != nil {
 		return api.NewVersion{}, 0, err
 	}
+	result.Number = next.VersionNumber()
+	if !root.Equals(last.CID) {
+		result.WasNumber = numberOf(item, root)
+	}
 	return result, next.Size, nil
 }
 
@@ -455,20 +463,43 @@ func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads,
 // pinVersion protects and pins a new version whose blocks are all on the IPFS node. It returns
 // the owner of the pin. size is what counts towards the disk quota, in bytes.
 func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, err error) {
-	check := func(old pinset.Pin, exists bool) error { // an owner has only one pin for each CID
-		if exists && old.ItemKey() != p.ItemKey() {
-			return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
-				WithHint("remove one of the two items instead")
-		}
-		return nil
+	owner, settled, err := f.protectVersion(ctx, p, size)
+	if err != nil {
+		return "", err
 	}
+	defer settled()
 
+	p.Owner = owner
+	_, _, err = f.cluster.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+		if !exists {
+			return p, nil
+		}
+		return overOlder(p, old), checkSameItem(p, old)
+	})
+	if err != nil {
+		return "", err
+	}
+	f.cluster.announce(p.CID)
+	return p.Owner, nil
+}
+
+// checkSameItem refuses a version whose CID its owner has pinned as another item.
+func checkSameItem(p, old pinset.Pin) error {
+	if old.ItemKey() != p.ItemKey() {
+		return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
+			WithHint("remove one of the two items instead")
+	}
+	return nil
+}
+
+// protectVersion is the part of pinVersion before the pin is written. The caller must call settled after that.
+func (f *Folders) protectVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, settled func(), err error) {
 	existing, err := f.cluster.state.PinsOf(ctx, p.CID)
-	if err == nil {
+	if err == nil && p.Type().Purpose != pinset.PurposeSource {
 		p.Owner, err = f.cluster.versionOwner(p, existing)
 	}
-	if err == nil {
-		err = check(pinBy(existing, p.Owner))
+	if old, exists := pinBy(existing, p.Owner); err == nil && exists {
+		err = checkSameItem(p, old)
 	}
 
 	name := f.cluster.tracker.PinName(p.Name)
@@ -476,29 +507,18 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 		err = f.cluster.node.PinAdded(ctx, p.CID, name, f.cluster.tracker.BaseOf(p.CID, p.PlacementKey))
 	}
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 
-	settled, err := f.cluster.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, PlacementKey: p.PlacementKey})
+	settled, err = f.cluster.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, PlacementKey: p.PlacementKey})
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	defer settled()
-
 	if err := f.cluster.node.Sync(ctx); err != nil {
-		return "", err
+		settled()
+		return "", nil, err
 	}
-	_, _, err = f.cluster.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
-		if !exists {
-			return p, nil
-		}
-		return overOlder(p, old), check(old, exists)
-	})
-	if err != nil {
-		return "", err
-	}
-	f.cluster.announce(p.CID)
-	return p.Owner, nil
+	return p.Owner, settled, nil
 }
 
 func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

@@ -86,10 +86,34 @@ func (c *Cluster) OnlyFiles(ctx context.Context, k cid.Cid, owner *string, unmer
 }
 
 // warningFor names the files that other members have added to an item, and that its new version lacks.
-// It returns "" if there are none.
+// It also says if an older version gets a new number. It returns "" if there is nothing to say.
 func (a *adder) warningFor(ctx context.Context, root pinset.Added) string {
 	item, found := a.itemToContinue(a.newPin(root).Name)
-	if !found || sameCID(item.Newest().CID, root.CID) || !slices.ContainsFunc(item.Versions, a.c.isForeign) {
+	if !found || sameCID(item.Newest().CID, root.CID) {
+		return ""
+	}
+	warnings := []string{a.foreignFilesWarning(ctx, item, root)}
+	if was := numberOf(item, root.CID); was > 0 {
+		warnings = append(warnings, Renumbered(was, item.Newest().VersionNumber()+1))
+	}
+	return strings.Trim(strings.Join(warnings, ". "), ". ")
+}
+
+// numberOf returns the number of an item's version with a CID, or 0.
+func numberOf(item pinset.Item, k cid.Cid) int {
+	if i := slices.IndexFunc(item.Versions, func(v pinset.Pin) bool { return sameCID(v.CID, k) }); i >= 0 {
+		return item.Versions[i].VersionNumber()
+	}
+	return 0
+}
+
+// Renumbered says that the content of an older version has returned.
+func Renumbered(was, is int) string {
+	return fmt.Sprintf("this is the content of version %d, which is version %d from now on", was, is)
+}
+
+func (a *adder) foreignFilesWarning(ctx context.Context, item pinset.Item, root pinset.Added) string {
+	if !slices.ContainsFunc(item.Versions, a.c.isForeign) {
 		return ""
 	}
 

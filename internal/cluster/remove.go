@@ -148,7 +148,7 @@ func (c *Cluster) checkNoConflict(ctx context.Context, p pinset.Pin) error {
 		return err
 	}
 	return pinset.Errorf(pinset.KindConflict, "version %d of %q stays, because it was made at the same time as another one, and no other version has its changes",
-		item.Index(p)+1, cmp.Or(item.Name, p.CID.String())).
+		p.VersionNumber(), cmp.Or(item.Name, p.CID.String())).
 		WithHint("to keep the files of both: %s. To remove it anyway: %s", pinset.DoPinMerge.With(p.CID), pinset.DoPinRm.With("--force", p.CID))
 }
 

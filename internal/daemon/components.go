@@ -422,7 +422,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	l.follower, err = follow.New(ms, follow.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
 		Dir: l.clusterDir.Path("follows"), DataDir: string(l.opts.Dir.Home()), Reserve: l.cfg.Tracker.Reserve,
-		State: l.timedState, Feed: l.state.SubscribeRecords(), Pins: l.cluster, Node: l.node.Node, PinOf: l.tracker.PinOf,
+		State: l.timedState, Feed: l.state.SubscribeRecords(), Pins: l.cluster, Folders: l.folders, Node: l.node.Node, PinOf: l.tracker.PinOf,
 		Status: l.reporter.Status, Reported: l.reporter.ReportedCopies, Answer: status.Answers{Reporter: l.reporter}.Status, Recover: l.reporter.Recover, Reader: l.fetcher.Reader, PlanSplit: l.splitter.Plan, Room: l.cluster.Room,
 		Batches: l.tracker.Batches(), Work: &l.progressBoard, PublishSize: l.fetcher.PublishSize,
 		StrangersRead: func() bool { return !l.membersOnly() },
@@ -469,7 +469,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		l.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", run: linkWatch.Run, routes: link.Routes(l.linker), health: linkWatch.Health},
-		{name: "follow", run: l.follower.Run, routes: append(follow.Routes(l.allSources()), l.follower.PatternRoute()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
+		{name: "follow", run: l.follower.Run, routes: append(follow.Routes(l.allSources()), l.follower.PatternRoute(), l.follower.WithdrawRoute()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
 		{name: "volunteer", run: l.volunteer.Run, routes: volunteer.FollowerRoutes(l.volunteer), health: l.volunteer.Health},
 	}...)
 	return l, nil

@@ -63,7 +63,7 @@ var scenes = map[string]func(*reader){
 	},
 	"versions": func(r *reader) {
 		r.alice.up()
-		r.alice.run("mkdir -p Photos/2019 && echo old > Photos/2019/a.jpg")
+		r.alice.run("mkdir -p Photos/2019 Photos/private && echo old > Photos/2019/a.jpg && echo tax > Photos/private/tax.pdf")
 		r.alice.add("Photos")
 		r.alice.run("rm Photos/2019/a.jpg && echo new > Photos/dog.jpg")
 		r.before("pinfold add -r Photos --name")
@@ -72,7 +72,7 @@ var scenes = map[string]func(*reader){
 		r.alice.run("echo new > Photos/fish.jpg")
 		r.through("pinfold pin rm Pictures --version 1")
 		for range 2 { // with several versions, the last command needs a terminal
-			r.alice.run("pinfold pin rm Pictures --version 1 --force")
+			r.alice.run("pinfold pin rm Pictures --force --version $(pinfold pin versions Pictures | awk 'NR == 1 { print $1 }')")
 		}
 	},
 	"follow-a-folder": func(r *reader) {

@@ -59,10 +59,11 @@ type Config struct {
 	DataDir string // the peer's data directory, which is never stored
 	Reserve uint64 // bytes that temporary files in Dir must leave free
 
-	State State
-	Feed  members.Feed
-	Pins  Pins
-	Node  ipfsclient.Node
+	State   State
+	Feed    members.Feed
+	Pins    Pins
+	Folders Folders
+	Node    ipfsclient.Node
 
 	// PinOf returns the pin on Node that holds this peer's copy of a CID; see package tracker.
 	PinOf func(ctx context.Context, k cid.Cid) (pinset.NodePin, error)

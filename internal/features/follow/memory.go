@@ -24,6 +24,8 @@ type memory struct {
 
 	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the high-water marks passed them
 
+	Withdrawn []string `json:"withdrawn,omitempty"` // paths that are yet to be taken out of the older versions
+
 	// For a node.
 	Waiting  time.Time       `json:"waiting,omitzero"`  // since when no scan has been complete; zero if the last one is
 	Unjudged time.Time       `json:"unjudged,omitzero"` // when the first pin left that the anomaly check has not seen; zero if there is none

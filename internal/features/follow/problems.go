@@ -138,7 +138,7 @@ var (
 		Code: "old-versions", Severity: health.Warning,
 		Title:  `space is short, and old versions of "{source}" take up to {size}`,
 		Detail: "it has {versions}, from {first} to {last}. pinfold removes none of them to make room",
-		Cure:   pinset.Advise("lend more: %s\nOr list the versions: %s\nTo remove the oldest: %s\nAn admin then frees the space: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoPinVersions.With("{source}"), pinset.DoPinRm.With("{source}", "--version", "1"), pinset.DoTrashEmpty),
+		Cure:   pinset.Advise("lend more: %s\nOr list the versions: %s\nTo remove the oldest: %s\nAn admin then frees the space: %s", pinset.DoConfigSetGive.With("SIZE"), pinset.DoPinVersions.With("{source}"), pinset.DoPinRm.With("{source}", "--version", "{number}"), pinset.DoTrashEmpty),
 	})
 )
 

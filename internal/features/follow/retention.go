@@ -206,17 +206,10 @@ func historyOf(versions []pinset.Pin) (history []appearance) {
 	return history
 }
 
-// maxEarlier is the number of earlier appearances that a version remembers.
-const maxEarlier = 32
-
 // withEarlier returns a version that remembers its time of creation. A source can return to an old
 // version, which then gets a new time, but is still the last one of its day, month or year.
 func withEarlier(v pinset.Pin) pinset.Pin {
-	times := append(slices.Clone(v.Noted().Earlier), v.Created.Unix())
-	if len(times) > maxEarlier {
-		times = slices.Delete(times, maxEarlier/2, len(times)-maxEarlier/2)
-	}
-	return v.WithNotes(func(n *pinset.Notes) { n.Earlier = times })
+	return v.WithEarlier(v.Created.Unix())
 }
 
 // notedTime converts Unix seconds in the notes of a pin. It returns zero if they are missing or absurd.

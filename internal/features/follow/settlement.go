@@ -25,6 +25,12 @@ type settlement struct {
 
 // settleVersions applies the anomaly check, the high-water marks and the retention to the versions.
 func (s source) settleVersions(ctx context.Context) error {
+	if m := s.local.loadMemory(s.name); len(m.Withdrawn) > 0 {
+		if err := s.replaceVersions(ctx, m); err != nil {
+			return err
+		}
+	}
+
 	stored, err := s.pins(ctx)
 	if err != nil || len(stored) == 0 {
 		return err

@@ -240,10 +240,10 @@ func (s source) noteResult(ctx context.Context, err error) {
 }
 
 // pins returns the pins of the source, the oldest version first. It leaves out the placeholder of a
-// pass that has not ended.
+// pass that has not ended, and the versions that a withdrawal has replaced.
 func (s source) pins(ctx context.Context) ([]pinset.Pin, error) {
 	pins, _, err := s.allPins(ctx)
-	return pins, err
+	return slices.DeleteFunc(pins, func(p pinset.Pin) bool { return p.ReplacedBy() != "" }), err
 }
 
 // allPins is like pins, and also returns the placeholders.

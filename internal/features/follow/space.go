@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
@@ -15,6 +16,7 @@ import (
 // oldVersions describes all versions of a source but the newest.
 type oldVersions struct {
 	count       int
+	oldest      int // its number
 	first, last time.Time
 	bytes       uint64 // size of the files that the respective next version lacks
 }
@@ -48,7 +50,7 @@ func (s source) measureOld(ctx context.Context, versions []pinset.Pin) oldVersio
 	ctx, cancel := context.WithTimeout(ctx, time.Minute) // the next pass goes on from there
 	defer cancel()
 	n := len(versions) - 1
-	old := oldVersions{count: n, first: versions[0].Created, last: versions[n-1].Created}
+	old := oldVersions{count: n, oldest: versions[0].VersionNumber(), first: versions[0].Created, last: versions[n-1].Created}
 	for i := range n {
 		old.bytes += s.ownData(ctx, versions, i).Bytes
 	}
@@ -71,6 +73,7 @@ func (old oldVersions) finding(name string) health.Finding {
 		"source":   name,
 		"size":     pinset.FormatSize(old.bytes),
 		"versions": counted(old.count, "old version"),
+		"number":   strconv.Itoa(old.oldest),
 		"first":    old.first.Local().Format(day),
 		"last":     old.last.Local().Format(day),
 	}).About(name)

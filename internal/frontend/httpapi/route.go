@@ -80,7 +80,7 @@ func (s *Server) routes() []route {
 // available until this peer has got the pinset.
 var pinsetPaths = strings.Fields(`
 	/allocations /audit /balance /deficit /folders /items /lists /merges /mirrors /name-conflicts /pins /plan
-	/remnants /removed /rules /shares /sources /split-pins /trash /unlisted /versions /watch
+	/remnants /removed /rules /shares /sources /split-pins /traces /trash /unlisted /versions /watch
 	/state/export /state/import /state/take-over`)
 
 func (r route) needsPinset() bool {

@@ -576,7 +576,11 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		} else if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/deleted") {
 			lines = append(lines, a.deleted)
 		} else if strings.HasPrefix(path, "GET /versions/") {
-			lines = append(lines, append([]cluster.Version{}, a.versions...))
+			versions := append([]cluster.Version{}, a.versions...)
+			for i := range versions {
+				versions[i].Pin.Number = uint64(i)
+			}
+			lines = append(lines, versions)
 		} else if strings.HasPrefix(path, "GET /allocations/") && strings.HasSuffix(path, "/volunteers") {
 			lines = append(lines, a.reported)
 		} else if strings.HasPrefix(path, "GET /split-pins/") {

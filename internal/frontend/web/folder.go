@@ -160,8 +160,7 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 	}
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), parent(file), "offset", r.PostForm.Get("offset")))
 	shared := s.stillShared(r, gateway.RemovedData{CID: ref.CID, Path: file})
-	return &notice{Text: fmt.Sprintf("Removed %.200s. The version before still has it%s.", path.Base(file), shared),
-		Undo: "/web/items/" + refText(made.Before, made.BeforeOwner) + "/restore-version", With: map[string]string{"form": "older", "over": made.CID}}, nil
+	return withUndo(made, fmt.Sprintf("Removed %.200s. The version before still has it%s.", path.Base(file), shared)), nil
 }
 
 // restoreFile adds the file or folder in the parameter "file" from an older version to the newest one.

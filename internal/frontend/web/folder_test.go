@@ -132,11 +132,14 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	b.picture("folder-changed")
 	b.press("Undo")
 	b.sees("This is the newest version again")
-	if got := a.lastRequest(); !strings.Contains(got, "/restore?over="+a.versions[2].Pin.CID.String()) {
+	if got := a.lastRequest(); !strings.Contains(got, "DELETE /pins/"+a.versions[3].Pin.CID.String()) {
 		t.Errorf("Undo has sent %s", got)
 	}
 
-	a.change(func() { a.refuse, a.versions[2].Conflict = pinset.Errorf(pinset.KindRefused, "the disk is full"), true })
+	a.change(func() {
+		a.versions[2], a.versions[3] = a.versions[3], a.versions[2]
+		a.refuse, a.versions[2].Conflict = pinset.Errorf(pinset.KindRefused, "the disk is full"), true
+	})
 	b.sees("The newest version lacks the changes of version 3")
 	b.drop(long)
 	b.sees("Not added. The disk is full.")

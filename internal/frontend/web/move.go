@@ -145,6 +145,35 @@ func showVersion(r *http.Request, made api.NewVersion, folder, text string) *not
 	if made.CID == made.Before {
 		return &notice{Text: "Nothing has changed"}
 	}
-	return &notice{Text: text, Undo: "/web/items/" + refText(made.Before, made.BeforeOwner) + "/restore-version",
-		With: map[string]string{"form": "older", "over": made.CID}}
+	return withUndo(made, text)
+}
+
+// withUndo returns a notice whose Undo removes the version that a change has made. If that was an older one
+// before, it must stay, and so the last one becomes the newest again.
+func withUndo(made api.NewVersion, text string) *notice {
+	before := "/web/items/" + refText(made.Before, made.BeforeOwner)
+	if made.WasNumber > 0 {
+		return &notice{Text: strings.TrimSuffix(text, ".") + ": " + cluster.Renumbered(made.WasNumber, made.Number), Undo: before + "/restore-version", With: map[string]string{"form": "older", "over": made.CID}}
+	}
+	return &notice{Text: text, Undo: before + "/undo-change", With: map[string]string{"form": "older", "cid": made.CID, "owner": made.Owner}}
+}
+
+// undoChange removes the version that a change has made, unless it is no longer the newest.
+func (s *Server) undoChange(r *http.Request) (*notice, error) {
+	before, err := parseRef(r.PathValue("cid"))
+	if err != nil {
+		return nil, err
+	}
+	versions, err := s.versionsOf(r, &pinset.Pin{CID: before.CID, Owner: before.Owner}, 0)
+	if err != nil {
+		return nil, err
+	}
+
+	newest := versions[len(versions)-1].Pin
+	if len(versions) < 2 || newest.CID.String() != r.PostForm.Get("cid") || newest.Owner != r.PostForm.Get("owner") {
+		return nil, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", newest.Name).WithHint("look at that version, and try again")
+	}
+	_, err = s.API.Unpin(r.Context(), pinset.Removal{CID: newest.CID, Owner: newest.Owner})
+	r.PostForm.Set("then", fileAddress(before.String(), ""))
+	return &notice{Text: "This is the newest version again"}, err
 }

@@ -106,6 +106,7 @@ func New(c Config) *Server {
 	s.action("POST /web/items/{cid}/reach", s.item, s.switchSharePort)
 	s.action("POST /web/items/{cid}/remove", s.item, s.removeItems)
 	s.action("POST /web/items/{cid}/remove-version", s.item, s.removeVersion)
+	s.action("POST /web/items/{cid}/undo-change", s.item, s.undoChange)
 	s.action("POST /web/items/{cid}/restore-version", s.item, s.restoreVersion)
 	s.action("POST /web/items/{cid}/restore-file", s.item, s.restoreFile)
 	s.action("POST /web/items/{cid}/merge-version", s.item, s.mergeVersion)

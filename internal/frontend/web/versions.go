@@ -59,8 +59,8 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 	if len(versions) < 2 {
 		return
 	}
-	for i, v := range slices.Backward(versions) {
-		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: i + 1, Shown: v.Pin.Key() == shown.Key(), Conflict: v.Conflict}
+	for _, v := range slices.Backward(versions) {
+		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: v.Pin.VersionNumber(), Shown: v.Pin.Key() == shown.Key(), Conflict: v.Conflict}
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}

@@ -3,6 +3,7 @@ package folder
 import (
 	"fmt"
 	"os"
+	gopath "path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -102,6 +103,13 @@ func (rs rules) add(dir, line string) (rules, error) {
 	}
 	return append(rs, r), nil
 }
+
+// PatternFor returns the pattern for one path below the root, and for no other.
+func PatternFor(path string) string {
+	return "/" + special.ReplaceAllString(strings.Trim(gopath.Clean("/"+path), "/"), `\$0`)
+}
+
+var special = regexp.MustCompile(`[\\*?\[ ]`)
 
 // token matches the smallest part of a pattern that has a meaning.
 var token = regexp.MustCompile(`(?s)\\.|\[[!^]?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|.`)

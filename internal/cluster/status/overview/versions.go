@@ -143,7 +143,7 @@ func checkConflicts(s *snapshot) []health.Finding {
 
 	return []health.Finding{kindVersionConflict.Found(health.Args{
 		"summary": title,
-		"number":  first.Conflicts[0] + 1,
+		"number":  first.Versions[first.Conflicts[0]].VersionNumber(),
 	}).Counting(len(s.conflicts)).WithCure(ConflictAdvice(first, first.Conflicts[0]))}
 }
 
@@ -152,9 +152,9 @@ func ConflictAdvice(item pinset.Item, i int) pinset.Todo {
 	k := item.Versions[i].CID
 	save, remove := pinset.DoGet.With(k), pinset.DoPinRm.With("--force", k)
 	if item.Newest().Type().Purpose == pinset.PurposeSource { // the source would undo a merge
-		return pinset.Advise("save version %d with %q, and copy what you need to the source. Then: %s", i+1, save, remove)
+		return pinset.Advise("save version %d with %q, and copy what you need to the source. Then: %s", item.Versions[i].VersionNumber(), save, remove)
 	}
-	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give that version up: %s. If both sides have only added files, the members merge them within a minute", pinset.DoPinMerge.With(item.Newest().CID), i+1, save, remove)
+	return pinset.Advise("to keep the files of both, type %q. To save version %d: %q. To give that version up: %s. If both sides have only added files, the members merge them within a minute", pinset.DoPinMerge.With(item.Newest().CID), item.Versions[i].VersionNumber(), save, remove)
 }
 
 // currentItems returns how many items have a CID as their newest version.

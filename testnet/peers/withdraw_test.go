@@ -1,0 +1,198 @@
+//go:build secondtier
+
+package peers_test
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// typeInProcess is typeAt for a simulated peer, which has no socket.
+func typeInProcess(t *testing.T, p *daemontest.Peer, args ...string) (output string, code int) {
+	var out strings.Builder
+	code = cli.Run(cli.WithClient(t.Context(), p.Client), append([]string{"pinfold", "--api", "peer"}, args...), cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
+	return strings.Join(strings.Fields(out.String()), " "), code
+}
+
+// withRealBlocks starts a cluster whose nodes have only the blocks that somebody has added.
+func withRealBlocks(t *testing.T, peers int) *daemontest.Rig {
+	r := daemontest.New(t, 0, nil)
+	r.World.SimulatedDAG = nil
+	for range peers {
+		r.Join(nil)
+	}
+	return r
+}
+
+// treeOf returns the content of each file in a version.
+func treeOf(t *testing.T, p *daemontest.Peer, v pinset.Pin) map[string]string {
+	to := filepath.Join(t.TempDir(), "tree")
+	if out, code := typeInProcess(t, p, "get", v.CID.String(), "-o", to); code != 0 {
+		t.Fatal(out)
+	}
+	tree := map[string]string{}
+	daemontest.NoError(t, fs.WalkDir(os.DirFS(to), ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			tree[path] = string(daemontest.Must(os.ReadFile(filepath.Join(to, path))))
+		}
+		return err
+	}))
+	return tree
+}
+
+func TestWithdrawalLeavesEachVersionWithoutThePath(t *testing.T) {
+	paths := []string{"a", "b", "private/x [1]*", "private/y", "sub/private"}
+	for seed := range uint64(8) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			daemontest.Simulated(t, func(t *testing.T) {
+				dice := rand.New(rand.NewPCG(seed, 0))
+				r := withRealBlocks(t, 2)
+				alice, dir, isFollowed := r.Peers[0], filepath.Join(t.TempDir(), "Archive"), seed%2 == 1
+				path := []string{"private", paths[2], "private", "a"}[seed/2]
+				writeOldFile(t, filepath.Join(dir, "stays"), "stays")
+				for i := range 6 {
+					for j, at := range paths {
+						if i == 0 || dice.IntN(4) == 0 {
+							writeOldFile(t, filepath.Join(dir, at), strings.Repeat(fmt.Sprint(j), 1+i))
+						}
+					}
+					if isFollowed {
+						alice.Follow(t, follow.SourceRequest{Source: dir, Keep: 100, Every: follow.Never, Renews: 100, Folder: follow.FolderOptions{NoMtime: new(true)}})
+					} else if out, code := typeInProcess(t, alice, "add", "-r", "--wait", dir); code != 0 {
+						t.Fatal(out)
+					}
+					time.Sleep(time.Minute)
+				}
+
+				before := versionsNamed(t, alice, "Archive")
+				want := map[int]map[string]string{}
+				for _, v := range before {
+					want[v.VersionNumber()] = treeOf(t, alice, v)
+					maps.DeleteFunc(want[v.VersionNumber()], func(at, _ string) bool { return strings.HasPrefix(at+"/", path+"/") })
+				}
+
+				if out, code := typeInProcess(t, alice, "pin", "rm", "Archive/"+path, "--all-versions"); code == 0 || len(versionsNamed(t, alice, "Archive")) != len(before) {
+					t.Fatalf("without --yes: %s", out)
+				}
+				at := r.Peers[int(seed/2)%2]
+				if isFollowed {
+					if out, code := typeInProcess(t, r.Peers[1], "pin", "rm", "Archive/"+path, "--all-versions", "--yes"); code == 0 {
+						t.Fatalf("on another computer: %s", out)
+					}
+					at = alice
+				}
+				for range 2 {
+					if out, code := typeInProcess(t, at, "pin", "rm", "Archive/"+path, "--all-versions", "--yes"); code != 0 || !strings.Contains(out, "trash empty") {
+						t.Fatalf("exit code %d: %s", code, out)
+					}
+				}
+				time.Sleep(time.Minute)
+				checkWithdrawn(t, alice, before, want)
+			})
+		})
+	}
+}
+
+// checkWithdrawn compares the versions with the trees that they must have, by their old numbers.
+func checkWithdrawn(t *testing.T, p *daemontest.Peer, before []pinset.Pin, want map[int]map[string]string) {
+	after := versionsNamed(t, p, "Archive")
+	last := before[len(before)-1]
+	trees := map[int]map[string]string{}
+	for _, v := range after {
+		trees[v.VersionNumber()] = treeOf(t, p, v)
+		if diff := cmp.Diff(want[min(v.VersionNumber(), last.VersionNumber())], trees[v.VersionNumber()]); diff != "" {
+			t.Errorf("version %d (-want +got):\n%s", v.VersionNumber(), diff)
+		}
+		i := slices.IndexFunc(before, func(old pinset.Pin) bool { return old.Number == v.Number })
+		if i >= 0 && (!v.Created.Equal(before[i].Created) || v.ID() != before[i].ID() || !maps.Equal(v.Seen, before[i].Seen)) || v.Noted().Locked != "" {
+			t.Errorf("version %d is %+v", v.VersionNumber(), v)
+		}
+	}
+
+	for number, tree := range want {
+		isKept := func(v pinset.Pin) bool { return v.VersionNumber() >= number && maps.Equal(tree, trees[v.VersionNumber()]) }
+		if !slices.ContainsFunc(after, isKept) {
+			t.Errorf("the rest of version %d is gone", number)
+		}
+	}
+	if conflicts := pinset.GroupItems(after)[0].Conflicts; len(conflicts) > 0 {
+		t.Errorf("conflicts: %v", conflicts)
+	}
+}
+
+func TestWithdrawnFilesAreNoLossButOthersAre(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		alice, dir := withRealBlocks(t, 1).Peers[0], filepath.Join(t.TempDir(), "Archive")
+		for i := range 100 {
+			writeOldFile(t, filepath.Join(dir, []string{"private", "also", "other", "stays"}[i%4], fmt.Sprint(i)), fmt.Sprint("file ", i))
+		}
+		alice.Follow(t, follow.SourceRequest{Source: dir, Every: follow.Never})
+		stateAfter := func(path string) follow.SourceState {
+			time.Sleep(time.Minute)
+			if out, code := typeInProcess(t, alice, "pin", "rm", "Archive/"+path, "--all-versions", "--yes"); code != 0 {
+				t.Fatal(out)
+			}
+			time.Sleep(8 * 24 * time.Minute)
+			return syncSource(t, alice, "Archive").State
+		}
+
+		if state := stateAfter("private"); state == follow.StateLocked || state == follow.StateShrunk {
+			t.Errorf("after a withdrawal, the source is %s", state)
+		}
+		daemontest.NoError(t, os.RemoveAll(filepath.Join(dir, "other")))
+		if state := stateAfter("also"); state != follow.StateLocked {
+			t.Errorf("after a loss beside a withdrawal, the source is %s", state)
+		}
+	})
+}
+
+func TestOldVersionStaysUntilItsReplacementHasItsCopies(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := withRealBlocks(t, 2)
+		alice, bob, dir := r.Peers[0], r.Peers[1], filepath.Join(t.TempDir(), "Archive")
+		writeOldFile(t, filepath.Join(dir, "tax"), "private")
+		writeOldFile(t, filepath.Join(dir, "copy"), "private")
+		if out, code := typeInProcess(t, alice, "add", "-r", "--replication", "2", "--wait", dir); code != 0 {
+			t.Fatal(out)
+		}
+		r.End(bob)
+		time.Sleep(5 * time.Minute)
+
+		out, code := typeInProcess(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
+		if code == 0 || !strings.Contains(out, `"tax" stays in version 1`) || !strings.Contains(out, `still in "Archive/copy"`) {
+			t.Errorf("exit code %d: %s", code, out)
+		}
+		time.Sleep(time.Hour)
+		left := func() []pinset.Pin {
+			versions := versionsNamed(t, alice, "Archive")
+			return daemontest.Must(restclient.Call(t.Context(), alice, cluster.GetWithdrawal, api.FolderChange{CID: versions[0].CID, Path: "tax"})).Having
+		}
+		if len(left()) != 1 {
+			t.Fatal("the old version has gone while its replacement had one copy")
+		}
+
+		r.Run(bob)
+		time.Sleep(10 * time.Minute)
+		if len(left()) != 0 {
+			t.Error("the old version stays")
+		}
+	})
+}
