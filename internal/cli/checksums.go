@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
@@ -25,7 +27,12 @@ func listTree(c *cli.Context, source *listfolder.Reader, from string) error {
 	}
 
 	failed := 0
+	var all []save.Listed // only for the order by size, which spans all directories
 	l.Visit = func(e save.Listed) error {
+		if e.Err == nil && sortsBySize(c) {
+			all = append(all, e)
+			return nil
+		}
 		if e.Err == nil {
 			return printListed(c, e)
 		}
@@ -36,8 +43,18 @@ func listTree(c *cli.Context, source *listfolder.Reader, from string) error {
 		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("cannot read %s: %v", oneLine(e.Path), e.Err))
 		return nil
 	}
-	if err := l.Run(c.Context, from, baseName(c.Args().First())); err != nil || failed == 0 {
+	if err := l.Run(c.Context, from, baseName(c.Args().First())); err != nil {
 		return err
+	}
+
+	slices.SortStableFunc(all, func(a, b save.Listed) int { return cmp.Compare(b.Size, a.Size) })
+	for _, e := range all {
+		if err := printListed(c, e); err != nil {
+			return err
+		}
+	}
+	if failed == 0 {
+		return nil
 	}
 
 	return pinset.NotFound("the list is incomplete: %d of the files and directories could not be read", failed).

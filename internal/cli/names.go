@@ -31,7 +31,7 @@ const (
 // commandsByKind lists the commands whose arguments are names in a cluster.
 var commandsByKind = map[nameKind][]string{
 	itemName: {"get", "ls", "cat", "status", "share", "share rm", "follow sync", "follow rm", "audit receipt", "audit report",
-		"pin rm", "pin ls", "pin update", "pin versions", "pin deleted", "pin merge", "status explain", "queue recover"},
+		"pin rm", "pin ls", "pin update", "pin versions", "pin diff", "pin deleted", "pin merge", "status explain", "queue recover"},
 	removedName: {"pin restore", "trash ls", "trash empty"},
 	listName:    {"list show", "list links", "list rm"},
 	memberName: {"mirror add", "mirror rm", "drain", "peers confirm", "peers vouch", "peers role", "peers replace", "peers evict",

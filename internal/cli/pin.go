@@ -70,6 +70,7 @@ func pinCommand() *cli.Command {
 			Action: withPeer(pinRemove),
 		},
 			versionsCommand(), mergeCommand(),
+			diffCommand(),
 			deletedCommand(),
 			restoreCommand(),
 			pinListCommand(),

@@ -119,14 +119,21 @@ func pinList(c *cli.Context, running *restclient.Client, add func(*pinTable, api
 	out := c.App.Writer
 	rest := ""
 	filter.Set("newest", newestOnly(c))
-	sortsHere := !c.Bool("json") && !c.Bool("quiet") && len(cids) == 0 && orderByName(filter)
+	bySize := sortsBySize(c) && findFlag(c.Command.Flags, "--cursor") == nil // pin ls has pages, which the peer cannot sort by size
+	if bySize {
+		filter.Del("sort")
+	}
+	sortsHere := !bySize && !c.Bool("json") && !c.Bool("quiet") && len(cids) == 0 && orderByName(filter)
 
 	needsHolders := c.Bool("json") || c.Bool("wide") && !c.Bool("quiet")
 	filter.Set("allocations", strconv.FormatBool(needsHolders))
-	filter.Set("sizes", strconv.FormatBool(needsHolders || !c.Bool("quiet")))
+	filter.Set("sizes", strconv.FormatBool(needsHolders || bySize || !c.Bool("quiet")))
 	pins := running.Allocations(c.Context, filter, func(cursor string) { rest = cursor })
 	if len(cids) > 0 {
 		pins = pinsOf(c, running, cids)
+	}
+	if bySize {
+		pins = largestFirst(pins)
 	}
 
 	table := &pinTable{out: out, notes: c.App.ErrWriter, sorts: sortsHere, columns: terminalWidth(out), isInConflict: conflictMarks(c, running)}

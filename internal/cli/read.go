@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -43,16 +44,22 @@ func lsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Usage: "list the items, or the files in one", ArgsUsage: "[CID[/PATH]]",
 		Description: "Alone, ls lists the items. `pinfold pin ls` can also filter and sort them.\n" +
+			"With -l, it shows kinds, permissions, dates and the sizes of folders.\n" +
 			"With --wide, it shows the CID of each file.\n" +
 			"With --sha256, ls reads the files, and prints their checksums as sha256sum does.\n\n" +
 			"Example: pinfold ls -r --sha256 holiday > SHA256SUMS\n" +
 			"         cd holiday && sha256sum -c ../SHA256SUMS",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "also list the directories below it"},
+			&cli.BoolFlag{Name: "long", Aliases: []string{"l"}, Usage: "also show kind, permissions, date and link target"},
+			&cli.StringFlag{Name: "sort", Usage: "`ORDER`: name, or size (largest first)", DefaultText: "name"},
 			&cli.BoolFlag{Name: "sha256", Usage: "print the SHA-256 checksum of each file"},
 			versionFlag(),
 		},
 		Action: func(c *cli.Context) error {
+			if c.IsSet("sort") && c.String("sort") != "name" && !sortsBySize(c) {
+				return pinset.Invalid("--sort %q: want name or size", c.String("sort"))
+			}
 			if !c.Args().Present() {
 				return withPeer(listAllItems)(c)
 			}
@@ -65,15 +72,7 @@ func lsCommand() *cli.Command {
 					}
 					return err
 				}
-				needsHeader := onTerminal(c.App.Writer) && !c.Bool("json") && !c.Bool("wide")
-				entries, err := forEach(source.List(c.Context, path), func(link api.Link) error {
-					if needsHeader {
-						fmt.Fprintf(c.App.Writer, "%9s  NAME\n", "SIZE")
-						needsHeader = false
-					}
-					return printLink(c, link)
-				})
-				if err != nil || entries > 0 {
+				if entries, err := listFolder(c, source, path); err != nil || entries > 0 {
 					return err
 				}
 				top, err := source.Stat(c.Context, path)
@@ -86,11 +85,37 @@ func lsCommand() *cli.Command {
 				if err != nil || top.Dir {
 					return err
 				}
+				if c.Bool("long") {
+					top.Name = c.Args().First()
+					return printLink(c, top)
+				}
 				_, err = fmt.Fprintf(c.App.Writer, "%9s  %s\n", pinset.FormatSize(top.Size), oneLine(c.Args().First()))
 				return err
 			})
 		},
 	}
+}
+
+// listFolder prints the entries of one folder, and returns their number. A large folder stores its
+// names in the order of their hashes, so listFolder reads all before it prints the first.
+func listFolder(c *cli.Context, source *listfolder.Reader, path string) (int, error) {
+	var links []api.Link
+	n, listErr := forEach(source.List(c.Context, path), func(link api.Link) error {
+		links = append(links, link)
+		return nil
+	})
+	slices.SortFunc(links, listingOrder(c))
+
+	hasOtherColumns := c.Bool("json") || c.Bool("wide") || c.Bool("long")
+	if n > 0 && onTerminal(c.App.Writer) && !hasOtherColumns {
+		fmt.Fprintf(c.App.Writer, "%9s  NAME\n", "SIZE")
+	}
+	for _, link := range links {
+		if err := printLink(c, link); err != nil {
+			return n, err
+		}
+	}
+	return n, listErr
 }
 
 // listAllItems is ls without an argument.
@@ -108,20 +133,23 @@ func printLink(c *cli.Context, link api.Link) error {
 		link.Content = nil
 		return printJSON(c, link)
 	}
-	name := oneLine(link.Name)
 	id := ""
-	size := pinset.FormatSize(link.Size)
-	if link.Dir {
-		name += "/"
-		size = "-"
-	}
-	if link.Missing {
-		size = "missing"
-	}
 	if c.Bool("wide") {
 		id = cmp.Or(link.CID, "-") + "  "
 	}
+	if c.Bool("long") {
+		_, err := fmt.Fprintln(c.App.Writer, id+longColumns(link))
+		return err
+	}
 
+	name := oneLine(link.Name)
+	size := listedSize(link)
+	if link.Dir {
+		name += "/"
+	}
+	if link.Dir && !link.Missing && !sortsBySize(c) {
+		size = "-"
+	}
 	_, err := fmt.Fprintf(c.App.Writer, "%s%9s  %s\n", id, size, name)
 	return err
 }

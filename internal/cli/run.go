@@ -205,7 +205,7 @@ func app(s Streams) *cli.App {
 			section("Start", upCommand(), webCommand(), inviteCommand(), joinCommand(), serviceCommand(), initCommand(), downCommand(), testnetCommand()),
 			section("Keep", addCommand(), followCommand(), pinCommand(), addressListCommand(), mirrorCommand(), volunteerCommand(),
 				ruleCommand(), trashCommand(), unlistedCommand()),
-			section("Read", lsCommand(), getCommand(), shareCommand(), catCommand()),
+			section("Read", lsCommand(), findFilesCommand(), getCommand(), shareCommand(), catCommand()),
 			section("Check", statusCommand(), peersCommand(), healthCommand(), eventsCommand(), queueCommand(), networkCommand(), idCommand(),
 				auditCommand(), verifyCommand(), planCommand()),
 			section("Manage", policyCommand(), stateCommand(), configCommand(), tokenCommand(), keyCommand(), stewardCommand(), drainCommand(), leaveCommand(),

@@ -3,7 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
+	gopath "path"
 	"slices"
 	"strings"
 	"time"
@@ -74,7 +74,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 		}
 		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
 		if err != nil {
-			out.Unread = append(out.Unread, v.Pin.VersionNumber())
+			out.Unread = append(out.Unread, numberOf(v.Pin))
 			continue
 		}
 
@@ -82,7 +82,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 		gone := versions[i+1+next].Pin.Created
 		for _, f := range later.deleted(d) {
 			if path == "" || strings.HasPrefix(f.Name+"/", path+"/") {
-				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), v.Pin.VersionNumber(), refOf(v.Pin), gone})
+				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), numberOf(v.Pin), refOf(v.Pin), gone})
 			}
 		}
 		newer = v.Pin
@@ -117,16 +117,29 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 		return nil, err
 	}
 
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Items))
 	defer cancel()
+	var trees []dagwalk.Tree
+	for _, v := range versions {
+		t := c.tree(ctx, v.Pin)
+		t.Size = v.Size
+		trees = append(trees, t)
+	}
+	found, unread, err := dagwalk.FindPath(ctx, trees, cleanPath(path))
+	if err != nil {
+		return nil, err
+	}
+
 	out := []FileVersion{}
 	contents := map[string]string{} // by the key of the version
 	for i, v := range versions {
-		row := FileVersion{Version: v.Pin.VersionNumber(), Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
-		f, err := dagwalk.StatContent(ctx, c.fetcher.Reader(browse.Mark(ctx, browse.Items), v.Pin.CID), v.Pin.CID.String()+"/"+cleanPath(path))
-		isAbsent := pinset.KindOf(err) == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing)
-		if err == nil {
-			row.File = new(api.NewLink(f.Link))
+		row := FileVersion{Version: numberOf(v.Pin), Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
+		content := ""
+		if f := found[i]; f != nil {
+			link := f.Link
+			link.Name = gopath.Base(v.Pin.CID.String() + "/" + f.Name)
+			row.File = new(api.NewLink(link))
+			content = f.Content
 		}
 
 		before := ""
@@ -134,9 +147,9 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 			before = contents[baseOf(versions, i).Pin.Key()]
 		}
 		contents[v.Pin.Key()] = before // an unreadable version counts as unchanged for the next one
-		if err == nil || isAbsent {
-			row.Change = changeOf(before, f.Content)
-			contents[v.Pin.Key()] = f.Content
+		if unread[i] == nil {
+			row.Change = changeOf(before, content)
+			contents[v.Pin.Key()] = content
 		}
 		out = append(out, row)
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -36,6 +37,10 @@ var (
 		Doc: "Return the newest item of each name that only other members or other folders have used. This changes nothing."}
 	ListFolder = api.Endpoint[FolderQuery, api.FolderPage]{Method: "GET", Path: "/folders/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return one page of a folder, or search it for names. Names without an extension come first, and the rest is sorted by name."}
+	FindFiles = api.Stream[FindQuery, Found]{Method: "GET", Path: "/find", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Search inside items for files and folders, and name the items that could not be searched. This reads from other members what this one lacks."}
+	DiffVersions = api.Endpoint[DiffQuery, VersionDiff]{Method: "GET", Path: "/versions/{cid}/diff", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List the files that a version has added, changed, moved and removed, compared with another version of its item."}
 	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
 	GetWithdrawal = api.Endpoint[api.FolderChange, Withdrawal]{Method: "GET", Path: "/versions/{cid}/withdrawal", Scope: pinset.ScopeRead,
@@ -146,6 +151,8 @@ type service interface {
 // folderService contains the methods of Folders that the endpoints use.
 type folderService interface {
 	ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error)
+	FindFiles(ctx context.Context, q FindQuery) iter.Seq2[Found, error]
+	DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, error)
 	RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error)
 	ChangedFiles(ctx context.Context, k cid.Cid, owner *string) (ChangedFiles, error)
 	ReportChanged(ctx context.Context, by api.Caller, r ChangedReport) error
@@ -212,6 +219,19 @@ func Routes(s service) []api.Route {
 func FolderRoutes(s folderService) []api.Route {
 	return []api.Route{
 		api.Handle(ListFolder, s.ListFolder),
+		api.HandleStream(FindFiles, func(ctx context.Context, q FindQuery) iter.Seq2[Found, error] {
+			var err error
+			if q.Owner, err = listedOwner(ctx, q.Owner); err != nil {
+				return api.Failed[Found](err)
+			}
+			return s.FindFiles(ctx, q)
+		}),
+		api.Handle(DiffVersions, func(ctx context.Context, q DiffQuery) (_ VersionDiff, err error) {
+			if q.Owner, err = listedOwner(ctx, q.Owner); err != nil {
+				return VersionDiff{}, err
+			}
+			return s.DiffVersions(ctx, q)
+		}),
 		api.Handle(ListChanged, func(ctx context.Context, q ChangedQuery) (ChangedFiles, error) {
 			owner, err := listedOwner(ctx, q.Owner)
 			if err != nil {

@@ -1,4 +1,4 @@
-// Package spelling finds the word that somebody has probably meant to type.
+// Package spelling finds the word that somebody has probably meant to type, and the names that a search means.
 package spelling
 
 import "slices"

@@ -4,22 +4,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 
-	"github.com/ipfs/go-cid"
-	ipld "github.com/ipfs/go-ipld-format"
-	"golang.org/x/sync/errgroup"
-
-	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Tree is a file or directory, and the place from which its blocks can be read.
-type Tree struct {
-	DAG  ipld.NodeGetter
-	Root cid.Cid
-}
+type Tree = unixfs.Tree
 
 // File is an entry that is not a directory. Its name is its path in the tree.
 type File struct {
@@ -38,27 +29,66 @@ type Difference struct {
 // Diff counts the files in which two trees differ. It reads as Compare does.
 func Diff(ctx context.Context, before, after Tree) (pinset.FileChanges, error) {
 	d, err := Compare(ctx, before, after)
-	if err != nil {
-		return pinset.FileChanges{}, err
+	return Count(d.Changes()), err
+}
+
+// ChangeKind says what has happened to a file.
+type ChangeKind string
+
+const (
+	FileAdded   ChangeKind = "added"
+	FileChanged ChangeKind = "changed"
+	FileMoved   ChangeKind = "moved"
+	FileRemoved ChangeKind = "removed"
+)
+
+// Change is a file in which two trees differ.
+type Change struct {
+	File
+	Kind ChangeKind
+	From string // the old path of a moved file
+}
+
+// Changes returns the files of a difference, sorted by path. A removed file was moved if an added or
+// changed one has its content. A file that was moved over another one is also listed as changed.
+func (d Difference) Changes() []Change {
+	var changes []Change
+	for _, f := range d.Added {
+		changes = append(changes, Change{File: f, Kind: FileAdded})
+	}
+	for _, f := range d.Changed {
+		changes = append(changes, Change{File: f, Kind: FileChanged})
+	}
+	targets := map[string][]int{} // indexes of changes, by their content
+	for i, c := range changes {
+		targets[c.Content] = append(targets[c.Content], i)
 	}
 
-	added := Contents{}
-	changed := Contents{}
-	added.Add(d.Added)
-	changed.Add(d.Changed)
-	c := pinset.FileChanges{Added: uint64(len(d.Added)), Changed: uint64(len(d.Changed))}
 	for _, f := range d.Removed {
-		switch {
-		case added.Take(f):
-			c.Added--
-			c.Moved++
-		case changed.Take(f):
-			c.Moved++
-		default:
-			c.Removed++
+		left := targets[f.Content]
+		if len(left) == 0 {
+			changes = append(changes, Change{File: f, Kind: FileRemoved})
+			continue
+		}
+		targets[f.Content] = left[1:]
+		move := Change{File: changes[left[0]].File, Kind: FileMoved, From: f.Name}
+		if changes[left[0]].Kind == FileAdded {
+			changes[left[0]] = move
+		} else {
+			changes = append(changes, move)
 		}
 	}
-	return c, nil
+	slices.SortStableFunc(changes, func(a, b Change) int { return cmp.Compare(a.Name, b.Name) })
+	return changes
+}
+
+// Count counts changes by their kind.
+func Count(changes []Change) pinset.FileChanges {
+	n := map[ChangeKind]uint64{}
+	for _, c := range changes {
+		n[c.Kind]++
+	}
+	return pinset.FileChanges{Added: n[FileAdded], Changed: n[FileChanged], Removed: n[FileRemoved], Moved: n[FileMoved]}
 }
 
 // Contents counts files by their content, to tell moved files from removed ones.
@@ -80,175 +110,71 @@ func (c Contents) Take(f File) bool {
 	return true
 }
 
+// Limits of Compare. A few blocks can describe a tree with any number of files.
+const (
+	maxDiffMemory = 256 << 20 // bytes
+	pathMemory    = 300       // bytes for one path, without its text
+)
+
 // Compare lists the files in which two trees differ. It reads nothing below entries with equal CIDs,
 // and only the first block of a file. Everything that is not a directory counts as a file.
 func Compare(ctx context.Context, before, after Tree) (Difference, error) {
-	d := differ{before: before.DAG, after: after.DAG}
-	if err := d.compare(ctx, []pair{{before: &ipld.Link{Cid: before.Root}, after: &ipld.Link{Cid: after.Root}}}, 0, 0); err != nil {
+	var d Difference
+	memory := 0
+	w := unixfs.Walk{Trees: []Tree{before, after}}
+	w.Want = func(entries []*unixfs.Entry) bool {
+		old, next := entryIn(0, entries), entryIn(1, entries)
+		return old == nil || next == nil || old != next && !pinset.V1(old.CID).Equals(pinset.V1(next.CID))
+	}
+	w.Visit = func(entries []*unixfs.Entry) error {
+		for _, e := range entries {
+			if e.Err != nil {
+				return e.Err
+			}
+		}
+		memory += pathMemory + 2*len(entries[0].Name)
+		if memory > maxDiffMemory {
+			return pinset.Invalid("too many files differ")
+		}
+		d.note(entryIn(0, entries), entryIn(1, entries))
+		return nil
+	}
+	if err := w.Run(ctx); err != nil {
 		return Difference{}, err
 	}
+
 	for _, files := range [][]File{d.Added, d.Changed, d.Removed} {
 		slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Name, b.Name) })
 	}
-	return d.Difference, nil
+	return d, nil
 }
 
-// pair contains the entries at one path in both trees. An entry is nil if the path does not exist.
-type pair struct {
-	folder, name  string // folder is empty, or ends with a slash
-	before, after *ipld.Link
-}
-
-func (p pair) isEqual() bool {
-	return p.before != nil && p.after != nil && pinset.V1(p.before.Cid).Equals(pinset.V1(p.after.Cid))
-}
-
-type differ struct {
-	Difference
-	before, after ipld.NodeGetter
-	memory        int // estimate in bytes
-}
-
-// Limits of Compare. A few blocks can describe a tree with any number of files.
-const (
-	maxDiffDepth  = 2048      // number of nested directories
-	maxDiffMemory = 256 << 20 // bytes
-	pairMemory    = 300       // bytes for one path, without its text
-)
-
-// readAhead is the number of paths that are read at the same time.
-const readAhead = 64
-
-// compare finds the differences at and below several paths.
-func (d *differ) compare(ctx context.Context, pairs []pair, depth int, above dagblock.Held) error {
-	if depth > maxDiffDepth {
-		return pinset.Invalid("more than %d directories are nested", maxDiffDepth)
-	}
-	pairs = slices.DeleteFunc(pairs, pair.isEqual)
-	for _, p := range pairs {
-		d.memory += pairMemory + 2*(len(p.folder)+len(p.name))
-	}
-
-	if d.memory > maxDiffMemory {
-		return pinset.Invalid("too many files differ")
-	}
-	for part := range slices.Chunk(pairs, readAhead) {
-		sides, held, err := d.read(ctx, part, above)
-		if err != nil {
-			return err
-		}
-		for i, p := range part {
-			before, after := sides[i][0], sides[i][1]
-			d.note(before.file, after.file)
-			if before.entries != nil && after.entries == nil {
-				d.RemovedFolders++
-			}
-			if err := d.compare(ctx, pairsBelow(p.folder+p.name, before.entries, after.entries), depth+1, held); err != nil {
-				return err
-			}
+// entryIn returns the entry that a tree has, or nil.
+func entryIn(tree int, entries []*unixfs.Entry) *unixfs.Entry {
+	for _, e := range slices.Backward(entries) {
+		if e.In(tree) {
+			return e
 		}
 	}
-	return ctx.Err()
+	return nil
 }
 
-func (d *differ) note(before, after *File) {
+// note records what has happened at a path. An entry is nil if its tree lacks the path.
+func (d *Difference) note(before, after *unixfs.Entry) {
+	isFile := func(e *unixfs.Entry) bool { return e != nil && !e.Dir }
+	isDir := func(e *unixfs.Entry) bool { return e != nil && e.Dir }
+	if isDir(before) && !isDir(after) {
+		d.RemovedFolders++
+	}
+
 	switch {
-	case before == nil && after == nil:
-	case before == nil:
-		d.Added = append(d.Added, *after)
-	case after == nil:
-		d.Removed = append(d.Removed, *before)
-	case before.Content != after.Content:
-		d.Changed = append(d.Changed, *after)
-	}
-}
-
-func pairsBelow(path string, before, after map[string]*ipld.Link) (below []pair) {
-	if path != "" {
-		path += "/"
-	}
-	for name, l := range before {
-		below = append(below, pair{path, name, l, after[name]})
-	}
-	for name, l := range after {
-		if before[name] == nil {
-			below = append(below, pair{folder: path, name: name, after: l})
+	case isFile(before) && isFile(after):
+		if before.Content != after.Content {
+			d.Changed = append(d.Changed, File{after.Link, after.Content})
 		}
+	case isFile(before):
+		d.Removed = append(d.Removed, File{before.Link, before.Content})
+	case isFile(after):
+		d.Added = append(d.Added, File{after.Link, after.Content})
 	}
-	return below
-}
-
-// side is what one tree has at a path: a file, a directory, or nothing.
-type side struct {
-	file    *File
-	entries map[string]*ipld.Link
-	held    dagblock.Held // size of the entries
-}
-
-// read reads both sides of the pairs, all at the same time. It adds their entries to held.
-func (d *differ) read(ctx context.Context, pairs []pair, held dagblock.Held) ([][2]side, dagblock.Held, error) {
-	var mu sync.Mutex // guards held
-	g, ctx := errgroup.WithContext(ctx)
-	start := func(to *side, dag ipld.NodeGetter, path string, l *ipld.Link) {
-		g.Go(func() error {
-			s, err := readSide(ctx, dag, path, l)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if held, err = held.Add(0, int(s.held)); err == nil {
-				*to = s
-			}
-			return err
-		})
-	}
-
-	sides := make([][2]side, len(pairs))
-	for i, p := range pairs {
-		path := p.folder + p.name
-		start(&sides[i][0], d.before, path, p.before)
-		start(&sides[i][1], d.after, path, p.after)
-	}
-	err := g.Wait()
-	return sides, held, err
-}
-
-func readSide(ctx context.Context, dag ipld.NodeGetter, path string, l *ipld.Link) (side, error) {
-	if l == nil {
-		return side{}, nil
-	}
-	f := &File{pinset.Link{Name: path, CID: l.Cid, Size: l.Size}, string(l.Cid.Hash())}
-	if l.Cid.Type() != cid.DagProtobuf {
-		return side{file: f}, nil
-	}
-
-	nd, err := dag.Get(ctx, l.Cid)
-	if err != nil {
-		return side{}, err
-	}
-
-	unixfs.Describe(&f.Link, nd)
-	if !f.Dir {
-		f.Content = unixfs.ContentOf(nd)
-		return side{file: f}, nil
-	}
-
-	links, err := unixfs.EntriesOf(ctx, dag, nd)
-	entries := make(map[string]*ipld.Link, len(links))
-	for _, l := range links {
-		entries[l.Name] = l
-	}
-	held, _ := dagblock.Held(0).AddLinks(links) // EntriesOf has checked that
-	return side{entries: entries, held: held}, err
-}
-
-// StatContent is like unixfs.Stat, and also returns the hash of the content.
-func StatContent(ctx context.Context, dag ipld.DAGService, path string) (File, error) {
-	nd, err := unixfs.Resolve(ctx, dag, path)
-	if err != nil {
-		return File{}, err
-	}
-	l, err := unixfs.StatNode(nd, path)
-	return File{l, unixfs.ContentOf(nd)}, err
 }

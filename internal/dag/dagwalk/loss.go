@@ -1,13 +1,13 @@
 package dagwalk
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -299,21 +299,36 @@ func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, at level) (t
 	if at.depth > maxDepth {
 		return treeEntry{}, pinset.Invalid("it has more than %d levels of directories", maxDepth)
 	}
-	found, err := readSide(ctx, dag, "", &ipld.Link{Cid: k})
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	if err := ctx.Err(); err != nil {
 		return treeEntry{}, err
 	}
-	if found.file != nil {
-		return treeEntry{content: "content " + found.file.Content, below: at}, nil // differs from all CIDs
+	const file = "content " // makes a content differ from all CIDs
+	if k.Type() != cid.DagProtobuf {
+		return treeEntry{content: file + string(k.Hash()), below: at}, nil
 	}
-	held, err := at.held.Add(0, int(found.held))
+
+	nd, err := dag.Get(ctx, k)
+	if err != nil {
+		return treeEntry{}, err
+	}
+	var described pinset.Link
+	unixfs.Describe(&described, nd)
+	if !described.Dir {
+		return treeEntry{content: file + unixfs.ContentOf(nd), below: at}, nil
+	}
+
+	links, err := unixfs.EntriesOf(ctx, dag, nd)
+	if err != nil {
+		return treeEntry{}, err
+	}
+	held, err := at.held.AddLinks(links)
 	if err != nil {
 		return treeEntry{}, err
 	}
 
-	entries := make(map[string]link, len(found.entries))
-	for name, l := range found.entries {
-		entries[name] = link{l.Cid, min(l.Size, maxCount)}
+	entries := make(map[string]link, len(links))
+	for _, l := range links {
+		entries[l.Name] = link{l.Cid, min(l.Size, maxCount)}
 	}
 	return treeEntry{entries: entries, below: level{at.depth + 1, held}}, nil
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -78,13 +79,8 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 	if p.Incomplete = errors.Is(err, pinset.ErrMissing); err != nil && !p.Incomplete {
 		return p, fmt.Errorf("list %s: %w", path, err)
 	}
-	if words := strings.Fields(fold(q.Search)); len(words) > 0 {
-		searching, cancel := context.WithTimeout(ctx, q.SearchTime)
-		s := search{browser: b, dag: dag, words: words}
-		s.folder(searching, "", links, 0, 0)
-		cancel()
-		links = s.found
-		p.Incomplete = p.Incomplete || s.incomplete
+	if strings.TrimSpace(q.Search) != "" {
+		links, p.Incomplete = b.search(ctx, dag, dir, q)
 	}
 
 	p.Offset = min(q.Offset, len(links))
@@ -162,63 +158,34 @@ func fold(text string) string { return cases.Fold().String(norm.NFC.String(text)
 // them. Otherwise it would read a block of every photo.
 var mediaExtensions = strings.Fields(".arw .avif .cr2 .cr3 .dng .flac .gif .heic .jpeg .jpg .m4a .mkv .mov .mp3 .mp4 .nef .pdf .png .tif .tiff .webp")
 
-// search is the state of one search for names.
-type search struct {
-	browser    *Browser
-	dag        ipld.DAGService
-	words      []string
-	found      []*ipld.Link
-	incomplete bool
-}
+// search returns the entries below a folder that PageQuery.Search selects.
+func (b *Browser) search(ctx context.Context, dag ipld.NodeGetter, dir ipld.Node, q PageQuery) (found []*ipld.Link, incomplete bool) {
+	ctx, cancel := context.WithTimeout(ctx, q.SearchTime)
+	defer cancel()
+	matches := spelling.ContainsWords(q.Search)
 
-// folder searches the entries of a folder, and then the folders among them.
-func (s *search) folder(ctx context.Context, path string, links []*ipld.Link, depth int, held dagblock.Held) {
-	held, err := held.AddLinks(links)
-	if err != nil {
-		s.incomplete = true
-		return
+	w := Walk{Trees: []Tree{{DAG: dag, Root: dir.Cid()}}, list: b.sortedLinks}
+	w.folders.nodes = map[cid.Cid]ipld.Node{dir.Cid(): dir}
+	w.Want = func(entries []*Entry) bool {
+		e := entries[0]
+		if len(e.Name) > maxSearchPath || strings.Count(e.Name, "/") > maxSearchDepth {
+			incomplete = true
+			return false
+		}
+		if e.Name != "" && matches(gopath.Base(e.Name)) {
+			found = append(found, &ipld.Link{Name: e.Name, Size: e.Size, Cid: e.CID})
+		}
+		if len(found) > maxFound {
+			found = found[:maxFound]
+			cancel()
+		}
+		return ctx.Err() == nil && !slices.Contains(mediaExtensions, strings.ToLower(gopath.Ext(e.Name)))
+	}
+	w.Visit = func(entries []*Entry) error {
+		incomplete = incomplete || entries[0].Err != nil
+		return nil
 	}
 
-	var unknown []*ipld.Link
-	for _, l := range links {
-		if len(path)+len(l.Name) > maxSearchPath {
-			s.incomplete = true
-			continue
-		}
-
-		name := fold(l.Name)
-		if !slices.ContainsFunc(s.words, func(word string) bool { return !strings.Contains(name, word) }) {
-			if len(s.found) == maxFound {
-				s.incomplete = true
-				return
-			}
-			s.found = append(s.found, &ipld.Link{Name: path + l.Name, Size: l.Size, Cid: l.Cid})
-		}
-		if l.Cid.Type() == cid.DagProtobuf && !slices.Contains(mediaExtensions, gopath.Ext(name)) {
-			unknown = append(unknown, l)
-		}
-	}
-
-	for part := range slices.Chunk(unknown, readAhead) {
-		entries, err := readEntries(ctx, s.dag, part, readEntry)
-		if err != nil || ctx.Err() != nil || depth == maxSearchDepth || len(s.found) == maxFound {
-			s.incomplete = true
-			return
-		}
-		for _, e := range entries {
-			if e.Missing || e.Dir && s.open(ctx, path+e.Name+"/", e.CID, depth+1, held) != nil {
-				s.incomplete = true
-			}
-		}
-	}
-}
-
-func (s *search) open(ctx context.Context, path string, k cid.Cid, depth int, held dagblock.Held) error {
-	dir, err := s.dag.Get(ctx, k)
-	if err != nil {
-		return err
-	}
-	links, err := s.browser.sortedLinks(ctx, s.dag, dir)
-	s.folder(ctx, path, links, depth, held)
-	return err
+	err := w.Run(ctx)
+	return found, incomplete || err != nil
 }

@@ -75,6 +75,8 @@ type archive struct {
 	versions  []cluster.Version    // versions of every item
 	onlyFiles cluster.OnlyFiles    // of every version
 	deleted   cluster.DeletedFiles // of every item
+	found     []cluster.Found      // by every search
+	diff      cluster.VersionDiff  // of every version
 	files     map[string]string    // content of each file by its path in the form CID/name
 	reads     int                  // number of reads that count for the rules on demand
 	blocks    int                  // number of blocks whose links were read
@@ -557,6 +559,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	case "GET /history":
 		lines = append(lines, a.samples())
+	case "GET /find":
+		for _, f := range a.found {
+			lines = append(lines, f)
+		}
 	case "GET /tokens":
 		tokens := []api.Token{}
 		for _, t := range a.tokens {
@@ -575,6 +581,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			lines = append(lines, a.onlyFiles)
 		} else if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/deleted") {
 			lines = append(lines, a.deleted)
+		} else if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/diff") {
+			lines = append(lines, a.diff)
 		} else if strings.HasPrefix(path, "GET /versions/") {
 			versions := append([]cluster.Version{}, a.versions...)
 			for i := range versions {

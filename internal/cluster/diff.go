@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// DiffQuery contains the parameters of DiffVersions.
+type DiffQuery struct {
+	FileQuery
+	From string `query:"from"` // CID of the version with which that in the path is compared; by default, the one from which it was made
+}
+
+// VersionDiff lists the files in which two versions of an item differ.
+type VersionDiff struct {
+	From   int                `json:"from"` // number of the version before the changes
+	To     int                `json:"to"`   // number of the version after them
+	Counts pinset.FileChanges `json:"counts"`
+	Files  []FileChange       `json:"files"` // sorted by path
+}
+
+// FileChange is a file in which two versions differ.
+type FileChange struct {
+	Change string   `json:"change"`         // added, changed, moved or removed; a new time or mode alone is no change
+	File   api.Link `json:"file"`           // as it is afterwards, or as it was before its removal; its name is its path in the item
+	From   string   `json:"from,omitempty"` // the path of a moved file before the move
+}
+
+// DiffVersions compares two versions of the item that Versions finds.
+func (f *Folders) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, error) {
+	versions, err := f.cluster.Versions(ctx, q.CID, q.Owner, 0)
+	if err != nil {
+		return VersionDiff{}, err
+	}
+	indexOf := func(k cid.Cid) int {
+		return slices.IndexFunc(versions, func(v Version) bool { return sameCID(v.Pin.CID, k) })
+	}
+
+	var before pinset.Pin
+	from, _ := pinset.ParseRoot(q.From) // no version has an invalid CID
+	to := indexOf(q.CID)
+	switch {
+	case to < 0:
+		return VersionDiff{}, pinset.NotFound("%s is no version of an item", q.CID)
+	case indexOf(from) >= 0:
+		before = versions[indexOf(from)].Pin
+	case q.From != "":
+		return VersionDiff{}, pinset.NotFound("%q is no version of this item", q.From).WithHint("%s", pinset.DoPinVersions.With(q.CID))
+	case to == 0:
+		return VersionDiff{}, pinset.NotFound("there is no older version to compare with").WithHint("%s", pinset.DoPinVersions.With(q.CID))
+	default:
+		before = baseOf(versions, to).Pin
+	}
+
+	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Items))
+	defer cancel()
+	trees, err := f.cluster.trees(ctx, []pinset.Pin{before, versions[to].Pin})
+	if err != nil {
+		return VersionDiff{}, err
+	}
+	d, err := dagwalk.Compare(ctx, trees[0], trees[1])
+	if err != nil {
+		return VersionDiff{}, err
+	}
+
+	path := cleanPath(q.Path)
+	isAsked := func(name string) bool { return path == "" || strings.HasPrefix(name+"/", path+"/") }
+	changes := slices.DeleteFunc(d.Changes(), func(c dagwalk.Change) bool { return !isAsked(c.Name) && !isAsked(c.From) })
+	out := VersionDiff{From: numberOf(before), To: numberOf(versions[to].Pin), Counts: dagwalk.Count(changes), Files: []FileChange{}}
+	for _, c := range changes {
+		out.Files = append(out.Files, FileChange{Change: string(c.Kind), File: api.NewLink(c.Link), From: c.From})
+	}
+	return out, nil
+}
