@@ -71,34 +71,34 @@ func TestFindAndDiffWithoutACopyWhileAFriendIsOff(t *testing.T) {
 
 func TestBoundTokenFindsOnlyItsOwnersFiles(t *testing.T) {
 	t.Parallel()
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := daemontest.New(t, 0, nil)
-		r.World.SimulatedDAG = nil
-		p := r.Join(nil)
-		private := addAlbum(t, "Private", daemontest.NamedFiles("diary.txt"), p)
-		newer := addTo(t, p, private, "", "more.txt")
-		var own cid.Cid
-		upload := files.NewMapDirectory(map[string]files.Node{"site": daemontest.NamedFiles("index.txt")})
-		for added, err := range p.Daemon.Cluster().Add(t.Context(), upload, pinset.AddOptions{}, pinset.Pin{Name: "site", Owner: "app"}) {
-			daemontest.NoError(t, err)
-			own = added.CID
-		}
+	r := daemontest.NewOverTCP(t, 0, nil)
+	r.World.SimulatedDAG = nil
+	p := r.Join(map[string]string{"api.listen": "127.0.0.1:0"})
+	private := addAlbum(t, "Private", daemontest.NamedFiles("diary.txt"), p)
+	newer := addTo(t, p, private, "", "more.txt")
+	var own cid.Cid
+	upload := files.NewMapDirectory(map[string]files.Node{"site": daemontest.NamedFiles("index.txt")})
+	for added, err := range p.Daemon.Cluster().Add(t.Context(), upload, pinset.AddOptions{}, pinset.Pin{Name: "site", Owner: "app"}) {
+		daemontest.NoError(t, err)
+		own = added.CID
+	}
 
-		app := p.WithToken(daemontest.Must(p.AddToken(t.Context(), api.Token{Note: "app", Scopes: []string{"read"}, Owner: "app"}, "")).Text)
-		expectFound(t, app, cluster.FindQuery{Pattern: "txt", AllVersions: true}, "site/index.txt 1")
-		for _, q := range []cluster.FindQuery{{Pattern: "txt", Item: private.String()}, {Pattern: "txt", Owner: new("")}} {
-			for f, err := range restclient.Stream(t.Context(), app, cluster.FindFiles, q) {
-				if err == nil {
-					t.Errorf("%+v finds %s", q, f.Path())
-				}
+	// The socket would give full access, whatever the token.
+	base, _, _ := strings.Cut(daemontest.Must(p.LoginLinks(t.Context()))[0], "/web/")
+	app := restclient.New(base, daemontest.Must(p.AddToken(t.Context(), api.Token{Note: "app", Scopes: []string{"read"}, Owner: "app"}, "")).Text)
+	expectFound(t, app, cluster.FindQuery{Pattern: "txt", AllVersions: true}, "site/index.txt 1")
+	for _, q := range []cluster.FindQuery{{Pattern: "txt", Item: private.String()}, {Pattern: "txt", Owner: new("")}} {
+		for f, err := range restclient.Stream(t.Context(), app, cluster.FindFiles, q) {
+			if err == nil {
+				t.Errorf("%+v finds %s", q, f.Path())
 			}
 		}
+	}
 
-		for _, to := range []cid.Cid{newer, own} {
-			_, err := restclient.Call(t.Context(), app, cluster.DiffVersions, cluster.DiffQuery{FileQuery: cluster.FileQuery{CID: to}, From: private.String()})
-			if pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(err.Error(), " is no") {
-				t.Errorf("comparing with the item of another owner: %v", err)
-			}
+	for _, to := range []cid.Cid{newer, own} {
+		_, err := restclient.Call(t.Context(), app, cluster.DiffVersions, cluster.DiffQuery{FileQuery: cluster.FileQuery{CID: to}, From: private.String()})
+		if pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(err.Error(), " is no") {
+			t.Errorf("comparing with the item of another owner: %v", err)
 		}
-	})
+	}
 }
