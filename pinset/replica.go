@@ -291,6 +291,35 @@ const NotInTrash = 253370764800
 type EmptiedTrash struct {
 	Freed   Amount `cbor:"freed" json:"freed"`
 	Waiting Amount `cbor:"waiting" json:"waiting,omitzero"` // stays until the peer's owner accepts, or its own time is over
+
+	Erasure Erasure `cbor:"erasure,omitempty" json:"erasure,omitempty"` // what has become of the data in Freed
+}
+
+// Erasure says what has become of the data that has left a trash. Only with Erased are the bytes gone, and
+// is their number exact. Otherwise it is an upper bound. The zero value means that the data may still be there.
+type Erasure string
+
+const (
+	Erased        Erasure = "erased"          // the blocks that nothing else needs are deleted
+	LeftToKubo    Erasure = "left-to-kubo"    // they stay until Kubo collects garbage
+	LeftToCluster Erasure = "left-to-cluster" // they are in the trash of the cluster that serves as the IPFS node
+)
+
+// Remainder returns a sentence that says how long the data stays. It is for all values but Erased.
+func (e Erasure) Remainder() string {
+	switch e {
+	case LeftToKubo:
+		return "The data stays on Kubo's disk until `ipfs repo gc` runs there"
+	case LeftToCluster:
+		return "The data stays in the trash of the cluster that stores it, until an admin empties that"
+	}
+	return "The data can stay on the disk until `pinfold gc` runs there"
+}
+
+// TrashSize is what a peer frees if its whole trash is emptied.
+type TrashSize struct {
+	Bytes uint64 `json:"bytes"` // size of the blocks that nothing else keeps
+	Exact bool   `json:"exact"` // if false, bytes is only an upper bound
 }
 
 // TrashRequestCode is the code of the health finding about an admin's request to empty the trash.

@@ -42,3 +42,11 @@ func FormatSize(n uint64) string {
 	}
 	return out + " " + [...]string{"kB", "MB", "GB", "TB", "PB", "EB"}[i]
 }
+
+// FormatAtMost is FormatSize for an upper bound, such as a sum that can count shared blocks twice.
+func FormatAtMost(bytes uint64) string {
+	if bytes == 0 {
+		return FormatSize(0)
+	}
+	return "up to " + FormatSize(bytes)
+}

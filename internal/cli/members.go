@@ -371,7 +371,7 @@ func printMirrors(c *cli.Context, all []pinset.Mirror) {
 		if !m.Changed.IsZero() {
 			changed = ago(m.Changed)
 		}
-		t.Row(who, of, behind(m), fmt.Sprint(m.Pins), pinset.FormatSize(m.Bytes)+unsized(m.Unsized), changed, m.Idle)
+		t.Row(who, of, behind(m), fmt.Sprint(m.Pins), pinset.FormatAtMost(m.Bytes)+unsized(m.Unsized), changed, m.Idle)
 	}
 	t.Flush()
 }
@@ -386,7 +386,10 @@ func behind(m pinset.Mirror) string {
 		return "nothing"
 	}
 
-	text := amount(m.Behind, "item", m.Missing)
+	text := count(m.Behind, "item")
+	if m.Missing > 0 {
+		text += ", " + pinset.FormatAtMost(m.Missing)
+	}
 	if age := time.Since(m.LastReport); !m.Self && age > 5*time.Minute {
 		text += " " + ago(m.LastReport)
 	}

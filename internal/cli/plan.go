@@ -154,6 +154,9 @@ func printPlan(c *cli.Context, o plan.Plan) {
 	}
 
 	t.Flush()
+	if o.Pins > 1 && o.Moved.Bytes > 0 {
+		_, _ = fmt.Fprintln(out, "data that different items share counts for each of them, so less may move")
+	}
 	printUsable(out, o.Usable)
 	printCoded(out, o.Coded)
 }

@@ -73,8 +73,22 @@ func listTrash(c *cli.Context, running *restclient.Client) error {
 		_, err = fmt.Fprintln(c.App.Writer, emptyTrashText(c, running))
 	default:
 		_, err = fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "item"))))
+		printTrashSize(c, running)
 	}
 	return err
+}
+
+// printTrashSize says what emptying the whole trash frees here.
+func printTrashSize(c *cli.Context, running *restclient.Client) {
+	s, err := restclient.Get(c.Context, running, history.GetTrashSize)
+	if err != nil {
+		return // a token that is bound to an owner may not ask
+	}
+	frees := pinset.FormatAtMost(s.Bytes)
+	if s.Exact {
+		frees = cmp.Or(size(s.Bytes), "nothing")
+	}
+	_, _ = fmt.Fprintf(c.App.Writer, "Emptying the whole trash frees %s on this computer.\n", frees)
 }
 
 // emptyTrashText does not speak for members that are offline.
@@ -133,14 +147,26 @@ func emptyTrash(c *cli.Context, running *restclient.Client) error {
 			case m.Error != "":
 				fmt.Fprintf(c.App.Writer, "%s keeps its trash: %s. Run this command again later\n", m.Name, m.Error)
 			case m.Waiting.Copies > 0:
-				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "item"), pinset.FormatSize(m.Waiting.Bytes))
+				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "item"), pinset.FormatAtMost(m.Waiting.Bytes))
 			case m.Freed.Copies == 0:
 				fmt.Fprintf(c.App.Writer, "%s has nothing to delete: it has no copy, or another item needs the data\n", m.Name)
 			default:
-				fmt.Fprintf(c.App.Writer, "%s has deleted its data of %s (%s)\n", m.Name, count(m.Freed.Copies, "item"), pinset.FormatSize(m.Freed.Bytes))
+				_, _ = fmt.Fprintln(c.App.Writer, emptiedText(m.Name, m.Freed, m.Erasure))
 			}
 		}
 	})
+}
+
+// emptiedText says "deleted" only if the bytes are gone.
+func emptiedText(member string, freed pinset.Amount, erasure pinset.Erasure) string {
+	items := count(freed.Copies, "item")
+	switch {
+	case erasure != pinset.Erased:
+		return fmt.Sprintf("%s has taken %s out of its trash (%s)\n  %s", member, items, pinset.FormatAtMost(freed.Bytes), erasure.Remainder())
+	case freed.Bytes == 0:
+		return fmt.Sprintf("%s has taken %s out of its trash, but other items need all of the data", member, items)
+	}
+	return fmt.Sprintf("%s has deleted its data of %s (%s), except what other items need", member, items, pinset.FormatSize(freed.Bytes))
 }
 
 func acceptEmptying(c *cli.Context, running *restclient.Client) error {
@@ -148,11 +174,11 @@ func acceptEmptying(c *cli.Context, running *restclient.Client) error {
 	if err != nil {
 		return err
 	}
-	return show(c, freed, func(c *cli.Context, freed pinset.Amount) {
+	return show(c, freed, func(c *cli.Context, freed history.Accepted) {
 		if freed.Copies == 0 {
 			fmt.Fprintln(c.App.Writer, "no admin has asked to delete anything that is in this computer's trash")
 		} else {
-			fmt.Fprintf(c.App.Writer, "deleted %s from this computer's trash\n", pinset.FormatSize(freed.Bytes))
+			_, _ = fmt.Fprintln(c.App.Writer, emptiedText("this computer", freed.Amount, freed.Erasure))
 		}
 	})
 }

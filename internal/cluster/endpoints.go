@@ -106,7 +106,7 @@ type MergeQuery struct {
 type VersionQuery struct {
 	CID     cid.Cid       `path:"cid"`      // CID of any version
 	Owner   *string       `query:"owner"`   // owner of the pin; by default, the first one who has pinned the CID
-	Compare time.Duration `query:"compare"` // maximum time for finding out which files have changed, such as 10s; by default, the versions are not compared
+	Compare time.Duration `query:"compare"` // maximum time for finding out which files have changed and what each version alone costs, such as 10s; by default, the versions are not compared
 }
 
 // FileQuery contains the parameters of ListFileVersions and ListDeleted.

@@ -3,7 +3,9 @@ package cluster
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
@@ -29,18 +31,82 @@ func (c *Cluster) Mirrors(ctx context.Context) ([]pinset.Mirror, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
 	defer cancel()
+	hasVersions := map[pinset.ItemKey]bool{}
+	for p, err := range c.state.SizedPins(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		if p.MayFollowAnother() {
+			hasVersions[p.ItemKey()] = true
+		}
+	}
+
+	items := map[mirroredItem][]mirroredVersion{}
 	for pins, err := range stream.GroupByCID(c.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return nil, err
 		}
 		a := copies.Assign(view, pins, 0) // size 0, because pins from SizedPins already contain their size
 		for i := range mirrors {
-			if a.Includes(mirrors[i].Peer) && slices.ContainsFunc(pins, isMirrored[i]) {
-				c.countMirrored(ctx, &mirrors[i], a)
+			if !a.Includes(mirrors[i].Peer) || !slices.ContainsFunc(pins, isMirrored[i]) {
+				continue
+			}
+			v := c.countMirrored(ctx, &mirrors[i], a)
+			isVersion := func(p pinset.Pin) bool { return hasVersions[p.ItemKey()] && p.Mode == pinset.Recursive && !p.Split }
+			if j := slices.IndexFunc(pins, isVersion); j >= 0 {
+				key := mirroredItem{&mirrors[i], pins[j].ItemKey()}
+				items[key] = append(items[key], v)
 			}
 		}
 	}
+
+	c.discountShared(ctx, items)
 	return mirrors, nil
+}
+
+// mirrorMeasureTime limits the time for which Mirrors compares versions. The rest count in full.
+const mirrorMeasureTime = 10 * time.Second
+
+type mirroredItem struct {
+	mirror *pinset.Mirror
+	item   pinset.ItemKey
+}
+
+type mirroredVersion struct {
+	root      cid.Cid
+	size      uint64
+	isMissing bool
+}
+
+// discountShared takes the blocks out of the mirrors' totals that several versions of an item have.
+func (c *Cluster) discountShared(ctx context.Context, items map[mirroredItem][]mirroredVersion) {
+	ctx, cancel := context.WithTimeout(ctx, mirrorMeasureTime)
+	defer cancel()
+	for key, versions := range items {
+		// Each version counts with what it adds to those before it, so those that the mirror holds come first.
+		var roots []cid.Cid
+		var sorted []mirroredVersion
+		for _, isMissing := range []bool{false, true} {
+			for _, v := range versions {
+				if v.isMissing == isMissing {
+					roots = append(roots, v.root)
+					sorted = append(sorted, v)
+				}
+			}
+		}
+
+		s := newSizer(ctx, c.fetcher, roots)
+		for i := len(sorted) - 1; i > 0 && ctx.Err() == nil; i-- {
+			added, err := s.added(ctx, roots[i], roots[:i])
+			if err != nil || added >= sorted[i].size {
+				continue
+			}
+			key.mirror.Bytes -= sorted[i].size - added
+			if sorted[i].isMissing {
+				key.mirror.Missing -= sorted[i].size - added
+			}
+		}
+	}
 }
 
 // mirroredBy returns a function that reports whether a mirror's setting covers a pin.
@@ -79,7 +145,7 @@ func (c *Cluster) mirrorSettings() []pinset.Mirror {
 }
 
 // countMirrored adds one CID to the totals of a mirror.
-func (c *Cluster) countMirrored(ctx context.Context, m *pinset.Mirror, a copies.Assignment) {
+func (c *Cluster) countMirrored(ctx context.Context, m *pinset.Mirror, a copies.Assignment) mirroredVersion {
 	size := a.Size
 	for _, p := range a.Pins {
 		size = max(size, p.Size)
@@ -94,8 +160,10 @@ func (c *Cluster) countMirrored(ctx context.Context, m *pinset.Mirror, a copies.
 	if size == 0 {
 		m.Unsized += n
 	}
-	if !c.reports.CoversAll(ctx, a, m.Peer) {
+	isMissing := !c.reports.CoversAll(ctx, a, m.Peer)
+	if isMissing {
 		m.Behind += n
 		m.Missing += size
 	}
+	return mirroredVersion{a.Pins[0].CID, size, isMissing}
 }

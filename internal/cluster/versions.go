@@ -28,13 +28,25 @@ type Version struct {
 	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
 	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version that it was made from; missing for the first one, and if the data could not be read in time
 
+	// Alone is the size in bytes of the blocks that no other version has, which is what removing this version frees. It is
+	// an upper bound, because other items can have them, too. It is missing if the data could not be read in time.
+	Alone *uint64 `json:"alone,omitempty"`
+
 	// Conflict is true if a newer version was made at the same time, and so lacks the changes of this one.
 	Conflict bool `json:"conflict,omitempty"`
 }
 
+// Cost says in words what removing the version frees.
+func (v Version) Cost() string {
+	if v.Alone == nil {
+		return "size of its own data unknown"
+	}
+	return pinset.FormatAtMost(*v.Alone) + " only in this version"
+}
+
 // Versions returns all versions of the item that a pin belongs to, the oldest first. If owner is
 // nil, it uses the first pin of the CID. For at most the given time, it compares each version with
-// the one before, beginning with the newest.
+// the one before, beginning with the newest, and then with all others.
 func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error) {
 	item, _, err := c.itemOfCID(ctx, k, owner)
 	if err != nil {
@@ -50,7 +62,10 @@ func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compar
 		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size), Conflict: slices.Contains(item.Conflicts, i)}
 	}
 
+	ctx, cancel := context.WithTimeout(ctx, compare)
+	defer cancel()
 	compareVersions(ctx, c.fetcher, versions, compare)
+	measureVersions(ctx, c.fetcher, versions, compare)
 	return versions, nil
 }
 
@@ -106,8 +121,6 @@ func baseOf(versions []Version, i int) Version {
 // compareVersions sets the field Changes. One comparison gets at most half of the time, so that a
 // version whose data is missing leaves time for the others.
 func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Version, limit time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	for i := len(versions) - 1; i > 0 && ctx.Err() == nil; i-- {
 		ctx, cancel := context.WithTimeout(ctx, limit/2)
 		tree := func(v Version) dagwalk.Tree {
@@ -115,6 +128,30 @@ func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Ver
 		}
 		if changes, err := dagwalk.Diff(ctx, tree(baseOf(versions, i)), tree(versions[i])); err == nil {
 			versions[i].Changes = &changes
+		}
+		cancel()
+	}
+}
+
+// measureVersions sets the field Alone. One version gets at most a quarter of the time.
+func measureVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Version, limit time.Duration) {
+	if ctx.Err() != nil || slices.ContainsFunc(versions, func(v Version) bool { return v.Pin.Mode == pinset.Direct }) {
+		return
+	}
+	if len(versions) == 1 && versions[0].Size > 0 {
+		versions[0].Alone = new(versions[0].Size)
+		return
+	}
+
+	var roots []cid.Cid
+	for _, v := range versions {
+		roots = append(roots, v.Pin.CID)
+	}
+	s := newSizer(ctx, fetcher, roots)
+	for i := 0; i < len(roots) && ctx.Err() == nil; i++ {
+		ctx, cancel := context.WithTimeout(ctx, limit/4)
+		if bytes, err := s.added(ctx, roots[i], slices.Concat(roots[:i], roots[i+1:])); err == nil {
+			versions[i].Alone = &bytes
 		}
 		cancel()
 	}

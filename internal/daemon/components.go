@@ -302,6 +302,11 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		_ = embedded.CheckPins(ctx) // the folder may lack blocks; after an error, the running node checks again
 	}
 
+	var eraser tracker.Eraser
+	if embedded != nil {
+		eraser = embedded
+	}
+
 	var sawBatches func(context.Context, []pinset.NodePin) error
 	if _, isKubo := l.node.kubo(); isKubo { // other nodes lose their pins together with a directory, or show none of others
 		sawBatches = lost.update
@@ -317,6 +322,7 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		Checks:         l.repair,
 		Splits:         &l.late.parts,
 		Remnants:       &l.late.parts,
+		Eraser:         eraser,
 		Keep:           l.keep(),
 		Stale:          stale,
 		Dedicated:      l.cfg.IPFS.Dedicated && !l.node.BuiltIn && !l.node.Remote,

@@ -80,7 +80,7 @@ func (n *Node) prepareDeletion(ctx context.Context) error {
 }
 
 func (n *Node) gapsInUnlisted(ctx context.Context) ([]gap, error) {
-	gaps, err := n.markPins(ctx, store.NewBlockSet(), unlistedBucket, true)
+	gaps, err := n.markPins(ctx, store.NewBlockSet(), unlistedBucket, true, nil)
 	if err != nil {
 		return nil, fmt.Errorf("read unlisted data: %w", err)
 	}

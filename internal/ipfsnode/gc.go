@@ -82,7 +82,7 @@ func (n *Node) neededBlocks(ctx context.Context) (*store.BlockSet, error) {
 	if !deletion.Decide(deletion.Facts{Claim: claim}).Allowed() {
 		return nil, fmt.Errorf("pinfold does not know which blocks are garbage, and keeps all: %w", why)
 	}
-	needed, gaps, err := n.listedBlocks(ctx, false)
+	needed, gaps, err := n.listedBlocks(ctx, false, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -102,13 +102,14 @@ func (n *Node) claimOfUnpinned() (claim deletion.Claim, why error) {
 }
 
 // listedBlocks returns the blocks of the unlisted data, the pins and the MFS, and the gaps in the pins.
-func (n *Node) listedBlocks(ctx context.Context, ignoreMissing bool) (*store.BlockSet, []gap, error) {
+// It leaves out the pins whose CIDs, in version 1, are in without.
+func (n *Node) listedBlocks(ctx context.Context, ignoreMissing bool, without dagwalk.Set) (*store.BlockSet, []gap, error) {
 	needed := store.NewBlockSet()
-	gaps, err := n.markPins(ctx, needed, pinsBucket, ignoreMissing)
+	gaps, err := n.markPins(ctx, needed, pinsBucket, ignoreMissing, without)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read pins: %w", err)
 	}
-	if _, err := n.markPins(ctx, needed, unlistedBucket, true); err != nil {
+	if _, err := n.markPins(ctx, needed, unlistedBucket, true, nil); err != nil {
 		return nil, nil, fmt.Errorf("read unlisted data: %w", err)
 	}
 	if err := n.markMFS(ctx, needed); err != nil {
@@ -117,10 +118,13 @@ func (n *Node) listedBlocks(ctx context.Context, ignoreMissing bool) (*store.Blo
 	return needed, gaps, nil
 }
 
-func (n *Node) markPins(ctx context.Context, needed *store.BlockSet, bucket []byte, ignoreMissing bool) (all []gap, err error) {
+func (n *Node) markPins(ctx context.Context, needed *store.BlockSet, bucket []byte, ignoreMissing bool, without dagwalk.Set) (all []gap, err error) {
 	for pin, err := range n.pins.allIn(ctx, bucket) {
 		if err != nil {
 			return nil, err
+		}
+		if without.Has(pinset.V1(pin.cid)) {
+			continue
 		}
 		pin.incomplete = pin.incomplete || ignoreMissing
 		gaps, err := n.markPin(ctx, needed, pin)

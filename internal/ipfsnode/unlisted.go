@@ -133,7 +133,7 @@ func (n *Node) searchUnlisted(ctx context.Context) error {
 		return err
 	}
 	unlisted, err := n.store.Unneeded(ctx, func(ctx context.Context) (*store.BlockSet, error) {
-		listed, _, err := n.listedBlocks(ctx, true)
+		listed, _, err := n.listedBlocks(ctx, true, nil)
 		return listed, err
 	})
 	if err != nil {

@@ -16,10 +16,14 @@ import (
 )
 
 // EmptyTrash acts on the copies of the given CIDs that are in the trash, or on all of them if cids
-// is nil. It returns what it has found. The IPFS node unpins the freed data a moment later.
+// is nil. It returns what it has found. With Config.Eraser, it waits until the blocks that nothing else needs are
+// deleted. Otherwise, the IPFS node unpins the freed data a moment later.
 func (t *Tracker) EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (out pinset.EmptiedTrash, err error) {
 	return t.trash.EmptyTrash(ctx, cids, choice)
 }
+
+// TrashSize returns what this peer frees if its whole trash is emptied.
+func (t *Tracker) TrashSize(ctx context.Context) (pinset.TrashSize, error) { return t.trash.Size(ctx) }
 
 // InTrash says what this peer has of the data of a removed pin.
 func (t *Tracker) InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error) {

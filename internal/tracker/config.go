@@ -57,6 +57,7 @@ type Config struct {
 	Checks   Checks   // without it, the node's pins are enough to confirm a copy
 	Splits   Splits   // without it, the whole copy of a split pin stays
 	Remnants Remnants // without it, this peer makes none
+	Eraser   Eraser   // without it, the data of emptied trash stays until the node collects garbage
 
 	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
 	// called. It can be nil.
@@ -100,6 +101,9 @@ type Splits interface {
 
 // Remnants knows what is kept of incomplete data; see package remnants.
 type Remnants = reconciler.Remnants
+
+// Eraser deletes the blocks of single DAGs; see package ipfsnode.
+type Eraser = trash.Eraser
 
 // State is the replicated pinset.
 type State interface {

@@ -108,14 +108,14 @@ func (t *Tracker) Health() (out []health.Finding) {
 		out = append(out, t.quotaExceeded(s))
 	}
 	hasOldTrash := s.Trash.Bytes > t.account.Totals().Fresh.Bytes
-	add(hasOldTrash && (s.Used > s.Lent || t.reclaimer.WouldFitWithout(s.Trash.Bytes+t.account.Collectable())), kindTrash.Found(health.Args{"size": pinset.FormatSize(s.Trash.Bytes)}))
+	add(hasOldTrash && (s.Used > s.Lent || t.reclaimer.WouldFitWithout(s.Trash.Bytes+t.account.Collectable())), kindTrash.Found(health.Args{"size": pinset.FormatAtMost(s.Trash.Bytes)}))
 	cut := ""
 	if s.RequestedCut > 0 {
 		cut = ", including copies of data that will then have only one"
 	}
 
 	add(s.Requested.Copies > 0, kindTrashRequest.Found(health.Args{
-		"size": pinset.FormatSize(s.Requested.Bytes),
+		"size": pinset.FormatAtMost(s.Requested.Bytes),
 		"cut":  cut,
 		"time": pinset.FormatDuration(t.cfg.Keep),
 	}))

@@ -153,6 +153,8 @@ func (f *Tracker) EmptyTrash(_ context.Context, cids []cid.Cid, _ pinset.TrashCh
 	return done, nil
 }
 
+func (*Tracker) TrashSize(context.Context) (pinset.TrashSize, error) { return pinset.TrashSize{}, nil }
+
 func (*Tracker) KeptInTrash(context.Context, cid.Cid) (bool, error) { return false, nil }
 
 func (f *Tracker) InTrash(_ context.Context, c cid.Cid) (pinset.Trashed, error) {

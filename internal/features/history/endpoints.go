@@ -22,8 +22,10 @@ var (
 	EmptyTrash = api.Endpoint[EmptyQuery, Emptied]{Method: "POST", Path: "/trash/empty", Scope: pinset.ScopeAdmin,
 		Doc: "Ask the members that are online to delete the data of removed items. Each does so when its owner accepts, or when its tracker.keep is over. " +
 			"Through the unix socket, this computer deletes its data at once. This cannot be undone. This computer must be an admin."}
-	AcceptEmptying = api.Endpoint[api.None, pinset.Amount]{Method: "POST", Path: "/trash/accept", Scope: pinset.ScopeAdmin,
+	AcceptEmptying = api.Endpoint[api.None, Accepted]{Method: "POST", Path: "/trash/accept", Scope: pinset.ScopeAdmin,
 		Doc: "Delete the data in this computer's trash that an admin has asked to delete. This works only through the unix socket."}
+	GetTrashSize = api.Endpoint[api.None, pinset.TrashSize]{Method: "GET", Path: "/trash/size", Scope: pinset.ScopeRead,
+		Doc: "Return how many bytes this computer frees if its whole trash is emptied. This can take a few seconds."}
 	ListMassRemovals = api.Endpoint[api.None, []MassRemoval]{Method: "GET", Path: "/removed/mass", Scope: pinset.ScopeRead,
 		Doc: "List the removals of a large part of the items that nobody has undone, the oldest first."}
 	ListMerges = api.Endpoint[api.None, []Merge]{Method: "GET", Path: "/merges", Scope: pinset.ScopeRead, ForOwners: true,
@@ -64,7 +66,8 @@ type service interface {
 	Merges(ctx context.Context) ([]Merge, error)
 	WithData(ctx context.Context, list iter.Seq2[Removed, error]) iter.Seq2[Removed, error]
 	EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool) (Emptied, error)
-	AcceptEmptying(ctx context.Context) (pinset.Amount, error)
+	AcceptEmptying(ctx context.Context) (Accepted, error)
+	TrashSize(ctx context.Context) (pinset.TrashSize, error)
 	MassRemovals(ctx context.Context) ([]MassRemoval, error)
 }
 
@@ -74,6 +77,7 @@ func Routes(s service) []api.Route {
 	return []api.Route{
 		api.HandleStream(ListRemoved, h.removed), api.HandleStream(Restore, h.restore), api.Answer(ListMerges, h.merges),
 		api.Handle(EmptyTrash, h.empty), api.Answer(AcceptEmptying, h.accept), api.Answer(ListMassRemovals, s.MassRemovals),
+		api.Answer(GetTrashSize, s.TrashSize),
 	}
 }
 
@@ -113,9 +117,9 @@ func (h handlers) empty(ctx context.Context, q EmptyQuery) (Emptied, error) {
 	return h.EmptyTrash(ctx, &f, byOwner)
 }
 
-func (h handlers) accept(ctx context.Context) (pinset.Amount, error) {
+func (h handlers) accept(ctx context.Context) (Accepted, error) {
 	if !api.CallerOf(ctx).Local {
-		return pinset.Amount{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer where pinfold runs, type: %s", pinset.DoTrashAccept)
+		return Accepted{}, pinset.Forbidden("a token may not delete the trash").WithHint("on the computer where pinfold runs, type: %s", pinset.DoTrashAccept)
 	}
 	return h.AcceptEmptying(ctx)
 }

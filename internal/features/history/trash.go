@@ -22,6 +22,8 @@ import (
 type Trash interface {
 	// EmptyTrash frees the data of the given removed pins, or of all if cids is nil.
 	EmptyTrash(ctx context.Context, cids []cid.Cid, choice pinset.TrashChoice) (pinset.EmptiedTrash, error)
+	// TrashSize returns what this peer frees if its whole trash is emptied.
+	TrashSize(ctx context.Context) (pinset.TrashSize, error)
 	// InTrash says what this peer has of the data of a removed pin.
 	InTrash(ctx context.Context, c cid.Cid) (pinset.Trashed, error)
 	// KeptInTrash confirms a copy in the trash to a member that wants to delete its own.
@@ -250,6 +252,10 @@ func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyTrash
 			break
 		}
 
+		isFirst := out.Freed.Copies == 0
+		if done.Freed.Copies > 0 && (isFirst || done.Erasure != pinset.Erased) {
+			out.Erasure = done.Erasure
+		}
 		addEmptied(&out.Freed, done.Freed, r.splitPin, freed)
 		addEmptied(&out.Waiting, done.Waiting, r.splitPin, waiting)
 	}
@@ -300,16 +306,21 @@ func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyTrashReq
 
 // AcceptEmptying deletes the data in this peer's trash that an admin has asked to delete. Call it
 // only for the person at this computer.
-func (h *History) AcceptEmptying(ctx context.Context) (pinset.Amount, error) {
+func (h *History) AcceptEmptying(ctx context.Context) (Accepted, error) {
 	done, err := h.cfg.Trash.EmptyTrash(ctx, nil, pinset.OwnerAccepts)
 	if err != nil || done.Freed.Copies == 0 {
-		return done.Freed, err
+		return Accepted{}, err
 	}
 	h.log.Info("emptied the trash, as an admin had asked", "bytes", pinset.FormatSize(done.Freed.Bytes))
 	if h.cfg.Trash.Usage().Trash == 0 {
 		err = h.endWarnings(ctx, nil)
 	}
-	return done.Freed, err
+	return Accepted{done.Freed, done.Erasure}, err
+}
+
+// TrashSize returns what this peer frees if its whole trash is emptied.
+func (h *History) TrashSize(ctx context.Context) (pinset.TrashSize, error) {
+	return h.cfg.Trash.TrashSize(ctx)
 }
 
 // endWarnings ends the warnings about the removal of the given CIDs, or of all if cids is nil.

@@ -229,4 +229,12 @@ type EmptiedAt struct {
 	Freed   pinset.Amount `json:"freed"`
 	Waiting pinset.Amount `json:"waiting,omitzero"` // stays until the member's owner accepts the request, or its own time is over
 	Error   string        `json:"error,omitempty"`  // why the member has not emptied its trash, or ""
+
+	Erasure pinset.Erasure `json:"erasure,omitempty"` // erased, left-to-kubo or left-to-cluster; unless it is erased, the data can still be on a disk, and freed is an upper bound
+}
+
+// Accepted says what this peer has deleted from its trash.
+type Accepted struct {
+	pinset.Amount
+	Erasure pinset.Erasure `json:"erasure,omitempty"` // erased, left-to-kubo or left-to-cluster; unless it is erased, the data can still be on a disk, and bytes is an upper bound
 }

@@ -798,10 +798,12 @@ func (f *fake) WithData(_ context.Context, list iter.Seq2[history.Removed, error
 	return list
 }
 
-func (f *fake) AcceptEmptying(context.Context) (pinset.Amount, error) {
+func (f *fake) AcceptEmptying(context.Context) (history.Accepted, error) {
 	f.changed()
-	return pinset.Amount{}, f.err
+	return history.Accepted{}, f.err
 }
+
+func (f *fake) TrashSize(context.Context) (pinset.TrashSize, error) { return pinset.TrashSize{}, f.err }
 
 func (f *fake) EmptyTrash(_ context.Context, _ *history.RemovedFilter, byOwner bool) (history.Emptied, error) {
 	f.byOwner.Store(byOwner)

@@ -427,11 +427,11 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, health.Finding{State: health.Muted})
 	case "POST /trash/accept":
 		a.findings = nil
-		lines = append(lines, pinset.Amount{Copies: 1, Bytes: 2 * gb})
+		lines = append(lines, history.Accepted{Amount: pinset.Amount{Copies: 1, Bytes: 2 * gb}, Erasure: pinset.Erased})
 	case "POST /trash/empty":
 		a.removed = nil
 		lines = append(lines, history.Emptied{Members: []history.EmptiedAt{
-			{Peer: a.members[0].ID, Name: "study-pc", Freed: pinset.Amount{Bytes: 2 * gb}},
+			{Peer: a.members[0].ID, Name: "study-pc", Freed: pinset.Amount{Copies: 1, Bytes: 2 * gb}, Erasure: pinset.Erased},
 			{Peer: a.members[1].ID, Name: "attic", Error: "offline"},
 		}})
 	case "POST /removed/restore":

@@ -140,6 +140,9 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	} else if p.Unsized > 0 {
 		a.Text += " Sizes are a minimum, because the size of some items is not known yet."
 	}
+	if p.Pins > 1 && p.Moved.Bytes > 0 {
+		a.Text += " Data that different items share counts for each of them."
+	}
 	return a
 }
 

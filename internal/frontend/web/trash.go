@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -47,9 +48,13 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 	}
 
 	var freed uint64
-	var missed, asked []string
+	var missed, asked, remainders []string
 	for _, m := range emptied.Members {
-		freed += m.Freed.Bytes
+		if m.Erasure == pinset.Erased {
+			freed += m.Freed.Bytes
+		} else if m.Freed.Copies > 0 {
+			remainders = append(remainders, m.Name+" has emptied its trash. "+m.Erasure.Remainder())
+		}
 		if m.Error != "" {
 			missed = append(missed, m.Name)
 		} else if m.Waiting.Copies > 0 {
@@ -57,7 +62,10 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 		}
 	}
 
-	text := "Freed " + size(freed)
+	if freed > 0 || len(remainders) == 0 {
+		remainders = slices.Insert(remainders, 0, "Freed "+size(freed))
+	}
+	text := strings.Join(remainders, ". ")
 	if len(asked) > 0 {
 		text += ". Asked " + names(asked) + " to delete the rest"
 	}
@@ -73,6 +81,9 @@ func (s *Server) acceptEmptying(r *http.Request) (*notice, error) {
 		return nil, errRemote()
 	}
 	freed, err := restclient.Get(r.Context(), s.API, history.AcceptEmptying)
+	if freed.Copies > 0 && freed.Erasure != pinset.Erased {
+		return &notice{Text: "Emptied the trash. " + freed.Erasure.Remainder()}, err
+	}
 	return &notice{Text: "Freed " + size(freed.Bytes)}, err
 }
 

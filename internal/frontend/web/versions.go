@@ -16,6 +16,7 @@ import (
 
 type versionRow struct {
 	CID, Owner, Added, Size, Changes string
+	Cost                             string // see cluster.Version.Cost
 	Ref                              string // see itemRef
 	Number                           int
 	Shown                            bool // whether the page is about this version
@@ -49,6 +50,7 @@ func (s *Server) comparedVersions(r *http.Request, p *pinset.Pin, folder *folder
 	if len(compared) == len(versions) {
 		for i := range versions {
 			versions[i].Changes = compared[i].Changes
+			versions[i].Alone = compared[i].Alone
 		}
 	}
 	return versions, err
@@ -61,6 +63,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 	}
 	for _, v := range slices.Backward(versions) {
 		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: v.Pin.VersionNumber(), Shown: v.Pin.Key() == shown.Key(), Conflict: v.Conflict}
+		row.Cost = v.Cost()
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}

@@ -132,6 +132,53 @@ func (s *Store) Remove(ctx context.Context, mark func(context.Context) (*BlockSe
 	return results, nil
 }
 
+// RemoveIf is like Collect, but deletes only the blocks that the result of mark calls garbage. It returns
+// their size.
+func (s *Store) RemoveIf(ctx context.Context, mark func(context.Context) (isGarbage func(multihash.Multihash) bool, err error)) (freed uint64, err error) {
+	unlock, err := s.lockDeletions(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer unlock()
+
+	s.setCollecting(true)
+	defer s.setCollecting(false)
+	isGarbage, err := mark(ctx)
+	if err != nil {
+		return 0, err
+	}
+
+	for b, err := range s.list(ctx) {
+		if err != nil {
+			return freed, err
+		}
+		if !isGarbage(b.Hash) {
+			continue
+		}
+		deleted, err := s.deleteUnprotected(b.Hash)
+		if err != nil && !errors.Is(err, packs.ErrNotFound) { // see sweep
+			return freed, s.writeError("delete blocks", err)
+		}
+		if deleted && err == nil {
+			freed += uint64(b.Size)
+		}
+	}
+	return freed, nil
+}
+
+// SizeOf returns the size of the blocks for which isChosen is true.
+func (s *Store) SizeOf(ctx context.Context, isChosen func(multihash.Multihash) bool) (bytes uint64, err error) {
+	for b, err := range s.list(ctx) {
+		if err != nil {
+			return 0, err
+		}
+		if isChosen(b.Hash) {
+			bytes += uint64(b.Size)
+		}
+	}
+	return bytes, nil
+}
+
 // LockDeletions waits until no garbage collection runs, and prevents new ones until the caller calls
 // unlock. The caller must not store blocks in the meantime.
 func (s *Store) LockDeletions(ctx context.Context) (unlock func(), err error) {
