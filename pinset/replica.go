@@ -309,11 +309,11 @@ const (
 func (e Erasure) Remainder() string {
 	switch e {
 	case LeftToKubo:
-		return "The data stays on Kubo's disk until `ipfs repo gc` runs there"
+		return Advise("The data stays on Kubo's disk until %q runs there", DoOtherProgram.With("ipfs", "repo", "gc")).Advice
 	case LeftToCluster:
 		return "The data stays in the trash of the cluster that stores it, until an admin empties that"
 	}
-	return "The data can stay on the disk until `pinfold gc` runs there"
+	return Advise("The data can stay on the disk until %q runs there", DoGC).Advice
 }
 
 // TrashSize is what a peer frees if its whole trash is emptied.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"math/rand/v2"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -136,6 +137,26 @@ func TestEmptyingTheTrashFreesWhatItSaid(t *testing.T) {
 	}
 }
 
+// The node has no pin of the root for a moment, when a direct pin replaces the recursive one.
+func TestEmptyingTheTrashKeepsTheBlockOfADirectPin(t *testing.T) {
+	t.Parallel()
+	r := daemontest.NewOverTCP(t, 0, nil)
+	r.World = nil
+	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "tracker.reserve": "0"})
+	root := addSeeded(t, "folder", seededFolder{"file": 0}, p)
+	daemontest.Must(p.PinWith(t.Context(), root.String(), url.Values{"owner": {"other"}, "mode": {"direct"}}))
+	daemontest.Must(p.Unpin(t.Context(), pinset.Removal{CID: root, Force: true}))
+
+	did := daemontest.Must(restclient.Call(t.Context(), p, history.EmptyTrash, history.EmptyQuery{All: true})).Members[0]
+	if isGone := len(seedsOnDisk(t, string(p.Dir), 1)) == 0; did.Freed.Copies != 1 || did.Erasure == pinset.Erased && !isGone {
+		t.Errorf("emptying did %+v, and the file is gone: %t", did, isGone)
+	}
+	awaitCopy(t, p, root)
+	for damaged, err := range p.Daemon.Cluster().Verify(t.Context()) {
+		t.Errorf("%s is missing or damaged: %v", damaged, err)
+	}
+}
+
 func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
@@ -160,15 +181,16 @@ func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 		friendID := friend.ID(t)
 		r.End(friend)
 
-		template := pinset.Pin{Name: "Archive", Include: []peer.ID{holder.ID(t), friendID}}
+		template := pinset.Pin{Name: "Archive", Include: []peer.ID{holder.ID(t), friendID}, Replication: pinset.Replication{Min: 2, Max: 2}}
 		for _, f := range []seededFolder{{"common": 3, "new": 2, "brief": 4}, {"moved": 3, "new": 2, "last": 5}} {
 			for _, err := range holder.Daemon.Cluster().Add(ctx, files.NewMapDirectory(map[string]files.Node{"Archive": f.directory()}), pinset.AddOptions{From: "Archive"}, template) {
 				daemontest.NoError(t, err)
 			}
 		}
-		awaitVersions(t, asker, first, 3)
-		if l, _ := asker.Daemon.Tracker().Local(ctx, first); l.Status == pinset.StatusPinned {
-			t.Fatal("the member that asks has a copy")
+		for _, v := range awaitVersions(t, asker, first, 3) {
+			if l, _ := asker.Daemon.Tracker().Local(ctx, v.Pin.CID); l.Status == pinset.StatusPinned {
+				t.Fatal("the member that asks has a copy")
+			}
 		}
 
 		versions := daemontest.Must(restclient.Call(ctx, asker, cluster.ListVersions, cluster.VersionQuery{CID: first, Compare: time.Minute}))
@@ -186,8 +208,9 @@ func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 		r.End(holder)
 		time.Sleep(5 * time.Minute)
 		for _, v := range daemontest.Must(restclient.Call(ctx, asker, cluster.ListVersions, cluster.VersionQuery{CID: first, Compare: time.Minute})) {
-			if v.Alone != nil {
-				t.Errorf("without a holder, a version says %q", v.Cost())
+			l, _ := asker.Daemon.Tracker().Local(ctx, v.Pin.CID) // by now, it stands in for the holders of some versions
+			if hasCopy := l.Status == pinset.StatusPinned; hasCopy != (v.Alone != nil) {
+				t.Errorf("a version says %q; a copy is online: %t", v.Cost(), hasCopy)
 			}
 		}
 	})
