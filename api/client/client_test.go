@@ -126,13 +126,13 @@ func TestItemIsAFileSystem(t *testing.T) {
 	c := connect(t)
 	want := fstest.MapFS{
 		"empty": {}, ".hidden": {Data: []byte("x")}, "a b/100% #1?.txt": {Data: []byte("odd name")}, "a b/ ü ": {Data: []byte("spaces")},
-		"nothing inside": {Mode: fs.ModeDir}, "link": {Mode: fs.ModeSymlink, Data: []byte("../outside")},
+		"nothing inside": {Mode: fs.ModeDir}, "link": {Mode: fs.ModeSymlink, Data: []byte("a b/../.hidden")},
 	}
 	fsys := c.FS(ctx, must(c.AddFS(ctx, want, client.Options{})))
 	if err := fstest.TestFS(fsys, "empty", ".hidden", "a b/100% #1?.txt", "a b/ ü ", "nothing inside", "link"); err != nil {
 		t.Error(err)
 	}
-	if got := must(fs.ReadLink(fsys, "link")); got != "../outside" {
+	if got := must(fs.ReadLink(fsys, "link")); got != "a b/../.hidden" {
 		t.Errorf("the link leads to %q", got)
 	}
 
@@ -141,6 +141,48 @@ func TestItemIsAFileSystem(t *testing.T) {
 		if err := fstest.TestFS(c.FS(ctx, id), strings.Replace(listed, "{cid}", id.String(), 1)); err != nil {
 			t.Errorf("a file named %q: %v", name, err)
 		}
+	}
+}
+
+func TestFSFollowsLinksButNeverOutOfTheItem(t *testing.T) {
+	ctx := t.Context()
+	c := connect(t)
+	files := fstest.MapFS{"top": {Data: []byte("top")}, "a/b/file": {Data: []byte("deep")}, "a/top": {Data: []byte("middle")}}
+	for name, target := range map[string]string{
+		"link": "a/b/file", "chain": "./link", "folder": "a/b/", "a/b/up": "../top", "through": "folder/../top", "root": ".",
+		"absolute": "/top", "out": "../top", "a/back": "../../a/top", "broken": "nothing", "loop": "loop", "slash": "top/",
+	} {
+		files[name] = &fstest.MapFile{Mode: fs.ModeSymlink, Data: []byte(target)}
+	}
+	fsys := c.FS(ctx, must(c.AddFS(ctx, files, client.Options{})))
+
+	for name, want := range map[string]string{
+		"link": "deep", "chain": "deep", "folder/file": "deep", "folder/up": "middle", "through": "middle", "root/root/top": "top",
+	} {
+		if got, err := fs.ReadFile(fsys, name); err != nil || string(got) != want {
+			t.Errorf("%s contains %q (%v), want %q", name, got, err, want)
+		}
+	}
+	for name, want := range map[string]error{
+		"absolute": fs.ErrNotExist, "out": fs.ErrNotExist, "a/back": fs.ErrNotExist, "root/out": fs.ErrNotExist,
+		"broken": fs.ErrNotExist, "slash": fs.ErrNotExist, "link/below": fs.ErrNotExist, "loop": client.ErrInvalid,
+	} {
+		if _, err := fs.ReadFile(fsys, name); !errors.Is(err, want) {
+			t.Errorf("%s: error = %v, want %v", name, err, want)
+		}
+	}
+
+	if got := must(fs.Stat(fsys, "folder")); got.Name() != "folder" || !got.IsDir() {
+		t.Errorf("Stat = %s, want a folder with the name of the link", fs.FormatFileInfo(got))
+	}
+	if got := must(fs.ReadDir(fsys, "folder")); len(got) != 2 {
+		t.Errorf("the linked folder has the entries %v", got)
+	}
+	if got := must(fs.Lstat(fsys, "folder/up")); got.Mode().Type() != fs.ModeSymlink {
+		t.Errorf("Lstat = %s, want a link", fs.FormatFileInfo(got))
+	}
+	if got := must(fs.ReadLink(fsys, "root/out")); got != "../top" {
+		t.Errorf("ReadLink = %q", got)
 	}
 }
 

@@ -31,6 +31,9 @@ func (c *Client) Open(ctx context.Context, id cid.Cid) (io.ReadSeekCloser, error
 	if err == nil && e.IsDir() {
 		err = pinset.Invalid("%s is a folder, and not a file", id)
 	}
+	if err == nil && e.isLink() {
+		err = pinset.Invalid("%s is a symbolic link, and not a file", id)
+	}
 	if err != nil {
 		return nil, readError(err)
 	}
@@ -43,8 +46,10 @@ func (c *Client) Open(ctx context.Context, id cid.Cid) (io.ReadSeekCloser, error
 // If the item is one file, the file system has only that file. It has the name of the pin, or the text of the CID
 // if that name is empty or has a slash.
 //
-// Each file is an [io.Seeker]. Symbolic links are not followed: they read as their target, as in a ZIP archive, and
-// the file system is an [io/fs.ReadLinkFS]. An entry whose type is not known, because its data is missing, is [io/fs.ModeIrregular].
+// Each file is an [io.Seeker]. An entry whose type is not known, because its data is missing, is [io/fs.ModeIrregular].
+//
+// The file system follows symbolic links, as [os.DirFS] does, but never out of the item. A link whose target is absolute, or
+// leaves the item, is [ErrNotFound]. A loop of links is [ErrInvalid]. To read a link itself, use [io/fs.ReadLinkFS].
 func (c *Client) FS(ctx context.Context, id cid.Cid) fs.FS {
 	return &item{ctx: ctx, peer: c.peer(), root: id}
 }
@@ -59,8 +64,10 @@ type item struct {
 	top *entry // the root; nil until it has been read
 }
 
+var _ fs.ReadLinkFS = (*item)(nil)
+
 func (it *item) Open(name string) (fs.File, error) {
-	e, err := it.find(name)
+	e, err := it.find(name, true)
 	if err != nil {
 		return nil, pathError("open", name, err)
 	}
@@ -73,7 +80,7 @@ func (it *item) Open(name string) (fs.File, error) {
 }
 
 func (it *item) Lstat(name string) (fs.FileInfo, error) {
-	e, err := it.find(name)
+	e, err := it.find(name, false)
 	if err != nil {
 		return nil, pathError("lstat", name, err)
 	}
@@ -81,19 +88,66 @@ func (it *item) Lstat(name string) (fs.FileInfo, error) {
 }
 
 func (it *item) ReadLink(name string) (string, error) {
-	e, err := it.find(name)
-	if err == nil && e.Mode().Type() != fs.ModeSymlink {
+	e, err := it.find(name, false)
+	if err == nil && !e.isLink() {
 		err = pinset.Invalid("not a symbolic link")
 	}
 	return string(e.link.Target), pathError("readlink", name, err)
 }
 
-func (it *item) find(name string) (entry, error) {
+// find returns the entry at a path. It follows the symbolic links on the way, and with followsLast also one at the end.
+func (it *item) find(name string, followsLast bool) (entry, error) {
 	// Old archives have names that are not UTF-8, and these must be readable, too.
 	if !fs.ValidPath(strings.ToValidUTF8(name, "?")) {
 		return entry{}, pinset.Invalid("not a valid path")
 	}
 
+	// The peer follows no links, so a path that it finds has none on the way. That saves a request for each folder.
+	e, err := it.findStored(name)
+	if errors.Is(err, pinset.ErrNoSuchPath) || err == nil && followsLast && e.isLink() {
+		e, err = it.walk(name, followsLast)
+		e.name = path.Base(name)
+	}
+	return e, err
+}
+
+// maxLinks is the number of symbolic links that one path can lead through, as on Linux.
+const maxLinks = 40
+
+// walk is like find, but reads one name after the other.
+func (it *item) walk(name string, followsLast bool) (e entry, err error) {
+	at := "." // the path of e, which leads through no link
+	links := 0
+	for rest := strings.Split(name, "/"); len(rest) > 0; {
+		next := path.Join(at, rest[0])
+		rest = rest[1:]
+		if next == ".." {
+			return entry{}, noSuchPath("a symbolic link leads out of the item")
+		}
+		if e, err = it.findStored(next); err != nil {
+			return entry{}, err
+		}
+
+		target := string(e.link.Target)
+		switch isLast := len(rest) == 0; {
+		case e.IsDir(), isLast && !e.isLink(), isLast && !followsLast:
+			at = next
+		case !e.isLink():
+			return entry{}, noSuchPath("%q is not a folder", next)
+		case path.IsAbs(target):
+			return entry{}, noSuchPath("a symbolic link leads out of the item")
+		case links == maxLinks:
+			return entry{}, pinset.Invalid("too many symbolic links")
+		default:
+			links++
+			rest = append(strings.Split(target, "/"), rest...)
+		}
+	}
+	return e, nil
+}
+
+// findStored returns the entry at a clean path, and follows no symbolic link.
+func (it *item) findStored(name string) (entry, error) {
 	top, err := it.readTop()
 	switch {
 	case err != nil:
@@ -107,7 +161,11 @@ func (it *item) find(name string) (entry, error) {
 	case name == top.name:
 		return top, nil
 	}
-	return entry{}, pinset.NotFound("the item has only the file %q", top.name).WithCause(pinset.ErrNoSuchPath)
+	return entry{}, noSuchPath("the item has only the file %q", top.name)
+}
+
+func noSuchPath(format string, a ...any) error {
+	return pinset.NotFound(format, a...).WithCause(pinset.ErrNoSuchPath)
 }
 
 // readTop returns the root. It asks the peer only until that succeeds, so a file keeps its name if its pin is renamed.
@@ -197,6 +255,8 @@ func (e entry) Name() string       { return e.name }
 func (e entry) IsDir() bool        { return e.link.Dir }
 func (e entry) ModTime() time.Time { return e.link.ModTime }
 func (e entry) Sys() any           { return nil }
+
+func (e entry) isLink() bool { return e.Mode().Type() == fs.ModeSymlink }
 
 func (e entry) Size() int64 {
 	if e.link.Dir {
