@@ -42,7 +42,7 @@ func findFileQuery(c *cli.Context, running *restclient.Client) (q cluster.FileQu
 		q.Owner = new(c.String("owner"))
 	}
 
-	root, below, _ := strings.Cut(path, "/")
+	root, below, _ := strings.Cut(storedPath(c, running, path, named...), "/")
 	q.Path = below
 	q.CID, err = cid.Decode(root)
 	return q, err

@@ -80,7 +80,7 @@ func followCommand() *cli.Command {
 }
 
 func followSync(c *cli.Context, running *restclient.Client) error {
-	q := follow.SyncQuery{Name: c.Args().First(), Force: c.Bool("force"), Reread: c.Bool("reread")}
+	q := follow.SyncQuery{Name: storedSourceName(c, running, c.Args().First()), Force: c.Bool("force"), Reread: c.Bool("reread")}
 	if err := checkSourceName(q.Name); err != nil {
 		return err
 	}
@@ -431,7 +431,7 @@ func followRemove(c *cli.Context, running *restclient.Client) error {
 	if err := checkSourceName(c.Args().First()); err != nil {
 		return err
 	}
-	q := follow.RemoveQuery{Name: c.Args().First(), Unpin: c.Bool("unpin"), Force: c.Bool("force")}
+	q := follow.RemoveQuery{Name: storedSourceName(c, running, c.Args().First()), Unpin: c.Bool("unpin"), Force: c.Bool("force")}
 	if err := restclient.Do(c.Context, running, follow.Remove, q); err != nil {
 		return err
 	}

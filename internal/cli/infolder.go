@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -41,7 +42,7 @@ func findFolder(c *cli.Context, running *restclient.Client, arg string) (api.Fol
 		return api.FolderChange{}, pinset.Item{}, err
 	}
 
-	root, below, _ := strings.Cut(path, "/")
+	root, below, _ := strings.Cut(storedPath(c, running, path), "/")
 	at := api.FolderChange{CID: cid.MustParse(root), Path: below}
 	var item pinset.Pin
 	if len(versions) > 0 {
@@ -144,7 +145,8 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 // renamedPath returns the path that an added file has got, such as "a (2).jpg" for "a.jpg".
 func renamedPath(made api.NewVersion, at string) string {
 	for _, other := range made.Renamed {
-		if strings.HasPrefix(other, strings.TrimSuffix(at, path.Ext(at))+" (") && strings.HasSuffix(other, ")"+path.Ext(at)) {
+		number := strings.LastIndex(other, " (")
+		if number >= 0 && spelling.Alike(other[:number], strings.TrimSuffix(at, path.Ext(at))) && strings.HasSuffix(other, ")"+path.Ext(at)) {
 			return other
 		}
 	}

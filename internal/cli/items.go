@@ -94,6 +94,7 @@ func findPinTarget(c *cli.Context, running *restclient.Client, arg string) (pinT
 		return pinTarget{path: path}, err
 	}
 
+	path = storedPath(c, running, path)
 	newest := versions[len(versions)-1]
 	if newest.Type().Purpose == pinset.PurposeSource && !c.IsSet("owner") {
 		fmt.Fprintf(c.App.ErrWriter, "pinfold: warning: %q follows a source, so this makes a separate item that gets no new versions\n", newest.Name)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"net/url"
@@ -275,7 +276,7 @@ func findPathAndItem(c *cli.Context, running *restclient.Client, arg string) (st
 	warnOfConflicts(c, running, item)
 	at, _ := pinset.ParseExactAddress(arg) // a name has no further readings
 	if err != nil || len(at.Readings()) == 1 {
-		return path, item, err
+		return storedPath(c, running, path), item, err
 	}
 
 	pins, err := pinsAt(c, running, arg)
@@ -288,7 +289,7 @@ func findPathAndItem(c *cli.Context, running *restclient.Client, arg string) (st
 		_, err := running.Stat(c.Context, path)
 		return err
 	})
-	return at.String(), item, err
+	return storedPath(c, running, at.String()), item, err
 }
 
 // findVersions is like findPath. If the path begins with a name, it also returns the versions that
@@ -305,7 +306,26 @@ func findVersions(c *cli.Context, running *restclient.Client, arg string) (strin
 		return a.String(), nil, nil
 	}
 
-	path := strings.Trim(strings.TrimPrefix(arg, "/ipfs/"), "/")
+	typed := strings.Trim(strings.TrimPrefix(arg, "/ipfs/"), "/")
+	path, versions, err := findNamed(c, running, typed)
+	if errors.Is(err, errNoSuchName) {
+		named := func(pattern string) iter.Seq2[pinset.Pin, error] {
+			return running.QueryPins(c.Context, url.Values{"name": {pattern}}, nil)
+		}
+		if stored := storedName(typed, named, func(p pinset.Pin) pinset.Pin { return p }); stored != typed {
+			path, versions, err = findNamed(c, running, stored)
+		}
+	}
+	if errors.Is(err, errNoSuchName) {
+		err = unknownName(c, running, arg)
+	}
+	return path, versions, err
+}
+
+var errNoSuchName = errors.New("no item has this name")
+
+// findNamed is findVersions for a path that begins with a name in its stored spelling.
+func findNamed(c *cli.Context, running *restclient.Client, path string) (string, []pinset.Pin, error) {
 	for name, below := path, ""; ; { // a name can contain slashes, so try the whole path first, and then shorter beginnings of it
 		versions, err := findName(c, name, running.QueryPins(c.Context, url.Values{"name": {namePattern(name)}}, nil))
 		if plain, ok := strings.CutSuffix(name, pinset.UnfinishedSuffix); ok && pinset.KindOf(err) == pinset.KindNotFound {
@@ -326,7 +346,7 @@ func findVersions(c *cli.Context, running *restclient.Client, arg string) (strin
 
 		at := strings.LastIndexByte(name, '/')
 		if at < 0 {
-			return "", nil, unknownName(c, running, arg)
+			return "", nil, errNoSuchName
 		}
 		name = name[:at]
 		below = path[at:]

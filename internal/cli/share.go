@@ -74,6 +74,7 @@ func addShare(c *cli.Context, running *restclient.Client) error {
 	if len(pins) > 0 { // the root of a pinned address usually has no pin
 		path = pins[0].CID.String()
 	}
+	path = storedPath(c, running, path)
 
 	q := gateway.ShareRequest{Path: path, DefaultExpireIn: uint32(d / time.Second), Latest: c.Bool("latest"), Reuse: c.String("reuse")}
 	if c.IsSet("expire-in") {

@@ -103,6 +103,7 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 				return cid.Undef, err
 			}
 		}
+		e.MatchAccents = true
 		return e.Add(ctx, item.Newest().CID, path, added, cid.Undef)
 	})
 }

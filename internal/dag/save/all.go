@@ -40,6 +40,11 @@ func All(ctx context.Context, source Source, pins iter.Seq2[pinset.Pin, error], 
 
 	entries = slices.DeleteFunc(entries, func(e entry) bool { return e.isSkipped })
 	nameCARs(entries)
+	dir.stored = map[string]bool{}
+	for _, e := range entries {
+		dir.stored[e.name] = true
+	}
+
 	s.showProgress(totalSize(entries))
 	inParallel(entries, func(e *entry) { s.save(*e) })
 	return s.result(to)
@@ -109,7 +114,7 @@ func nameItems(dir *targetDir, source Source, pins iter.Seq2[pinset.Pin, error])
 
 		for n := 0; names[id] == ""; n++ {
 			name := itemName(p.Name, from, n)
-			if _, err := dir.Lstat(name); err != nil && !taken[strings.ToLower(name)] {
+			if _, err := dir.Lstat(dir.spellings.Find(name)); err != nil && !taken[strings.ToLower(name)] {
 				names[id] = name
 				taken[strings.ToLower(name)] = true
 			}

@@ -16,7 +16,7 @@ import (
 )
 
 func (s *saver) saveFile(e *entry) error {
-	name, old := e.dir.claim(e.name)
+	name, old := e.claim()
 	if s.leavesAlone(old) {
 		if isRight, _ := s.isSaved(*e, name, old); !isRight { // a file that cannot be compared may differ
 			s.noteDiffering(*e)

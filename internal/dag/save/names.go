@@ -14,8 +14,7 @@ import (
 	"sync"
 	"unicode"
 
-	"golang.org/x/text/unicode/norm"
-
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,6 +23,9 @@ import (
 // otherName if that fails, or if the name leads to an entry that is not listed under it.
 type targetDir struct {
 	*os.Root
+
+	spellings spelling.Names  // the names from before the run; never changes
+	stored    map[string]bool // the names of all entries that are saved here; nil until they are known
 
 	mu     sync.Mutex
 	before map[string]bool // the exact names from before the run that nothing has claimed yet
@@ -45,9 +47,10 @@ func newTargetDir(root *os.Root, err error) (*targetDir, error) {
 		return nil, errors.Join(err, root.Close())
 	}
 
-	f := &targetDir{Root: root, before: map[string]bool{}}
+	f := &targetDir{Root: root, spellings: spelling.Names{}, before: map[string]bool{}}
 	for _, name := range names {
 		f.before[name] = true
+		f.spellings.Add(name)
 	}
 	return f, nil
 }
@@ -86,18 +89,29 @@ func (f *targetDir) claim(stored string) (string, fs.FileInfo) {
 		return stored, nil
 	}
 
-	other := otherName(stored)
-	decomposed := norm.NFD.String(stored) // HFS+ lists all names in this form
-	for _, try := range []struct{ listed, name string }{{stored, stored}, {other, other}, {decomposed, stored}} {
-		if !f.before[try.listed] {
+	names := []string{stored, otherName(stored)}
+	if alike := f.spellings.Find(stored); f.stored != nil && !f.stored[alike] { // an entry with exactly that name comes first
+		names = append(names, alike)
+	}
+	for _, name := range names {
+		if !f.before[name] {
 			continue
 		}
-		if st, err := f.Lstat(try.name); err == nil {
-			delete(f.before, try.listed)
-			return try.name, st
+		if st, err := f.Lstat(name); err == nil {
+			delete(f.before, name)
+			return name, st
 		}
 	}
 	return stored, nil
+}
+
+// claim calls targetDir.claim. Another spelling of the accents counts as the entry's own name.
+func (e *entry) claim() (string, fs.FileInfo) {
+	name, st := e.dir.claim(e.name)
+	if spelling.Alike(name, e.name) {
+		e.name = name
+	}
+	return name, st
 }
 
 // create makes a new entry for a stored name, and returns the name that it has got. It calls

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,7 +45,7 @@ func One(ctx context.Context, source Source, from, to string, o Options) (Result
 
 	place := to
 	if st, err := os.Stat(to); err == nil && st.IsDir() && !top.Dir {
-		to = filepath.Join(to, o.Name)
+		to = filepath.Join(to, nameIn(to, o.Name))
 		place = to
 	} else if err == nil && st.IsDir() {
 		if place, err = realPath(to); err != nil {
@@ -67,6 +68,18 @@ func One(ctx context.Context, source Source, from, to string, o Options) (Result
 		s.save(e)
 	}
 	return s.result(to)
+}
+
+// nameIn returns a name as a directory spells it.
+func nameIn(dir, name string) string {
+	names := spelling.Names{}
+	if spelling.CanVary(name) {
+		entries, _ := os.ReadDir(dir) // one can write to a directory that one cannot list
+		for _, e := range entries {
+			names.Add(e.Name())
+		}
+	}
+	return names.Find(name)
 }
 
 func exists(path string) bool {

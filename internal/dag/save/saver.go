@@ -299,7 +299,7 @@ func (e entry) hasAttributes(st fs.FileInfo) bool {
 
 func (s *saver) saveLink(e *entry) error {
 	target := string(e.Target)
-	name, st := e.dir.claim(e.name)
+	name, st := e.claim()
 	if s.leavesAlone(st) {
 		if old, _ := e.dir.Readlink(name); old != target {
 			s.noteDiffering(*e)
@@ -367,7 +367,7 @@ func (s *saver) checkReplace(e entry, old fs.FileInfo) error {
 // openDir opens the directory of an entry, and creates it if necessary. A symbolic link does not
 // count as a directory.
 func (s *saver) openDir(e *entry) (*targetDir, error) {
-	name, st := e.dir.claim(e.name)
+	name, st := e.claim()
 	var err error
 	switch {
 	case st == nil:
@@ -456,6 +456,9 @@ func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
 			s.fail(child, fmt.Errorf("two entries have the name %q", child.name))
 		case child.Dir:
 			dirs = append(dirs, child)
+		case dir.spellings.Find(child.name) != child.name: // claim must first know all names
+			child.Content = nil
+			files = append(files, child)
 		case child.hasContent():
 			s.save(child)
 		default:
@@ -464,6 +467,9 @@ func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
 		seen[child.name] = true
 	}
 
+	if err == nil {
+		dir.stored = seen
+	}
 	inParallel(files, func(e *entry) { s.save(*e) })
 	s.saveDirs(dirs)
 	return err

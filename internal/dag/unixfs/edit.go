@@ -17,12 +17,17 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // Editor makes changed copies of folders. It keeps their new blocks in memory.
 type Editor struct {
 	Renamed []string // paths of added entries that got another name, because their own was taken
+
+	// MatchAccents makes an added entry take the name of one that only spells its accents in another way.
+	// Merges leave it off, because all members must get the same result, whichever Unicode they know.
+	MatchAccents bool
 
 	dag *overlay
 }
@@ -145,12 +150,39 @@ func (e *Editor) merge(ctx context.Context, dir uio.Directory, path string, sour
 	}
 
 	links, err := EntriesOf(ctx, e.dag, source)
+	if err == nil && e.MatchAccents {
+		links, err = respell(ctx, dir, links)
+	}
 	for _, l := range links {
 		if err == nil && !earlier[l.Name].Equals(l.Cid) {
 			err = e.mergeEntry(ctx, dir, path, l, earlier[l.Name])
 		}
 	}
 	return err
+}
+
+// respell returns links with the names that they have in dir. Entries that look alike among themselves keep theirs.
+func respell(ctx context.Context, dir uio.Directory, links []*ipld.Link) ([]*ipld.Link, error) {
+	added := spelling.Names{}
+	for _, l := range links {
+		added.Add(l.Name)
+	}
+	if len(added) == 0 {
+		return links, nil
+	}
+
+	stored := spelling.Names{}
+	err := dir.ForEachLink(ctx, func(l *ipld.Link) error {
+		stored.Add(l.Name)
+		return nil
+	})
+	links = slices.Clone(links)
+	for i, l := range links {
+		if name := stored.Find(l.Name); added.Find(name) == l.Name {
+			links[i] = &ipld.Link{Name: name, Size: l.Size, Cid: l.Cid}
+		}
+	}
+	return links, err
 }
 
 // mergeEntry adds one entry to dir. base is what the entry was before, or cid.Undef.
