@@ -269,15 +269,21 @@ func restore(c *cli.Context, running *restclient.Client) error {
 }
 
 func printRestored(c *cli.Context, r history.Restored) (err error) {
-	switch p := r.Pin.Pin; {
+	p := r.Pin.Pin
+	name := pinName(p)
+	if r.ItemStayed {
+		name = pinset.NameVersions(name, p.ShownNumber())
+	}
+
+	switch {
 	case c.Bool("json"):
 		err = printJSON(c, p)
 	case r.Warning == "":
-		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", pinName(p), shownAddress(p))
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", name, shownAddress(p))
 	case !r.Missing:
-		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n  %s\n", pinName(p), shownAddress(p), wrap(r.Warning, 2))
+		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n  %s\n", name, shownAddress(p), wrap(r.Warning, 2))
 	default:
-		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", pinName(p), shownAddress(p), wrap(r.Warning, 2))
+		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", name, shownAddress(p), wrap(r.Warning, 2))
 	}
 	return err
 }
@@ -298,8 +304,12 @@ func removedFilter(c *cli.Context, running *restclient.Client) (q history.Query,
 			continue
 		}
 
+		named := func(pattern string) iter.Seq2[history.Removed, error] {
+			return restclient.Stream(c.Context, running, history.ListRemoved, history.Query{Name: pattern})
+		}
+		arg = storedName(arg, named, func(r history.Removed) pinset.Pin { return r.Pin })
 		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
-			removed := restclient.Stream(c.Context, running, history.ListRemoved, history.Query{Name: arg})
+			removed := named(arg)
 			if c.Command.Name == "restore" && !c.IsSet("since") && !c.IsSet("by") {
 				removed = removedLast(removed)
 			}
@@ -394,11 +404,11 @@ func listRemoved(c *cli.Context, running *restclient.Client) error {
 	return err
 }
 
-// printRemovedPins prints a list of removed pins, and returns the number of its entries. In a list
-// for people, versions that were removed together are one entry.
-func printRemovedPins(c *cli.Context, list iter.Seq2[history.Removed, error], names func(peer.ID) string) (int, error) {
+// printRemovedPins prints a list of removed pins, and returns them if the list is for people. In such a
+// list, versions that were removed together are one entry.
+func printRemovedPins(c *cli.Context, list iter.Seq2[history.Removed, error], names func(peer.ID) string) ([]history.Removed, error) {
 	var all []history.Removed
-	n, err := forEach(list, func(r history.Removed) (err error) {
+	_, err := forEach(list, func(r history.Removed) (err error) {
 		switch {
 		case c.Bool("json"):
 			err = printJSON(c, r)
@@ -409,33 +419,29 @@ func printRemovedPins(c *cli.Context, list iter.Seq2[history.Removed, error], na
 		}
 		return err
 	})
-	if len(all) == 0 {
-		return n, err
-	}
 
-	items := history.GroupRemoved(all)
-	for _, versions := range items {
+	for _, versions := range history.GroupRemoved(all) {
 		_, writeErr := io.WriteString(c.App.Writer, removedText(versions, names))
 		err = cmp.Or(err, writeErr)
 	}
-	return len(items), err
+	return all, err
 }
 
 // removedText describes some removed versions of an item. The newest one must come first.
 func removedText(versions []history.Removed, names func(peer.ID) string) string {
 	const minute = "2006-01-02 15:04"
 	r := versions[0]
-	text := pinName(r.Pin)
-	switch {
-	case len(versions) > 1:
-		text += ", " + count(len(versions), "version") + "\n"
-		for _, v := range versions {
-			text += fmt.Sprintf("  %s  %s\n", shownAddress(v.Pin), v.Pin.Created.Local().Format(minute))
+	text := history.NameRemoved(pinName(r.Pin), versions)
+	if len(versions) > 1 && !r.ItemStays {
+		text += ", " + count(len(versions), "version")
+	}
+	text += "\n"
+	for _, v := range versions {
+		text += "  " + shownAddress(v.Pin)
+		if len(versions) > 1 || r.ItemStays {
+			text += "  " + v.Pin.Created.Local().Format(minute)
 		}
-	case r.Pin.Number > 0:
-		text += fmt.Sprintf(", version of %s\n  %s\n", r.Pin.Created.Local().Format(minute), shownAddress(r.Pin))
-	default:
-		text += fmt.Sprintf("\n  %s\n", shownAddress(r.Pin))
+		text += "\n"
 	}
 
 	how := r.Done() + " by " + names(r.By)

@@ -187,7 +187,7 @@ func (s *screen) counts() string {
 			parts = append(parts, humanize.Comma(int64(n))+" "+state.Words())
 		}
 	}
-	return strings.TrimSuffix(overview.Affected{Items: o.Items}.String()+": "+strings.Join(parts, ", "), ": ")
+	return strings.TrimSuffix(o.All().String()+": "+strings.Join(parts, ", "), ": ")
 }
 
 // entries returns all that is worth saying, the most urgent first. Each entry ends with a newline.

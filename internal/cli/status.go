@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
@@ -33,7 +34,7 @@ func statusCommand() *cli.Command {
 		Subcommands: []*cli.Command{explainCommand()},
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "all", Usage: "list every item"},
-			allVersionsFlag("with --all, also list older versions that have enough copies"),
+			allVersionsFlag("also list older versions that have enough copies"),
 			&cli.BoolFlag{Name: "local", Usage: "ask only this computer"},
 			stateFilterFlag(),
 			&cli.BoolFlag{Name: "files", Usage: "list the files that are missing, or at risk in a split item"},
@@ -111,7 +112,7 @@ const shortListed = 20
 // statusAll lists the items that the flags select, each with its copies.
 func statusAll(c *cli.Context, running *restclient.Client) error {
 	filter := url.Values{"local": {strconv.FormatBool(c.Bool("local"))}, "filter": {c.String("filter")}}
-	if c.Bool("all") {
+	if c.Bool("all") || c.IsSet("filter") {
 		filter.Set("newest", newestOnly(c))
 	}
 	list := running.StatusAll(c.Context, filter, nil)
@@ -124,20 +125,23 @@ func statusAll(c *cli.Context, running *restclient.Client) error {
 	hasLists := false
 	said := nodeErrors{}
 	var listed overview.Affected
-	var err error
-	listed.Items, err = forEach(list, func(sum pinset.Summary) error {
+	newest := sync.OnceValue(func() pinset.Newest { return newestToList(c, running) })
+	_, err := forEach(list, func(sum pinset.Summary) error {
 		if c.Bool("json") {
 			return printSummary(c, sum)
 		}
 
 		hasLists = hasLists || slices.ContainsFunc(sum.Pins, func(p pinset.Pin) bool { return p.Type().Purpose == pinset.PurposeList })
-		if overview.AreRows(sum.Pins) {
-			listed.Rows++
-			if groupsRows {
-				return nil
-			}
+		listed = listed.Plus(overview.AffectedBy(sum.Pins, newest()))
+		if groupsRows && overview.AreRows(sum.Pins) {
+			return nil
 		}
 
+		for i, p := range sum.Pins {
+			if newest().Replaces(p) {
+				sum.Pins[i].Name = pinset.NameVersions(cmp.Or(p.Name, "an unnamed item"), p.ShownNumber())
+			}
+		}
 		for i, h := range sum.Holdings {
 			sum.Holdings[i].Error = said.once(h.Reason, h.Error)
 		}
@@ -163,6 +167,19 @@ func statusAll(c *cli.Context, running *restclient.Client) error {
 
 	fmt.Fprintln(out)
 	return printScreen(c, running)
+}
+
+// newestToList returns what statusAll needs to recognize older versions. That reads all pins, so it first
+// asks whether the usual lists can have one. After an error, older versions look like items.
+func newestToList(c *cli.Context, running *restclient.Client) pinset.Newest {
+	isUsual := c.String("filter") == "short" || !c.IsSet("filter")
+	if isUsual && !c.Bool("local") && !c.Bool("all-versions") {
+		if o, err := restclient.Get(c.Context, running, overview.Get); err == nil && len(o.Older) == 0 {
+			return nil
+		}
+	}
+	newest, _ := pinset.FindNewest(running.Pins(c.Context))
+	return newest
 }
 
 // wasRemoved reports whether the peer runs, and is no longer a member.

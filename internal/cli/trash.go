@@ -65,14 +65,15 @@ func listTrash(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 
-	n, err := printRemovedPins(c, trashed(c, running, q), namesOf(c, running))
+	all, err := printRemovedPins(c, trashed(c, running, q), namesOf(c, running))
+	n := len(all)
 	lowered := err == nil && !c.Bool("json") && printLoweredPolicy(c, running)
 	switch {
 	case err != nil || c.Bool("json"), n == 0 && lowered:
 	case n == 0:
 		_, err = fmt.Fprintln(c.App.Writer, emptyTrashText(c, running))
 	default:
-		_, err = fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("%s in the trash. To bring one back: pinfold pin restore NAME\n", count(n, "item"))))
+		_, err = fmt.Fprint(c.App.Writer, inCluster(c.App, fmt.Sprintf("%s in the trash. To bring one back: pinfold pin restore NAME\n", history.CountRemoved(all))))
 		printTrashSize(c, running)
 	}
 	return err
@@ -121,12 +122,16 @@ func emptyTrash(c *cli.Context, running *restclient.Client) error {
 	}
 
 	if !c.Bool("yes") {
-		n, err := forEach(trashed(c, running, q), func(history.Removed) error { return nil })
+		var all []history.Removed
+		n, err := forEach(trashed(c, running, q), func(r history.Removed) error {
+			all = append(all, r)
+			return nil
+		})
 		if err != nil {
 			return err
 		}
 
-		what := "the data of " + count(n, "removed item")
+		what := "the data of " + history.CountRemoved(all) + " in the trash"
 		if n == 0 { // the trash also has copies that are not listed, such as those beyond a lowered policy
 			what = "all such data that is still in the trash"
 		}

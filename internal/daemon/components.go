@@ -387,7 +387,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	log, err := events.New(ctx, ms, events.Config{
 		HasItems: func() bool { return l.state.Summary().Count > 0 },
 		Self:     l.self, Clock: l.clock, Log: l.clusterLog,
-		Store: l.store, Pin: l.state.Pin, PinsOf: l.state.PinsOf, Changes: l.cluster.Changes, Totals: l.aggregator.Totals, Space: l.cluster.Space, Notify: l.settings.notify,
+		Store: l.store, Pins: l.state, Pin: l.state.Pin, PinsOf: l.state.PinsOf, Changes: l.cluster.Changes, Totals: l.aggregator.Totals, Space: l.cluster.Space, Notify: l.settings.notify,
 		Problems: l.aggregator, Desktop: l.opts.Process.Desktop, Program: l.opts.Dir.Program,
 		Urgent: func() []health.Finding {
 			return slices.Concat(l.rights.Checker.Urgent(), replacer.Health(), l.late.lateChanges())

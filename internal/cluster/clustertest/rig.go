@@ -200,7 +200,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	p.Log = memberstest.Value(events.New(ctx, p.Members, events.Config{
 		HasItems: func() bool { return p.Members.Count().Count > 0 },
 		Self:     key.ID(), Clock: clock, Log: log,
-		Store: p.Store, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
+		Store: p.Store, Pins: state, Pin: state.Pin, PinsOf: state.PinsOf, Totals: p.Totals, Space: p.Space, Notify: func() events.Notify { return events.Notify{} },
 		Problems: p.Aggregator,
 		Urgent:   func() []health.Finding { return append(p.Rights.Checker.Urgent(), p.History.LateHealth()...) },
 	}))

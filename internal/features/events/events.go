@@ -28,6 +28,7 @@ type Config struct {
 	Log   *slog.Logger
 
 	Store    ds.Datastore
+	Pins     pinset.PinFinder
 	Pin      func(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, error)
 	PinsOf   func(ctx context.Context, c cid.Cid) ([]pinset.Pin, error)
 	Changes  func(context.Context, pinset.Pin) (pinset.FileChanges, bool) // compares a version with the one before; may be nil
@@ -85,6 +86,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (_ *Log, err erro
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored events")
 	}
+	ev.recorder.pins = cfg.Pins
 	ev.lastOld = int(ev.recorder.Latest().ID)
 	return ev, nil
 }

@@ -3,6 +3,7 @@ package events_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -133,25 +134,60 @@ func TestNobodyIsOfflineAfterSleep(t *testing.T) {
 	}
 }
 
-// A followed folder drops its old versions by letting them expire. The folder itself stays.
-func TestExpiredVersionIsNotCalledItsItem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.New(t, 1)
-		self := r.Peers[0]
-		self.Says()
-		defer r.Run(t, 0)()
+func TestEventNamesVersionsUnlessTheirItemHasGone(t *testing.T) {
+	version := func(name string, number uint64) pinset.Pin {
+		return pinset.Pin{CID: memberstest.CID(int(name[0])*10 + int(number)), Name: name, Item: pinset.ItemIDFor(name), Number: number - 1}
+	}
+	expired := func(p pinset.Pin) pinset.Pin {
+		p.ExpireAt = time.Unix(1, 0).UTC()
+		return p
+	}
+	type pins = []pinset.Pin
+	a1, a2, a3, b1, b2 := version("a", 1), version("a", 2), version("a", 3), version("b", 1), version("b", 2)
 
-		for _, owner := range []string{pinset.FollowOwner + "photos", ""} {
-			p := pinset.Pin{CID: memberstest.CID(1), Name: "photos", Owner: owner, PlacementKey: 1, ExpireAt: time.Now().Add(-time.Hour).UTC()}
-			p.Notes = &pinset.Notes{From: "alice"}
-			removed := pinset.RemovedKey{Key: p.Key(), Value: memberstest.Value(p.Encode())}
-			self.NoteChange(t.Context(), pinset.LogEntry{Removed: []pinset.RemovedKey{removed}}, nil)
-		}
+	for name, tc := range map[string]struct {
+		left, removed pins
+		thenByOther   pins // removed before this peer has recorded the first change
+		want          string
+	}{
+		"the first version":        {left: pins{a2}, removed: pins{a1}, want: " removed version 1 of “a”"},
+		"the newest version":       {left: pins{a1}, removed: pins{a3}, want: " removed version 3 of “a”"},
+		"two versions":             {left: pins{a2}, removed: pins{a3, a1}, want: " removed versions 1 and 3 of “a”"},
+		"all versions":             {removed: pins{a1, a2, a3}, want: " removed “a”"},
+		"an item and a version":    {left: pins{b2}, removed: pins{b1, a1, a2}, want: " removed “a”, and version 1 of “b”"},
+		"versions of two items":    {left: pins{a3, b2}, removed: pins{a1, a2, b1}, want: " removed 3 versions of “a” and “b”"},
+		"another removes the rest": {removed: pins{a1}, thenByOther: pins{a2}, want: " removed version 1 of “a”"},
+		"an older version expires": {left: pins{a2}, removed: pins{expired(a1)}, want: "version 1 of “a” expired"},
+		"the only version expires": {removed: pins{expired(a2)}, want: "“a” expired"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := clustertest.New(t, 1)
+				self := r.Peers[0]
+				for _, p := range tc.left {
+					self.MustPin(p)
+				}
+				self.Says()
+				defer r.Run(t, 0)()
+				time.Sleep(time.Minute)
+				before := len(happened(t, self, events.Query{}))
 
-		time.Sleep(time.Minute)
-		want := []string{"a version of “photos” expired", "“photos” expired"}
-		if diff := cmp.Diff(want, happened(t, self, events.Query{})); diff != "" {
-			t.Errorf("(-want +got)\n%s", diff)
-		}
-	})
+				for i, p := range slices.Concat(tc.removed, tc.thenByOther) {
+					e := pinset.LogEntry{Author: "ann", Removed: []pinset.RemovedKey{{Key: p.Key(), Value: memberstest.Value(p.Encode())}}}
+					if i >= len(tc.removed) {
+						e.Author = "bob"
+					}
+					self.NoteChange(t.Context(), e, nil)
+				}
+
+				time.Sleep(10 * time.Second)
+				got := happened(t, self, events.Query{})[before:]
+				if !slices.ContainsFunc(got, func(text string) bool {
+					return text == tc.want || tc.want[0] == ' ' && strings.HasSuffix(text, tc.want)
+				}) {
+					t.Errorf("events = %q, want %q", got, tc.want)
+				}
+			})
+		})
+	}
 }

@@ -76,28 +76,24 @@ func (ev *Log) NoteChange(ctx context.Context, e pinset.LogEntry, wasRemoved fun
 		added.Items = append(added.Items, health.EventItem{CID: k.String(), Name: p.Title()})
 
 		p.CID = k // so that removed pins do not seem to be one item
-		added.Of = append(added.Of, p.ItemKey())
+		added.Of = append(added.Of, versionOf(p))
 		items[p.ItemKey()] = true
 	}
 
 	removed := Change{Code: health.EventRemoved, By: e.Author}
 	expired := Change{Code: health.EventExpired}
-	oldVersions := Change{Code: health.EventExpired, Followed: true}
 	for _, r := range e.Removed {
 		p, err := pinset.Check(r.Key, r.Value)
 		change := &removed
 		if err == nil && p.Expired(ev.cfg.Clock.Now()) {
 			change = &expired
-			if p.IsFollowedFolder() {
-				change = &oldVersions
-			}
 		}
 		change.Count++
 		change.Items = append(change.Items, health.EventItem{CID: p.CID.String(), Name: p.Title()})
-		change.Of = append(change.Of, p.ItemKey())
+		change.Of = append(change.Of, versionOf(p))
 	}
 
-	for _, change := range []Change{added, removed, oldVersions, expired} {
+	for _, change := range []Change{added, removed, expired} {
 		if change.Count > 0 {
 			ev.recorder.Changed(ev.cfg.Clock.Monotonic(), change)
 		}

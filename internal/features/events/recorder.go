@@ -58,6 +58,7 @@ type Member struct {
 type Recorder struct {
 	stored stored.Value[lastState]
 	*journal.Journal[health.Event]
+	pins   pinset.PinFinder // may be nil
 	last   lastState
 	opened time.Time
 
@@ -73,49 +74,100 @@ type Change struct {
 	Count int                 // number of pins; Items may list fewer
 	Files *pinset.FileChanges // what a single new version has changed; nil for other changes
 
-	Followed bool // whether the expired pins are versions of followed folders
-
-	Of []pinset.ItemKey // the item of each entry in Items; can be nil
+	Of []Version // one for each entry in Items; can be nil
 
 	began, ended time.Time
 
-	seen    map[pinset.ItemKey]bool
-	firsts  []health.EventItem // like Items, but with one version of each item
-	repeats int                // number of pins whose item was seen before
+	touched []*touchedItem // the items in Of, each once
+	byKey   map[pinset.ItemKey]*touchedItem
+	known   int // number of pins in touched
 }
 
-// maxSeen limits Change.seen. Beyond it, each version counts as an item.
-const maxSeen = 10_000
+// Version says which version of which item a pin is.
+type Version struct {
+	Item   pinset.ItemKey
+	Number uint64
+}
+
+func versionOf(p pinset.Pin) Version { return Version{p.ItemKey(), p.ShownNumber()} }
+
+// touchedItem is an item of which a change has added or removed some versions.
+type touchedItem struct {
+	health.EventItem
+	key       pinset.ItemKey
+	numbers   []uint64
+	hasOthers bool // whether the item also has versions that the change is not about
+}
+
+// maxTouched limits Change.touched. Beyond it, each version counts as an item.
+const maxTouched = 10_000
 
 // include adds the pins of a later change.
 func (c *Change) include(later Change) {
 	c.Count += later.Count
 	c.Items = append(c.Items, later.Items[:min(len(later.Items), maxItems-len(c.Items))]...)
 
-	for i, key := range later.Of {
-		if c.seen[key] {
-			c.repeats++
-			continue
+	for i, v := range later.Of {
+		if c.byKey[v.Item] == nil && len(c.touched) < maxTouched {
+			c.byKey[v.Item] = &touchedItem{EventItem: later.Items[i], key: v.Item}
+			c.touched = append(c.touched, c.byKey[v.Item])
 		}
-		if len(c.seen) < maxSeen {
-			c.seen[key] = true
-		}
-		if len(c.firsts) < maxItems {
-			c.firsts = append(c.firsts, later.Items[i])
+		if item := c.byKey[v.Item]; item != nil {
+			item.numbers = append(item.numbers, v.Number)
+			c.known++
 		}
 	}
 }
 
-// list names the items of a change. The versions of an item count once.
-func (c Change) list() string {
-	switch items := c.Count - c.repeats; {
-	case c.repeats == 0:
-		return listItems(c.Items, c.Count)
-	case items == 1:
-		return fmt.Sprintf("%d versions of %s", c.Count, listItems(c.firsts, 1))
-	default:
-		return listItems(c.firsts, items)
+// findOtherVersions sets touchedItem.hasOthers. An item is removed one version after the other, so
+// only the whole change can tell. A peer that catches up can already know of later changes.
+func (c Change) findOtherVersions(ctx context.Context, state pinset.PinFinder, later []Change) {
+	if state == nil || c.Code == health.EventAdded || c.known < c.Count {
+		return
 	}
+	for _, item := range c.touched {
+		goesLater := func(o Change) bool {
+			isRemoval := o.Code == health.EventRemoved || o.Code == health.EventExpired
+			return isRemoval && o.byKey[item.key] != nil && o.byKey[item.key].hasNumberBesides(item.numbers)
+		}
+		item.hasOthers = slices.ContainsFunc(later, goesLater) || pinset.HasOtherVersion(ctx, state, item.key, item.numbers...)
+	}
+}
+
+func (t *touchedItem) hasNumberBesides(numbers []uint64) bool {
+	return slices.ContainsFunc(t.numbers, func(n uint64) bool { return !slices.Contains(numbers, n) })
+}
+
+// list names the whole items of a change, and then the versions of other items.
+func (c Change) list() string {
+	if len(c.touched) == 0 {
+		return listItems(c.Items, c.Count)
+	}
+
+	var whole, partial []health.EventItem
+	var numbers []uint64
+	for _, item := range c.touched {
+		if item.hasOthers {
+			partial = append(partial, item.EventItem)
+			numbers = append(numbers, item.numbers...)
+		} else {
+			whole = append(whole, item.EventItem)
+		}
+	}
+
+	var parts []string
+	switch items := len(whole) + max(0, c.Count-c.known); {
+	case items == 1 && c.Count > 1 && c.Code == health.EventAdded:
+		parts = append(parts, fmt.Sprintf("%d versions of %s", c.Count, listItems(whole, 1)))
+	case items > 0:
+		parts = append(parts, listItems(whole, items))
+	}
+	if len(partial) == 1 {
+		parts = append(parts, pinset.NameVersions(listItems(partial, 1), numbers...))
+	} else if len(partial) > 1 {
+		parts = append(parts, fmt.Sprintf("%d versions of %s", len(numbers), listItems(partial, len(partial))))
+	}
+	return strings.Join(parts, ", and ")
 }
 
 func stateKey() ds.Key { return ds.NewKey("/events-state") }
@@ -146,14 +198,11 @@ func (r *Recorder) Changed(now time.Time, c Change) {
 		return
 	}
 
-	i := slices.IndexFunc(r.changes, func(o Change) bool {
-		isSameKind := o.Code == c.Code && o.Followed == c.Followed
-		return isSameKind && o.By == c.By && o.Files == nil
-	})
+	i := slices.IndexFunc(r.changes, func(o Change) bool { return o.Code == c.Code && o.By == c.By && o.Files == nil })
 	if i < 0 {
 		i = len(r.changes)
 		c.began = now
-		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, Followed: c.Followed, began: now, seen: map[pinset.ItemKey]bool{}})
+		r.changes = append(r.changes, Change{Code: c.Code, By: c.By, began: now, byKey: map[pinset.ItemKey]*touchedItem{}})
 	}
 
 	r.changes[i].include(c)
@@ -175,7 +224,8 @@ func (r *Recorder) Flush(ctx context.Context, now time.Time, name func(peer.ID) 
 
 	r.mu.Unlock()
 	var err error
-	for _, c := range due {
+	for i, c := range due {
+		c.findOtherVersions(ctx, r.pins, due[i+1:])
 		err = errors.Join(err, r.add(ctx, c.ended, c.event(name(c.By))))
 	}
 	return err
@@ -197,22 +247,11 @@ func (c Change) event(author string) health.Event {
 		e.Text = repairText(author, c)
 		e.Todo = pinset.Advise("to see what was damaged, and when: %s", pinset.DoAuditReport.With("--html", shell.Text(">"), "report.html"))
 	default:
-		e.Text = expiredText(list, c)
+		e.Text = list + " expired"
 		e.Peer = ""
 		e.Name = ""
 	}
 	return e
-}
-
-// expiredText does not say that a followed folder has expired when only a version of it has.
-func expiredText(list string, c Change) string {
-	switch {
-	case !c.Followed || areVersionsOfOneItem(c.Items, c.Count):
-		return list + " expired"
-	case c.Count == 1:
-		return "a version of " + list + " expired"
-	}
-	return fmt.Sprintf("%d versions of followed folders expired", c.Count)
 }
 
 // Update compares the state of the cluster with the state at the last call, and stores an
@@ -263,16 +302,8 @@ func oneCommandPerLine(todo pinset.Todo) string {
 	return strings.TrimSpace(out)
 }
 
-// areVersionsOfOneItem reports whether items lists all of several pins, and they have one name.
-func areVersionsOfOneItem(items []health.EventItem, count int) bool {
-	return count > 1 && len(items) == count && !slices.ContainsFunc(items, func(i health.EventItem) bool { return i.Name == "" || i.Name != items[0].Name })
-}
-
 // listItems names one or two items, and counts the others.
 func listItems(items []health.EventItem, count int) string {
-	if areVersionsOfOneItem(items, count) {
-		return fmt.Sprintf("%d versions of “%s”", count, items[0].Name)
-	}
 	var names []string
 	for _, i := range items[:min(2, len(items))] {
 		if i.Name == "" {

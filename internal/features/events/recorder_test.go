@@ -217,18 +217,15 @@ func TestMemberStaysOfflineUntilItIsHeard(t *testing.T) {
 
 func TestVersionsAreNamedOnce(t *testing.T) {
 	h := newHistory(t)
-	h.Changed(h.now, Change{Code: health.EventRemoved, By: ann, Count: 3, Items: []health.EventItem{{Name: "Summer"}, {Name: "Summer"}, {Name: "Summer"}}})
-	h.want("an item was removed", h.after(time.Minute), "ann removed 3 versions of “Summer”")
-
 	summer := pinset.ItemKey{ID: 1}
 	winter := pinset.ItemKey{ID: 2}
 	restore := func(name string, item pinset.ItemKey, versions int) {
 		for range versions {
-			h.Changed(h.now, Change{Code: health.EventRestored, By: ann, Count: 1, Items: []health.EventItem{{Name: name}}, Of: []pinset.ItemKey{item}})
+			h.Changed(h.now, Change{Code: health.EventRestored, By: ann, Count: 1, Items: []health.EventItem{{Name: name}}, Of: []Version{{Item: item}}})
 		}
 	}
 	restore("Summer", summer, 12)
-	h.want("many versions", h.after(time.Minute), "ann restored 12 versions of “Summer”")
+	h.want("many versions", h.after(time.Minute), "ann restored “Summer”")
 	restore("Summer", summer, 3)
 	restore("Winter", winter, 2)
 	h.want("two items", h.after(time.Minute), "ann restored “Summer” and “Winter”")

@@ -194,7 +194,11 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
 					continue
 				}
-				if h.isStillRemoved(ctx, &r) && !yield(r, nil) {
+				if !h.isStillRemoved(ctx, &r) {
+					continue
+				}
+				r.ItemStays = r.WasRemoved() && pinset.HasOtherVersion(ctx, h.state, r.Pin.ItemKey())
+				if !yield(r, nil) {
 					return
 				}
 			}

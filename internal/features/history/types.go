@@ -20,6 +20,8 @@ type Removed struct {
 	RestorableUntil time.Time  `json:"until"`            // time until which the pin is remembered; its data usually goes earlier
 	Change          Change     `json:"change,omitempty"` // if set, the pin is still there, and Pin has the options from before this change
 
+	ItemStays bool `json:"item_stays,omitempty"` // whether only this version was removed, and its item still has others
+
 	// The list of removed pins also says whether the data is still there.
 	Holders   []peer.ID `json:"holders,omitempty"`   // members that still have the data
 	DataUntil time.Time `json:"data_until,omitzero"` // when the last of them deletes it, but not later than RestorableUntil
@@ -71,6 +73,32 @@ func GroupRemoved(all []Removed) (items [][]Removed) {
 	return items
 }
 
+// NameRemoved says what one group of GroupRemoved is: the item with this name, or some of its versions.
+func NameRemoved(name string, group []Removed) string {
+	if !group[0].ItemStays {
+		return name
+	}
+	var numbers []uint64
+	for _, r := range group {
+		numbers = append(numbers, r.Pin.ShownNumber())
+	}
+	return pinset.NameVersions(name, numbers...)
+}
+
+// CountRemoved returns a text such as "2 items and 1 version".
+func CountRemoved(all []Removed) string {
+	items := map[pinset.ItemKey]bool{}
+	versions := 0
+	for _, r := range all {
+		if r.ItemStays {
+			versions++
+		} else {
+			items[r.Pin.ItemKey()] = true
+		}
+	}
+	return pinset.CountItems(len(items), versions)
+}
+
 // InTrash reports whether members keep data that a restore would save.
 func (r *Removed) InTrash(now time.Time) bool {
 	return len(r.Holders) > 0 || !r.WasRemoved() && now.Before(r.DataUntil)
@@ -92,10 +120,12 @@ type Restored struct {
 	Pin     api.Pin `json:"pin"`
 	Warning string  `json:"warning,omitempty"` // what the user should know about the data, or "" if members have all of it
 	Missing bool    `json:"missing,omitempty"` // whether the members that are online certainly lack some of the data
+
+	ItemStayed bool `json:"item_stayed,omitempty"` // whether only this version is back, because its item was not removed
 }
 
 func (r *Removed) restored(p pinset.Pin) Restored {
-	out := Restored{Pin: api.Pin{Pin: p}}
+	out := Restored{Pin: api.Pin{Pin: p}, ItemStayed: r.ItemStays}
 	if len(r.Holders) == 0 || r.Partial {
 		out.Warning = r.Data()
 		out.Missing = r.Garbage == 0 && !r.Unknown

@@ -226,16 +226,17 @@ func (s *Server) allocations(c *call) error {
 		return c.done(nil) // return an empty list, because pinfold has no sharded pins
 	}
 
+	newest, err := c.newestVersions(q)
+	if err != nil {
+		return err
+	}
+	f.newest = newest
+
 	pins := c.daemon.Pins(c.ctx())
 	if f.any {
 		pins = pinsOf(api.Filter(c.pinStatuses(q, false), f.matches))
 	} else if q.given || q.Owned || q.Sized {
 		pins = c.daemon.QueryPins(c.ctx(), q.PinQuery)
-	}
-
-	newest, err := c.newestVersions(q)
-	if err != nil {
-		return err
 	}
 	if len(newest) > 0 && !f.any {
 		pins = api.Filter(pins, func(p *pinset.Pin) bool { return !newest.Replaces(*p) })

@@ -21,7 +21,7 @@ type filter struct {
 	short    bool
 	oneCopy  bool
 	states   []pinset.State
-	newest   pinset.Newest // without conditions, older versions are left out if they have enough copies
+	newest   pinset.Newest // without conditions, and for states, older versions are left out if they have enough copies
 }
 
 // filter reads a list of status names. It accepts the names of pinset.Status, the groups
@@ -68,8 +68,9 @@ func (c *call) filter(param string) (f filter) {
 }
 
 func (f *filter) matches(s *pinset.Summary) bool {
+	isCurrent := func(p pinset.Pin) bool { return !f.newest.Replaces(p) }
 	if !f.any && s.Short == 0 && len(s.Pins) > 0 {
-		return slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return !f.newest.Replaces(p) })
+		return s.State == pinset.StateNoCopyOnline || slices.ContainsFunc(s.Pins, isCurrent)
 	}
 	if !f.any || f.short && s.Short > 0 {
 		return true
@@ -78,7 +79,8 @@ func (f *filter) matches(s *pinset.Summary) bool {
 		return true
 	}
 	if len(s.Pins) > 0 && slices.Contains(f.states, s.State) {
-		return true
+		hasMinimum := s.State == pinset.StateSafe || s.State == pinset.StatePartlyFound && s.Omitted > 0 && s.Remnant == nil
+		return !hasMinimum || slices.ContainsFunc(s.Pins, isCurrent)
 	}
 
 	hasOwnWord := func(h pinset.Holding) bool {

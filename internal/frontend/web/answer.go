@@ -170,7 +170,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	for _, state := range o.About {
 		counted += o.Counts[state]
 	}
-	show := []action{{"Show " + these(counted), itemsURL(o.About...)}}
+	show := []action{{"Show " + these(o.In(o.About...)), itemsURL(o.About...)}}
 
 	switch {
 	case o.Lost() > 0:
@@ -309,17 +309,17 @@ func items(n int, one, many string) string {
 	return count(n) + " items " + many
 }
 
-func these(n int) string {
-	if n == 1 {
-		return "the item"
+func these(a overview.Affected) string {
+	if a.Items == 1 {
+		return "the " + strings.TrimPrefix(a.String(), "1 ")
 	}
-	return fmt.Sprintf("the %s items", count(n))
+	return "the " + a.String()
 }
 
 // lastKnown counts the items that would be safe if this computer heard the others.
 func lastKnown(o *overview.Overview) string {
 	if safe := o.Counts[pinset.StateUnknown]; safe < o.Items {
-		return fmt.Sprintf("%s of %s items were safe", count(safe), count(o.Items))
+		return fmt.Sprintf("%s of %s were safe", count(safe), o.All())
 	}
 	return fmt.Sprintf("all %s items were safe", count(o.Items))
 }

@@ -57,6 +57,7 @@ type itemRow struct {
 }
 
 type removedRow struct {
+	ItemStays                   bool // whether Name names versions
 	Ref, Name, Size, Icon, Text string
 	Cover                       string   // address of a picture, or ""
 	Versions                    []string // see removedRef
@@ -226,7 +227,7 @@ func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, er
 
 func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons *icons, now time.Time) {
 	for _, r := range removed {
-		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, Name: nameOf(&r.Pin), Icon: icons.of(&r.Pin, len(r.Holders) > 0)}
+		row := removedRow{Ref: refOf(&r.Pin), Versions: r.Refs, ItemStays: r.ItemStays, Name: r.Name, Icon: icons.of(&r.Pin, len(r.Holders) > 0)}
 		row.Text = strings.TrimSuffix(sentence(r.Done()), ".") + " " + date(r.At, now, "today at 15:04", "Monday", "2 Jan 2006")
 		if r.Pin.Size > 0 {
 			row.Size = size(r.Pin.Size)
@@ -317,6 +318,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 
 	var all []pinset.Pin
 	isWhole := map[pinset.ItemKey]bool{}
+	isOlder := map[string]bool{}
 	for _, p := range pins {
 		if err := s.checkNotFollowed(r, p); err != nil {
 			return nil, err
@@ -327,6 +329,10 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		}
 		all = append(all, versions...)
 		isWhole[p.ItemKey()] = isWhole[p.ItemKey()] || len(versions) > 1
+		if len(versions) == 1 {
+			others, _ := s.versionsOf(r, &p, 0) // the removal itself reports an error
+			isOlder[p.Key()] = len(others) > 1
+		}
 	}
 
 	names, removed, err := s.removeLists(r)
@@ -353,10 +359,17 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 	}
 
 	pins = slices.CompactFunc(pins, func(a, b pinset.Pin) bool { return refOf(&a) == refOf(&b) }) // an item can be in several lists
+	versions := 0
 	for _, p := range pins {
-		names = append(names, nameOf(&p))
+		switch {
+		case !isOlder[p.Key()]:
+			names = append(names, nameOf(&p))
+		case !isWhole[p.ItemKey()]:
+			names = append(names, pinset.NameVersions(nameOf(&p), p.ShownNumber()))
+			versions++
+		}
 	}
-	text := "Removed " + plural(len(names), "item")
+	text := "Removed " + pinset.CountItems(len(names)-versions, versions)
 	if len(names) == 1 {
 		text = "Removed " + names[0]
 	}
@@ -433,24 +446,24 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 }
 
 func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
-	var restored []string
+	var restored []history.Removed
 	var worst history.Restored
 	for back, err := range restclient.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
 		if err != nil {
 			return nil, err
 		}
-		restored = append(restored, nameOf(&back.Pin.Pin))
+		restored = append(restored, history.Removed{Pin: back.Pin.Pin, ItemStays: back.ItemStayed})
 		if back.Warning != "" && !worst.Missing {
 			worst = back
 		}
 	}
 
-	text := "Restored " + plural(len(restored), "item")
-	switch names := slices.Compact(slices.Clone(restored)); len(names) { // versions have the same name
+	text := "Restored " + history.CountRemoved(restored)
+	switch items := groupRemoved(restored); len(items) {
 	case 0:
 		return nil, pinset.NotFound("these items can no longer be restored")
 	case 1:
-		text = "Restored " + restored[0]
+		text = "Restored " + items[0].Name
 	}
 	if q.Owner != nil {
 		list, _ := pinset.PurposeList.NameOf(*q.Owner)

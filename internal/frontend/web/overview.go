@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
@@ -135,12 +137,8 @@ func reasons(o *overview.Overview, now time.Time) (out []reason) {
 		return nil
 	}
 	for _, b := range o.Obstacles {
-		r := reason{Icon: causeIcon(b.Cause), Title: items(b.Items, "waits", "wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: itemsURL(pinset.StateShortOfCopies, pinset.StateRefused, pinset.StateWaiting)}
-		if b.Rows == b.Items {
-			r.Title = addresses(b.Rows, "waits", "wait")
-		} else if b.Rows > 0 {
-			r.Title = plural(b.Items-b.Rows, "item") + " and " + addresses(b.Rows, "wait", "wait")
-		}
+		waiting := overview.Affected{Items: b.Items, Rows: b.Rows, Older: b.Older}
+		r := reason{Icon: causeIcon(b.Cause), Title: waiting.String() + english.PluralWord(b.Items, " waits", " wait"), Text: sentence("this member " + why(b.MissingCopy, now)), URL: itemsURL(pinset.StateShortOfCopies, pinset.StateRefused, pinset.StateWaiting)}
 
 		switch b.Cause {
 		case judge.CauseTooFew:

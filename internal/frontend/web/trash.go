@@ -99,13 +99,14 @@ func trashRequest(findings []health.Finding) *health.Finding {
 // removedItem is the newest of the versions that were removed together.
 type removedItem struct {
 	history.Removed
+	Name string
 	Refs []string // of all these versions; see removedRef
 }
 
 // groupRemoved returns the rows of the list of removed items.
 func groupRemoved(all []history.Removed) (items []removedItem) {
 	for _, versions := range history.GroupRemoved(all) {
-		item := removedItem{Removed: versions[0]}
+		item := removedItem{Removed: versions[0], Name: history.NameRemoved(nameOf(&versions[0].Pin), versions)}
 		for _, r := range versions {
 			item.Refs = append(item.Refs, removedRef(&r.Pin))
 		}

@@ -24,7 +24,7 @@ func TestVersionsOfAnItem(t *testing.T) {
 	b.press("Version 1")
 	b.sees("This is an older version.")
 	b.press("Remove") // the last of these buttons is that of version 1
-	b.sees("Removed one version")
+	b.sees("Removed version ")
 }
 
 func TestUploadAsksAboutAName(t *testing.T) {
@@ -47,7 +47,7 @@ func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
 	b.do(keytest.Type(kb.Enter))
-	b.sees("Removed one version")
+	b.sees("Removed version ")
 }
 
 func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
@@ -61,7 +61,7 @@ func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
 	b.expectError("422")
 	b.focus(`document.querySelector('[aria-label="Remove anyway: version 2"]')`)
 	b.do(keytest.Type(kb.Enter))
-	b.sees("Removed one version")
+	b.sees("Removed version ")
 }
 
 func TestRemovedVersionsReturnTogether(t *testing.T) {
@@ -77,6 +77,15 @@ func TestRemovedVersionsReturnTogether(t *testing.T) {
 	b.press("Restore")
 	b.sees("Restored Summer")
 	b.sees("There are no removed items")
+}
+
+func TestRemovedOlderVersionIsNotCalledItsItem(t *testing.T) {
+	a := harbourStreet()
+	a.items[11].Pin.Name = "Summer"
+	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	b := open(t, a, "/web/items/"+a.items[11].Pin.CID.String(), desktop)
+	b.await(`(document.querySelector('[data-form=item-remove]').requestSubmit(), true)`)
+	b.sees("Removed version 1 of Summer")
 }
 
 func TestOverviewDoesNotCountOlderVersions(t *testing.T) {

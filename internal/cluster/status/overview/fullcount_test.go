@@ -16,7 +16,7 @@ import (
 type Figures struct {
 	CIDs                      map[string]string
 	Counts                    map[pinset.State]int
-	Obstacles                 map[string]int
+	Obstacles                 map[string]Affected
 	Short, Coming             int
 	Bytes, Missing, NeedSpace uint64
 }
@@ -25,9 +25,9 @@ func (f *Figures) addSums(t *tally) {
 	f.Counts = t.Counts
 	f.Coming = t.Coming
 	f.Missing, f.NeedSpace = t.Missing, t.NeedSpace
-	f.Obstacles = map[string]int{}
+	f.Obstacles = map[string]Affected{}
 	for _, o := range t.Obstacles {
-		f.Obstacles[fmt.Sprint(o.Cause, " ", o.Reason, " ", o.Name)] = o.Items
+		f.Obstacles[fmt.Sprint(o.Cause, " ", o.Reason, " ", o.Name)] = Affected{o.Items, o.Rows, o.Older}
 	}
 }
 
@@ -101,10 +101,10 @@ func (ag *Aggregator) FullCount(ctx context.Context) (Figures, error) {
 		if items := pinset.GroupItems(pins); len(items) == 1 && len(items[0].Versions) == 1 {
 			t.sizes.items[pinset.V1(facts.CID)] = items[0].Key
 		}
-		t.addFetches(it)
+		t.addFetches(it, AffectedBy(pins, newest))
 		t.Coming += it.Coming()
 		if !isSought || it.IsMoving {
-			t.addCopies(it)
+			t.addCopies(it, AffectedBy(pins, newest))
 		}
 		if it.HasMinimum() {
 			t.count(it.State, countItemsOf(pins, newest))

@@ -24,11 +24,11 @@ func (ag *Aggregator) checkItems(s *snapshot) []health.Finding {
 
 // checkNotes reports what is worth knowing about the items, although nothing was lost.
 func (ag *Aggregator) checkNotes(s *snapshot) (out []health.Finding) {
-	if n := s.sum.Counts[pinset.StateNotFound]; n > 0 {
-		out = append(out, kindNotFound.Found(health.Args{"summary": Describe(pinset.StateNotFound, n)}))
+	if a := s.sum.In(pinset.StateNotFound); a.Items > 0 {
+		out = append(out, kindNotFound.Found(health.Args{"summary": describe(pinset.StateNotFound, a)}))
 	}
-	if n := s.sum.Counts[pinset.StatePartlyFound]; n > 0 {
-		out = append(out, kindPartial.Found(health.Args{"summary": Describe(pinset.StatePartlyFound, n)}))
+	if a := s.sum.In(pinset.StatePartlyFound); a.Items > 0 {
+		out = append(out, kindPartial.Found(health.Args{"summary": describe(pinset.StatePartlyFound, a)}))
 	}
 	if d := s.dropped; d.Items > 0 {
 		out = append(out, kindDropped.Found(health.Args{"items": countItems(d.Items)}).Because(d.Text(ag.clock.Now())))

@@ -37,7 +37,7 @@ func TestObstacles(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			o := newTally("")
 			for range 2 {
-				o.add(Item{Answer: judge.Answer{State: tc.state, Size: 10, Missing: tc.copies}})
+				o.add(Item{Answer: judge.Answer{State: tc.state, Size: 10, Missing: tc.copies}}, Affected{Items: 1})
 			}
 			o.finish()
 			if diff := cmp.Diff(tc.want, o.Obstacles); diff != "" {
@@ -49,7 +49,7 @@ func TestObstacles(t *testing.T) {
 	for _, order := range [][]time.Time{{earlier, later}, {later, earlier}} { // items come in any order
 		o := newTally("")
 		for _, at := range order {
-			o.add(Item{Answer: judge.Answer{State: pinset.StateLost, Missing: []judge.MissingCopy{{Cause: judge.CauseNoProvider, Since: at, Retry: at, Error: at.String()}}}})
+			o.add(Item{Answer: judge.Answer{State: pinset.StateLost, Missing: []judge.MissingCopy{{Cause: judge.CauseNoProvider, Since: at, Retry: at, Error: at.String()}}}}, Affected{Items: 1})
 		}
 		o.finish()
 		if got := o.Obstacles[0]; !got.Since.Equal(earlier) || !got.Retry.Equal(earlier) || got.Error != earlier.String() {

@@ -131,8 +131,13 @@ func (ag *Aggregator) OverviewOf(ctx context.Context, owner string) (Overview, e
 
 		it := e.item(k)
 		it.Pin = pinset.Pin{CID: k, Owner: owner}
-		t.add(it)
-		own.add(it, e)
+		current, isOlder := s.older[k]
+		if !isOlder {
+			current = 1
+		}
+		a := affected(isRow(it.Pin), 1, min(current, 1))
+		t.add(it, a)
+		own.add(it, e, a)
 	}
 	for i := range t.Fetching {
 		it := &t.Fetching[i]
@@ -271,6 +276,17 @@ func (t *tally) count(state pinset.State, n int) {
 	}
 }
 
+// countOlder notes that n of the counted items are older versions. Clones share the map, so they may not call it.
+func (t *tally) countOlder(state pinset.State, n int) {
+	if n == 0 {
+		return
+	}
+	if t.Older == nil {
+		t.Older = map[pinset.State]int{}
+	}
+	t.Older[state] += n
+}
+
 // recount moves n items to another state.
 func (t *tally) recount(from, to pinset.State, n int) {
 	t.count(to, n)
@@ -281,12 +297,15 @@ func (t *tally) recount(from, to pinset.State, n int) {
 	}
 }
 
-func (t *tally) add(it Item) {
+func (t *tally) add(it Item, a Affected) {
 	t.count(it.State, 1)
+	if !it.HasMinimum() {
+		t.countOlder(it.State, a.Older)
+	}
 	t.Coming += it.Coming()
-	t.addFetches(it)
+	t.addFetches(it, a)
 	t.addHoles(it)
-	t.addCopies(it)
+	t.addCopies(it, a)
 }
 
 func (t *tally) addHoles(it Item) {
@@ -294,9 +313,9 @@ func (t *tally) addHoles(it Item) {
 	t.Holes = t.Holes || isPartlyFound || it.State == pinset.StateNotFound
 }
 
-func (t *tally) addFetches(it Item) {
+func (t *tally) addFetches(it Item, a Affected) {
 	if it.IsMoving {
-		t.Moving = t.Moving.with(isRow(it.Pin))
+		t.Moving = t.Moving.Plus(a)
 	}
 
 	isFetching := false
@@ -315,14 +334,14 @@ func (t *tally) addFetches(it Item) {
 	}
 }
 
-func (t *tally) addCopies(it Item) {
+func (t *tally) addCopies(it Item, a Affected) {
 	t.worst.add(worstOf(&it))
 	if it.IsMoving || it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound {
-		t.addObstacles(it)
+		t.addObstacles(it, a)
 	}
 }
 
-func (t *tally) addObstacles(it Item) {
+func (t *tally) addObstacles(it Item, a Affected) {
 	needsHelp := it.State == pinset.StateShortOfCopies || it.State == pinset.StateRefused || it.IsStalled
 	if needsHelp && mayNeedSpace(it.Missing[0]) {
 		t.NeedSpace += t.sizes.growth(sumKey{field: "NeedSpace"}, it.Pin.CID, it.lacking())
@@ -360,14 +379,13 @@ func (t *tally) addObstacles(it Item) {
 		}
 
 		o.HasData = o.HasData || m.HasData
-		o.Items++
+		o.Items += a.Items
+		o.Rows += a.Rows
+		o.Older += a.Older
 		o.Bytes += t.sizes.growth(sumKey{field: "Obstacles", cause: m.Cause, reason: m.Reason, member: m.Peer}, it.Pin.CID, it.Size)
-		if isRow(it.Pin) {
-			o.Rows++
-		}
 		if !slices.Contains(counted, m.Reason) {
 			counted = append(counted, m.Reason)
-			t.Reasons[m.Reason] = t.Reasons[m.Reason].with(isRow(it.Pin))
+			t.Reasons[m.Reason] = t.Reasons[m.Reason].Plus(a)
 		}
 	}
 }

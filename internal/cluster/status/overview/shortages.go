@@ -56,7 +56,7 @@ func newShortages(s situation) shortages {
 const stateNoCopy = pinset.StateUnknown
 
 // add takes a CID that lacks a copy.
-func (s *shortages) add(it Item, e *entry) {
+func (s *shortages) add(it Item, e *entry, a Affected) {
 	var refusing []peer.ID
 	if e.lacksFor(judge.CauseOffline) {
 		refusing = s.refusing(it.Pin.CID)
@@ -89,7 +89,7 @@ func (s *shortages) add(it Item, e *entry) {
 		g = &shortage{states: map[pinset.State]Affected{}, former: map[string]bool{}}
 		s.groups[key] = g
 	}
-	g.states[state] = g.states[state].with(isRow(it.Pin))
+	g.states[state] = g.states[state].Plus(a)
 	if e.formerHolders != "" {
 		for name := range strings.SplitSeq(e.formerHolders, ownerEnd) {
 			g.former[name] = true

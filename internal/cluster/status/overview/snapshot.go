@@ -40,7 +40,7 @@ type snapshot struct {
 	conflicts         []pinset.Item // sorted by name
 	oneHousehold      []health.Finding
 
-	older map[cid.Cid]int // for each older version, how many of its items are in the sums while it is safe
+	older map[cid.Cid]int // for each older version, how many items have its CID as their newest version
 
 	// These are set only in a result of aged.
 	doubtful   map[*entry]bool // safe entries whose state is unknown now
@@ -151,13 +151,13 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 			kept[e.state] += e.items
 		}
 		if e.hasMinimum && e.worst.count.Copies == 1 {
-			s.sum.OneCopy = s.sum.OneCopy.with(e.isOnlyInLists())
+			s.sum.OneCopy = s.sum.OneCopy.Plus(affected(e.isOnlyInLists(), e.items, v.currentItems(k, e)))
 		}
 		if e.lacksCopy {
 			if keys := v.keys[k]; len(keys) == 1 && e.pins == 1 {
 				s.sum.sizes.items[k] = keys[0]
 			}
-			s.addLacking(k, e)
+			s.addLacking(k, e, v.currentItems(k, e))
 		} else {
 			s.rest.add(e.worst)
 		}
@@ -172,8 +172,8 @@ func newSnapshot(self peer.ID, entries *catalog.Snapshot[entry], v *versions, no
 		if items == 0 {
 			s.bytes -= e.size
 		}
+		s.older[k] = v.currentItems(k, e)
 		if e.hasMinimum {
-			s.older[k] = v.currentItems(k, e)
 			kept[e.state] -= e.items - s.older[k]
 		}
 	}
@@ -204,20 +204,22 @@ func (s *snapshot) addEnding(r *remarks, items int) {
 	}
 }
 
-func (s *snapshot) addLacking(k cid.Cid, e *entry) {
+func (s *snapshot) addLacking(k cid.Cid, e *entry, current int) {
 	it := e.item(k)
+	a := affected(isRow(it.Pin), e.items, current)
 	s.lacking++
-	s.sum.addFetches(it)
+	s.sum.addFetches(it, a)
 	s.sum.addHoles(it)
 	s.sum.Coming += it.Coming()
 	if !e.isOnlyInLists() || !e.isSought || e.isMoving {
-		s.sum.addCopies(it)
+		s.sum.addCopies(it, a)
 	}
 	if !e.hasMinimum {
 		s.sum.count(e.state, e.items)
+		s.sum.countOlder(e.state, a.Older)
 	}
 
-	s.shortages.add(it, e)
+	s.shortages.add(it, e, a)
 	if e.isShort && e.state != pinset.StateNotFound {
 		s.short++
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
@@ -30,38 +31,62 @@ type Item struct {
 type Obstacle struct {
 	judge.MissingCopy
 	Items int    `json:"items"`
-	Rows  int    `json:"rows,omitempty"` // how many of these are rows of lists, which count one by one here
-	Bytes uint64 `json:"bytes"`          // total size of the counted items, without those of unknown size
+	Rows  int    `json:"rows,omitempty"`  // how many of these are rows of lists, which count one by one here
+	Older int    `json:"older,omitempty"` // how many of these are older versions
+	Bytes uint64 `json:"bytes"`           // total size of the counted items, without those of unknown size
 }
 
-// Affected counts CIDs that lack copies.
+// Affected counts entries of the list of items, such as those that lack copies.
 type Affected struct {
 	Items int `json:"items"`
-	Rows  int `json:"rows,omitempty"` // as in Obstacle
+	Rows  int `json:"rows,omitempty"`  // as in Obstacle
+	Older int `json:"older,omitempty"` // as in Obstacle
 }
 
-func (a Affected) with(isRow bool) Affected {
-	a.Items++
+// AffectedBy counts the entries that the pins of one CID have in the list of items.
+func AffectedBy(pins []pinset.Pin, newest pinset.Newest) Affected {
+	return affected(AreRows(pins), countItemsOf(pins, nil), countItemsOf(pins, newest))
+}
+
+// affected counts the entries of one CID. Some are current, and the others are older versions.
+func affected(isRow bool, entries, current int) Affected {
 	if isRow {
-		a.Rows++
+		return Affected{Items: 1, Rows: 1}
+	}
+	return Affected{Items: max(entries, 1), Older: entries - current}
+}
+
+// Plus returns the sum of two counts.
+func (a Affected) Plus(b Affected) Affected {
+	return Affected{a.Items + b.Items, a.Rows + b.Rows, a.Older + b.Older}
+}
+
+// String returns a text such as "2 items, 1 older version and 30 addresses".
+func (a Affected) String() string {
+	var parts []string
+	if items := a.Items - a.Rows - a.Older; items > 0 || a.Items == 0 {
+		parts = append(parts, countItems(items))
+	}
+	if a.Older > 0 {
+		parts = append(parts, humanize.Comma(int64(a.Older))+english.PluralWord(a.Older, " older version", " older versions"))
+	}
+	if a.Rows > 0 {
+		parts = append(parts, humanize.Comma(int64(a.Rows))+english.PluralWord(a.Rows, " address", " addresses"))
+	}
+	return english.WordSeries(parts, "and")
+}
+
+// In returns what the overview counts in some states.
+func (o *Overview) In(states ...pinset.State) (a Affected) {
+	for _, s := range states {
+		a = a.Plus(Affected{Items: o.Counts[s], Older: min(o.Older[s], o.Counts[s])})
 	}
 	return a
 }
 
-// String returns a text such as "2 items and 30 addresses".
-func (a Affected) String() string {
-	rows := humanize.Comma(int64(a.Rows)) + " addresses"
-	if a.Rows == 1 {
-		rows = "1 address"
-	}
-
-	switch a.Rows {
-	case 0:
-		return countItems(a.Items)
-	case a.Items:
-		return rows
-	}
-	return countItems(a.Items-a.Rows) + " and " + rows
+// All returns what Items counts.
+func (o *Overview) All() Affected {
+	return Affected{Items: o.Items, Older: o.In(pinset.States()...).Older}
 }
 
 // Overview answers whether everything is all right, and what is missing if it is not.
@@ -79,6 +104,7 @@ type Overview struct {
 	Items     int                  `json:"items"`
 	Lists     int                  `json:"lists,omitempty"`         // how many of the items are lists of addresses
 	Counts    map[pinset.State]int `json:"counts"`                  // number of items in each state
+	Older     map[pinset.State]int `json:"older,omitempty"`         // how many of these are older versions, which count only while they lack copies
 	Here      int                  `json:"here"`                    // number of copies that this computer has, with those of older versions
 	Copies    int                  `json:"copies"`                  // minimum number of copies according to the cluster's policy
 	Fewest    int                  `json:"fewest"`                  // smallest number of copies that any item has
@@ -95,7 +121,7 @@ type Overview struct {
 	New       bool `json:"new,omitempty"`       // whether the cluster has never had a second member
 	Volunteer bool `json:"volunteer,omitempty"` // whether the items belong to another cluster, so that one copy is enough
 
-	OneCopy Affected `json:"one_copy,omitzero"` // CIDs that have one copy, and need no more; not counted for a single owner
+	OneCopy Affected `json:"one_copy,omitzero"` // items that have one copy, and need no more; not counted for a single owner
 
 	FewestOnline  int  `json:"fewest_online"`   // like Fewest, but only on the members that are online
 	Coded         bool `json:"coded,omitempty"` // whether an item has an erasure code; for it, Fewest counts the whole copies that would survive the same losses
@@ -105,7 +131,7 @@ type Overview struct {
 
 	Coming int `json:"coming,omitempty"` // number of assigned copies that members who are online still have to make, but at least one for each CID that has to move; the items can be safe meanwhile
 
-	Moving Affected `json:"moving,omitzero"` // CIDs that have their minimum only with surplus copies, such as those of a member that drains
+	Moving Affected `json:"moving,omitzero"` // items that have their minimum only with surplus copies, such as those of a member that drains
 
 	Short   int `json:"short,omitempty"`   // number of CIDs with fewer copies than their minimum
 	Stalled int `json:"stalled,omitempty"` // number of those that wait, and have made no progress for a day or expect no copy
@@ -140,8 +166,8 @@ func (q *ItemQuery) Finds(p *pinset.Pin) bool {
 	if q.Search == "" || strings.HasPrefix(p.CID.String(), q.Search) {
 		return true
 	}
-	name := strings.ToLower(p.Name)
-	for word := range strings.FieldsSeq(strings.ToLower(q.Search)) {
+	name := fold(p.Name)
+	for word := range strings.FieldsSeq(fold(q.Search)) {
 		if !strings.Contains(name, word) {
 			return false
 		}

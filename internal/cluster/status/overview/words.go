@@ -13,9 +13,7 @@ import (
 
 const titleCutOff = "No other member answers"
 
-// Describe returns a sentence such as "2 items were not found", without a period.
-func Describe(s pinset.State, items int) string { return describe(s, Affected{Items: items}) }
-
+// describe returns a sentence such as "2 items were not found", without a period.
 func describe(s pinset.State, a Affected) string {
 	one, many := "is", "are"
 	switch s {
@@ -77,9 +75,9 @@ func (o *Overview) setTitle() {
 // aboutItems returns what matters most about the items, and the states that this counts.
 func (o *Overview) aboutItems() (title string, about []pinset.State) {
 	if o.Verdict == pinset.VerdictAlone {
-		title = "You have the only copy of " + countItems(o.Counts[pinset.StateShortOfCopies])
+		title = "You have the only copy of " + o.In(pinset.StateShortOfCopies).String()
 		if o.Linked {
-			title = "The linked cluster keeps " + countItems(o.Counts[pinset.StateShortOfCopies]) + ", which counts as one copy"
+			title = "The linked cluster keeps " + o.In(pinset.StateShortOfCopies).String() + ", which counts as one copy"
 		}
 		if o.Holes {
 			title += ", and some data was not found"
@@ -132,7 +130,7 @@ func (o *Overview) allSafe() string {
 	case o.Items == 2:
 		return "Both items are safe"
 	}
-	return "All " + Describe(pinset.StateSafe, o.Items)
+	return "All " + describe(pinset.StateSafe, o.All())
 }
 
 // aboutOneCopy returns a title such as "1 of 12 items has only one copy".
@@ -142,7 +140,7 @@ func (o *Overview) aboutOneCopy() string {
 	switch {
 	case n == 0:
 		return "Some items have only one copy"
-	case o.OneCopy.Rows == 0 && n < o.Items: // older versions can make it more
+	case o.OneCopy.Rows+o.OneCopy.Older == 0 && n < o.Items:
 		subject = humanize.Comma(int64(n)) + " of " + countItems(o.Items)
 	}
 	return subject + " " + english.PluralWord(n, "has", "have") + " only one copy"
@@ -153,9 +151,9 @@ func (o *Overview) aboutOneCopy() string {
 func (o *Overview) counting(states ...pinset.State) (title string, about []pinset.State) {
 	var clauses []string
 	for _, s := range states {
-		if n := o.Counts[s]; n > 0 {
+		if o.Counts[s] > 0 {
 			about = append(about, s)
-			clauses = append(clauses, Describe(s, n))
+			clauses = append(clauses, describe(s, o.In(s)))
 		}
 	}
 
