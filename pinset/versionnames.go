@@ -11,17 +11,14 @@ import (
 
 // A message names an item only if it is about all its versions. Otherwise it names the versions.
 
-// ShownNumber returns the number under which people know a version.
-func (p Pin) ShownNumber() uint64 { return p.Number + 1 }
-
 // NameVersions returns a text such as "version 2 of Photos", "versions 2 and 5 of Photos" or "12 versions of Photos".
-func NameVersions(item string, numbers ...uint64) string {
+func NameVersions(item string, numbers ...int) string {
 	if len(numbers) > 3 {
 		return fmt.Sprintf("%d versions of %s", len(numbers), item)
 	}
 	var words []string
 	for _, n := range slices.Sorted(slices.Values(numbers)) {
-		words = append(words, strconv.FormatUint(n, 10))
+		words = append(words, strconv.Itoa(n))
 	}
 	return english.PluralWord(len(words), "version ", "versions ") + english.WordSeries(words, "and") + " of " + item
 }
@@ -39,9 +36,9 @@ func CountItems(items, versions int) string {
 
 // HasOtherVersion reports whether an item has a version whose number is not among the given ones.
 // After an error, it returns false.
-func HasOtherVersion(ctx context.Context, state PinFinder, key ItemKey, numbers ...uint64) bool {
+func HasOtherVersion(ctx context.Context, state PinFinder, key ItemKey, numbers ...int) bool {
 	for p, err := range state.QueryPins(ctx, PinQuery{Item: key.ID}) {
-		if err == nil && p.ItemKey() == key && !p.IsPlaceholder() && !slices.Contains(numbers, p.ShownNumber()) {
+		if err == nil && p.ItemKey() == key && !p.IsPlaceholder() && !slices.Contains(numbers, p.VersionNumber()) {
 			return true
 		}
 	}

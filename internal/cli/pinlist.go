@@ -272,7 +272,7 @@ func printRestored(c *cli.Context, r history.Restored) (err error) {
 	p := r.Pin.Pin
 	name := pinName(p)
 	if r.ItemStayed {
-		name = pinset.NameVersions(name, p.ShownNumber())
+		name = pinset.NameVersions(name, p.VersionNumber())
 	}
 
 	switch {

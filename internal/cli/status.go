@@ -139,7 +139,7 @@ func statusAll(c *cli.Context, running *restclient.Client) error {
 
 		for i, p := range sum.Pins {
 			if newest().Replaces(p) {
-				sum.Pins[i].Name = pinset.NameVersions(cmp.Or(p.Name, "an unnamed item"), p.ShownNumber())
+				sum.Pins[i].Name = pinset.NameVersions(cmp.Or(p.Name, "an unnamed item"), p.VersionNumber())
 			}
 		}
 		for i, h := range sum.Holdings {

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -20,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -38,10 +40,38 @@ func withdraw(c *cli.Context, running *restclient.Client, arg string) error {
 		return err
 	}
 	w := &withdrawal{c: c, running: running, at: at}
-	if err := w.findNewest(); err != nil {
-		return err
+	paths, err := w.spellings()
+	for _, w.at.Path = range paths {
+		if err == nil {
+			err = w.withdrawPath()
+		}
 	}
-	found, err := restclient.Call(c.Context, running, cluster.GetWithdrawal, w.at)
+	return err
+}
+
+// spellings returns the paths under which the versions have what was typed: a Mac spells accents in its own way.
+func (w *withdrawal) spellings() (paths []string, err error) {
+	versions, err := w.findNewest()
+	if err != nil || !spelling.CanVary(w.at.Path) {
+		return []string{w.at.Path}, err
+	}
+
+	removed, err := w.removedVersions()
+	for _, v := range append(versions, removed...) {
+		stored := storedPath(w.c, w.running, v.CID.String()+"/"+w.at.Path)
+		if _, path, _ := strings.Cut(stored, "/"); !slices.Contains(paths, path) && !lacksPath(browse.Mark(w.c.Context, browse.Files), w.running, stored) {
+			paths = append(paths, path)
+		}
+	}
+	if len(paths) == 0 {
+		paths = []string{w.at.Path}
+	}
+	return paths, err
+}
+
+func (w *withdrawal) withdrawPath() error {
+	c := w.c
+	found, err := restclient.Call(c.Context, w.running, cluster.GetWithdrawal, w.at)
 	if err != nil {
 		return err
 	}
@@ -62,14 +92,14 @@ func withdraw(c *cli.Context, running *restclient.Client, arg string) error {
 
 func isUnreplaced(v pinset.Pin) bool { return v.ReplacedBy() == "" }
 
-// findNewest names the item by its newest version.
-func (w *withdrawal) findNewest() error {
+// findNewest names the item by its newest version, and returns all.
+func (w *withdrawal) findNewest() ([]pinset.Pin, error) {
 	versions, err := allVersionsOf(w.c, w.running, w.at.CID, &w.at.Owner)
 	if len(versions) > 0 {
 		w.newest = versions[len(versions)-1]
 		w.at.CID, w.at.Owner = w.newest.CID, w.newest.Owner
 	}
-	return err
+	return versions, err
 }
 
 func (w *withdrawal) question(found cluster.Withdrawal) string {

@@ -74,7 +74,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 		}
 		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
 		if err != nil {
-			out.Unread = append(out.Unread, numberOf(v.Pin))
+			out.Unread = append(out.Unread, v.Pin.VersionNumber())
 			continue
 		}
 
@@ -82,7 +82,7 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 		gone := versions[i+1+next].Pin.Created
 		for _, f := range later.deleted(d) {
 			if path == "" || strings.HasPrefix(f.Name+"/", path+"/") {
-				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), numberOf(v.Pin), refOf(v.Pin), gone})
+				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), v.Pin.VersionNumber(), refOf(v.Pin), gone})
 			}
 		}
 		newer = v.Pin
@@ -133,7 +133,7 @@ func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, pa
 	out := []FileVersion{}
 	contents := map[string]string{} // by the key of the version
 	for i, v := range versions {
-		row := FileVersion{Version: numberOf(v.Pin), Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
+		row := FileVersion{Version: v.Pin.VersionNumber(), Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
 		content := ""
 		if f := found[i]; f != nil {
 			link := f.Link

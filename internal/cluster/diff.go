@@ -74,7 +74,7 @@ func (f *Folders) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, e
 	path := cleanPath(q.Path)
 	isAsked := func(name string) bool { return path == "" || strings.HasPrefix(name+"/", path+"/") }
 	changes := slices.DeleteFunc(d.Changes(), func(c dagwalk.Change) bool { return !isAsked(c.Name) && !isAsked(c.From) })
-	out := VersionDiff{From: numberOf(before), To: numberOf(versions[to].Pin), Counts: dagwalk.Count(changes), Files: []FileChange{}}
+	out := VersionDiff{From: before.VersionNumber(), To: versions[to].Pin.VersionNumber(), Counts: dagwalk.Count(changes), Files: []FileChange{}}
 	for _, c := range changes {
 		out.Files = append(out.Files, FileChange{Change: string(c.Kind), File: api.NewLink(c.Link), From: c.From})
 	}

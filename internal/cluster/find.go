@@ -66,8 +66,6 @@ func (f Found) VersionRanges() string {
 	return strings.Join(ranges, ",")
 }
 
-func numberOf(version pinset.Pin) int { return int(version.Number) + 1 }
-
 var errStopped = errors.New("the caller has stopped the search")
 
 // FindFiles searches inside items, and yields what it finds at once. It keeps no index. It reads
@@ -154,7 +152,7 @@ func (c *Cluster) findInItem(ctx context.Context, versions []pinset.Pin, search 
 		found.Item = search.Name
 		for i, v := range versions {
 			if isIn(i) {
-				found.Versions = append(found.Versions, numberOf(v))
+				found.Versions = append(found.Versions, v.VersionNumber())
 				found.Pin = refOf(v)
 				found.Created = cmp.Or(found.Created, v.Created)
 			}

@@ -86,16 +86,16 @@ type Change struct {
 // Version says which version of which item a pin is.
 type Version struct {
 	Item   pinset.ItemKey
-	Number uint64
+	Number int
 }
 
-func versionOf(p pinset.Pin) Version { return Version{p.ItemKey(), p.ShownNumber()} }
+func versionOf(p pinset.Pin) Version { return Version{p.ItemKey(), p.VersionNumber()} }
 
 // touchedItem is an item of which a change has added or removed some versions.
 type touchedItem struct {
 	health.EventItem
 	key       pinset.ItemKey
-	numbers   []uint64
+	numbers   []int
 	hasOthers bool // whether the item also has versions that the change is not about
 }
 
@@ -134,8 +134,8 @@ func (c Change) findOtherVersions(ctx context.Context, state pinset.PinFinder, l
 	}
 }
 
-func (t *touchedItem) hasNumberBesides(numbers []uint64) bool {
-	return slices.ContainsFunc(t.numbers, func(n uint64) bool { return !slices.Contains(numbers, n) })
+func (t *touchedItem) hasNumberBesides(numbers []int) bool {
+	return slices.ContainsFunc(t.numbers, func(n int) bool { return !slices.Contains(numbers, n) })
 }
 
 // list names the whole items of a change, and then the versions of other items.
@@ -145,7 +145,7 @@ func (c Change) list() string {
 	}
 
 	var whole, partial []health.EventItem
-	var numbers []uint64
+	var numbers []int
 	for _, item := range c.touched {
 		if item.hasOthers {
 			partial = append(partial, item.EventItem)

@@ -78,9 +78,9 @@ func NameRemoved(name string, group []Removed) string {
 	if !group[0].ItemStays {
 		return name
 	}
-	var numbers []uint64
+	var numbers []int
 	for _, r := range group {
-		numbers = append(numbers, r.Pin.ShownNumber())
+		numbers = append(numbers, r.Pin.VersionNumber())
 	}
 	return pinset.NameVersions(name, numbers...)
 }

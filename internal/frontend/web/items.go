@@ -365,7 +365,7 @@ func (s *Server) removeItems(r *http.Request) (*notice, error) {
 		case !isOlder[p.Key()]:
 			names = append(names, nameOf(&p))
 		case !isWhole[p.ItemKey()]:
-			names = append(names, pinset.NameVersions(nameOf(&p), p.ShownNumber()))
+			names = append(names, pinset.NameVersions(nameOf(&p), p.VersionNumber()))
 			versions++
 		}
 	}

@@ -132,7 +132,7 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	text := "Removed " + pinset.NameVersions(nameOf(&removed.Pin), removed.ShownNumber()) + s.stillShared(r, gateway.RemovedData{CID: id})
+	text := "Removed " + pinset.NameVersions(nameOf(&removed.Pin), removed.VersionNumber()) + s.stillShared(r, gateway.RemovedData{CID: id})
 	return &notice{Text: text, Undo: "/web/items/restore",
 		With: map[string]string{"form": "restore", "cid": removedRef(&pinset.Pin{CID: id, Owner: owner})}}, nil
 }
