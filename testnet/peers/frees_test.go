@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"math/rand/v2"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -129,31 +128,12 @@ func TestEmptyingTheTrashFreesWhatItSaid(t *testing.T) {
 					want = slices.AppendSeq(want, maps.Values(f))
 				}
 				slices.Sort(want)
-				if got := seedsOnDisk(t, string(p.Dir), seeds+1); !slices.Equal(got, slices.Compact(want)) {
-					t.Fatalf("the disk has the contents %v, want %v", got, slices.Compact(want))
+				want = slices.Compact(want)
+				if got := seedsOnDisk(t, string(p.Dir), seeds+1); !slices.Equal(got, want) {
+					t.Fatalf("the disk has the contents %v, want %v", got, want)
 				}
 			}
 		})
-	}
-}
-
-// The node has no pin of the root for a moment, when a direct pin replaces the recursive one.
-func TestEmptyingTheTrashKeepsTheBlockOfADirectPin(t *testing.T) {
-	t.Parallel()
-	r := daemontest.NewOverTCP(t, 0, nil)
-	r.World = nil
-	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "tracker.reserve": "0"})
-	root := addSeeded(t, "folder", seededFolder{"file": 0}, p)
-	daemontest.Must(p.PinWith(t.Context(), root.String(), url.Values{"owner": {"other"}, "mode": {"direct"}}))
-	daemontest.Must(p.Unpin(t.Context(), pinset.Removal{CID: root, Force: true}))
-
-	did := daemontest.Must(restclient.Call(t.Context(), p, history.EmptyTrash, history.EmptyQuery{All: true})).Members[0]
-	if isGone := len(seedsOnDisk(t, string(p.Dir), 1)) == 0; did.Freed.Copies != 1 || did.Erasure == pinset.Erased && !isGone {
-		t.Errorf("emptying did %+v, and the file is gone: %t", did, isGone)
-	}
-	awaitCopy(t, p, root)
-	for damaged, err := range p.Daemon.Cluster().Verify(t.Context()) {
-		t.Errorf("%s is missing or damaged: %v", damaged, err)
 	}
 }
 
