@@ -48,7 +48,7 @@ func checkWithdrawal(item pinset.Item, path string) (clean string, err error) {
 	case err != nil:
 		return "", err
 	case path == "":
-		return "", pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With("--all-versions", item.Newest().CID))
+		return "", pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(pinset.Name(item.Newest().Title())))
 	case len(item.Conflicts) > 0:
 		return "", pinset.Errorf(pinset.KindConflict, "two members have changed %q at the same time", item.Name).
 			WithHint("first end that conflict. To see how: %s", pinset.DoPinVersions.With(item.Newest().CID))
