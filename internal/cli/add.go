@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -314,12 +315,13 @@ func folderPatterns(c *cli.Context, path string) ([]string, error) {
 	if err != nil || c.String("api") != "" {
 		return ignorePatterns(c), err
 	}
+	name := cmp.Or(c.String("name"), save.Shorten(folder.Name(path), pinset.MaxName))
 	if c.Bool("only-hash") { // changes nothing
-		known, err := restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path}))
+		known, err := restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path, Name: name}))
 		return append(known, ignorePatterns(c)...), err
 	}
 
-	change := follow.PatternChange{Path: path, Ignore: ignorePatterns(c), Unignore: *c.Generic("unignore").(*patterns), UnignoreAll: c.Bool("unignore-all")}
+	change := follow.PatternChange{Path: path, Name: name, Ignore: ignorePatterns(c), Unignore: *c.Generic("unignore").(*patterns), UnignoreAll: c.Bool("unignore-all")}
 	return restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(change))
 }
 

@@ -357,7 +357,7 @@ func printMirrors(c *cli.Context, all []pinset.Mirror) {
 		return
 	}
 
-	t := newTable(c, "MIRROR", "OF", "TO FETCH", "ITEMS", "SIZE", "LAST CHANGE", "NOTE")
+	t := newTable(c, "MIRROR", "OF", "TO FETCH", "VERSIONS", "SIZE", "LAST CHANGE", "NOTE")
 	for _, m := range all {
 		who := m.Name
 		of := cmp.Or(m.OfName, m.Of)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
@@ -17,11 +16,10 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -56,8 +54,13 @@ func (w *withdrawal) spellings() (paths []string, err error) {
 		return []string{w.at.Path}, err
 	}
 
-	removed, err := w.removedVersions()
-	for _, v := range append(versions, removed...) {
+	removed, err := w.removedPins()
+	for _, r := range removed {
+		if w.isOwn(r) && isStored(r) {
+			versions = append(versions, r.Pin)
+		}
+	}
+	for _, v := range versions {
 		stored := storedPath(w.c, w.running, v.CID.String()+"/"+w.at.Path)
 		if _, path, _ := strings.Cut(stored, "/"); !slices.Contains(paths, path) && !lacksPath(browse.Mark(w.c.Context, browse.Files), w.running, stored) {
 			paths = append(paths, path)
@@ -83,11 +86,29 @@ func (w *withdrawal) withdrawPath() error {
 		}
 	}
 	if len(had) > 0 {
+		if err := w.ignoreInLaterAdds(); err != nil {
+			return err
+		}
 		if found, err = w.run(); err != nil {
 			return err
 		}
 	}
 	return w.report(had, found)
+}
+
+// ignoreInLaterAdds keeps `add -r` on this computer from bringing the path back.
+func (w *withdrawal) ignoreInLaterAdds() error {
+	if !w.isAddedFolder() {
+		return nil
+	}
+	change := follow.PatternChange{Item: w.newest.ID(), Ignore: []string{folder.PatternFor(w.at.Path)}}
+	_, err := restclient.Call(w.c.Context, w.running, follow.Patterns, api.BodyOf(change))
+	return err
+}
+
+// isAddedFolder reports whether this computer may have added the item from its disk.
+func (w *withdrawal) isAddedFolder() bool {
+	return w.newest.IsPersonal() && w.newest.Type().Purpose != pinset.PurposeSource && w.c.String("api") == ""
 }
 
 func isUnreplaced(v pinset.Pin) bool { return v.ReplacedBy() == "" }
@@ -104,7 +125,7 @@ func (w *withdrawal) findNewest() ([]pinset.Pin, error) {
 
 func (w *withdrawal) question(found cluster.Withdrawal) string {
 	text := fmt.Sprintf("This takes %q out of %s of %q, which get new CIDs.", w.at.Path, versionList(found.Having), w.newest.Title())
-	if w.newest.IsFollowedFolder() {
+	if w.newest.IsFollowedFolder() || w.isAddedFolder() {
 		text += " It stays on your disk, and is ignored from now on."
 	}
 	for _, s := range w.sharesOf(found.Having) {
@@ -158,7 +179,7 @@ func (w *withdrawal) run() (left cluster.Withdrawal, err error) {
 		}
 		if names := cmp.Or(w.names(left.WaitsFor), "the members"); names != said {
 			said = names
-			fmt.Fprintf(w.c.App.ErrWriter, "waiting until %s have the new versions; the old ones go then, also after Ctrl-C\n", names)
+			fmt.Fprintf(w.c.App.ErrWriter, "waiting until the new versions have reached %s; the old ones go then, also after Ctrl-C\n", names)
 		}
 		if err := wait.Sleep(w.c.Context, pause.Next()); err != nil {
 			return left, err
@@ -174,85 +195,4 @@ func (w *withdrawal) names(ids []peer.ID) string {
 		}
 	}
 	return strings.Join(names, ", ")
-}
-
-// report says what still has the content, and whose turn it is. had are the versions that had the path at first.
-func (w *withdrawal) report(had []pinset.Pin, left cluster.Withdrawal) error {
-	c := w.c
-	removed, err := w.removedVersions()
-	if err != nil {
-		return err
-	}
-	q := cluster.TraceQuery{Path: w.at.Path}
-	for _, v := range slices.Concat(removed, left.Having) {
-		q.Versions = append(q.Versions, v.CID)
-	}
-	traces, err := restclient.Call(c.Context, w.running, cluster.FindTraces, q)
-	if err != nil {
-		return err
-	}
-	removed = slices.DeleteFunc(removed, func(v pinset.Pin) bool { return !slices.ContainsFunc(traces.Versions, v.CID.Equals) })
-	name := w.newest.Title()
-	if len(had)+len(removed)+len(left.Unread) == 0 {
-		return pinset.NotFound("no version of %q has %q, and neither has the trash", name, w.at.Path).WithHint("%s", pinset.DoPinVersions.With(shell.Quote(name)))
-	}
-
-	var lines []string
-	say := func(format string, a ...any) { lines = append(lines, advise(c, format, a...)) }
-	if len(left.Having)+len(left.Unread) == 0 {
-		say("no version of %q has %q now", name, w.at.Path)
-	}
-	for _, t := range traces.Files {
-		say("the same content is still in %q, version %d", strings.TrimSuffix(t.Item+"/"+t.Path, "/"), t.Version)
-	}
-	if traces.Unsearched > 0 {
-		say("%s could not be searched for the same content", count(traces.Unsearched, "item"))
-	}
-	for _, s := range w.sharesOf(slices.Concat(removed, left.Having)) {
-		say("the share link to %q still shows it; to end it: %s", s.Name, pinset.DoShareRm.With(s.CID))
-	}
-	if a, err := restclient.Get(c.Context, w.running, members.GetAgreement); err == nil && len(a.Offline) > 0 {
-		say("%s will hear of this when they are online again", w.names(a.Offline))
-	}
-	if len(removed) > 0 {
-		say("the trash still has it, in %s. To delete that now:", count(len(removed), "removed version"))
-		say("  an admin: %s", pinset.DoTrashEmpty.With(cidsOf(removed)...))
-		say("  then each other member: %s", pinset.DoTrashAccept)
-		say("  then each member with Kubo: ipfs repo gc")
-	}
-
-	fields := map[string]any{"item": name, "path": w.at.Path, "left": left, "removed": removed, "traces": traces}
-	return cmp.Or(printResult(c, fields, strings.Join(lines, "\n")), w.unfinished(left))
-}
-
-func cidsOf(pins []pinset.Pin) (cids []any) {
-	for _, p := range pins {
-		cids = append(cids, p.CID)
-	}
-	return cids
-}
-
-func (w *withdrawal) removedVersions() (versions []pinset.Pin, err error) {
-	seen := cid.NewSet()
-	for r, err := range restclient.Stream(w.c.Context, w.running, history.ListRemoved, history.Query{}) {
-		if err != nil {
-			return nil, err
-		}
-		if r.Change == "" && r.Pin.ItemKey() == w.newest.ItemKey() && seen.Visit(r.Pin.CID) {
-			versions = append(versions, r.Pin)
-		}
-	}
-	return versions, nil
-}
-
-func (w *withdrawal) unfinished(left cluster.Withdrawal) error {
-	switch {
-	case len(left.Unread) > 0:
-		return pinset.Errorf(pinset.KindUnavailable, "%s could not be read, and may still have %q", count(len(left.Unread), "version"), w.at.Path).
-			WithHint("run the same command when more members are online")
-	case len(left.Having) > 0:
-		return pinset.Errorf(pinset.KindUnavailable, "%q stays in %s until %s have the new versions", w.at.Path, versionList(left.Having), cmp.Or(w.names(left.WaitsFor), "enough members")).
-			WithHint("pinfold goes on by itself. To check, run the same command again")
-	}
-	return nil
 }

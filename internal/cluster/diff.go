@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -74,6 +75,13 @@ func (f *Folders) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, e
 	path := cleanPath(q.Path)
 	isAsked := func(name string) bool { return path == "" || strings.HasPrefix(name+"/", path+"/") }
 	changes := slices.DeleteFunc(d.Changes(), func(c dagwalk.Change) bool { return !isAsked(c.Name) && !isAsked(c.From) })
+	if len(changes) == 0 && path != "" {
+		found, unread, err := dagwalk.FindPath(ctx, trees, path)
+		if cmp.Or(found...) == nil {
+			return VersionDiff{}, cmp.Or[error](err, cmp.Or(unread...), pinset.NotFound("neither of these versions has %q", path))
+		}
+	}
+
 	out := VersionDiff{From: before.VersionNumber(), To: versions[to].Pin.VersionNumber(), Counts: dagwalk.Count(changes), Files: []FileChange{}}
 	for _, c := range changes {
 		out.Files = append(out.Files, FileChange{Change: string(c.Kind), File: api.NewLink(c.Link), From: c.From})

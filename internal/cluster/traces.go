@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -17,20 +19,23 @@ const (
 	maxTraces = 20
 )
 
-// emptyFolder needs no block.
-var emptyFolder = cid.MustParse("bafyaabakaieac")
-
 // TraceQuery contains the parameters of FindTraces.
 type TraceQuery struct {
-	Path     string    `query:"path"` // of a file or folder
-	Versions []cid.Cid `body:"json"`  // that may have it, also removed ones
+	Path     string         `query:"path"` // of a file or folder
+	Versions TracedVersions `body:"json"`
+}
+
+// TracedVersions are the versions that FindTraces reads besides those of the items.
+type TracedVersions struct {
+	Own   []cid.Cid `json:"own"`   // that may have the path, also removed ones
+	Other []cid.Cid `json:"other"` // removed versions of other items
 }
 
 // Traces says what has the content of a withdrawn file or folder.
 type Traces struct {
-	Versions   []cid.Cid `json:"versions"`             // those of the request that have the path, and can still be read
+	Versions   []cid.Cid `json:"versions"`             // those of the request that have the path, or its content under any name
 	Files      []Trace   `json:"files"`                // at most 20
-	Unsearched int       `json:"unsearched,omitempty"` // number of items that could not be searched in time
+	Unsearched int       `json:"unsearched,omitempty"` // number of items and versions that could not be searched in time
 }
 
 // Trace is a file that the cluster keeps.
@@ -42,68 +47,82 @@ type Trace struct {
 
 // FindTraces searches all items for the files that some versions have at a path, whatever their names and dates.
 func (f *Folders) FindTraces(ctx context.Context, q TraceQuery) (Traces, error) {
-	ctx, cancel := context.WithTimeout(browse.Mark(ctx, browse.Items), traceTime)
+	ctx, cancel := context.WithTimeout(pinset.MembersOnly(browse.Mark(ctx, browse.Items)), traceTime)
 	defer cancel()
-	c := f.cluster
-	out := Traces{Versions: []cid.Cid{}, Files: []Trace{}}
+	t := tracer{cluster: f.cluster, contents: map[string]bool{}, Traces: Traces{Versions: []cid.Cid{}, Files: []Trace{}}}
 
-	contents := map[string]bool{}
-	for _, k := range q.Versions {
-		entry, _ := f.entryIn(ctx, pinset.Pin{CID: k}, cleanPath(q.Path)) // a version that nobody sends is gone
-		if !entry.Defined() {
-			continue
-		}
-		out.Versions = append(out.Versions, k)
-		files, err := c.newFiles(ctx, pinset.Pin{CID: emptyFolder}, dagwalk.Tree{DAG: c.fetcher.Reader(ctx, k), Root: entry})
-		if err != nil {
-			out.Unsearched++
-		}
-		for _, file := range files {
-			contents[file.Content] = file.Size > 0
+	var withdrawn []dagwalk.Tree
+	for _, k := range q.Versions.Own {
+		switch entry, err := f.entryIn(ctx, pinset.Pin{CID: k}, cleanPath(q.Path)); {
+		case err != nil:
+			t.Unsearched++
+		case entry.Defined():
+			t.Versions = append(t.Versions, k)
+			withdrawn = append(withdrawn, dagwalk.Tree{DAG: f.cluster.fetcher.Reader(ctx, k), Root: entry, Size: 1}) // a raw root counts as not empty
 		}
 	}
-	if len(contents) == 0 {
-		return out, nil
+	t.eachFile(ctx, withdrawn, func(e *unixfs.Entry) { t.contents[e.Content] = e.Size > 0 })
+	if len(t.contents) == 0 {
+		return t.Traces, nil
 	}
 
-	for item, err := range pinset.Items(c.state.QueryPins(context.WithoutCancel(ctx), pinset.PinQuery{})) {
+	t.searchRemoved(ctx, slices.Concat(q.Versions.Own, q.Versions.Other))
+	for item, err := range pinset.Items(f.cluster.state.QueryPins(context.WithoutCancel(ctx), pinset.PinQuery{})) {
 		if err != nil {
-			return out, err
+			return t.Traces, err
 		}
-		if err := c.traceIn(ctx, item, contents, &out); err != nil {
-			out.Unsearched++
-		}
+		t.searchItem(ctx, item)
 	}
-	return out, nil
+	return t.Traces, nil
 }
 
-// traceIn reads each version only where it differs from the one after it.
-func (c *Cluster) traceIn(ctx context.Context, item pinset.Item, contents map[string]bool, out *Traces) error {
-	after := pinset.Pin{CID: emptyFolder}
-	for _, v := range slices.Backward(item.Versions) {
-		if v.Mode == pinset.Direct || v.IsAlias() || v.ReplacedBy() != "" || ctx.Err() != nil {
-			continue
+type tracer struct {
+	cluster  *Cluster
+	contents map[string]bool // see unixfs.ContentOf; an empty file is no trace
+	Traces
+}
+
+// eachFile visits the different files of some trees, and counts it if one cannot be read.
+func (t *tracer) eachFile(ctx context.Context, trees []dagwalk.Tree, visit func(*unixfs.Entry)) {
+	unread, err := dagwalk.Find(ctx, trees, dagwalk.Search{Matches: func(string, bool) bool { return true }}, func(e *unixfs.Entry) error {
+		if !e.Dir && !e.Missing {
+			visit(e)
 		}
-		files, err := c.newFiles(ctx, after, c.tree(ctx, v))
-		if err != nil {
-			return err
-		}
-		for _, file := range files {
-			if contents[file.Content] && len(out.Files) < maxTraces {
-				out.Files = append(out.Files, Trace{v.Title(), v.VersionNumber(), file.Name})
+		return nil
+	})
+	if cmp.Or(append(unread, err)...) != nil {
+		t.Unsearched++
+	}
+}
+
+func (t *tracer) searchRemoved(ctx context.Context, versions []cid.Cid) {
+	var trees []dagwalk.Tree
+	for _, k := range versions {
+		trees = append(trees, t.cluster.tree(ctx, pinset.Pin{CID: k}))
+	}
+	t.eachFile(ctx, trees, func(e *unixfs.Entry) {
+		for i, k := range versions {
+			if t.contents[e.Content] && e.In(i) && !slices.Contains(t.Versions, k) {
+				t.Versions = append(t.Versions, k)
 			}
 		}
-		after = v
-	}
-	return ctx.Err()
+	})
 }
 
-// newFiles returns the files of a tree that a version lacks, or has with other content.
-func (c *Cluster) newFiles(ctx context.Context, known pinset.Pin, tree dagwalk.Tree) ([]dagwalk.File, error) {
-	before := dagwalk.Tree{DAG: tree.DAG, Root: known.CID}
-	if known.CID != emptyFolder {
-		before = c.tree(ctx, known)
+// searchItem names the newest version that has each path.
+func (t *tracer) searchItem(ctx context.Context, item pinset.Item) {
+	versions := slices.DeleteFunc(FindQuery{AllVersions: true}.versionsOf(item), func(v pinset.Pin) bool { return v.ReplacedBy() != "" || v.IsAlias() })
+	var trees []dagwalk.Tree
+	for _, v := range versions {
+		trees = append(trees, t.cluster.tree(ctx, v))
 	}
-	d, err := dagwalk.Compare(ctx, before, tree)
-	return append(d.Added, d.Changed...), err
+
+	t.eachFile(ctx, trees, func(e *unixfs.Entry) {
+		for i, v := range slices.Backward(versions) {
+			if t.contents[e.Content] && e.In(i) && len(t.Files) < maxTraces {
+				t.Files = append(t.Files, Trace{v.Title(), v.VersionNumber(), e.Name})
+				break
+			}
+		}
+	})
 }

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -11,6 +12,7 @@ import (
 
 // Patterns keep files from the other members, so they must not end with a source or a command. The
 // file "former" has the patterns of each folder by its path, and the locations of removed sources by their names.
+// The patterns of a withdrawal wait there by their item, because a pin does not tell from which path it was added.
 
 // Patterns is the endpoint with which `pinfold add` shares the patterns of a folder with later commands.
 var Patterns = api.Endpoint[api.Body[PatternChange], []string]{Method: "POST", Path: "/ignore-patterns", Scope: pinset.ScopeAdmin,
@@ -22,6 +24,9 @@ type PatternChange struct {
 	Ignore      []string `json:"ignore,omitempty"`
 	Unignore    []string `json:"unignore,omitempty"`
 	UnignoreAll bool     `json:"unignore_all,omitempty"`
+
+	Name string        `json:"name,omitempty"` // of the item to which the folder is added
+	Item pinset.ItemID `json:"item,omitempty"` // in place of path: the item, whose folder gets the patterns when it is added again
 }
 
 // over returns the changed patterns. Their order matters, so one that is given again moves to the end.
@@ -49,6 +54,14 @@ func (f *Follower) PatternRoute() api.Route {
 			return nil, pinset.Forbidden("only the commands on this computer may use its folders' patterns")
 		}
 
+		if id := in.Value.Item; id != 0 {
+			patterns := in.Value.over(f.former.get(itemKey(id)).Ignore)
+			return patterns, f.former.set(itemKey(id), location{Kind: KindFolder, FolderOptions: FolderOptions{Ignore: patterns}})
+		}
+		if err := f.adoptPatterns(ctx, in.Value.Name, in.Value.Path); err != nil {
+			return nil, err
+		}
+
 		old := f.patternsOf(in.Value.Path)
 		if err := in.Value.check(old); err != nil {
 			return nil, err
@@ -64,6 +77,25 @@ func pathKey(path string) string {
 		path = real
 	}
 	return "\t" + path
+}
+
+func itemKey(id pinset.ItemID) string { return fmt.Sprint("\t\t", id) }
+
+// adoptPatterns gives a folder the patterns that wait for the item that was added from it under a name.
+func (f *Follower) adoptPatterns(ctx context.Context, name, path string) error {
+	_, added, err := f.cfg.Pins.AddedFrom(ctx, name, path)
+	if err != nil || !added.CID.Defined() {
+		return err
+	}
+	waiting := PatternChange{Ignore: f.former.get(itemKey(added.ID())).Ignore}
+	if len(waiting.Ignore) == 0 {
+		return nil
+	}
+
+	if err := f.rememberPatterns(path, waiting.over(f.patternsOf(path))); err != nil {
+		return err
+	}
+	return f.former.forget(itemKey(added.ID()))
 }
 
 func (f *Follower) patternsOf(path string) (patterns []string) {

@@ -171,7 +171,7 @@ func (s *Server) undoChange(r *http.Request) (*notice, error) {
 
 	newest := versions[len(versions)-1].Pin
 	if len(versions) < 2 || newest.CID.String() != r.PostForm.Get("cid") || newest.Owner != r.PostForm.Get("owner") {
-		return nil, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", newest.Name).WithHint("look at that version, and try again")
+		return nil, pinset.Errorf(pinset.KindConflict, "%q has changed again in the meantime, so nothing was undone", newest.Name)
 	}
 	_, err = s.API.Unpin(r.Context(), pinset.Removal{CID: newest.CID, Owner: newest.Owner})
 	r.PostForm.Set("then", fileAddress(before.String(), ""))
