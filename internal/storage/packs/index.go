@@ -151,6 +151,10 @@ func (x *index) reopen(failed *pebbledb.DB) error {
 	}
 
 	x.closeLocked()
+	if err := x.inspect(); err != nil {
+		return x.judge(err)
+	}
+
 	x.mustReopen.Store(false)
 	db, writeErr := x.openPebble(false)
 	if writeErr != nil {
@@ -170,6 +174,26 @@ func (x *index) reopen(failed *pebbledb.DB) error {
 	}
 	x.saves, x.id = max(x.saves, last), cmp.Or(id, rand.Text()) // a save that has failed can be there
 	return x.judge(errors.Join(err, writeErr))
+}
+
+// inspect finds out whether the index has files of another one. It only reads, because pebble v2.1.6 ends the
+// process if it flushes two keys with one sequence number.
+func (x *index) inspect() (err error) {
+	if _, err := x.fs.Stat(x.dir); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	db, err := x.openPebble(true)
+	if errors.Is(err, pebble.ErrDBDoesNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { _ = db.Close() }()
+	defer disk.CatchDamage(&err)()
+
+	_, _, _, err = lastSave(db)
+	return err
 }
 
 func (x *index) closeLocked() {
