@@ -134,8 +134,8 @@ func (it Item) Sides() (sides []Pin) {
 }
 
 // Bases returns the latest versions that two others both include. There are several if both have
-// merged the same conflict. It returns none if such a version was removed, because an older one would
-// not show what was deleted since.
+// merged the same conflict. It returns none if such a version was removed or rewritten, because
+// the one in its place would not show what was deleted since.
 func (it Item) Bases(a, b Pin) (bases []Pin) {
 	for _, v := range slices.Backward(it.Versions) {
 		isOlder := v.Number < min(a.Number, b.Number)
@@ -145,6 +145,9 @@ func (it Item) Bases(a, b Pin) (bases []Pin) {
 		}
 	}
 
+	if slices.ContainsFunc(bases, Pin.IsRewritten) {
+		return nil
+	}
 	for member, n := range a.Seen {
 		common := min(n, b.Seen[member])
 		hasIt := func(base Pin) bool {

@@ -37,12 +37,21 @@ func findInFolder(c *cli.Context, running *restclient.Client, arg string) (api.F
 
 // findFolder is like findInFolder, but prints nothing. It returns the item if arg has its name.
 func findFolder(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, pinset.Item, error) {
+	at, item, err := findFolderAsTyped(c, running, arg)
+	if err == nil {
+		_, at.Path, _ = strings.Cut(storedPath(c, running, at.CID.String()+"/"+at.Path), "/")
+	}
+	return at, item, err
+}
+
+// findFolderAsTyped is findFolder, but leaves the accents of the path alone.
+func findFolderAsTyped(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, pinset.Item, error) {
 	path, versions, err := findVersions(c, running, arg)
 	if err != nil {
 		return api.FolderChange{}, pinset.Item{}, err
 	}
 
-	root, below, _ := strings.Cut(storedPath(c, running, path), "/")
+	root, below, _ := strings.Cut(path, "/")
 	at := api.FolderChange{CID: cid.MustParse(root), Path: below}
 	var item pinset.Pin
 	if len(versions) > 0 {

@@ -12,7 +12,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -33,47 +32,14 @@ type withdrawal struct {
 }
 
 func withdraw(c *cli.Context, running *restclient.Client, arg string) error {
-	at, _, err := findFolder(c, running, arg)
+	at, _, err := findFolderAsTyped(c, running, arg)
 	if err != nil {
 		return err
 	}
 	w := &withdrawal{c: c, running: running, at: at}
-	paths, err := w.spellings()
-	for _, w.at.Path = range paths {
-		if err == nil {
-			err = w.withdrawPath()
-		}
+	if err := w.findPath(); err != nil {
+		return err
 	}
-	return err
-}
-
-// spellings returns the paths under which the versions have what was typed: a Mac spells accents in its own way.
-func (w *withdrawal) spellings() (paths []string, err error) {
-	versions, err := w.findNewest()
-	if err != nil || !spelling.CanVary(w.at.Path) {
-		return []string{w.at.Path}, err
-	}
-
-	removed, err := w.removedPins()
-	for _, r := range removed {
-		if w.isOwn(r) && isStored(r) {
-			versions = append(versions, r.Pin)
-		}
-	}
-	for _, v := range versions {
-		stored := storedPath(w.c, w.running, v.CID.String()+"/"+w.at.Path)
-		if _, path, _ := strings.Cut(stored, "/"); !slices.Contains(paths, path) && !lacksPath(browse.Mark(w.c.Context, browse.Files), w.running, stored) {
-			paths = append(paths, path)
-		}
-	}
-	if len(paths) == 0 {
-		paths = []string{w.at.Path}
-	}
-	return paths, err
-}
-
-func (w *withdrawal) withdrawPath() error {
-	c := w.c
 	found, err := restclient.Call(c.Context, w.running, cluster.GetWithdrawal, w.at)
 	if err != nil {
 		return err
@@ -113,14 +79,25 @@ func (w *withdrawal) isAddedFolder() bool {
 
 func isUnreplaced(v pinset.Pin) bool { return v.ReplacedBy() == "" }
 
-// findNewest names the item by its newest version, and returns all.
-func (w *withdrawal) findNewest() ([]pinset.Pin, error) {
+// findPath names the item by its newest version, and spells the path's accents as the versions do.
+func (w *withdrawal) findPath() error {
 	versions, err := allVersionsOf(w.c, w.running, w.at.CID, &w.at.Owner)
 	if len(versions) > 0 {
 		w.newest = versions[len(versions)-1]
 		w.at.CID, w.at.Owner = w.newest.CID, w.newest.Owner
 	}
-	return versions, err
+	if err != nil || !spelling.CanVary(w.at.Path) {
+		return err
+	}
+
+	removed, err := w.removedPins()
+	for _, r := range removed {
+		if w.isOwn(r) && isStored(r) {
+			versions = slices.Insert(versions, 0, r.Pin)
+		}
+	}
+	_, w.at.Path, _ = strings.Cut(storedPath(w.c, w.running, w.at.CID.String()+"/"+w.at.Path, versions...), "/")
+	return err
 }
 
 func (w *withdrawal) question(found cluster.Withdrawal) string {

@@ -143,8 +143,11 @@ func (w *withdrawal) unfinished(left cluster.Withdrawal) error {
 	case len(left.Unread) > 0:
 		return pinset.Errorf(pinset.KindUnavailable, "%s could not be read, and may still have %q", count(len(left.Unread), "version"), w.at.Path).
 			WithHint("run the same command when more members are online")
+	case len(left.Having) > 0 && len(left.WaitsFor) == 0:
+		return pinset.Errorf(pinset.KindUnavailable, "%q is still in %s", w.at.Path, versionList(left.Having)).
+			WithHint("an old version goes when it has expired, or its replacement has enough copies. Run the same command again in a few minutes")
 	case len(left.Having) > 0:
-		return pinset.Errorf(pinset.KindUnavailable, "%q stays in %s until the new versions have reached %s", w.at.Path, versionList(left.Having), cmp.Or(w.names(left.WaitsFor), "enough members")).
+		return pinset.Errorf(pinset.KindUnavailable, "%q stays in %s until the new versions have reached %s", w.at.Path, versionList(left.Having), w.names(left.WaitsFor)).
 			WithHint("pinfold goes on by itself. To check, run the same command again")
 	}
 	return nil

@@ -236,7 +236,7 @@ func replacementOf(old pinset.Pin, root cid.Cid, path string) pinset.Pin {
 
 	changed := old.ChangedFiles()
 	changed.Paths = slices.DeleteFunc(changed.Paths, func(other string) bool { return strings.HasPrefix(other+"/", path+"/") })
-	return p.WithOmitted(old.Omitted()).WithChanged(changed).WithUploaded(true)
+	return p.WithOmitted(old.Omitted()).WithChanged(changed).WithUploaded(true).AsRewritten()
 }
 
 // merged returns the one pin for two versions that have become equal. It stays for as long as either would have.

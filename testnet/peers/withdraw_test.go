@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +33,13 @@ func typeInProcess(t *testing.T, p *daemontest.Peer, args ...string) (output str
 	return strings.Join(strings.Fields(out.String()), " "), code
 }
 
+func mustType(t *testing.T, p *daemontest.Peer, args ...string) {
+	t.Helper()
+	if out, code := typeInProcess(t, p, args...); code != 0 {
+		t.Fatalf("%v: exit code %d: %s", args, code, out)
+	}
+}
+
 // withRealBlocks starts a cluster whose nodes have only the blocks that somebody has added.
 func withRealBlocks(t *testing.T, peers int) *daemontest.Rig {
 	r := daemontest.New(t, 0, nil)
@@ -45,9 +53,7 @@ func withRealBlocks(t *testing.T, peers int) *daemontest.Rig {
 // treeOf returns the content of each file in a version.
 func treeOf(t *testing.T, p *daemontest.Peer, v pinset.Pin) map[string]string {
 	to := filepath.Join(t.TempDir(), "tree")
-	if out, code := typeInProcess(t, p, "get", v.CID.String(), "-o", to); code != 0 {
-		t.Fatal(out)
-	}
+	mustType(t, p, "get", v.CID.String(), "-o", to)
 	tree := map[string]string{}
 	daemontest.NoError(t, fs.WalkDir(os.DirFS(to), ".", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
@@ -76,8 +82,8 @@ func TestWithdrawalLeavesEachVersionWithoutThePath(t *testing.T) {
 					}
 					if isFollowed {
 						alice.Follow(t, follow.SourceRequest{Source: dir, Keep: 100, Every: follow.Never, Renews: 100, Folder: follow.FolderOptions{NoMtime: new(true)}})
-					} else if out, code := typeInProcess(t, alice, "add", "-r", "--wait", dir); code != 0 {
-						t.Fatal(out)
+					} else {
+						mustType(t, alice, "add", "-r", "--wait", dir)
 					}
 					time.Sleep(time.Minute)
 				}
@@ -128,7 +134,9 @@ func checkWithdrawn(t *testing.T, p *daemontest.Peer, before []pinset.Pin, want 
 	}
 
 	for number, tree := range want {
-		isKept := func(v pinset.Pin) bool { return v.VersionNumber() >= number && maps.Equal(tree, trees[v.VersionNumber()]) }
+		isKept := func(v pinset.Pin) bool {
+			return v.VersionNumber() >= number && maps.Equal(tree, trees[v.VersionNumber()])
+		}
 		if !slices.ContainsFunc(after, isKept) {
 			t.Errorf("the rest of version %d is gone", number)
 		}
@@ -147,9 +155,7 @@ func TestWithdrawnFilesAreNoLossButOthersAre(t *testing.T) {
 		alice.Follow(t, follow.SourceRequest{Source: dir, Every: follow.Never})
 		stateAfter := func(path string) follow.SourceState {
 			time.Sleep(time.Minute)
-			if out, code := typeInProcess(t, alice, "pin", "rm", "Archive/"+path, "--all-versions", "--yes"); code != 0 {
-				t.Fatal(out)
-			}
+			mustType(t, alice, "pin", "rm", "Archive/"+path, "--all-versions", "--yes")
 			time.Sleep(8 * 24 * time.Minute)
 			return syncSource(t, alice, "Archive").State
 		}
@@ -170,9 +176,7 @@ func TestOldVersionStaysUntilItsReplacementHasItsCopies(t *testing.T) {
 		alice, bob, dir := r.Peers[0], r.Peers[1], filepath.Join(t.TempDir(), "Archive")
 		writeOldFile(t, filepath.Join(dir, "tax"), "private")
 		writeOldFile(t, filepath.Join(dir, "copy"), "private")
-		if out, code := typeInProcess(t, alice, "add", "-r", "--replication", "2", "--wait", dir); code != 0 {
-			t.Fatal(out)
-		}
+		mustType(t, alice, "add", "-r", "--replication", "2", "--wait", dir)
 		r.End(bob)
 		time.Sleep(5 * time.Minute)
 
@@ -195,4 +199,72 @@ func TestOldVersionStaysUntilItsReplacementHasItsCopies(t *testing.T) {
 			t.Error("the old version stays")
 		}
 	})
+}
+
+func TestNoMergeBringsAWithdrawnFileBack(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := withRealBlocks(t, 2)
+		alice, bob, dir := r.Peers[0], r.Peers[1], t.TempDir()
+		for _, name := range []string{"Archive/tax", "Archive/letter", "alice", "bob"} {
+			writeOldFile(t, filepath.Join(dir, name), name)
+		}
+		mustType(t, alice, "add", "-r", "--replication", "1..2", "--wait=pinned:2", filepath.Join(dir, "Archive"))
+
+		r.End(alice)
+		mustType(t, bob, "add", filepath.Join(dir, "bob"), "--to", "Archive")
+		r.End(bob)
+		r.Run(alice)
+		time.Sleep(5 * time.Minute)
+		mustType(t, alice, "add", filepath.Join(dir, "alice"), "--to", "Archive")
+		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
+
+		r.Run(bob)
+		time.Sleep(10 * time.Minute)
+		item := pinset.GroupItems(versionsNamed(t, alice, "Archive"))[0]
+		if tree := treeOf(t, alice, item.Newest()); len(item.Conflicts) != 1 || tree["tax"] != "" {
+			t.Errorf("the newest version has %v, and the conflicts are %v", tree, item.Conflicts)
+		}
+	})
+}
+
+func TestRestoredVersionCanLoseThePathAgain(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		alice, dir := withRealBlocks(t, 1).Peers[0], filepath.Join(t.TempDir(), "Archive")
+		for _, name := range []string{"tax", "a", "b", "c"} {
+			writeOldFile(t, filepath.Join(dir, name), name)
+			mustType(t, alice, "add", "-r", dir)
+		}
+		second := versionsNamed(t, alice, "Archive")[1]
+
+		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
+		mustType(t, alice, "pin", "restore", second.CID.String())
+		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
+	})
+}
+
+func TestWithdrawalSparesAFileWithALikeName(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("other systems cannot have both files")
+	}
+	for _, names := range [][2]string{{"B\u00fccher", "Bu\u0308cher"}, {"M\xfcller", "M\xf6ller"}} {
+		daemontest.Simulated(t, func(t *testing.T) {
+			alice, dir := withRealBlocks(t, 1).Peers[0], filepath.Join(t.TempDir(), "Archive")
+			for _, name := range names {
+				writeOldFile(t, filepath.Join(dir, name), name)
+			}
+			alice.Follow(t, follow.SourceRequest{Source: dir, Every: follow.Never})
+			withdraw := []string{"pin", "rm", "Archive/" + names[0], "--all-versions", "--yes"}
+			if out, code := typeInProcess(t, alice, withdraw...); code == 0 || !strings.Contains(out, "move the file out") {
+				t.Fatalf("exit code %d: %s", code, out)
+			}
+
+			daemontest.NoError(t, os.Remove(filepath.Join(dir, names[0])))
+			mustType(t, alice, withdraw...)
+			for _, v := range versionsNamed(t, alice, "Archive") {
+				if tree := treeOf(t, alice, v); !slices.Equal(slices.Collect(maps.Values(tree)), names[1:]) {
+					t.Errorf("version %d has %q", v.VersionNumber(), tree)
+				}
+			}
+		})
+	}
 }

@@ -24,7 +24,7 @@ type memory struct {
 
 	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the high-water marks passed them
 
-	Withdrawn []string `json:"withdrawn,omitempty"` // paths that are yet to be taken out of the older versions
+	Withdrawn [][]byte `json:"withdrawn,omitempty"` // paths that are yet to be taken out of the older versions; they need not be UTF-8
 
 	// For a node.
 	Waiting  time.Time       `json:"waiting,omitzero"`  // since when no scan has been complete; zero if the last one is

@@ -3,6 +3,8 @@ package follow
 import (
 	"cmp"
 	"context"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/ipfs/go-cid"
@@ -49,7 +51,8 @@ func (f *Follower) withdrawPath(ctx context.Context, at api.FolderChange) (clust
 	case s.isWatchedHere():
 		var unlock func()
 		if unlock, err = s.lock(ctx); err == nil {
-			err = s.ask(ctx, unlock, func(ctx context.Context) error { return f.source(name, defs[name]).withdraw(ctx, at.Path) })
+			isInNewest := slices.ContainsFunc(found.Having, func(v pinset.Pin) bool { return v.Key() == found.Newest.Key() })
+			err = s.ask(ctx, unlock, func(ctx context.Context) error { return f.source(name, defs[name]).withdraw(ctx, at.Path, isInNewest) })
 		}
 	default:
 		_, err = f.cfg.Folders.ReplaceVersions(ctx, version.ItemKey(), at.Path)
@@ -60,23 +63,32 @@ func (f *Follower) withdrawPath(ctx context.Context, at api.FolderChange) (clust
 	return f.cfg.Folders.FinishWithdrawal(ctx, version.ItemKey(), at.Path)
 }
 
-func (s source) withdraw(ctx context.Context, path string) error {
+func (s source) withdraw(ctx context.Context, path string, isInNewest bool) error {
 	m := s.local.loadMemory(s.name)
-	if !slices.Contains(m.Withdrawn, path) {
-		m.Withdrawn = append(m.Withdrawn, path)
-	}
+	m.Withdrawn = append(m.Withdrawn, []byte(path))
 	if s.def.kind() != KindFolder {
 		return s.replaceVersions(ctx, m)
 	}
 
 	pattern := folder.PatternFor(path)
-	s.at.Ignore = append(slices.DeleteFunc(slices.Clone(s.at.Ignore), func(other string) bool { return other == pattern }), pattern) // the last one decides
-	s.def.Ignored = uint32(len(s.at.Ignore))
+	_, absent := os.Lstat(filepath.Join(s.at.Path, path))
+	switch twin := folder.TwinOf(s.at.Path, path); {
+	case twin == "":
+		s.at.Ignore = PatternChange{Ignore: []string{pattern}}.over(s.at.Ignore)
+		s.def.Ignored = uint32(len(s.at.Ignore))
+	case absent == nil:
+		return pinset.Errorf(pinset.KindConflict, "pinfold cannot ignore %q without ignoring %q, too", path, twin).
+			WithHint("move the file out of the folder, and run this again")
+	}
+
 	if err := s.local.saveMemory(s.name, m); err != nil {
 		return err
 	}
 	if err := s.define(ctx); err != nil {
 		return err
+	}
+	if !isInNewest { // so the folder's disk can be away
+		return s.replaceVersions(ctx, m)
 	}
 	return s.pass(ctx, false)
 }
@@ -90,7 +102,7 @@ func (s source) replaceVersions(ctx context.Context, m memory) error {
 	}
 
 	for _, path := range m.Withdrawn {
-		replaced, replaceErr := s.cfg.Folders.ReplaceVersions(ctx, versions[len(versions)-1].ItemKey(), path)
+		replaced, replaceErr := s.cfg.Folders.ReplaceVersions(ctx, versions[len(versions)-1].ItemKey(), string(path))
 		err = cmp.Or(err, replaceErr, s.moveMarks(ctx, &m, replaced))
 	}
 	if ctx.Err() == nil {
