@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/chromedp"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -132,8 +133,10 @@ func TestEachPieceOfAdviceAppearsOnce(t *testing.T) {
 		a.findings = append(a.findings, health.Finding{Code: code, Severity: health.Info})
 	}
 
+	b := open(t, a, "/", desktop)
 	for path, want := range map[string]string{"/": "Your key has no copy", "/web/members": "You are the only admin"} {
-		text := open(t, a, path, desktop).text("main")
+		b.do(chromedp.Navigate(b.address + path))
+		text := b.text("main")
 		for _, advice := range []string{"Your key has no copy", "You are the only admin", "Nobody will be told"} {
 			if got := strings.Contains(text, advice); got != (advice == want) {
 				t.Errorf("%s shows %q: %t", path, advice, got)
