@@ -40,7 +40,7 @@ func NewDownload(timeout time.Duration) *Download {
 }
 
 // String returns the value of api.DownloadHeader.
-func (d *Download) String() string { return d.ID + " " + d.Timeout.String() }
+func (d *Download) String() string { return d.ID + " " + d.Timeout.String() } // in Go's format
 
 type downloadKey struct{}
 

@@ -137,6 +137,7 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	}
 
 	a.change(func() {
+		a.move(a.versions[3].Pin.CID.String(), &a.removed, &a.items)
 		a.versions[2], a.versions[3] = a.versions[3], a.versions[2]
 		a.refuse, a.versions[2].Conflict = pinset.Errorf(pinset.KindRefused, "the disk is full"), true
 	})

@@ -55,7 +55,6 @@ type home struct {
 	answers   []*answer
 	served    map[peer.ID]time.Time
 	sent      int
-	took      time.Duration // until it had all blocks
 	holes     int
 }
 

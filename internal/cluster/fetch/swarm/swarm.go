@@ -71,11 +71,10 @@ type Request struct {
 	IsNamed bool      // whether another member has named this one
 	Reach   []peer.ID // the members that it may name
 
-	source      *source
-	rest        []*Want   // not answered yet
-	answered    time.Time // when the latest answer came, or the request began
-	isHeld      bool
-	isCancelled bool
+	source   *source
+	rest     []*Want   // not answered yet
+	answered time.Time // when the latest answer came, or the request began
+	isHeld   bool
 }
 
 // Search asks for more holders of a job. The caller must answer with Searched.
