@@ -67,7 +67,7 @@ func awaitHolders(c *cli.Context, running *restclient.Client) (stop func(*error)
 	return func(err *error) {
 		cancel()
 		watch.Wait()
-		if step := said.Load(); step != nil && *err != nil && c.Context.Err() == nil {
+		if step := said.Load(); step != nil && *err != nil && c.Err() == nil {
 			printProblem(c.App.ErrWriter, "note", fmt.Sprintf("gave up %s after %s. Run the same command when they are back; --timeout sets a longer wait", *step, limit))
 		}
 	}

@@ -92,7 +92,7 @@ func TestDownloadWaitsForAHolderThatIsLost(t *testing.T) {
 						t.Errorf("the next block took %s: %v; want no second wait", time.Since(again), err)
 					}
 				}
-				if work, waits := <-said, row.failsAfter != 20*time.Second; waits != (len(work) == 1 && work[0].Step == "waiting for "+reader.Members.NameOf(r.IDs.ID(1))) {
+				if work, waits := <-said, row.failsAfter != 20*time.Second; waits != (len(work) == 1 && work[0].Step == "waiting for "+reader.NameOf(r.IDs.ID(1))) {
 					t.Errorf("it said %+v", work)
 				}
 			})

@@ -45,7 +45,7 @@ func (f *Follower) withdrawPath(ctx context.Context, at api.FolderChange) (clust
 	isLeft := slices.ContainsFunc(found.Having, func(v pinset.Pin) bool { return v.ReplacedBy() == "" })
 	switch isFolder := s.def.kind() == KindFolder; {
 	case !isLeft:
-	case isFolder && !(s.isWatchedHere() && api.CallerOf(ctx).Local):
+	case isFolder && (!s.isWatchedHere() || !api.CallerOf(ctx).Local):
 		err = pinset.Errorf(pinset.KindRefused, "only %s can take a file out of %q, because the next scan would bring it back", f.members.NameOf(s.def.Peer), name).
 			WithHint("run this command on that computer, without --api")
 	case s.isWatchedHere():
