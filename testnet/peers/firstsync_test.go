@@ -96,7 +96,7 @@ func TestPeerWithoutThePinsetDoesNotAnswerForIt(t *testing.T) {
 	daemontest.NoError(t, json.Unmarshal(daemontest.Must(os.ReadFile("../../docs/openapi.json")), &described))
 	for path, methods := range described.Paths {
 		if methods["get"] != nil && !withoutPinset.MatchString(path) {
-			requests = append(requests, "GET "+regexp.MustCompile(`\{.*\}`).ReplaceAllString(path, item))
+			requests = append(requests, "GET "+regexp.MustCompile(`\{.*\}`).ReplaceAllString(path, item)+map[string]string{"/find": "?pattern=diary"}[path])
 		}
 	}
 	for _, request := range requests {

@@ -79,7 +79,7 @@ func (s *Server) routes() []route {
 // pinsetPaths are the beginnings of the paths whose answers could call a pin absent. They are not
 // available until this peer has got the pinset.
 var pinsetPaths = strings.Fields(`
-	/allocations /audit /balance /deficit /folders /items /lists /merges /mirrors /name-conflicts /pins /plan
+	/allocations /audit /balance /deficit /find /folders /items /lists /merges /mirrors /name-conflicts /pins /plan
 	/remnants /removed /rules /shares /sources /split-pins /traces /trash /unlisted /versions /watch
 	/state/export /state/import /state/take-over`)
 
