@@ -41,6 +41,7 @@ import (
 // Main runs the tests with their temporary files in memory. Call it from TestMain.
 func Main(m *testing.M) {
 	disktest.UseMemory()
+	_, _ = net.LookupHost("localhost") // the first lookup makes a channel, which must not belong to the virtual time of one test
 	os.Exit(m.Run())
 }
 
