@@ -1,6 +1,7 @@
 package pinset
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -14,6 +15,25 @@ func ParseSize(s string) (uint64, error) {
 		return 0, Invalid("size %q: want a number and a unit, as in 500GB, 1.5TB or 200GiB", s)
 	}
 	return n, nil
+}
+
+// commaInSize matches a number with one comma, and captures the digits behind it.
+var commaInSize = regexp.MustCompile(`^\d*,(\d+)[^\d.,]*$`)
+
+// ParseTypedSize is ParseSize for what a person has just typed, where a comma is a decimal
+// comma. It refuses 1,500GB, which means 1.5 GB in Berlin and 1500 GB in London. Files and
+// variables go through ParseSize, for which a comma separates thousands.
+func ParseTypedSize(s string) (uint64, error) {
+	s = strings.TrimSpace(s)
+	if !strings.Contains(s, ",") {
+		return ParseSize(s)
+	}
+
+	match := commaInSize.FindStringSubmatch(s)
+	if match == nil || len(match[1]) == 3 {
+		return 0, Invalid("size %q: the comma is ambiguous; write it like 1.5GB or 1500GB", s)
+	}
+	return ParseSize(strings.Replace(s, ",", ".", 1))
 }
 
 // FormatSize returns a size with up to three digits and a decimal unit, such as "611 GB".

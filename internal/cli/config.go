@@ -172,7 +172,7 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 }
 
 func savedText(change api.ConfigChange) string {
-	size, err := pinset.ParseSize(change.Set["give"])
+	size, err := pinset.ParseTypedSize(change.Set["give"])
 	switch {
 	case len(change.Set)+len(change.Unset) > 1:
 		return "The settings are saved."

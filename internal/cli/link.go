@@ -61,7 +61,7 @@ func linkInvite(c *cli.Context, running *restclient.Client) error {
 	l := link.LinkRequest{Name: c.Args().First(), Scope: c.String("scope")}
 	if text := c.String("quota"); text != "" {
 		var err error
-		if l.Quota, err = pinset.ParseSize(text); err != nil {
+		if l.Quota, err = pinset.ParseTypedSize(text); err != nil {
 			return fmt.Errorf("--quota: %w", err)
 		}
 	}

@@ -56,7 +56,7 @@ func addRule(c *cli.Context, running *restclient.Client) (err error) {
 
 	for name, size := range map[string]*uint64{"smaller": &r.Smaller, "larger": &r.Larger} {
 		if c.IsSet(name) {
-			if *size, err = pinset.ParseSize(c.String(name)); err != nil {
+			if *size, err = pinset.ParseTypedSize(c.String(name)); err != nil {
 				return pinset.Wrap(pinset.KindInvalid, err, "--%s", name)
 			}
 		}

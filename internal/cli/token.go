@@ -140,7 +140,7 @@ func tokenRights(c *cli.Context) (t api.Token, err error) {
 	t.Owner = cmp.Or(c.String("owner"), t.Owner)
 	t.NamePrefix = c.String("prefix")
 	if c.IsSet("quota") {
-		if t.Quota, err = pinset.ParseSize(c.String("quota")); err != nil || t.Quota == 0 {
+		if t.Quota, err = pinset.ParseTypedSize(c.String("quota")); err != nil || t.Quota == 0 {
 			return t, pinset.Invalid("--quota %s: want a size greater than 0, as in 10GB", c.String("quota"))
 		}
 	}

@@ -74,7 +74,7 @@ func (f *Folders) FindFiles(ctx context.Context, q FindQuery) iter.Seq2[Found, e
 	var search dagwalk.Search
 	var err error
 	if search.Matches, err = folder.SearchPattern(q.Pattern); err == nil && q.Larger != "" {
-		search.Larger, err = pinset.ParseSize(q.Larger)
+		search.Larger, err = pinset.ParseTypedSize(q.Larger)
 	}
 	if err != nil {
 		return api.Failed[Found](err)

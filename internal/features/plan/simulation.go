@@ -187,7 +187,7 @@ func (s *Simulation) find(text, name string) (int, error) {
 }
 
 func parseLent(text, amount string) (uint64, error) {
-	size, err := pinset.ParseSize(amount)
+	size, err := pinset.ParseTypedSize(amount)
 	if err != nil {
 		return 0, pinset.Invalid("--if %q: %w", text, err)
 	}

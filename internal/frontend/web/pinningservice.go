@@ -26,7 +26,7 @@ func (s *Server) createPinningToken(r *http.Request) (*notice, error) {
 			text += "GB"
 		}
 		var err error
-		if quota, err = pinset.ParseSize(text); err != nil || quota == 0 {
+		if quota, err = pinset.ParseTypedSize(text); err != nil || quota == 0 {
 			return nil, pinset.Invalid("enter a size such as 10 GB, or nothing for no limit")
 		}
 	}

@@ -62,7 +62,7 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 	bytes := func(name string) (n uint64) {
 		var err error
 		if text := strings.TrimSpace(form.Get(name)); text != "" {
-			if n, err = pinset.ParseSize(text); err != nil {
+			if n, err = pinset.ParseTypedSize(text); err != nil {
 				failed = err
 			}
 		}
