@@ -157,7 +157,11 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			bad.pinfold("verify")
 			kubotest.Eventually(t, 30*time.Second, "the copy stops counting", func() error {
 				status, _ := bad.pinfold("--json", "status", "--local", "d")
-				if health, _ := bad.pinfold("health"); strings.Contains(status, `"status":"pinned"`) || !strings.Contains(health, "do not count") {
+				health, _ := bad.pinfold("health")
+
+				// Once the other member has found its own loss, health shows the lost item in place of the damaged copy.
+				isNamed := strings.Contains(health, "do not count") || strings.Contains(health, "1 item is lost")
+				if strings.Contains(status, `"status":"pinned"`) || !isNamed {
 					return errors.New(status + health)
 				}
 				return nil
