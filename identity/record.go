@@ -164,9 +164,6 @@ func (r Record) Validate() error {
 	if err := checkPeer(r.Peer); err != nil {
 		return err
 	}
-	if err := checkName("member", r.Name); err != nil {
-		return err
-	}
 
 	switch {
 	case r.Seq == 0 || r.Level == 0:
@@ -177,6 +174,14 @@ func (r Record) Validate() error {
 		return fmt.Errorf("the field inc, which pinfold sets itself, is %d: want at most %d", r.Incarnation, uint64(LastIncarnation-1))
 	case r.State != Active && r.State != Draining:
 		return fmt.Errorf("state %q: want active or draining", r.State)
+	}
+	return r.ValidateWords()
+}
+
+// ValidateWords is the part of Validate that checks the texts which a member chooses.
+func (r Record) ValidateWords() error {
+	if err := checkName("member", r.Name); err != nil {
+		return err
 	}
 
 	entitled := slices.DeleteFunc(r.Domains(), func(name string) bool { return name == "" })

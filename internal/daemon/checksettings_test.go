@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
@@ -131,4 +133,73 @@ func TestCommandStaysIgnoredWhenTheGroupLosesItsRights(t *testing.T) {
 	if cfg, err := dir.LoadConfig(nil); err != nil || cfg.Notify.Command != "" {
 		t.Errorf("the command is %q (%v), want none", cfg.Notify.Command, err)
 	}
+}
+
+// Each text setting gets values that people mistype. Whatever is saved must let the peer sign its record.
+func TestASavedSettingNeverStopsTheStart(t *testing.T) {
+	o := initialised(t, nil)
+	key, err := identity.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	values := []string{"Bobby ", " Bobby", "Bobby\u00a0", " ", "", "a\tb", "a b", strings.Repeat("x", 65), strings.Repeat("Ⱥ", 32), "\xff"}
+	for _, setting := range []string{"name", "region", "household", "tags"} {
+		for _, value := range values {
+			before, _ := os.ReadFile(o.Dir.Config())
+			refusal := ChangeConfig(t.Context(), o, api.ConfigChange{Set: map[string]string{setting: value}})
+			if after, _ := os.ReadFile(o.Dir.Config()); refusal != nil && !bytes.Equal(before, after) {
+				t.Errorf("%s = %q is refused, but saved", setting, value)
+			}
+
+			cfg, err := o.Dir.LoadConfig(nil)
+			if err == nil {
+				err = memberRecord(cfg, key, identity.Record{}, "").Validate()
+			}
+			if err != nil {
+				t.Fatalf("after %s = %q, the peer cannot start: %v", setting, value, err)
+			}
+		}
+	}
+}
+
+func TestANameWithASpaceInTheFileStarts(t *testing.T) {
+	o := initialised(t, nil)
+	if err := os.WriteFile(o.Dir.Config(), []byte("name = \"Bobby \"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if cfg, err := o.configure(t.Context()); err != nil || cfg.Name != "Bobby" {
+		t.Errorf("the name is %q: %v", cfg.Name, err)
+	}
+}
+
+func TestACommaMeansWhatItsWriterMeans(t *testing.T) {
+	o := initialised(t, map[string]string{"give": "1,5MB"})
+	lends := func(what string, want uint64) {
+		t.Helper()
+		if cfg, err := o.Dir.LoadConfig(nil); err != nil || cfg.Give.Bytes != want {
+			t.Errorf("%s: lends %d, want %d: %v", what, cfg.Give.Bytes, want, err)
+		}
+	}
+	set := func(size string) error {
+		return ChangeConfig(t.Context(), o, api.ConfigChange{Set: map[string]string{"give": size}})
+	}
+	lends("a flag", 1_500_000)
+
+	if err := set("2,5MB"); err != nil {
+		t.Fatal(err)
+	}
+	if err := set("3,500MB"); pinset.KindOf(err) != pinset.KindInvalid {
+		t.Errorf("an ambiguous size gives %v", err)
+	}
+	lends("a command", 2_500_000)
+
+	if err := os.WriteFile(o.Dir.Config(), []byte("give = \"4,500kB\"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	lends("the file", 4_500_000)
+
+	config.UseEnvironment()
+	t.Setenv("PINFOLD_GIVE", "5,500kB")
+	lends("a variable", 5_500_000)
 }

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -294,17 +293,9 @@ func newJoinRecord(cfg config.Config, key identity.Key, cluster identity.Cluster
 
 // memberRecord returns the given record with the settings in the configuration.
 func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipfs peer.ID) identity.Record {
-	r := have
+	r := cfg.InRecord(have)
 	r.Peer = key.ID()
-	r.Name = cfg.Name
-	r.Lent = cfg.Give.Bytes
-	r.Tags = cfg.Tags
-	r.Region = cfg.Region
-	r.Household = strings.ToLower(cfg.Household)
 	r.Level = identity.OwnLevel
-	r.OpenNode = cfg.NodeKind().IgnoresPolicy
-	limits, _ := cfg.TrafficLimits() // there is no error, because the configuration was validated
-	r.InPerDay = limits.PerDay()
 	if ipfs != "" {
 		r.IPFSPeer = ipfs
 	}

@@ -159,8 +159,8 @@ func (d *Daemon) changeLive(ctx context.Context, change api.ConfigChange) (warni
 	if err := d.settings.change(change); err != nil {
 		return nil, err
 	}
-	if err := d.record.Sync(ctx, d.network.Peers()); err != nil {
-		return nil, err
+	if err := d.record.Sync(ctx, d.network.Peers()); err != nil { // the change is valid and saved, and Record.Run tries again
+		warnings = append(warnings, "the other members do not know of this change yet: "+pinset.Message(err))
 	}
 	if _, ok := change.Set["give"]; ok {
 		d.opts.measureDisks(ctx)

@@ -12,6 +12,7 @@ import (
 
 	dht "github.com/libp2p/go-libp2p-kad-dht"
 
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/tracker"
@@ -29,17 +30,18 @@ import (
 //     the default value is not the same on every computer.
 //   - "options" can contain "live" (the setting can change while the daemon runs),
 //     "token" (the setting needs a restart, but a client with a token may change it),
-//     "secret" (the value is never shown, and can come from a file; see TakeSecrets) and
+//     "secret" (the value is never shown, and can come from a file; see TakeSecrets),
+//     "trimmed" (spaces around the value do not count) and
 //     "sorted" (the value is a list of words, and their order does not matter).
 //
 // A client with an admin token can change settings with "live" or "token", so these must never
 // run a program, name a file, open a port or protect data.
 type Config struct {
-	Name      string       `key:"name" default:"name of the computer" options:"live" doc:"name of this computer, as other members see it"`
+	Name      string       `key:"name" default:"name of the computer" options:"live,trimmed" doc:"name of this computer, as other members see it"`
 	Give      OptionalSize `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this computer lends to the cluster; with '0', it stores nothing"`
 	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this computer, such as 'ssd'; items can require members with certain tags"`
-	Region    string       `key:"region" options:"live" doc:"region in which this computer is; copies are spread over regions"`
-	Household string       `key:"household" options:"live" doc:"household in which this computer is; copies are kept in different households where possible"`
+	Region    string       `key:"region" options:"live,trimmed" doc:"region in which this computer is; copies are spread over regions"`
+	Household string       `key:"household" options:"live,trimmed" doc:"household in which this computer is; copies are kept in different households where possible"`
 
 	Secret string   `key:"secret" options:"secret" doc:"shared secret with which this computer joins or founds its cluster, and lets others join; 'openssl rand -hex 32' makes one"`
 	Peers  []string `key:"peers" doc:"hosts that have the same secret, each as HOST or HOST:PORT; the first one founds the cluster"`
@@ -226,9 +228,6 @@ const MinGive = 1 << 20
 
 // Validate returns an error that names the first invalid setting and the allowed values.
 func (c Config) Validate() error {
-	if c.Name == "" || len(c.Name) > pinset.MaxName || !IsPrintable(c.Name) {
-		return pinset.Invalid("name %q: want 1 to %d bytes of text, without control characters", c.Name, pinset.MaxName)
-	}
 	for _, check := range []struct {
 		key, value string
 		possible   []string
@@ -314,7 +313,28 @@ func (c Config) Validate() error {
 			return pinset.Invalid("%s %q: want a word of at most %d bytes without spaces and commas", key, word, pinset.MaxTag)
 		}
 	}
-	return pinset.ValidateTags(c.Tags)
+	if err := pinset.ValidateTags(c.Tags); err != nil {
+		return err
+	}
+
+	// A peer that cannot sign its record does not start.
+	if err := c.InRecord(identity.Record{}).ValidateWords(); err != nil {
+		return pinset.Invalid("%w", err)
+	}
+	return nil
+}
+
+// InRecord returns a member record with the settings that the other members see.
+func (c Config) InRecord(r identity.Record) identity.Record {
+	r.Name = c.Name
+	r.Lent = c.Give.Bytes
+	r.Tags = c.Tags
+	r.Region = c.Region
+	r.Household = strings.ToLower(c.Household)
+	r.OpenNode = c.NodeKind().IgnoresPolicy
+	limits, _ := c.TrafficLimits() // Validate reports the error
+	r.InPerDay = limits.PerDay()
+	return r
 }
 
 // IsPrintable reports whether a text is valid UTF-8 without control characters.

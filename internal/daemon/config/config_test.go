@@ -80,7 +80,7 @@ func TestConfigErrors(t *testing.T) {
 		{"kind of node that does not exist", "version = 1\n[ipfs]\nnode = \"pinning-service\"\n", `ipfs.node "pinning-service": want one of [auto kubo embedded link]`, ""},
 		{"bad bool", "version = 1\n[network]\nmdns = \"maybe\"\n", "want true or false", ""},
 		{"float", "version = 1\n[tracker]\nconcurrency = 1.5\n", "tracker.concurrency", ""},
-		{"name with a newline", "version = 1\nname = \"a\\nb\"\n", "without control characters", ""},
+		{"name with a newline", "version = 1\nname = \"a\\nb\"\n", "no control characters", ""},
 		{"region that colours terminals", "version = 1\nname = \"a\"\nregion = \"\\u001b[1m\"\n", "region", ""},
 		{"router with a path", "version = 1\n[network]\ndelegated = [\"https://cid.contact/routing/v1\"]\n", "want a URL without a path", ""},
 		{"bad address", "[network]\nlisten = [\"9096\"]\n", `network.listen "9096"`, "/ip4/0.0.0.0/tcp/9096"},

@@ -24,7 +24,7 @@ func FromEnvironment() map[string]string {
 	if out["ipfs.node"] == "auto" { // as in the file; otherwise each start would choose anew
 		delete(out, "ipfs.node")
 	}
-	return out
+	return AsTyped(out)
 }
 
 // otherVariables are the variables of pinfold that are neither settings nor secrets. A name that ends in an

@@ -90,7 +90,7 @@ func readAll(path string) (map[string]string, error) {
 	if out["ipfs.node"] == "auto" { // leaves the choice to pinfold, like a missing key
 		delete(out, "ipfs.node")
 	}
-	return out, err
+	return AsTyped(out), err
 }
 
 func flatten(path, prefix string, in map[string]any, out map[string]string) error {

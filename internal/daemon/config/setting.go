@@ -63,6 +63,9 @@ func (s Setting) Set(c *Config, text string) (err error) {
 	switch v := s.value(c).Addr().Interface().(type) {
 	case *string:
 		*v = text
+		if s.Has("trimmed") {
+			*v = strings.TrimSpace(text)
+		}
 	case *[]string:
 		*v = nil
 		for w := range strings.SplitSeq(text, ",") {
@@ -83,9 +86,9 @@ func (s Setting) Set(c *Config, text string) (err error) {
 			return fmt.Errorf("%q: want a whole number", text)
 		}
 	case *uint64:
-		*v, err = pinset.ParseSize(text)
+		*v, err = pinset.ParseTypedSize(text)
 	case *OptionalSize:
-		v.Bytes, err = pinset.ParseSize(text)
+		v.Bytes, err = pinset.ParseTypedSize(text)
 		v.IsSet = true
 	case *time.Duration:
 		if *v, err = pinset.ParseDuration(text); err != nil || *v < 0 {
@@ -123,14 +126,33 @@ func (s Setting) Same(a, b *Config) bool {
 func Diff(from, to Config) map[string]string {
 	values := map[string]string{}
 	for _, s := range settings {
-		if s.Same(&from, &to) {
-			continue
+		if !s.Same(&from, &to) {
+			values[s.Key] = s.Exact(&to)
 		}
-		switch s.value(&to).Interface().(type) {
-		case uint64, OptionalSize:
-			values[s.Key], _ = s.toml(&to) // Text would round the size
-		default:
-			values[s.Key] = s.Text(&to)
+	}
+	return values
+}
+
+// Exact is like Text, but does not round a size.
+func (s Setting) Exact(c *Config) string {
+	if !s.isSize() {
+		return s.Text(c)
+	}
+	text, _ := s.toml(c) // a number has no error
+	return text
+}
+
+func (s Setting) isSize() bool {
+	t := reflect.TypeFor[Config]().FieldByIndex(s.field).Type
+	return t == reflect.TypeFor[uint64]() || t == reflect.TypeFor[OptionalSize]()
+}
+
+// AsTyped prepares the values of a file or of variables for Apply. There, a comma in a size
+// separates thousands.
+func AsTyped(values map[string]string) map[string]string {
+	for _, s := range settings {
+		if text, ok := values[s.Key]; ok && s.isSize() {
+			values[s.Key] = strings.ReplaceAll(text, ",", "")
 		}
 	}
 	return values

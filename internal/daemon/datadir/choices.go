@@ -91,7 +91,7 @@ func (all choices) values(env map[string]string) (map[string]string, error) {
 		}
 		out[key] = secret
 	}
-	return out, nil
+	return config.AsTyped(out), nil
 }
 
 // Choose saves values that pinfold has chosen. They apply where config.toml has none.

@@ -104,8 +104,8 @@ func (p pendingChange) saveAsChoices() error {
 
 	return p.dir.changeChoices(func(all choices) {
 		p.endChoices(all)
-		for key, value := range p.asked.Set {
-			all[key] = choice{Value: value}
+		for _, s := range config.Touched(api.ConfigChange{Set: p.asked.Set}) {
+			all[s.Key] = choice{Value: s.Exact(&p.inFile)}
 		}
 	})
 }
