@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/ipfs/go-cid"
 
@@ -159,6 +160,9 @@ func (r Request) next(current, inherited pinset.Pin, to target) (p pinset.Pin, e
 	}
 	if r.Keep != KeepAll {
 		p.Name = cmp.Or(p.Name, current.Name)
+	}
+	if p.Name != current.Name && current.Name != "" && strings.TrimSpace(p.Name) == "" {
+		return p, pinset.Invalid("the name is empty: people find an item by its name")
 	}
 	return p, r.By.CheckName(p.Name)
 }

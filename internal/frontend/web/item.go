@@ -220,14 +220,7 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 		options.Set("replication-max", strconv.Itoa(copies.Max))
 	}
 
-	if options.Has("name") {
-		if err := s.renameVersions(r, &it.Pin, options.Get("name")); err != nil {
-			return nil, err
-		}
-	}
-
-	_, err = s.API.PinWith(r.Context(), it.Pin.CID.String(), options)
-	return &notice{Text: "Saved"}, err
+	return &notice{Text: "Saved"}, s.changeVersions(r, &it.Pin, options)
 }
 
 // changeOptions returns the parameters of a request that changes an existing pin.

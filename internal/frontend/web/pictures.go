@@ -85,9 +85,6 @@ func (s *Server) pictureFile(ctx context.Context, at string) (thumbnail.File, er
 // checkPicture keeps the browser from loading a huge picture. With all others, the browser finds out
 // whether it can show them. It ignores errors of reading, because a slow picture can still arrive.
 func (s *Server) checkPicture(ctx context.Context, d *preview) {
-	if !fileview.HasThumbnail(d.Name) {
-		return
-	}
 	body, _, err := s.API.Preview(ctx, d.Path)
 	if err != nil {
 		return

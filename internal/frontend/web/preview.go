@@ -61,7 +61,9 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 		} else if isInList(&it.Pin) {
 			d.Name = s.fileNameOfRow(ctx, &it.Pin, l)
 		}
-		d.Away = s.addContent(ctx, d) != nil
+
+		// A name without an extension does not say what the file is, but its content does.
+		d.Away = s.addContent(ctx, d, s.fileNameOfRow(ctx, &pinset.Pin{Name: d.Name}, l)) != nil
 	}
 	if l.Dir || file != "" {
 		d.Away = s.addFolder(r, &it.Pin, d, l.Dir) != nil || d.Away
@@ -90,23 +92,26 @@ func mediaAddress(at, kind string) string {
 	return (&url.URL{Path: "/data/" + at, RawQuery: url.Values{"type": {kind}}.Encode()}).String()
 }
 
-// addContent adds the text of a file, or the address at which the browser gets it.
-func (s *Server) addContent(ctx context.Context, d *preview) error {
-	kind := fileview.MediaType(d.Name)
+// addContent adds the text of a file, or the address at which the browser gets it. The extension
+// of fileName decides.
+func (s *Server) addContent(ctx context.Context, d *preview, fileName string) error {
+	kind := fileview.MediaType(fileName)
 	d.Kind, _, _ = strings.Cut(kind, "/")
 	switch {
 	case kind == "":
 		return nil
 	case kind == fileview.PDFType:
 		d.Kind = "pdf"
-		d.URL = "/web/pdf/" + url.PathEscape(zipfile.FileName(d.Name)) + "?" + url.Values{"of": {d.Path}}.Encode()
+		d.URL = "/web/pdf/" + url.PathEscape(zipfile.FileName(fileName)) + "?" + url.Values{"of": {d.Path}}.Encode()
 		return nil
 	case kind == fileview.TIFFType:
 		d.URL = "/web/picture?" + url.Values{"of": {d.Path}}.Encode()
 		return nil
 	case d.Kind != "text":
 		d.URL = mediaAddress(d.Path, kind)
-		s.checkPicture(ctx, d)
+		if fileview.HasThumbnail(fileName) {
+			s.checkPicture(ctx, d)
+		}
 		return nil
 	}
 

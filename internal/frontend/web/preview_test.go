@@ -82,6 +82,20 @@ func TestPicturesThatFamiliesKeep(t *testing.T) {
 	b.accessible()
 }
 
+func TestPictureWithoutAnExtensionHasAPreview(t *testing.T) {
+	a, root := withFamilyFiles(t)
+	single := a.add("sunset", 30, a.items[0].Pin.Created).Pin.CID.String()
+	a.files[single] = photo()
+	a.files[root+"/dawn"] = photo()
+
+	b := open(t, a, "/web/items/"+single, desktop)
+	b.await("document.querySelector('button.picture img')?.naturalWidth > 0")
+
+	b.do(chromedp.Navigate(b.address + "/web/items/" + root + "?file=dawn"))
+	b.shows("dawn")
+	b.await("document.querySelector('.stage img')?.naturalWidth > 0")
+}
+
 func TestPDFOpensApartFromThePage(t *testing.T) {
 	a, root := withFamilyFiles(t)
 	b := open(t, a, "/web/items/"+root+"?file=letter.pdf", desktop)

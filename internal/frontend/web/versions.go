@@ -2,6 +2,7 @@ package web
 
 import (
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -91,14 +92,19 @@ func (s *Server) withOlderVersions(r *http.Request, p pinset.Pin) (pins []pinset
 	return pins, nil
 }
 
-// renameVersions gives all versions of an item a new name.
-func (s *Server) renameVersions(r *http.Request, p *pinset.Pin, name string) error {
+// changeVersions applies options to a pin, and gives a new name to all other versions too. The pin
+// comes first, so that a refusal changes nothing.
+func (s *Server) changeVersions(r *http.Request, p *pinset.Pin, options url.Values) error {
 	versions, err := s.versionsOf(r, p, 0)
+	if err == nil {
+		_, err = s.API.PinWith(r.Context(), p.CID.String(), options)
+	}
+
 	for _, v := range versions {
-		if err == nil && v.Pin.Key() != p.Key() {
-			options := changeOptions(&v.Pin)
-			options.Set("name", name)
-			_, err = s.API.PinWith(r.Context(), v.Pin.CID.String(), options)
+		if err == nil && options.Has("name") && v.Pin.Key() != p.Key() {
+			renamed := changeOptions(&v.Pin)
+			renamed.Set("name", options.Get("name"))
+			_, err = s.API.PinWith(r.Context(), v.Pin.CID.String(), renamed)
 		}
 	}
 	return err
