@@ -43,6 +43,14 @@ func declared(r api.Route) route {
 			c.read(p, in.FieldByIndex(p.Field.Index))
 		}
 
+		if r.Path == api.Watch.Path || r.Stream != nil && c.params.flag("follow") {
+			if !c.s.watchers.TryAcquire(1) {
+				return pinset.Errorf(pinset.KindUnavailable, "%d programs and pages already watch this peer, which is the limit", maxWatchers).
+					WithHint("close some of them")
+			}
+			defer c.s.watchers.Release(1)
+		}
+
 		ctx := api.WithCaller(c.ctx(), c.caller())
 		if r.Stream != nil {
 			return lines(c, c.whileAuthorised(r.Stream(ctx, in.Interface())), appendJSON)

@@ -2,8 +2,10 @@ package httpapi
 
 import (
 	"context"
+	"iter"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
@@ -79,5 +81,63 @@ func TestNameInThePath(t *testing.T) {
 
 	if _, err := restclient.Call(t.Context(), c, e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("an empty name: %v", err)
+	}
+}
+
+func TestWatchersShareOneBudget(t *testing.T) {
+	type query struct {
+		Follow bool `query:"follow"`
+	}
+	began := make(chan struct{})
+	stay := func(ctx context.Context, endless bool) iter.Seq2[string, error] {
+		if endless {
+			began <- struct{}{}
+			<-ctx.Done()
+		}
+		return func(yield func(string, error) bool) { yield("line", nil) }
+	}
+	s, err := New(Config{}, Deps{Daemon: newFake(), Routes: []api.Route{
+		api.HandleStream(api.Stream[api.None, string](api.Watch), func(ctx context.Context, _ api.None) iter.Seq2[string, error] { return stay(ctx, true) }),
+		api.HandleStream(api.Stream[query, string]{Method: "GET", Path: "/new", Scope: pinset.ScopeRead},
+			func(ctx context.Context, q query) iter.Seq2[string, error] { return stay(ctx, q.Follow) }),
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// open returns 0 if the request stays open, and otherwise its status.
+	ctx, disconnect := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	open := func(ctx context.Context, path string) int {
+		status := make(chan int, 1)
+		running.Go(func() {
+			w := httptest.NewRecorder()
+			handler{s, httpserver.Rules{Socket: true}}.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", path, nil))
+			status <- w.Code
+		})
+		select {
+		case <-began:
+			return 0
+		case code := <-status:
+			return code
+		}
+	}
+
+	endless := []string{"/watch", "/new?follow=true"}
+	for i := range maxWatchers {
+		if code := open(ctx, endless[i%2]); code != 0 {
+			t.Fatalf("watcher %d gets the status %d", i, code)
+		}
+	}
+	for path, want := range map[string]int{endless[0]: 503, endless[1]: 503, "/new": 200} {
+		if code := open(ctx, path); code != want {
+			t.Errorf("at the limit, %s gets the status %d, want %d", path, code, want)
+		}
+	}
+
+	disconnect()
+	running.Wait()
+	if code := open(t.Context(), "/watch"); code != 0 {
+		t.Errorf("after the watchers have left, a new one gets the status %d", code)
 	}
 }

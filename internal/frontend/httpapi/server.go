@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
@@ -19,6 +20,7 @@ import (
 const (
 	maxBody     = 64 << 10         // maximum size of a request's body in bytes, except for uploads
 	bodyTimeout = 30 * time.Second // timeout for reading the body of a request, except for uploads
+	maxWatchers = 128              // maximum number of responses that never end by themselves; each can take a megabyte
 )
 
 // Config says where a Server listens.
@@ -71,11 +73,13 @@ type Server struct {
 	side    sideListeners
 	ignored ignoredParams
 	now     func() time.Time
+
+	watchers *semaphore.Weighted
 }
 
 // New opens all listeners.
 func New(cfg Config, deps Deps) (*Server, error) {
-	s := &Server{cfg: cfg, deps: deps, now: time.Now}
+	s := &Server{cfg: cfg, deps: deps, now: time.Now, watchers: semaphore.NewWeighted(maxWatchers)}
 	s.ignored.last = map[string]time.Time{}
 	if cfg.Log == nil {
 		s.cfg.Log = slog.New(slog.DiscardHandler)

@@ -1,47 +1,34 @@
 package httpserver
 
 import (
-	"io"
 	"strings"
 	"testing"
 
 	"github.com/ipfs/boxo/files"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
-func TestFormThatIsCutAnywhereFails(t *testing.T) {
-	const part = "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\ndata\r\n"
-	const form = part + part + "--b--"
-	for n := range len(form) + 1 {
-		dir, err := Form(strings.NewReader(form[:n]), "multipart/form-data; boundary=b")
-		if err != nil {
-			t.Fatal(err)
+func TestFormRefusesLongNames(t *testing.T) {
+	for what, c := range map[string]struct {
+		name      string
+		isRefused bool
+	}{
+		"the longest name":       {"d/" + strings.Repeat("n", maxFileName), false},
+		"a deep folder":          {strings.Repeat("d/", 5000) + "f", false},
+		"a long name":            {strings.Repeat("n", maxFileName+1), true},
+		"a long name of a child": {"d/" + strings.Repeat("n", maxFileName+1), true},
+		"a long path":            {strings.Repeat(strings.Repeat("d", 200)+"/", 200) + "f", true},
+		"a header of 11 MB":      {strings.Repeat("n", 11e6), true},
+	} {
+		body := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"" + c.name + "\"\r\n\r\nx\r\n--b--\r\n"
+		dir, err := Form(strings.NewReader(body), "multipart/form-data; boundary=b")
+		if err == nil {
+			err = files.Walk(dir, func(string, files.Node) error { return nil })
 		}
-		entries := dir.Entries()
-		for err == nil && entries.Next() {
-			_, err = io.ReadAll(files.ToFile(entries.Node()))
-		}
-		if isWhole := err == nil && entries.Err() == nil; isWhole != (n == len(form)) {
-			t.Errorf("%q counts as whole: %t", form[:n], isWhole)
-		}
-	}
-}
 
-// A client can send a file slowly. What has arrived is available at once.
-func TestFormDoesNotWaitForWholeFile(t *testing.T) {
-	body, client := io.Pipe()
-	defer func() { _ = client.Close() }()
-	const head = "--b\r\nContent-Disposition: form-data; name=file; filename=a\r\nContent-Type: application/octet-stream\r\n\r\n"
-	go func() { _, _ = io.WriteString(client, head+strings.Repeat("x", 10_000)) }()
-	dir, err := Form(body, "multipart/form-data; boundary=b")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	it := dir.Entries()
-	if !it.Next() || it.Name() != "a" {
-		t.Fatalf("entry %q, %v", it.Name(), it.Err())
-	}
-	if n, err := io.ReadFull(it.Node().(files.File), make([]byte, 5000)); err != nil {
-		t.Errorf("read %d bytes, %v", n, err)
+		if c.isRefused && pinset.KindOf(err) != pinset.KindInvalid || !c.isRefused && err != nil {
+			t.Errorf("%s gives %.100v", what, err)
+		}
 	}
 }

@@ -1,15 +1,11 @@
 package httpserver
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"mime"
-	"mime/multipart"
 	"net"
 	"net/http"
 	"os"
@@ -19,8 +15,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/ipfs/boxo/files"
 
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
@@ -277,24 +271,3 @@ func (w limitedWriter) Write(p []byte) (n int, err error) {
 
 // Unwrap lets http.ResponseController find the methods of the original writer.
 func (w limitedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-// Form returns the files in a multipart body. It reads the body while the caller reads the
-// files.
-func Form(body io.Reader, contentType string) (files.Directory, error) {
-	kind, params, err := mime.ParseMediaType(contentType)
-	if err != nil || kind != "multipart/form-data" || params["boundary"] == "" {
-		return nil, &StatusError{http.StatusUnsupportedMediaType, pinset.Invalid("Content-Type %q: want multipart/form-data with a boundary", contentType)}
-	}
-
-	// Package multipart returns io.EOF also if a form is cut between two files. So the body gets an error in place of
-	// its end, after the line break that the last boundary may lack. With the space, that is never the empty line after a header.
-	body = io.MultiReader(body, strings.NewReader(" \r\n"), cutForm{})
-	buffered := bufio.NewReaderSize(body, 64<<10) // read larger pieces than package multipart, which reads only 4 KiB at a time
-	return files.NewFileFromPartReader(multipart.NewReader(buffered, params["boundary"]), kind)
-}
-
-type cutForm struct{}
-
-func (cutForm) Read([]byte) (int, error) {
-	return 0, pinset.Wrap(pinset.KindInvalid, io.ErrUnexpectedEOF, "the form lacks its last boundary")
-}
