@@ -8,6 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/spelling"
 )
 
 // carSource is a Source that can also read what is neither a file nor a directory.
@@ -67,7 +68,7 @@ func (s *saver) copyCAR(to io.Writer, e entry) (int64, error) {
 
 // incompleteCAR returns the name of an entry's CAR file that lacks blocks. No run takes it for the whole file.
 func (e entry) incompleteCAR() string {
-	return noDevice(Shorten(portable(strings.TrimSuffix(e.name, ".car")), 150) + ".incomplete-" + pathTag(e.from) + ".car")
+	return spelling.NoDevice(Shorten(portable(strings.TrimSuffix(e.name, ".car")), 150) + ".incomplete-" + pathTag(e.from) + ".car")
 }
 
 // keepIncompleteCAR gives that name to the part file, unless an earlier run has saved more. It returns

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"unicode"
@@ -152,18 +151,7 @@ func otherName(stored string) string {
 	if len(extension) > maxExtension || extension == name {
 		extension = ""
 	}
-	return noDevice(fmt.Sprintf("%s (%s)%s", Shorten(strings.TrimSuffix(name, extension), 100), pathTag(stored)[:8], extension))
-}
-
-// deviceName matches the names that Windows can take for a device, whatever their extensions are.
-var deviceName = regexp.MustCompile(`(?i)^(con|prn|aux|nul|(com|lpt)[0-9¹²³]|conin\$|conout\$) *(\.|$)`)
-
-// noDevice changes a name that pinfold has made up if it is a deviceName.
-func noDevice(name string) string {
-	if deviceName.MatchString(name) {
-		return "_" + name
-	}
-	return name
+	return spelling.NoDevice(fmt.Sprintf("%s (%s)%s", Shorten(strings.TrimSuffix(name, extension), 100), pathTag(stored)[:8], extension))
 }
 
 // portable replaces the characters that some systems do not allow in a name, and those that turn
@@ -180,7 +168,7 @@ func portable(name string) string {
 // partName returns the name that a file has until it is complete. It depends on the IPFS path,
 // so that a later run continues only the same file.
 func (e entry) partName() string {
-	return noDevice(Shorten(portable(e.name), 100) + "." + pathTag(e.from) + ".part")
+	return spelling.NoDevice(Shorten(portable(e.name), 100) + "." + pathTag(e.from) + ".part")
 }
 
 // pathTag returns a short hash of an IPFS path.

@@ -24,7 +24,7 @@ func One(ctx context.Context, source Source, from, to string, o Options) (Result
 		}
 	}
 
-	if deviceName.MatchString(to) && !filepath.IsLocal(to) && !o.IsNamed { // the device would seem to exist already
+	if spelling.NoDevice(to) != to && !filepath.IsLocal(to) && !o.IsNamed { // the device would seem to exist already
 		to = otherName(to)
 	}
 

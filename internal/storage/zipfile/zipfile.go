@@ -22,6 +22,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -87,6 +88,10 @@ func (z *Writer) NoteChanged(line string) { z.changed = append(z.changed, line) 
 // Add adds a file, or a folder with its content, under a safe name.
 func (z *Writer) Add(name string, d Item) error {
 	header := &zip.FileHeader{Name: name, Modified: cmp.Or(d.ModTime, time.Now())}
+	if header.Modified.Year() < 1980 { // the format has no earlier year
+		header.Modified = time.Date(1980, 1, 1, 12, 0, 0, 0, time.UTC)
+	}
+
 	switch perm := fs.FileMode(d.Mode).Perm(); {
 	case d.Missing:
 		z.missing = append(z.missing, name)
@@ -268,10 +273,9 @@ func CopyFile(ctx context.Context, to io.Writer, source Source, at string) error
 // SafeName returns a name that is safe to unpack on every system, and adds it to the names
 // that are used in its folder.
 func SafeName(name string, used map[string]bool) string {
-	name = strings.Map(safeRune, name)
-	if strings.Trim(name, ". ") == "" { // Windows also takes ".. " for the parent folder
-		name = "_"
-	}
+	name = strings.TrimRight(strings.Map(safeRune, name), ". ") // Windows drops these, and takes ".. " for the parent folder
+	name = spelling.NoDevice(cmp.Or(name, "_"))
+
 	safe := name
 	for n, extension := 2, path.Ext(name); used[FoldName(safe)]; n++ {
 		safe = fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(name, extension), n, extension)

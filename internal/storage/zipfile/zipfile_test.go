@@ -135,3 +135,13 @@ func TestZIPHasOtherDataAsCARFile(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowsCanUnpackZIP(t *testing.T) {
+	r, names := zipOf(t, folders{"cid": {{Name: "aux.c", ModTime: time.Unix(1, 0)}, {Name: "CON"}, {Name: "report"}, {Name: "report."}}}, Item{})
+	if want := []string{"top/", "top/_aux.c", "top/_CON", "top/report", "top/report (2)", changedList}; !slices.Equal(names, want) {
+		t.Errorf("%q, want %q", names, want)
+	}
+	if year := r.File[1].Modified.Year(); year != 1980 {
+		t.Errorf("a file of 1970 has the year %d, want 1980", year)
+	}
+}

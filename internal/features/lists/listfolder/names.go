@@ -12,6 +12,7 @@ import (
 	"github.com/gabriel-vasile/mimetype"
 
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 )
 
@@ -25,7 +26,6 @@ const (
 
 var (
 	extensionPattern = regexp.MustCompile(`\.[A-Za-z][A-Za-z0-9]{0,4}$`)
-	windowsDevice    = regexp.MustCompile(`(?i)^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)`)
 )
 
 // file is a row with a safe and distinct name, which may still lack its extension.
@@ -81,10 +81,10 @@ func safeName(name string) string {
 	if len(name) > maxName {
 		name = strings.ToValidUTF8(name[:maxName], "")
 	}
-	if windowsDevice.MatchString(name) || strings.HasPrefix(name, "-") {
+	if strings.HasPrefix(name, "-") {
 		name = "_" + name
 	}
-	return strings.TrimRight(name, ". ")
+	return strings.TrimRight(spelling.NoDevice(name), ". ")
 }
 
 func extensionOf(name string) string { return extensionPattern.FindString(name) }
