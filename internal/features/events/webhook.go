@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -89,12 +90,18 @@ func keepsMessage(r *http.Request, earlier []*http.Request) error {
 // escapeSlack keeps a name from becoming a link or a mention.
 var escapeSlack = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
+// markdown matches what Discord would take for formatting or a link.
+var markdown = regexp.MustCompile(`[-\\*_~\x60|<>#[\]]|://`)
+
 // encodeFor returns an event in a form that the service at an address shows as a message, or else as JSON.
 func encodeFor(u *url.URL, e health.Event) (contentType string, body []byte) {
 	text := fmt.Sprintf("pinfold %s: %.1000s", e.Severity, message(e)) // Discord and ntfy limit the length
 	host := strings.ToLower(u.Hostname())
 	hasTemplate := u.Query().Has("tpl") || u.Query().Has("template")
 	isDiscord := strings.HasSuffix("."+host, ".discord.com") || host == "discordapp.com"
+	if isDiscord {
+		text = fmt.Sprintf("%.2000s", markdown.ReplaceAllString(text, `\$0`))
+	}
 
 	var value any = e
 	switch {

@@ -87,3 +87,11 @@ func TestAlarmIsDeliveredOrThereIsATip(t *testing.T) {
 		})
 	}
 }
+
+func TestDiscordShowsANameAsText(t *testing.T) {
+	u, _ := url.Parse("https://discord.com/api/webhooks/1/a")
+	_, body := encodeFor(u, health.Event{Text: "*a_b* [c](https://d)"})
+	if want := `\\*a\\_b\\* \\[c\\](https\\://d)`; !strings.Contains(string(body), want) {
+		t.Errorf("Discord gets %s, want %s", body, want)
+	}
+}
