@@ -5,8 +5,8 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/mattn/go-runewidth"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -117,7 +117,7 @@ func fillLines(words []string, limit int) []string {
 		switch {
 		case i == 0:
 			*last = word
-		case utf8.RuneCountInString(*last+" "+word) > limit:
+		case runewidth.StringWidth(*last+" "+word) > limit:
 			lines = append(lines, word)
 		default:
 			*last += " " + word

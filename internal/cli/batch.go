@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,7 +22,7 @@ func readsArguments(c *cli.Context) bool { return slices.Contains(c.Args().Slice
 
 // allArguments returns the arguments of a command, with the lines of standard input in place of "-".
 func allArguments(c *cli.Context) (args []string, err error) {
-	lines := bufio.NewScanner(stdin(c))
+	lines := textfile.NewScanner(stdin(c))
 	for _, arg := range c.Args().Slice() {
 		if arg != "-" {
 			args = append(args, arg)

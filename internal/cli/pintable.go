@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
+	"github.com/mattn/go-runewidth"
 	"golang.org/x/term"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -160,8 +160,8 @@ func (t *pinTable) flush() error {
 func (t *pinTable) layOut(rows []pinRow) string {
 	name, wide, state, address := nameColumn, 0, 0, 0
 	for _, row := range rows {
-		name = max(name, utf8.RuneCountInString(row.name))
-		wide = max(wide, utf8.RuneCountInString(row.wide))
+		name = max(name, runewidth.StringWidth(row.name))
+		wide = max(wide, runewidth.StringWidth(row.wide))
 		state = max(state, len(row.state))
 		address = max(address, len(row.address))
 	}
@@ -175,7 +175,7 @@ func (t *pinTable) layOut(rows []pinRow) string {
 
 	var text strings.Builder
 	for _, row := range rows {
-		fmt.Fprintf(&text, "%-*s  %8s%-*s%-*s%s%s\n", name, row.name, row.size, wide, row.wide, state, row.state, gap, row.address)
+		fmt.Fprintf(&text, "%s  %8s%s%-*s%s%s\n", runewidth.FillRight(row.name, name), row.size, runewidth.FillRight(row.wide, wide), state, row.state, gap, row.address)
 	}
 	return strings.Replace(text.String(), "\n  CID\n", "\n", 1) // the header needs no second line
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mattn/go-runewidth"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
@@ -77,7 +78,7 @@ func (shown watchLines) apply(e api.WatchEvent) string {
 	}
 
 	for _, p := range e.Pins {
-		text := fmt.Sprintf("%-*s  %8s  %s\n", nameColumn, pinName(p), cmp.Or(size(p.Size), "-"), shownAddress(p))
+		text := fmt.Sprintf("%s  %8s  %s\n", runewidth.FillRight(pinName(p), nameColumn), cmp.Or(size(p.Size), "-"), shownAddress(p))
 		value, _ := p.Encode() // the peer has stored it, so it is valid
 		now := watchedPin{p.Owner, text, string(value)}
 		shown[e.CID] = append(shown[e.CID], now)

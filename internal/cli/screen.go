@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/dustin/go-humanize"
+	"github.com/mattn/go-runewidth"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
@@ -97,18 +97,13 @@ func (s *screen) String() string {
 // height returns the number of lines that a text takes in a terminal, which breaks long commands.
 func height(text string) (lines int) {
 	for line := range strings.Lines(text) {
-		lines += 1 + max(0, utf8.RuneCountInString(line)-2)/width
+		lines += 1 + max(0, runewidth.StringWidth(line)-2)/width
 	}
 	return lines
 }
 
-// clip shortens a text to n characters.
-func clip(text string, n int) string {
-	if all := []rune(text); len(all) > n {
-		return string(all[:n-1]) + "…"
-	}
-	return text
-}
+// clip shortens a text to n columns.
+func clip(text string, n int) string { return runewidth.Truncate(text, n, "…") }
 
 // verdict returns the answer, and the number of items in each state.
 func (s *screen) verdict() string {
@@ -323,7 +318,7 @@ func (s *screen) members() string {
 		}
 
 		r := row{clip(oneLine(p.Title()), maxCell), memberState(p, isOffline, s.now) + s.difference(p)}
-		nameWidth = max(nameWidth, utf8.RuneCountInString(r.name))
+		nameWidth = max(nameWidth, runewidth.StringWidth(r.name))
 		isObstacle := slices.ContainsFunc(s.overview.Obstacles, func(b overview.Obstacle) bool { return b.Peer == p.ID })
 		if strings.HasPrefix(r.state, "online") && !isObstacle {
 			well = append(well, r)
@@ -343,7 +338,7 @@ func (s *screen) members() string {
 
 	text := fmt.Sprintf("%s, %d online\n", count(len(s.peers), "member"), online)
 	for _, r := range rows {
-		text += clip(fmt.Sprintf("  %-*s  %s", nameWidth, r.name, r.state), width) + "\n"
+		text += clip(fmt.Sprintf("  %s  %s", runewidth.FillRight(r.name, nameWidth), r.state), width) + "\n"
 	}
 	return text + more
 }

@@ -6,6 +6,7 @@ import (
 	"html"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/kardianos/service"
@@ -24,15 +25,16 @@ func serviceConfig(dir datadir.Dir, root bool) *service.Config {
 	}
 
 	c := &service.Config{
-		Name: name, DisplayName: name, Description: "pinfold peer in " + string(dir),
+		Name: name, DisplayName: name, Description: "pinfold peer in " + strings.ReplaceAll(string(dir), "%", "%%"), // only systemd reads it
 		Arguments: []string{"--dir", string(dir), "service", "run"},
-		Option:    service.KeyValue{"UserService": !root, "SystemdScript": systemdUnit},
+		Option:    service.KeyValue{"UserService": !root},
 	}
 	if root {
 		c.UserName = "root" // systemd sets HOME only if there is a user name, and pinfold needs HOME to find Kubo
 	}
 
 	c.Executable, _ = os.Executable() // without it, the installation fails
+	c.Option["SystemdScript"] = fmt.Sprintf(systemdUnit, systemdCommand(c))
 	c.Option["LaunchdConfig"] = launchdPlist(c, dir)
 	return c
 }
@@ -43,7 +45,7 @@ Description={{Description}}
 StartLimitIntervalSec=0
 
 [Service]
-ExecStart={{Path | cmdEscape}}{{range Arguments}} {{. | cmd}}{{end}}
+ExecStart=%s
 {{if UserName}}User={{UserName}}
 {{end}}Restart=on-failure
 RestartSec=10
@@ -51,6 +53,21 @@ RestartSec=10
 [Install]
 WantedBy={{if UserName}}multi-user.target{{else}}default.target{{end}}
 `
+
+// escapeSystemd hides what systemd would expand, and the braces of the template.
+var escapeSystemd = strings.NewReplacer("%", "%%", "$", "$$", "{", `\x7b`)
+
+// systemdCommand returns the value of ExecStart.
+func systemdCommand(c *service.Config) string {
+	words := append([]string{c.Executable}, c.Arguments...)
+	if strings.ContainsAny(c.Executable, `'"\$`) { // systemd takes these only in arguments
+		words = append([]string{"/bin/sh", "-c", `exec "$@"`, "sh"}, words...)
+	}
+	for i, word := range words {
+		words[i] = escapeSystemd.Replace(strconv.Quote(word))
+	}
+	return strings.Join(words, " ")
+}
 
 // launchdPlist replaces the template of kardianos/service v1.3.0, which starts the service again whenever
 // it ends.

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
@@ -23,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -296,27 +298,47 @@ func importFile(c *cli.Context, running *restclient.Client, f *os.File, o pinset
 	return running.Import(c.Context, onePerLine(in), o)
 }
 
+// maxIndented limits an item in JSON that is not one item on a line, in bytes.
+const maxIndented = 4 * textfile.MaxLine
+
+// notJSONLines matches the beginning of an array, or of an indented object.
+var notJSONLines = regexp.MustCompile(`^\s*(?:(\[)|\{\s*\n)`)
+
 // onePerLine puts each pin on one line, as the API needs them.
 func onePerLine(in io.Reader) io.Reader {
-	buffered := bufio.NewReader(in)
-	if begin, _ := buffered.Peek(2); string(begin) != "{\n" {
-		return buffered
+	text := bufio.NewReader(textfile.NewReader(in))
+	begin, _ := text.Peek(512) // the next read fails, too
+	form := notJSONLines.FindSubmatch(begin)
+	if form == nil {
+		return text
 	}
 
-	return piped(func(w io.Writer) error {
-		for in, out := json.NewDecoder(buffered), json.NewEncoder(w); ; {
+	return piped(func(w io.Writer) (err error) {
+		limited := &io.LimitedReader{R: text, N: maxIndented}
+		values := json.NewDecoder(limited)
+		if form[1] != nil {
+			_, err = values.Token() // the array begins
+		}
+
+		for err == nil && values.More() {
 			var pin json.RawMessage
-			err := in.Decode(&pin)
-			if err == io.EOF {
-				return nil
-			}
-			if err == nil {
-				err = out.Encode(pin)
-			}
-			if err != nil {
-				return pinset.Wrap(pinset.KindInvalid, err, "read the items")
+			if err = values.Decode(&pin); err == nil {
+				err = json.NewEncoder(w).Encode(pin)
+				limited.N = maxIndented
 			}
 		}
+		if err == nil && form[1] != nil {
+			_, err = values.Token() // the array ends
+		}
+
+		_, end := values.Token()
+		if limited.N == 0 {
+			return pinset.Invalid("an item is longer than %s", pinset.FormatSize(maxIndented))
+		}
+		if err == io.EOF || err == nil && end != io.EOF {
+			err = errors.New("the file does not end where its JSON does")
+		}
+		return pinset.Wrap(pinset.KindInvalid, err, "read the items")
 	})
 }
 

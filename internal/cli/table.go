@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
+	"github.com/mattn/go-runewidth"
 )
 
 // width is the maximum width of help texts and tables in characters.
@@ -50,9 +50,7 @@ func (t *table) shorten() {
 	total := minShown
 	for i := range last {
 		for _, row := range t.rows {
-			if text := []rune(row[i]); len(text) > maxCell {
-				row[i] = string(text[:maxCell-1]) + "…"
-			}
+			row[i] = clip(row[i], maxCell)
 		}
 		if widths[i] > 0 {
 			total += min(widths[i], maxCell) + 2
@@ -88,7 +86,7 @@ func (t *table) Flush() {
 			case i == last:
 				line = t.appendLast(line, at, cell)
 			case widths[i] > 0:
-				line += cell + strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell)+2)
+				line += runewidth.FillRight(cell, widths[i]+2)
 				at += widths[i] + 2
 			}
 		}
@@ -131,7 +129,7 @@ func (t *table) appendLast(line string, used int, cell string) string {
 	switch {
 	case t.Wide:
 		return line + cell
-	case width-used < minWrapped && utf8.RuneCountInString(cell) > width-used:
+	case width-used < minWrapped && runewidth.StringWidth(cell) > width-used:
 		return strings.TrimRight(line, " ") + "\n    " + wrap(cell, 4)
 	}
 	return line + wrap(cell, used)
@@ -152,7 +150,7 @@ func (t *table) widths() (widths []int, last int) {
 		}
 		last = i
 		for _, row := range t.rows {
-			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+			widths[i] = max(widths[i], runewidth.StringWidth(row[i]))
 		}
 	}
 	return widths, last

@@ -12,11 +12,13 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"unicode/utf8"
 
 	"github.com/BurntSushi/toml"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,7 +77,12 @@ func ReadFile(path string) (map[string]string, error) {
 
 func readAll(path string) (map[string]string, error) {
 	raw := map[string]any{}
-	if _, err := toml.DecodeFile(path, &raw); err != nil {
+	saved, err := os.ReadFile(path)
+	text := textfile.Decode(saved)
+	if err == nil {
+		_, err = toml.Decode(strings.ToValidUTF8(text, "\uFFFD"), &raw) // TOML would refuse even a comment in another encoding
+	}
+	if err != nil {
 		if os.IsNotExist(err) {
 			return nil, nil
 		}
@@ -84,9 +91,13 @@ func readAll(path string) (map[string]string, error) {
 		}
 		return nil, pinset.Invalid("read %s: %w", path, err).WithOpenHint("correct the file, or restore it from a backup")
 	}
+	if !utf8.ValidString(text) && strings.Contains(fmt.Sprint(raw), "\uFFFD") {
+		return nil, pinset.Invalid("read %s: a setting is not text in UTF-8", path).WithOpenHint("save the file as UTF-8")
+	}
+
 	delete(raw, "version") // ignore this setting, which pinfold wrote in the past
 	out := map[string]string{}
-	err := flatten(path, "", raw, out)
+	err = flatten(path, "", raw, out)
 	if out["ipfs.node"] == "auto" { // leaves the choice to pinfold, like a missing key
 		delete(out, "ipfs.node")
 	}
@@ -157,7 +168,8 @@ func Edit(path string, defaults, cfg Config, asked api.ConfigChange) ([]byte, er
 		return nil, err
 	}
 
-	original := strings.Split(strings.TrimRight(string(raw), "\n"), "\n")
+	clean := strings.ReplaceAll(strings.ToValidUTF8(textfile.Decode(raw), "\uFFFD"), "\r\n", "\n")
+	original := strings.Split(strings.TrimRight(clean, "\n"), "\n")
 	lines := slices.Clone(original)
 	for _, s := range Settings() {
 		_, saved := file[s.Key]

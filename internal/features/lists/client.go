@@ -2,8 +2,10 @@ package lists
 
 import (
 	"cmp"
+	"errors"
 	"iter"
 
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,7 +24,7 @@ type batch struct {
 }
 
 // AddAll adds records to a list, and gives the whole list the options. send calls the endpoint Add.
-// If the records end with an error, those before it are added.
+// If the records end with an error, those before it are added. A file in another encoding adds no further batch.
 func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send func(AddRequest) iter.Seq2[Tally, error]) (total Tally, err error) {
 	if err := list.Validate(); err != nil {
 		return total, err
@@ -48,6 +50,9 @@ func AddAll(list ByName, options Options, records iter.Seq2[Record, error], send
 
 	var readErr error
 	for rec, err := range records {
+		if errors.Is(err, textfile.ErrNotUTF8) {
+			return total, err
+		}
 		readErr = err
 		total.note(rec)
 		for _, e := range rec.Entries {

@@ -79,6 +79,7 @@ const (
 	Unreadable Omission = "unreadable"  // pinfold cannot read or store it
 	NoData     Omission = "no-data"     // it is a CID, but names nothing that IPFS can fetch
 	Comment    Omission = "comment"     // its line begins with #
+	NoEntry    Omission = "no-entry"    // it is a title, a total, or another row whose address is empty
 	Indirect   Omission = "indirect"    // another pin includes it
 	OtherField Omission = "other-field" // the user has chosen other fields
 	NotSaved   Omission = "not-saved"   // no member has it, so its links are not known

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -225,7 +226,7 @@ func (f *linkFinder) report(name string, hits []hit) {
 
 // hitsInFile scans data of any kind. Unlike a list, it has no comments and no indirect pins.
 func hitsInFile(data []byte) (hits []hit) {
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
+	data = []byte(textfile.Decode(data))
 	if !json.Valid(data) {
 		hits, _ = scan(string(data))
 		return hits

@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -42,7 +45,7 @@ type Choice struct {
 // the input. An error ends the sequence, and the records before it are valid.
 func Read(input io.Reader, choice Choice) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		in := &source{Reader: bufio.NewReader(input)}
+		in := &source{Reader: bufio.NewReader(textfile.NewReader(input))}
 		isJSON, err := sniff(in.Reader)
 		if err != nil {
 			yield(Record{}, err)
@@ -58,6 +61,9 @@ func Read(input io.Reader, choice Choice) iter.Seq2[Record, error] {
 		isEmpty := true
 		isNamed := choice.NameField == ""
 		for d := range drafts {
+			if in.notUTF8 != nil {
+				break
+			}
 			isEmpty = false
 			isNamed = isNamed || d.name.rank == rankChosen
 			for _, h := range d.hits {
@@ -69,8 +75,8 @@ func Read(input io.Reader, choice Choice) iter.Seq2[Record, error] {
 		}
 
 		switch {
-		case in.err != io.EOF:
-			yield(Record{}, in.err)
+		case in.notUTF8 != nil || in.err != io.EOF:
+			yield(Record{}, cmp.Or(in.notUTF8, in.err))
 		case isEmpty:
 		case len(unused) > 0:
 			yield(Record{}, pinset.Invalid("no address is in a field called %q", unused[0]))
@@ -80,7 +86,7 @@ func Read(input io.Reader, choice Choice) iter.Seq2[Record, error] {
 	}
 }
 
-// sniff skips a byte order mark, refuses what is no text, and reports whether the input is JSON.
+// sniff refuses a CAR file, and reports whether the input is JSON.
 func sniff(r *bufio.Reader) (isJSON bool, err error) {
 	start, err := r.Peek(4096)
 	if err != nil && err != io.EOF {
@@ -89,18 +95,7 @@ func sniff(r *bufio.Reader) (isJSON bool, err error) {
 	if header := start[:min(len(start), 16)]; bytes.Contains(header, []byte("\xa2\x65roots")) || bytes.Contains(header, []byte("\xa1\x67version")) {
 		return false, pinset.Invalid("this is a CAR file, which contains data and no list of addresses").WithHint("to import it: %s", pinset.DoPinAdd.With("FILE.car"))
 	}
-	if bytes.IndexByte(start, 0) >= 0 {
-		return false, errBinary()
-	}
-
-	text := bytes.TrimPrefix(start, []byte("\ufeff"))
-	isJSON = beginsAsJSON(text)
-	_, err = r.Discard(len(start) - len(text))
-	return isJSON, err
-}
-
-func errBinary() error {
-	return pinset.Invalid("this is not a text file in UTF-8").WithHint("if it is a spreadsheet, save it as “CSV UTF-8”")
+	return beginsAsJSON(start), nil
 }
 
 // beginsAsJSON tells JSON from other text that begins with a bracket, such as a link in Markdown.
@@ -118,6 +113,15 @@ type source struct {
 	*bufio.Reader
 	breaks int   // number of line breaks that were read
 	err    error // why the input has ended
+
+	notUTF8 error // set at the first text in another encoding
+}
+
+// check notes a piece that is not UTF-8.
+func (s *source) check(p piece) {
+	if s.notUTF8 == nil && !utf8.ValidString(p.text) {
+		s.notUTF8 = textfile.NotUTF8(p.line)
+	}
 }
 
 // peek returns the next byte, or 0 at the end.
@@ -127,7 +131,8 @@ func (s *source) peek() byte {
 	}
 	next, err := s.Peek(1)
 	if err == nil && next[0] == 0 {
-		err = errBinary()
+		err = textfile.NotUTF8(s.breaks + 1)
+		s.notUTF8 = err
 	}
 	if err != nil {
 		s.err = err
@@ -166,7 +171,7 @@ func (s *source) until(stops string) piece {
 		if strings.IndexByte(stops, c) >= 0 && (!isEscaped || c != '"') {
 			break
 		}
-		if excess := text.Len() - maxText; excess > 0 {
+		if excess := text.Len() - maxText; excess > 0 && (utf8.RuneStart(c) || excess > 3*pinset.MaxAddress) {
 			p.isTorn = excess > 2*pinset.MaxAddress || excess > pinset.MaxAddress && !isAlphanumeric(c)
 			p.continues = p.isTorn || endsAddress(rune(c)) && !isEscaped
 		}
@@ -237,7 +242,8 @@ type label struct {
 }
 
 const (
-	rankText = iota + 1
+	rankText  = iota + 1
+	rankBlank // a field for the name is empty, so other text is no name
 	rankKey
 	rankTitle // from here on, the field is meant as a name
 	rankName
@@ -247,17 +253,29 @@ const (
 func (c Choice) label(f *field, text string) label {
 	l := label{text: shorten(strings.TrimSpace(text), pinset.MaxName), field: f.String(), rank: rankText}
 	switch {
-	case l.text == "":
-		return label{}
 	case f.is(c.NameField):
 		l.rank = rankChosen
 	case f.is("name"):
 		l.rank = rankName
 	case slices.ContainsFunc([]string{"title", "filename", "file_name", "file"}, f.is):
 		l.rank = rankTitle
+	case l.text == "", f != nil && quantity.MatchString(l.text) && !numberTitle.MatchString(f.name):
+		return label{}
+	}
+
+	if l.text == "" {
+		return label{rank: rankBlank}
 	}
 	return l
 }
+
+var (
+	// quantity matches a number, a size or a time.
+	quantity = regexp.MustCompile(`(?i)^[-+]?\d[\d\pZ.,':/+tz-]*([kmgtp]i?b?|b|bytes)?$`)
+
+	// numberTitle matches the fields whose numbers can be names, such as that of a token. 1 is a first column without a title.
+	numberTitle = regexp.MustCompile(`(?i)id$|token|number|^(1|#|n[or]\.?)$`)
+)
 
 func (l *label) consider(other label) {
 	if other.rank > l.rank {

@@ -61,6 +61,25 @@ var readTests = []struct{ name, input, want string }{
 	{"JSON lines with peers", `{"cid":{"/":"$A"},"allocations":["$B"],"name":"one"}` + "\n" + `{"cid":"$B"}`, "$A one|no-data 1|$B"},
 	{"broken JSON", "[\"$A\", oops \"\n$B, {\"cid\"", "$A|no-address 1|$B|no-address 2|unreadable 2"},
 	{"deep JSON", strings.Repeat("[", 10_000) + `"$A"`, "$A|unreadable 1"},
+	{"a title above the titles", "Art, 2026\n\nBild;Adresse\none;$A\n", "no-entry 1|$A one"},
+	{"a title above one column", "My art\ncid\n$A\n", "no-entry 1|$A"},
+	{"two rows of titles", "Details,Values\ncid,name\n$A,one\n", "no-entry 1|$A one"},
+	{"units and repeated titles", "name,cid,size\n,,bytes\none,$A,1\nname,cid,size\n", "no-entry 2|$A one|no-entry 4"},
+	{"a total", "name,cid,size\none,$A,12\nИтого,,12\n", "$A one|no-entry 3"},
+	{"a total below the addresses", "cid,size\n$A,12\nTotal,12\n", "$A|no-entry 3"},
+	{"Excel's separator", "sep=;\r\nname;cid\r\none, two;$A\r\n", "no-entry 1|$A one, two"},
+	{"a broken address in the first row", "name,cid\none,lost\ntwo,$A\n", "no-address 2|$A two"},
+	{"a broken address in the last row", "Bild,Adresse\none,$A\nTotal,lost\n", "$A one|no-address 3"},
+	{"inches", "name,cid\n5\" disk,$A\n7\" disk,$B\n", `$A 5" disk|$B 7" disk`},
+	{"CR", "name,cid\rone,$A\rtwo,$B\r", "$A one|$B two"},
+	{"empty names", "name,cid,state\n,$A,pinned\n", "$A"},
+	{"no names", "cid,size,date\n$A,1234,2026-01-31T12:00:00Z\n$B,\"1,5 MB\",\n", "$A|$B"},
+	{"numbers of tokens", "token_id,cid\n7,$A\n", "$A 7"},
+	{"JSON with empty names", `[{"name":"","cid":"$A","state":"pinned"},{"cid":"$B","size":"12"}]`, "$A|$B"},
+	{"UTF-16", "\xff\xfe" + strings.Join(strings.Split(cidA+" x", ""), "\x00") + "\x00\xfc\x00", "$A xü"},
+	{"Windows-1252", "name,cid\nM\xfcllers caf\xe9,$A\n", "error"},
+	{"Windows-1252 in JSON", "[{\"cid\":\"$A\",\"name\":\"caf\xe9\"}]", "error"},
+	{"Windows-1252 in a comment", "# caf\xe9\n$A\n", "comment 1|$A"},
 	{"binary", "PK\x03\x04\x00\x00", "error"},
 	{"binary after text", "$A\n" + strings.Repeat("\n", 5000) + "\x00\n$B", "$A|error"},
 }
@@ -226,4 +245,15 @@ func FuzzRead(f *testing.F) {
 		f.Add(tc.input[:min(len(tc.input), 500)])
 	}
 	f.Fuzz(expectNothingDropped)
+}
+
+func TestListInAnotherEncodingAddsNothing(t *testing.T) {
+	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
+		t.Errorf("%v is added", r.Entries)
+		return func(func(lists.Tally, error) bool) {}
+	}
+	_, err := lists.AddAll(lists.ByName{Name: "art"}, lists.Options{}, read("$A\n$B caf\xe9", lists.Choice{}), send)
+	if err == nil || !strings.Contains(err.Error(), "line 2 is not text in UTF-8") {
+		t.Errorf("error = %v, want one that names line 2", err)
+	}
 }

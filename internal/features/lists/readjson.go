@@ -154,6 +154,7 @@ func (j *jsonReader) text(at place, isKey bool) (text string, hasHits bool) {
 
 	for more := true; more && !j.stopped; {
 		p := j.input.until(stops)
+		j.input.check(p)
 		p.text = unquote(strings.TrimSpace(p.text))
 		text = cmp.Or(text, shorten(p.text, maxWord))
 		more = p.continues

@@ -1,7 +1,10 @@
 package lists
 
 import (
+	"bufio"
+	"encoding/csv"
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,18 +14,24 @@ const (
 	maxRowLines = 200 // lines that a row of CSV can span
 	maxColumns  = 1 << 14
 	maxTitle    = 60 // a longer text in the first row is more likely a sentence than a title
+	maxHead     = 20 // lines in which the titles are looked for
 	separators  = "\t,;|"
 )
+
+// totalTitle matches the word with which a row of sums begins.
+var totalTitle = regexp.MustCompile(`(?i)^(grand |sub)?(totale?s?|summ?[ae]?|gesamt\w*)\b`)
 
 // textReader finds the entries in lines and CSV.
 type textReader struct {
 	input  *source
 	choice Choice
-	ahead  []piece // lines that were read, but not used yet
+	ahead  []piece      // lines that were read, but not used yet
+	buffer bufio.Reader // for encoding/csv, which would make a new one for each row
 
-	started   bool // whether a row was used
-	separator byte // of the row of titles, or 0
-	titles    []string
+	separator  byte // 0 until the titles or a row have shown it
+	titles     []string
+	titleLine  int
+	hasAddress map[int]bool // the columns for addresses
 }
 
 // peek returns the i-th line that is not used yet.
@@ -38,13 +47,20 @@ func (t *textReader) peek(i int) (line piece, exists bool) {
 }
 
 func (t *textReader) read(yield func(draft) bool) {
+	t.hasAddress = map[int]bool{}
+	t.findTitles()
 	for line, exists := t.peek(0); exists; line, exists = t.peek(0) {
 		used := 1
-		if strings.Trim(line.text, separators+" \r-:") != "" {
+		if strings.Trim(line.text, separators+" \r-:\"") != "" {
 			var d draft
 			d, used = t.entry(line)
 			d.line = line.line
 			d.excerpt = line.text
+			if len(d.hits) == 0 || d.hits[0].kind != Comment {
+				for _, p := range t.ahead[:used] {
+					t.input.check(p)
+				}
+			}
 			if !yield(d) {
 				return
 			}
@@ -53,36 +69,132 @@ func (t *textReader) read(yield func(draft) bool) {
 	}
 }
 
-// entry returns the entry that begins with the next line, and how many lines it spans.
-func (t *textReader) entry(line piece) (d draft, lines int) {
-	if row, lines := t.row(t.separator); len(row) > 1 && !strings.HasPrefix(line.text, "# ") { // a name such as #12 can begin a row
-		d, _ = t.fromRow(line.line, row, t.titles)
-		return d, lines
-	}
-
-	words := t.fromWords(line)
-	if strings.HasPrefix(strings.TrimSpace(line.text), "#") {
-		return asComment(line.text, words.hits), 1
-	}
-
-	isFirst := !t.started
-	t.started = true
-	for _, separator := range []byte(separators) {
-		if strings.IndexByte(unescape(line.text), separator) < 0 && strings.Count(line.text, `"`)%2 == 0 { // &amp; separates nothing
-			continue
+// findTitles looks at the lines above the first address, and takes the one that looks most like titles of columns.
+func (t *textReader) findTitles() {
+	head := 0
+	for ; head < maxHead; head++ {
+		line, exists := t.peek(head)
+		if !exists || line.continues {
+			break
 		}
-		if row, lines := t.row(separator); len(row) > 1 {
-			if d, hasColumn := t.fromRow(line.line, row, nil); hasColumn {
-				return d, lines
+		if hits, _ := scan(line.text); len(hits) > 0 && !isComment(line.text) {
+			t.chooseSeparator(head)
+			break
+		}
+	}
+
+	candidates := []byte(separators)
+	if t.separator != 0 {
+		candidates = []byte{t.separator}
+	}
+	best := 0
+	for _, line := range t.ahead[:head] {
+		for _, separator := range candidates {
+			titles, _ := t.split(line.text, separator, true)
+			if score := t.scoreAsTitles(titles); score > best && !isComment(line.text) {
+				best = score
+				t.titles, t.titleLine = titles, line.line
+				t.separator = separator
 			}
 		}
 	}
 
-	if isFirst && len(words.hits) == 0 && t.takeTitles(strings.TrimSpace(line.text)) {
+	if len(t.titles) == 1 {
+		t.separator = ','
+	}
+	for i, title := range t.titles {
+		t.hasAddress[i] = t.hasAddress[i] || addressTitle.MatchString(title)
+	}
+}
+
+// scoreAsTitles counts the cells of a row, and those with a usual title far more. It is 0 if they are no titles.
+func (t *textReader) scoreAsTitles(cells []string) (score int) {
+	for _, cell := range cells {
+		switch {
+		case len(cell) > maxTitle || strings.Contains(cell, "://") || strings.HasPrefix(cell, "sep="):
+			return 0
+		case addressTitle.MatchString(cell) || len(cells) > 1 && t.choice.label(&field{name: cell}, cell).rank >= rankTitle:
+			score += maxColumns
+		case cell != "" && len(cells) > 1:
+			score++
+		}
+	}
+	return score
+}
+
+// chooseSeparator takes the separator that gives the addresses in the i-th line a column of their own, if there is one.
+func (t *textReader) chooseSeparator(i int) {
+	line := t.ahead[i]
+	for _, separator := range []byte(separators) {
+		if strings.IndexByte(unescape(line.text), separator) < 0 && strings.Count(line.text, `"`)%2 == 0 { // &amp; separates nothing
+			continue
+		}
+		if row, _ := t.row(i, separator); len(row) > 1 {
+			if _, hasColumn := t.fromRow(line.line, row); hasColumn {
+				t.separator = separator
+				return
+			}
+		}
+	}
+}
+
+// entry returns the entry that begins with the next line, and how many lines it spans.
+func (t *textReader) entry(line piece) (d draft, lines int) {
+	if line.line == t.titleLine {
 		return draft{cells: t.titles, separator: t.separator}, 1
 	}
-	return words, 1
+	if t.separator == 0 && !isComment(line.text) {
+		t.chooseSeparator(0)
+	}
+
+	row, lines := t.row(0, t.separator)
+	hasTitles := t.titles != nil && line.line > t.titleLine
+	isRow := len(row) > 1 && (!isComment(line.text) || hasTitles && !strings.HasPrefix(line.text, "# ")) // a name such as #12 can begin a row
+	if isRow {
+		d, isRow = t.fromRow(line.line, row)
+		isRow = isRow || hasTitles
+	}
+	if !isRow {
+		d = t.fromWords(line)
+		row, lines = nil, 1
+		if isComment(line.text) {
+			return asComment(line.text, d.hits), 1
+		}
+	}
+
+	hasAddress := slices.ContainsFunc(d.hits, func(h hit) bool { return h.kind != NoAddress })
+	if !hasAddress && t.isNoEntry(line, row) {
+		d.hits = []hit{leftOut(NoEntry, line.text, "has no address")}
+	}
+	return d, lines
 }
+
+// isNoEntry reports whether a line without an address is not meant to have one, as a title or a total.
+// Other text in a column for addresses is a broken address.
+func (t *textReader) isNoEntry(line piece, row []string) bool {
+	if line.line < t.titleLine || strings.HasPrefix(strings.TrimLeft(line.text, `"`), "sep=") {
+		return true
+	}
+	if row == nil {
+		return totalTitle.MatchString(line.text) || addressTitle.MatchString(strings.Trim(line.text, "\" \r"))
+	}
+
+	isBlank := false
+	for i, cell := range row {
+		if !t.hasAddress[i] {
+			continue
+		}
+		isUnit := line.line == t.titleLine+1 && strings.IndexAny(cell, "([") == 0
+		isTitle := addressTitle.MatchString(cell) || i < len(t.titles) && cell == t.titles[i]
+		isBlank = cell == "" || isUnit || isTitle || totalTitle.MatchString(cell)
+		if !isBlank {
+			break
+		}
+	}
+	return isBlank
+}
+
+func isComment(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") }
 
 func asComment(text string, hits []hit) draft {
 	for i := range hits {
@@ -94,95 +206,62 @@ func asComment(text string, hits []hit) draft {
 	return draft{hits: hits}
 }
 
-// row returns the cells of the next row of CSV, or nil if its quotes do not match.
-func (t *textReader) row(separator byte) (cells []string, lines int) {
+// row returns the cells of the row of CSV that begins in the i-th line. A stray quote affects only its own line.
+func (t *textReader) row(i int, separator byte) (cells []string, lines int) {
 	var text strings.Builder
-	for separator != 0 && lines < maxRowLines && text.Len() < maxText {
-		line, exists := t.peek(lines)
-		if !exists || line.continues {
+	for quotes := 0; lines == 0 || quotes%2 == 1; lines++ {
+		line, exists := t.peek(i + lines)
+		if !exists || lines == maxRowLines || text.Len() > maxText {
 			break
 		}
 		text.WriteString(line.text + "\n")
-		lines++
-
-		if lines > 1 && !strings.Contains(line.text, `"`) {
-			continue
-		}
-		if cells, isOpen := splitRow(strings.TrimRight(text.String(), "\r\n"), separator); !isOpen {
-			return cells, lines
-		}
+		quotes += strings.Count(line.text, `"`)
 	}
-	return nil, 0
+
+	cells, err := t.split(text.String(), separator, false)
+	if err != nil {
+		cells, _ = t.split(t.ahead[i].text, separator, true) // without cells, it is read as words
+		lines = 1
+	}
+	return cells, lines
 }
 
-// splitRow splits a row of CSV. isOpen is true if the text ends within quotes. Unlike
-// encoding/csv, it lets the caller go back to the next line after a stray quote.
-func splitRow(text string, separator byte) (cells []string, isOpen bool) {
-	masked := strings.ReplaceAll(text, ";base64,", " base64 ") // a data: URL is one cell, also without quotes
-	for more := true; more; {
-		if rest, isQuoted := strings.CutPrefix(strings.TrimLeft(text, " "), `"`); isQuoted {
-			end := closingQuote(rest)
-			if end < 0 {
-				return nil, true
-			}
-			cells = append(cells, strings.ReplaceAll(rest[:end], `""`, `"`))
-			text = rest[end+1:]
-		} else {
-			cell, _, _ := strings.Cut(masked[len(masked)-len(text):], string(separator))
-			cells = append(cells, strings.TrimSpace(text[:len(cell)]))
-			text = text[len(cell):]
-		}
-
-		text, more = strings.CutPrefix(text, string(separator))
-		if !more && text != "" || len(cells) > maxColumns {
-			return nil, false
-		}
+// split returns the cells of one row of CSV, or nil if it has too many.
+func (t *textReader) split(text string, separator byte, lazyQuotes bool) ([]string, error) {
+	if separator == 0 || len(text) > maxText || strings.Count(text, string(separator)) > maxColumns {
+		return nil, nil
 	}
-	return cells, false
+
+	// A data: URL is one cell, also without quotes. No text contains a zero byte.
+	t.buffer.Reset(strings.NewReader(strings.ReplaceAll(text, ";base64,", "\x00")))
+	r := csv.NewReader(&t.buffer)
+	r.Comma = rune(separator)
+	r.LazyQuotes = lazyQuotes
+	r.TrimLeadingSpace = separator != '\t'
+
+	cells, err := r.Read()
+	for i, cell := range cells {
+		cells[i] = fromText(strings.TrimSpace(strings.ReplaceAll(cell, "\x00", ";base64,")))
+	}
+	return cells, err
 }
 
-// closingQuote returns the index of the first quote that is not doubled, or -1.
-func closingQuote(text string) int {
-	for i := 0; i < len(text); i++ {
-		if strings.HasPrefix(text[i:], `""`) {
-			i++
-		} else if text[i] == '"' {
-			return i
-		}
-	}
-	return -1
-}
-
-// takeTitles reports whether the first line has the titles of the columns, and notes them.
-func (t *textReader) takeTitles(text string) bool {
-	isData := func(title string) bool { return len(title) > maxTitle || strings.Contains(title, "://") }
-	for _, separator := range []byte(separators) {
-		if titles, _ := splitRow(text, separator); len(titles) > 1 && !slices.ContainsFunc(titles, isData) {
-			t.separator = separator
-			t.titles = titles
-			return true
-		}
-	}
-
-	if title := strings.Trim(text, `"`); addressTitle.MatchString(title) {
-		t.separator = ','
-		t.titles = []string{title}
-	}
-	return t.titles != nil
-}
-
-// fromRow returns the entry in a row. hasColumn reports whether a cell contains only addresses.
-func (t *textReader) fromRow(line int, row, titles []string) (d draft, hasColumn bool) {
+// fromRow returns the entry in a row. hasColumn reports whether a cell contains only addresses, and
+// its column is then one for addresses.
+func (t *textReader) fromRow(line int, row []string) (d draft, hasColumn bool) {
 	d.cells = row
 	for i, cell := range row {
 		f := &field{name: strconv.Itoa(i + 1)}
-		if i < len(titles) && titles[i] != "" {
-			f.name = titles[i]
+		if i < len(t.titles) && t.titles[i] != "" {
+			f.name = t.titles[i]
 		}
 
 		hits, rest := hitsIn(piece{text: cell, line: line}, f, scanField)
 		d.hits = append(d.hits, hits...)
-		hasColumn = hasColumn || len(hits) > 0 && rest == ""
+		if len(hits) > 0 && rest == "" {
+			hasColumn = true
+			t.hasAddress[i] = true
+		}
 		if l := t.choice.label(f, cell); len(hits) == 0 || l.rank >= rankName {
 			d.name.consider(l)
 		}
@@ -221,7 +300,7 @@ func (t *textReader) fromWords(line piece) (d draft) {
 	if _, link, isLink := strings.Cut(name, "["); isLink && strings.Contains(line.text, "](") { // Markdown
 		name, _, _ = strings.Cut(link, "]")
 	}
-	if name = strings.Trim(name, " :=-*"); !addressTitle.MatchString(name) {
+	if name = strings.Trim(name, " :=-*"+separators); !addressTitle.MatchString(name) {
 		d.name = t.choice.label(nil, name)
 	}
 	return d

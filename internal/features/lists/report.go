@@ -1,14 +1,15 @@
 package lists
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/csv"
 	"fmt"
 	"io"
 	"iter"
+	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/ipfs/go-cid"
 
@@ -24,7 +25,7 @@ const (
 
 // WriteCSV writes a report that spreadsheets and Read understand.
 func WriteCSV(w io.Writer, rows iter.Seq2[Row, error]) error {
-	out := csv.NewWriter(w)
+	out := newCSV(w)
 	_ = writeCells(out, "address", "name", "state", "copies", "bytes", "kept", "note") // this only fills a buffer
 	for r, err := range rows {
 		if err == nil {
@@ -46,29 +47,58 @@ func (r Row) kept() string {
 	return r.Kept.String()
 }
 
+// newCSV begins with a byte order mark, because Excel does not read UTF-8 without one.
+func newCSV(w io.Writer) *csv.Writer {
+	buffer := bufio.NewWriter(w) // the csv.Writer takes it over, and flushes it
+	_, _ = buffer.WriteString("\ufeff")
+	return csv.NewWriter(buffer)
+}
+
+// A spreadsheet that expects another separator ignores the quotes, so a cell can begin after any separator or line break.
+const cellStart = `((?:^|[,;\t\r\n])["\pZ\pC]*)`
+
+var (
+	formula        = regexp.MustCompile(cellStart + `([-=+@＝＋－＠])`)
+	quotedFormula  = regexp.MustCompile(cellStart + `'([-=+@＝＋－＠])`)
+	encodedFormula = regexp.MustCompile(cellStart + `%(2[BD]|3D|40|EF%BC%(8[BD]|9D|A0))`)
+	plainNumber    = regexp.MustCompile(`^[-+]\d+([.,]\d+)*([eE][-+]?\d+)?%?$`)
+)
+
+// writeCells keeps a spreadsheet from running a stranger's text as a formula.
 func writeCells(out *csv.Writer, cells ...string) error {
-	safe := make([]string, len(cells))
+	// With another separator, a number at the start of a row and the next cells can be one formula.
+	canCall := strings.ContainsAny(strings.Join(cells, ""), "(|")
+
+	safe := slices.Clone(cells)
 	for i, cell := range cells {
-		safe[i] = asText(cell)
+		if !plainNumber.MatchString(cell) || i == 0 && canCall {
+			safe[i] = asText(cell)
+		}
 	}
 	return out.Write(safe)
 }
 
-// asText keeps a spreadsheet from running a stranger's text as a formula. One that expects another
-// separator ignores the quotes, so a cell can begin after any separator or line break.
+// asText puts an apostrophe before each sign that could begin a formula. That would break an address,
+// so there it encodes the sign as in a URL.
 func asText(cell string) string {
-	var text strings.Builder
-	begins := true
-	for _, r := range cell {
-		if begins && strings.ContainsRune("=+-@＝＋－＠", r) {
-			text.WriteByte('\'')
-		}
-		text.WriteRune(r)
-
-		isSkipped := r == '"' || unicode.IsSpace(r) || !unicode.IsGraphic(r)
-		begins = begins && isSkipped || strings.ContainsRune(",;\t\r\n", r)
+	if _, err := pinset.ParseAddress(cell); err != nil {
+		return formula.ReplaceAllString(cell, "$1'$2")
 	}
-	return text.String()
+	return formula.ReplaceAllStringFunc(cell, func(start string) string {
+		parts := formula.FindStringSubmatch(start)
+		return parts[1] + "%" + strings.ReplaceAll(fmt.Sprintf("% X", parts[2]), " ", "%")
+	})
+}
+
+// fromText undoes asText.
+func fromText(cell string) string {
+	if !strings.ContainsAny(cell, "'%") {
+		return cell
+	}
+	if _, err := pinset.ParseAddress(cell); err != nil {
+		return quotedFormula.ReplaceAllString(cell, "$1$2")
+	}
+	return encodedFormula.ReplaceAllStringFunc(cell, percentDecoded)
 }
 
 // Line says what has become of one entry of a file.
@@ -176,7 +206,7 @@ func (r *Report) line(rec Record) (l Line, isWanted bool) {
 
 // WriteCSV appends state, copies and note to the columns of the file. A file without columns gets line, name and address.
 func (r *Report) WriteCSV(w io.Writer) error {
-	out := csv.NewWriter(w)
+	out := newCSV(w)
 	defer out.Flush()
 
 	width := -1 // number of the file's own columns, once the first entry has shown it
@@ -184,7 +214,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		if err != nil {
 			return err
 		}
-		if width < 0 && len(rec.LeftOut) > 0 && rec.LeftOut[0].Kind == Comment { // it precedes the titles
+		if width < 0 && len(rec.LeftOut) > 0 && slices.Contains([]Omission{Comment, NoEntry}, rec.LeftOut[0].Kind) { // it precedes the titles
 			continue
 		}
 		if width < 0 {

@@ -44,6 +44,7 @@ two;$A;$B/1;not_found;0;image: not found
 one;$A;;safe;3;
 three;$B;;not_added;0;
 `},
+		{"numbers", "Art\nx,cid,y\n-1,$A,-73.98\n-1,$A,2+f(1)\n", "", "x,cid,y,state,copies,note\n-1,$A,-73.98,safe,3,\n'-1,$A,2+f(1),safe,3,\n"},
 		{"no titles", "one,$A", "", ",,state,copies,note\none,$A,safe,3,\n"},
 		{"JSON with a filter", "{\"one\":\"$B\",\n\"two\":\"$A\"}", "safe", "line,name,address,state,copies,note\n2,two,$A,safe,3,\n"},
 		{"no address", "oops", "", "line,name,address,state,copies,note\n" + `1,oops,,left_out,0,"""oops"" has no address on IPFS"` + "\n"},
@@ -53,8 +54,19 @@ three;$B;;not_added;0;
 		if err == nil {
 			err = report.WriteCSV(&out)
 		}
-		if err != nil || out.String() != withCIDs.Replace(tc.want) {
+		if err != nil || out.String() != "\ufeff"+withCIDs.Replace(tc.want) {
 			t.Errorf("%s: got %v and\n%s", tc.name, err, &out)
 		}
+	}
+}
+
+func TestReportIsReadAgain(t *testing.T) {
+	for _, name := range []string{"a,-b.png", "100%; =1", "a,＋b", "-draft", "Übung"} {
+		address := "ipfs://" + cidA + "/" + name
+		var out strings.Builder
+		if err := lists.WriteCSV(&out, rowsOf(lists.Row{Address: address, Name: name})); err != nil {
+			t.Fatal(err)
+		}
+		expectRead(t, out.String(), lists.Choice{}, address+" "+name)
 	}
 }

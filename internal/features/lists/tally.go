@@ -26,6 +26,7 @@ var omissions = []struct {
 	{NoAddress, "entry without an address", "entries without an address"},
 	{Unreadable, "unusable entry", "unusable entries"},
 	{NoData, "CID that names no fetchable data", "CIDs that name no fetchable data"},
+	{NoEntry, "title, total or row without an address", "titles, totals or rows without an address"},
 	{Comment, "comment", "comments"},
 	{Indirect, "indirect pin", "indirect pins"},
 	{OtherField, "address in another field", "addresses in other fields"},

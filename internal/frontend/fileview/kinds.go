@@ -7,11 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/pinfold/pinfold/internal/textfile"
 )
 
 // The content types of files that need more than an element of a page.
@@ -90,40 +87,14 @@ func (d Content) Failure() string {
 // maxText is the maximum length of Content.Text, in bytes.
 const maxText = 64 << 10
 
-// ReadText sets Text to the beginning of a file. A byte order mark decides the encoding, or else Charset.
+// ReadText sets Text to the beginning of a file.
 func (d *Content) ReadText(file io.Reader) error {
 	text := make([]byte, maxText)
-	n, err := io.ReadFull(file, text)
+	n, err := io.ReadFull(textfile.NewReader(file), text)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = nil
 	}
 
-	encoding := unicode.UTF8
-	if Charset(text[:n]) != "utf-8" {
-		encoding = charmap.Windows1252
-	}
-	text, _, _ = transform.Bytes(unicode.BOMOverride(encoding.NewDecoder()), text[:n]) // these decoders replace what they cannot read
-	d.Text = strings.ToValidUTF8(string(text), "\uFFFD")
+	d.Text = strings.ToValidUTF8(string(text[:n]), "\uFFFD")
 	return err
-}
-
-// Charset guesses the encoding of a text from its beginning. It returns "utf-8", unless most of the
-// characters beyond ASCII are invalid in that encoding. Then it returns "windows-1252".
-func Charset(beginning []byte) string {
-	valid := 0
-	invalid := 0
-	for rest := beginning; utf8.FullRune(rest); {
-		r, size := utf8.DecodeRune(rest)
-		if size > 1 {
-			valid++
-		} else if r == utf8.RuneError {
-			invalid++
-		}
-		rest = rest[size:]
-	}
-
-	if invalid > valid {
-		return "windows-1252"
-	}
-	return "utf-8"
 }

@@ -210,26 +210,36 @@ func TestMembersReadAllPinsAndNothingElse(t *testing.T) {
 	s.expect(member, at(s.diary, ""), 404, notServed)
 }
 
-func TestTextFromWindowsIsReadable(t *testing.T) {
-	for _, tc := range []struct{ name, text, charset string }{
-		{"UTF-8", "Grüße €", "utf-8"},
-		{"UTF-8 with a mark", "\xef\xbb\xbfGrüße €", "utf-8"},
-		{"ANSI", "Gr\xfc\xdfe \x80", "windows-1252"},
-		{"UTF-16", "\xff\xfeG\x00r\x00\xfc\x00\xdf\x00e\x00 \x00\xac\x20", ""}, // a browser obeys the mark
+func TestNoEncodingIsGuessed(t *testing.T) {
+	for _, tc := range []struct{ name, text, preview string }{
+		{"UTF-8", "Grüße €", "Grüße €"},
+		{"UTF-8 with a mark", "\xef\xbb\xbfGrüße €", "Grüße €"},
+		{"ANSI", "M\xfcller", "M\ufffdller"},
+		{"UTF-16", "\xff\xfeG\x00r\x00\xfc\x00\xdf\x00e\x00 \x00\xac\x20", "Grüße €"},
 	} {
 		var preview fileview.Content
-		if err := preview.ReadText(strings.NewReader(tc.text)); preview.Text != "Grüße €" || err != nil {
+		if err := preview.ReadText(strings.NewReader(tc.text)); preview.Text != tc.preview || err != nil {
 			t.Errorf("%s: the preview is %q: %v", tc.name, preview.Text, err)
 		}
 
 		s := newSite(t)
 		folder := s.folder(map[string]cid.Cid{"letter.txt": s.file(tc.text)})
 		s.pins[folder] = pinset.Pin{CID: folder, Mode: pinset.Recursive}
-		sent := s.expect(member, at(folder, "/letter.txt"), 200, tc.text).Result().Header.Get("Content-Type")
-		if !strings.HasPrefix(sent, "text/plain; charset="+tc.charset) {
-			t.Errorf("%s: the gateway sends it as %s", tc.name, sent)
-		}
+		s.expect(member, at(folder, "/letter.txt"), 200, tc.text)
 	}
+}
+
+func TestRangeFromTheEndCanExceedTheFile(t *testing.T) {
+	s := newSite(t)
+	inline := cid.MustParse("bafkqablimvwgy3y")
+	s.pins[inline] = pinset.Pin{CID: inline, Mode: pinset.Recursive}
+	last := func(n string) reader {
+		return func(r *http.Request, _ *httpserver.Rules) { r.Header.Set("Range", "bytes=-"+n) }
+	}
+
+	s.expect(last("1000"), at(s.holiday, "/beach.txt"), 206, "sand and sea")
+	s.expect(last("1000"), at(inline, ""), 206, "hello")
+	s.expect(last("3"), at(s.holiday, "/beach.txt"), 206, "sea")
 }
 
 func TestFileInsideAPinIsServedByItsOwnCID(t *testing.T) {

@@ -20,11 +20,11 @@ import (
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -66,12 +66,11 @@ type visit struct {
 
 	isWebsite bool // whether it asks for a file of a website at the website's own host name
 
-	begun      atomic.Bool  // whether the header was sent
-	streaming  atomic.Bool  // whether the rest of the response needs no memory for links
-	links      atomic.Int64 // number of links in the blocks that were read
-	missed     atomic.Bool  // whether a block could not be read
-	replaced   atomic.Bool  // whether boxo's response is dropped, because another one was sent
-	awaitsText atomic.Bool  // whether the header waits for the beginning of a text
+	begun     atomic.Bool  // whether the header was sent
+	streaming atomic.Bool  // whether the rest of the response needs no memory for links
+	links     atomic.Int64 // number of links in the blocks that were read
+	missed    atomic.Bool  // whether a block could not be read
+	replaced  atomic.Bool  // whether boxo's response is dropped, because another one was sent
 
 	latest atomic.Pointer[blocks.Block] // the block that was read last
 	tree   treeRoom
@@ -117,10 +116,6 @@ func (v *visit) WriteHeader(status int) {
 		http.Error(v.ResponseWriter, text, status)
 		return
 	}
-	if status == http.StatusOK && strings.HasSuffix(h.Get("Content-Type"), "; charset=utf-8") {
-		v.awaitsText.Store(true) // boxo v0.43.0 has only guessed the encoding, so the first Write sends the header
-		return
-	}
 	v.ResponseWriter.WriteHeader(status)
 }
 
@@ -128,9 +123,6 @@ func (v *visit) Write(p []byte) (n int, err error) {
 	v.WriteHeader(http.StatusOK)
 	if v.replaced.Load() {
 		return len(p), nil
-	}
-	if v.awaitsText.Swap(false) {
-		v.Header().Set("Content-Type", strings.TrimSuffix(v.Header().Get("Content-Type"), "utf-8")+fileview.Charset(p))
 	}
 
 	for n < len(p) && err == nil {
@@ -297,7 +289,7 @@ func (b backend) Get(ctx context.Context, p path.ImmutablePath, ranges ...boxo.B
 
 	size, _ := file.Size() // never fails
 	if len(ranges) > 0 {   // boxo answers only the first one
-		if err := seekToRange(file, ranges[0]); err != nil {
+		if err := seekToRange(file, size, ranges[0]); err != nil {
 			return about, nil, errors.Join(err, file.Close())
 		}
 	}
@@ -324,12 +316,14 @@ func (b backend) fileAt(ctx context.Context, k cid.Cid) *unixfs.File {
 	if !ok || k.Type() != cid.DagProtobuf && k.Type() != cid.Raw {
 		return nil
 	}
-	latest := v.latest.Load()
-	if latest == nil || !bytes.Equal((*latest).Cid().Hash(), k.Hash()) {
-		return nil
-	}
 
-	node, err := dagblock.Decode(k, (*latest).RawData())
+	var node ipld.Node
+	err := errUnavailable
+	if latest := v.latest.Load(); latest != nil && bytes.Equal((*latest).Cid().Hash(), k.Hash()) {
+		node, err = dagblock.Decode(k, (*latest).RawData())
+	} else if k.Prefix().MhType == multihash.IDENTITY { // its block is in the CID, so boxo has not asked for it
+		node, err = b.dag.Get(ctx, k)
+	}
 	if err != nil {
 		return nil
 	}
@@ -346,15 +340,14 @@ func (b backend) fileAt(ctx context.Context, k cid.Cid) *unixfs.File {
 
 // seekToRange moves to the beginning of a range. In the middle of a file, it also reads the block
 // there, so that the response can still get the status of a failure.
-func seekToRange(file *unixfs.File, r boxo.ByteRange) error {
+func seekToRange(file *unixfs.File, size int64, r boxo.ByteRange) error {
+	if r.From < 0 { // RFC 9110 wants the whole file if it is shorter than the range
+		r.From = max(size+r.From, 0)
+	}
 	if r.From == 0 {
 		return nil
 	}
-	whence := io.SeekStart
-	if r.From < 0 {
-		whence = io.SeekEnd
-	}
-	if _, err := file.Seek(r.From, whence); err != nil {
+	if _, err := file.Seek(r.From, io.SeekStart); err != nil {
 		return fmt.Errorf("invalid range: %w", err)
 	}
 

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -41,8 +42,7 @@ func (s *Server) importPins(c *call) error {
 		return err
 	}
 
-	r := &importReader{in: bufio.NewScanner(c.upload())}
-	r.in.Buffer(nil, maxLine)
+	r := &importReader{in: textfile.NewScanner(c.upload())}
 	out, err := c.daemon.Import(c.ctx(), r.lines(), o)
 	if err != nil {
 		return err
@@ -64,13 +64,11 @@ func parseMember(text string) (peer.ID, error) {
 	return id, pinset.Wrap(pinset.KindInvalid, err, "query parameter old-peers: member %q", text)
 }
 
-// maxLine is in bytes. An encoded pin has up to 16 KiB, and its JSON can be larger.
-const maxLine = 1_000_000
-
 // importReader reads an import. If it comes from pinfold, it also checks the signatures.
 type importReader struct {
 	in          *bufio.Scanner
 	line        uint64
+	begun       bool // whether a line with text was read
 	fromPinfold bool // whether the first line shows that pinfold has written the export
 	ended       bool
 	export      api.ExportHead // its RecordLines counts those that are still to come
@@ -93,8 +91,6 @@ func (r *importReader) lines() iter.Seq2[pinset.ImportLine, error] {
 
 		r.line++
 		switch err := r.in.Err(); {
-		case errors.Is(err, bufio.ErrTooLong):
-			yield(pinset.ImportLine{}, pinset.Invalid("line %d is longer than %s", r.line, pinset.FormatSize(maxLine)))
 		case err != nil:
 			yield(pinset.ImportLine{}, err)
 		case r.fromPinfold && !r.ended:
@@ -115,8 +111,11 @@ func (r *importReader) read(text []byte) (l pinset.ImportLine, hasResult bool) {
 	if r.ended {
 		return r.invalidLine(text, errors.New("there is more text after the last line of the export")), true
 	}
+
+	isFirst := !r.begun
+	r.begun = true
 	switch {
-	case r.line == 1 && isEdge(text, `"pinfold_export":`):
+	case isFirst && isEdge(text, `"pinfold_export":`):
 		return r.afterHead(text, r.head(text))
 	case r.export.RecordLines > 0 && isEdge(text, `"pinfold_export_records":`):
 		return r.afterHead(text, r.records(text))

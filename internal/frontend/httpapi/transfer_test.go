@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -181,7 +181,7 @@ func TestImportReportsInvalidLines(t *testing.T) {
 		t.Error("many wrong lines: out.DryRun = false, want true")
 	}
 
-	long := strings.NewReader("\n" + strings.Repeat("x", maxLine+1))
+	long := strings.NewReader("\n" + strings.Repeat("x", textfile.MaxLine+1))
 	if _, err := restclient.New(s.socket, "").Import(t.Context(), long, pinset.ImportOptions{}); pinset.KindOf(err) != pinset.KindInvalid || !strings.Contains(err.Error(), "line 2 is longer than 1 MB") {
 		t.Errorf("a line that is too long: %v", err)
 	}
@@ -220,8 +220,7 @@ func TestManyRecordsSurviveExportAsLinesAndAsBlocks(t *testing.T) {
 	}
 
 	for want, lines := range map[int][]string{len(e.Records): read, 0: slices.Concat(read[:2], read[3:])} {
-		r := &importReader{in: bufio.NewScanner(strings.NewReader(strings.Join(lines, "\n")))}
-		r.in.Buffer(nil, maxLine)
+		r := &importReader{in: textfile.NewScanner(strings.NewReader(strings.Join(lines, "\n")))}
 		got := 0
 		for l := range r.lines() {
 			got += len(l.Records)

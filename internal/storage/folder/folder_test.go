@@ -308,3 +308,16 @@ func TestFileThatChangesIsReadAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestIgnoreFileInOtherForms(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, IgnoreFile, "# caf\xe9\r*.tmp\r*.log\r")
+	if rs, err := readRules(dir, ""); err != nil || !rs.ignores(&entry{path: "a.tmp"}, false, false) {
+		t.Errorf("lines that end in CR do not leave out a.tmp: %v", err)
+	}
+
+	write(t, dir, IgnoreFile, "*.tmp\ncaf\xe9\n")
+	if _, err := readRules(dir, ""); err == nil || !strings.Contains(err.Error(), "line 2 is not text in UTF-8") {
+		t.Errorf("error = %v, want one that names line 2", err)
+	}
+}

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/pinfold/pinfold/internal/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -67,12 +67,11 @@ func readRules(onDisk, dir string) (rs rules, err error) {
 		dir += "/"
 	}
 
-	// PowerShell writes UTF-16. Without a byte order mark, the bytes stay as they are.
-	if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
-		return nil, fmt.Errorf("its %s: %w", IgnoreFile, err)
-	}
-	for line := range strings.Lines(string(text)) {
-		rs, _ = rs.add(dir, strings.TrimRight(line, "\r\n")) // as in git, an invalid pattern matches nothing
+	for i, line := range strings.Split(textfile.Decode(text), "\n") {
+		if !utf8.ValidString(line) && !strings.HasPrefix(line, "#") {
+			return nil, fmt.Errorf("its %s: %w; save it as UTF-8", IgnoreFile, textfile.NotUTF8(i+1))
+		}
+		rs, _ = rs.add(dir, strings.TrimRight(line, "\r")) // as in git, an invalid pattern matches nothing
 	}
 	return rs, nil
 }

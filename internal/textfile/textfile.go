@@ -1,0 +1,76 @@
+// Package textfile reads text in the forms in which people save it. It never guesses an encoding.
+package textfile
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// MaxLine is the limit of a Scanner, in bytes. An encoded pin has up to 16 KiB, and its JSON can be larger.
+const MaxLine = 1_000_000
+
+// ErrNotUTF8 is the cause of the errors of NotUTF8.
+var ErrNotUTF8 = errors.New("the text is not UTF-8")
+
+// NotUTF8 returns the error for a line in another encoding.
+func NotUTF8(line int) error {
+	return pinset.Invalid("line %d is not text in UTF-8", line).WithCause(ErrNotUTF8).
+		WithHint("save the file as UTF-8; in a spreadsheet, choose “CSV UTF-8”")
+}
+
+// NewReader returns the text of a file, in which each line ends in LF or CR LF. A byte order mark
+// decides the encoding. Without one, the bytes stay as they are, and need not be UTF-8.
+func NewReader(file io.Reader) io.Reader {
+	return transform.NewReader(transform.NewReader(file, unicode.BOMOverride(transform.Nop)), loneCR{})
+}
+
+// Decode is NewReader for a file in memory.
+func Decode(file []byte) string {
+	text, _ := io.ReadAll(NewReader(bytes.NewReader(file))) // the decoders replace what they cannot read
+	return string(text)
+}
+
+// loneCR turns a CR that ends a line by itself into LF. Excel on a Mac writes such lines.
+type loneCR struct{ transform.NopResetter }
+
+func (loneCR) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	n, _, err := transform.Nop.Transform(dst, src, atEOF)
+	for i, c := range src[:n] {
+		if c == '\r' && i == len(src)-1 && !atEOF {
+			return i, i, transform.ErrShortSrc
+		}
+		if c == '\r' && !bytes.HasPrefix(src[i:], []byte("\r\n")) {
+			dst[i] = '\n'
+		}
+	}
+	return n, n, err
+}
+
+// NewScanner returns the lines of a file. It fails at one that is too long, or not UTF-8.
+func NewScanner(file io.Reader) *bufio.Scanner {
+	lines := bufio.NewScanner(NewReader(file))
+	lines.Buffer(nil, MaxLine+1)
+
+	number := 1
+	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		n, line, err := bufio.ScanLines(data, atEOF)
+		switch {
+		case n == 0 && len(data) > MaxLine, len(line) > MaxLine:
+			return 0, nil, pinset.Invalid("line %d is longer than %s", number, pinset.FormatSize(MaxLine))
+		case !utf8.Valid(line):
+			return 0, nil, NotUTF8(number)
+		case n > 0:
+			number++
+		}
+		return n, line, err
+	})
+	return lines
+}
