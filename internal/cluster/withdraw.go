@@ -163,6 +163,9 @@ func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path 
 			continue
 		}
 
+		if err := f.markCleared(ctx, item.Newest()); err != nil {
+			return replaced, err
+		}
 		next, err := f.replaceVersion(ctx, v, path, entry)
 		if err != nil {
 			return replaced, pinset.Wrap(pinset.KindOf(f.cluster.addError(err)), f.cluster.addError(err), "replace version %d", v.VersionNumber())
@@ -170,6 +173,13 @@ func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path 
 		replaced[v.CID] = next
 	}
 	return replaced, ctx.Err()
+}
+
+// markCleared marks the version at which a withdrawal has happened; see pinset.NewestCleared.
+func (f *Folders) markCleared(ctx context.Context, newest pinset.Pin) error {
+	return f.cluster.ChangePins(ctx, []pinset.Pin{newest}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
+		return p.AsRewritten(), exists && !p.IsRewritten()
+	})
 }
 
 // replaceVersion pins a version without one entry, and marks the old one, in one change.

@@ -227,6 +227,36 @@ func TestNoMergeBringsAWithdrawnFileBack(t *testing.T) {
 	})
 }
 
+func TestLatestLinkNeverShowsAWithdrawnFile(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := withRealBlocks(t, 2)
+		alice, bob, dir := r.Peers[0], r.Peers[1], t.TempDir()
+		for _, name := range []string{"Archive/tax", "Archive/letter", "one", "two"} {
+			writeOldFile(t, filepath.Join(dir, name), name)
+		}
+		mustType(t, alice, "add", "-r", "--replication", "1..2", "--wait=pinned:2", filepath.Join(dir, "Archive"))
+
+		// Bob makes more versions than Alice, so that his last one becomes the newest.
+		r.End(alice)
+		mustType(t, bob, "add", filepath.Join(dir, "one"), "--to", "Archive")
+		mustType(t, bob, "add", filepath.Join(dir, "two"), "--to", "Archive")
+		r.End(bob)
+		r.Run(alice)
+		time.Sleep(5 * time.Minute)
+		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
+
+		r.Run(bob)
+		time.Sleep(10 * time.Minute)
+		item := daemontest.Must(pinset.FindItem(t.Context(), bob.Daemon.State(), versionsNamed(t, bob, "Archive")[0].ItemKey()))
+		if tree := treeOf(t, bob, item.Newest()); tree["tax"] == "" {
+			t.Fatalf("the newest version is not Bob's: %v", tree)
+		}
+		if tree := treeOf(t, bob, pinset.NewestCleared(item.Versions)); tree["tax"] != "" || tree["letter"] == "" {
+			t.Errorf("a link shows %v", tree)
+		}
+	})
+}
+
 func TestRestoredVersionCanLoseThePathAgain(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		alice, dir := withRealBlocks(t, 1).Peers[0], filepath.Join(t.TempDir(), "Archive")

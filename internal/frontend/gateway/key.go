@@ -127,7 +127,7 @@ func (g *Gateway) newestOf(ctx context.Context, s madeShare) (cid.Cid, error) {
 	if err != nil || len(versions) == 0 {
 		return cid.Undef, err
 	}
-	return g.dataOf(ctx, versions[len(versions)-1])
+	return g.dataOf(ctx, pinset.NewestCleared(versions))
 }
 
 // dataOf returns the root of a version's data, or cid.Undef if the version does not keep all of it.

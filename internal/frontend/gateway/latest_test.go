@@ -68,6 +68,25 @@ func TestLatestLinkShowsTheNewestVersionAndOpensNoCID(t *testing.T) {
 	s.expect(stranger, folder.Path, 404, notServed)
 }
 
+func TestLatestLinkSkipsAVersionThatHasMissedAWithdrawal(t *testing.T) {
+	s := newSite(t)
+	link := s.shareLatest(ShareRequest{Path: s.holiday.String()})
+	cleared := s.pins[s.holiday]
+	second := s.replace(s.holiday, map[string]cid.Cid{"tax.txt": s.file("income")})
+	cleared.Seen = map[string]uint64{"alice": 1}
+	s.pins[s.holiday] = cleared.AsRewritten()
+
+	later := s.pins[second]
+	later.Number = cleared.Number + 2
+	later.Seen = map[string]uint64{"bob": 2}
+	s.pins[second] = later
+	s.expect(stranger, link.Path+"tax.txt", 404, "no such file")
+	s.expect(stranger, link.Path+"beach.txt", 200, "sand and sea")
+
+	later.Seen["alice"] = 1
+	s.expect(stranger, link.Path+"tax.txt", 200, "income")
+}
+
 func TestLatestLinkFollowsSymbolicLinksInsideTheShare(t *testing.T) {
 	s := newSite(t)
 	shared := s.folder(map[string]cid.Cid{
