@@ -45,7 +45,7 @@ func declared(r api.Route) route {
 
 		if r.Path == api.Watch.Path || r.Stream != nil && c.params.flag("follow") {
 			if !c.s.watchers.TryAcquire(1) {
-				return pinset.Errorf(pinset.KindUnavailable, "%d programs and pages already watch this peer, which is the limit", maxWatchers).
+				return pinset.Errorf(pinset.KindUnavailable, "%d programs and pages already watch this computer, which is the limit", maxWatchers).
 					WithHint("close some of them")
 			}
 			defer c.s.watchers.Release(1)
