@@ -9,7 +9,7 @@ import (
 
 func TestOnlyErasedDataIsCalledDeleted(t *testing.T) {
 	for erasure, want := range map[pinset.Erasure]string{
-		pinset.Erased:        "has deleted its data of 1 item (2 MB)",
+		pinset.Erased:        "has deleted its data (2 MB)",
 		pinset.LeftToKubo:    "(up to 2 MB)\n  The data stays on Kubo's disk until `ipfs repo gc`",
 		pinset.LeftToCluster: "stays in the trash of the cluster",
 		"":                   "until `pinfold gc`",

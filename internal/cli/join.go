@@ -300,7 +300,7 @@ func leave(c *cli.Context, running *restclient.Client) error {
 			if self.State == "draining" {
 				first = pinset.Advise("run %q to see what they wait for", pinset.DoStatus)
 			}
-			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this computer%s", count(n.Copies, "item"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
+			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this computer%s", count(n.Copies, "copy"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
 				WithHint("%s, or leave anyway: %s", first, pinset.DoLeaveForce)
 		}
 	}
@@ -360,7 +360,7 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 
 	amount := func(a pinset.Amount, text string) {
 		if a.Copies > 0 {
-			fmt.Fprintf(out, "- %s\n", wrap(fmt.Sprintf("%s (%s) %s", count(a.Copies, "item"), pinset.FormatSize(a.Bytes), text), 2))
+			fmt.Fprintf(out, "- %s\n", wrap(fmt.Sprintf("%s (%s) %s", count(a.Copies, "copy"), pinset.FormatSize(a.Bytes), text), 2))
 		}
 	}
 

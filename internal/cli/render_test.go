@@ -266,7 +266,7 @@ func TestLeft(t *testing.T) {
 		{"nothing was pinned", pinset.LeaveResult{}, leaveReply{Announced: true, Ended: true}, []string{"You have left the cluster.\n", "pinfold up"}, []string{"- "}},
 		{"some of each", pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 12, Bytes: 3e9}, Needed: pinset.Amount{Copies: 2, Bytes: 4e7}, Claimed: pinset.Amount{Copies: 1, Bytes: 5},
 			Owned: 3, Examples: []string{"bafyA"}, Todo: pinset.Todo{Advice: "ipfs pin rm"}}, leaveReply{Announced: true, Ended: true},
-			[]string{"12 items (3 GB) removed", "2 items (40 MB) kept", "bafyA\n    and 1 more", "anyway: ipfs pin rm", "1 item (5 B) kept", "3 pins of your own"}, []string{"not available"}},
+			[]string{"12 copies (3 GB) removed", "2 copies (40 MB) kept", "bafyA\n    and 1 more", "anyway: ipfs pin rm", "1 copy (5 B) kept", "3 pins of your own"}, []string{"not available"}},
 		{"no IPFS node", pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1}, NodeError: "refused"}, leaveReply{},
 			[]string{"no other member was online", "The IPFS node is not available", "(refused)", "will stop after that"}, nil},
 		{"evicted before", pinset.LeaveResult{}, leaveReply{Announced: true, Ended: true}, []string{"already removed this computer", "pinfold --dir OTHER join"}, nil},

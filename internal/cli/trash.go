@@ -152,7 +152,7 @@ func emptyTrash(c *cli.Context, running *restclient.Client) error {
 			case m.Error != "":
 				fmt.Fprintf(c.App.Writer, "%s keeps its trash: %s. Run this command again later\n", m.Name, m.Error)
 			case m.Waiting.Copies > 0:
-				fmt.Fprintf(c.App.Writer, "%s keeps %s (%s) until its owner types: pinfold trash accept\n", m.Name, count(m.Waiting.Copies, "item"), pinset.FormatAtMost(m.Waiting.Bytes))
+				fmt.Fprintf(c.App.Writer, "%s keeps its data (%s) until its owner types: pinfold trash accept\n", m.Name, pinset.FormatAtMost(m.Waiting.Bytes))
 			case m.Freed.Copies == 0:
 				fmt.Fprintf(c.App.Writer, "%s has nothing to delete: it has no copy, or another item needs the data\n", m.Name)
 			default:
@@ -162,16 +162,15 @@ func emptyTrash(c *cli.Context, running *restclient.Client) error {
 	})
 }
 
-// emptiedText says "deleted" only if the bytes are gone.
+// emptiedText says "deleted" only if the bytes are gone. It gives no number, because members count each version.
 func emptiedText(member string, freed pinset.Amount, erasure pinset.Erasure) string {
-	items := count(freed.Copies, "item")
 	switch {
 	case erasure != pinset.Erased:
-		return fmt.Sprintf("%s has taken %s out of its trash (%s)\n  %s", member, items, pinset.FormatAtMost(freed.Bytes), erasure.Remainder())
+		return fmt.Sprintf("%s has taken the data out of its trash (%s)\n  %s", member, pinset.FormatAtMost(freed.Bytes), erasure.Remainder())
 	case freed.Bytes == 0:
-		return fmt.Sprintf("%s has taken %s out of its trash, but other items need all of the data", member, items)
+		return fmt.Sprintf("%s has taken the data out of its trash, but other items need all of it", member)
 	}
-	return fmt.Sprintf("%s has deleted its data of %s (%s), except what other items need", member, items, pinset.FormatSize(freed.Bytes))
+	return fmt.Sprintf("%s has deleted its data (%s), except what other items need", member, pinset.FormatSize(freed.Bytes))
 }
 
 func acceptEmptying(c *cli.Context, running *restclient.Client) error {

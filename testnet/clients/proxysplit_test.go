@@ -87,7 +87,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 		}
 		return nil
 	})
-	if out := a.must("trash", "empty", "--yes", "films"); strings.Count(out, "has deleted its data of 1 item")+strings.Count(out, "has taken 1 item out of its trash") != 1 || strings.Count(out, "keeps 1 item") < 2 {
+	if out := a.must("trash", "empty", "--yes", "films"); strings.Count(out, "has deleted its data")+strings.Count(out, "has taken the data out of its trash") != 1 || strings.Count(out, "keeps its data") < 2 {
 		t.Errorf("trash empty: %s", out)
 	}
 

@@ -42,6 +42,7 @@ func (rp *Reporter) OnlyOn(ctx context.Context, leavers []peer.ID) (pinset.OnlyC
 func (rp *Reporter) findOnlyOn(ctx context.Context, leavers []peer.ID) (out pinset.OnlyCopies, err error) {
 	e := eviction{Reporter: rp, leavers: leavers, answering: rp.askForReports(ctx), parts: map[cid.Cid]risk{}, pinned: map[peer.ID]map[uint64]bool{}}
 	var all risk
+	isCounted := map[pinset.ItemKey]bool{} // an item counts once, however many of its versions are at risk
 	for pins, err := range stream.GroupByCID(rp.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return out, err
@@ -55,8 +56,12 @@ func (rp *Reporter) findOnlyOn(ctx context.Context, leavers []peer.ID) (out pins
 		if err != nil {
 			return out, err
 		}
-		if len(r.holders) > 0 {
-			all.add(r)
+		if len(r.holders) == 0 {
+			continue
+		}
+		all.add(r)
+		if item := pins[i].ItemKey(); !isCounted[item] {
+			isCounted[item] = true
 			out.Add(pins[i].CID, cmp.Or(pins[i].Title(), pins[i].CID.String()))
 		}
 	}
