@@ -59,7 +59,7 @@ func (c *Cluster) recordedPeer(id peer.ID) pinset.Peer {
 	t := c.members.Totals()
 	held := uint64(0)
 	if s := c.reports.Latest(id); s != nil {
-		held = s.Items
+		held = s.Held()
 	}
 
 	ref := c.members.NameOf(id)

@@ -165,6 +165,8 @@ func (r *Replacer) planYes(ctx context.Context, a *identity.Authority, old, by p
 		return ReplacementPlan{}, pinset.Invalid("cannot replace %s with itself", r.members.NameOf(old))
 	case !a.EverMember(old):
 		return ReplacementPlan{}, pinset.NotFound("%s was never a member", old).WithHint("%s", pinset.DoPeers)
+	case a.IsMember(by) && !withRole && a.Role(by) == identity.RoleObserver:
+		return ReplacementPlan{}, pinset.Invalid("%s may only read, and so keeps no copies", r.members.NameOf(by)).WithHint("choose another member")
 	case !a.IsMember(by) || !withRole:
 		effect := r.members.NameOf(by) + " gets the copies of " + r.members.NameOf(old) + ", but not the role"
 		return ReplacementPlan{Old: old, Name: membership.LastName(a, old), Step: StepMove, Effects: []string{effect}}, r.members.CheckAdmin(by)

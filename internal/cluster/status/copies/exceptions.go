@@ -137,15 +137,17 @@ func (x Exceptions) Refuses(hash uint64) bool {
 	return x.Has(hash, Refused) || x.Has(hash, RefusedTemporary)
 }
 
-// only returns the entries of the given kinds, without their reasons.
-func (x Exceptions) only(kinds ...Kind) Exceptions {
-	var entries []uint64
+// only returns the set of the entries of the given kinds.
+func (x Exceptions) only(kinds ...Kind) Exceptions { return exceptionsOf(x.entriesOf(kinds...)) }
+
+// entriesOf returns the entries of the given kinds, without their reasons.
+func (x Exceptions) entriesOf(kinds ...Kind) (entries []uint64) {
 	for _, e := range x.entries {
 		if slices.Contains(kinds, Kind(e&lastByte>>reasonBits)) {
 			entries = append(entries, e&^reasonMask)
 		}
 	}
-	return exceptionsOf(slices.Compact(entries))
+	return slices.Compact(entries)
 }
 
 // Rebuild returns x with its entries, given another set and the encoded difference between the two.

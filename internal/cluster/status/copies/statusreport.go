@@ -105,6 +105,18 @@ func (s *StatusReport) Used() uint64 {
 	return s.Bytes + s.Trash - min(s.Bytes+s.Trash, s.Shared) + s.Overhead
 }
 
+// Held returns how many pins the author holds, whether or not they are assigned to it. Until the
+// entries of Except have arrived, that is an upper bound.
+func (s *StatusReport) Held() uint64 {
+	if !s.Except.IsKnown() {
+		return s.Items + s.Except.Len() - min(s.Except.Len(), s.Missing)
+	}
+
+	// A copy can have an entry of both kinds.
+	isSamePin := func(a, b uint64) bool { return a&^lastByte == b&^lastByte }
+	return s.Items + uint64(len(slices.CompactFunc(s.Except.entriesOf(HeldTemporary, Surplus), isSamePin)))
+}
+
 // SameContent compares two reports, except their times and sequence numbers.
 func (s *StatusReport) SameContent(o *StatusReport) bool {
 	return s.View == o.View && maps.Equal(s.Vector, o.Vector) && s.Items == o.Items && s.Bytes == o.Bytes && s.Trash == o.Trash &&
