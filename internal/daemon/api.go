@@ -187,7 +187,9 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 		err = cmp.Or(restoreSettings(), err) // this peer goes on with its IPFS node
 		d.timedState.refuseCommits(nil)
 		d.replacing.Unlock()
-		if errors.Is(err, errInUse) { // a pin has just arrived
+
+		// A pin has just arrived, or this peer has left after an eviction, and a further one has a new key.
+		if errors.Is(err, errInUse) || errors.Is(err, identity.ErrEvicted) && makesNewMember && o.Dir.WasIn(parsed.Cluster) {
 			return a.joinFurther(ctx, o, invite)
 		}
 		return joined, err
@@ -292,13 +294,17 @@ func (a apiDaemon) RevokeToken(_ context.Context, id string) error {
 func (d *Daemon) newWeb(api *restclient.Client) *web.Server {
 	id := d.self.String()
 	dir := sha256.Sum256([]byte(d.opts.Dir)) // the key changes when the user restores one, and the browser must stay logged in
+	var freeOnLeave func(bool)
+	if d.node.BuiltIn { // the unpinned data on another node may be its owner's
+		freeOnLeave = d.freesOnLeave.Store
+	}
 	return web.New(web.Config{
 		Key:      d.downloadKey,
 		KeyFile:  "pinfold-" + id[len(id)-8:] + ".key",
 		API:      api,
 		AddToken: apiDaemon{d: d}.AddToken, ClusterLogin: apiDaemon{d: d}.ClusterLogin,
 		Authorise: d.authorise, Addrs: d.webAddrs, Clusters: d.clusterNames, ID: hex.EncodeToString(dir[:4]), Log: d.log,
-		InContainer: d.cfg.LacksLocalIP(), Services: d.services, HasKubo: d.hasKubo,
+		InContainer: d.cfg.LacksLocalIP(), Services: d.services, HasKubo: d.hasKubo, FreeOnLeave: freeOnLeave,
 	})
 }
 

@@ -370,6 +370,14 @@ func (l *coreLayer) unpinAfterLeave() error {
 		l.log.Warn("some pins stay on the IPFS node, because too few other members hold them", "items", w.Needed.Copies,
 			"bytes", pinset.FormatSize(w.Needed.Bytes), "do", l.node.cleanupAdvice(l.opts.Dir, l.cfg).Advice)
 	}
+
+	if l.freesOnLeave.Load() {
+		for _, err := range l.repair.GC(context.WithoutCancel(ctx)) { // a large disk takes longer than the unpinning may
+			if err != nil {
+				return fmt.Errorf("free the disk space: %w", err)
+			}
+		}
+	}
 	return nil
 }
 

@@ -118,6 +118,7 @@ type coreLayer struct {
 	paths        *paths.Controller
 	folders      *cluster.Folders
 	pinner       *pinner.Pinner
+	freesOnLeave atomic.Bool // see web.Config.FreeOnLeave
 }
 
 // featureLayer has those features that something else in the daemon calls. The others are only components.

@@ -70,6 +70,7 @@ type Content struct {
 	Name      string
 	Kind      string // "image", "audio", "video", "pdf", "text", "huge", or "" if the page cannot show the file
 	URL, Text string // address of the image, audio, video or PDF, or the beginning of the text
+	IsCut     bool   // whether the file goes on after Text
 	Away      bool   // whether the data did not arrive in time
 }
 
@@ -89,11 +90,13 @@ const maxText = 64 << 10
 
 // ReadText sets Text to the beginning of a file.
 func (d *Content) ReadText(file io.Reader) error {
-	text := make([]byte, maxText)
+	text := make([]byte, maxText+1)
 	n, err := io.ReadFull(textfile.NewReader(file), text)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = nil
 	}
+	d.IsCut = n > maxText
+	n = min(n, maxText)
 
 	d.Text = strings.ToValidUTF8(string(text[:n]), "\uFFFD")
 	return err

@@ -38,6 +38,8 @@ type computerData struct {
 	Waiting  int // number of items that wait to be fetched
 	Days     []eventDay
 	Earlier  bool // whether there are events before those in Days
+	MayLeave bool // whether this computer drains, and the others have all that they need from it
+	CanFree  bool // whether leaving can delete the data from the disk
 	Access   *accessData
 	Pinning  *api.PinningService // values of a new token for the Pinning Service API, or nil
 	DAV      *dav.Access         // the same for WebDAV
@@ -99,6 +101,10 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 
 	d.AsNode, _ = restclient.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
+	d.CanFree = s.FreeOnLeave != nil
+	if v.Self.State == "draining" { // the check reads all copies
+		d.MayLeave, _ = s.mayLeave.get(fmt.Sprint(v.Self.Held, v.Overview.Moving), askedAge, func() (bool, error) { return s.checkLeave(r) == nil, nil })
+	}
 	if s.Services != nil {
 		d.Services = s.Services()
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
@@ -58,6 +57,7 @@ type itemRow struct {
 
 type removedRow struct {
 	ItemStays                   bool // whether Name names versions
+	HasData                     bool // whether a member has it in the trash
 	Ref, Name, Size, Icon, Text string
 	Cover                       string   // address of a picture, or ""
 	Versions                    []string // see removedRef
@@ -104,11 +104,19 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	icons := s.icons(r)
 	if d.State == "removed" {
 		page.Items = nil
 		page.Total = len(removed)
-		d.addRemoved(removed[min(ask.Offset, len(removed)):min(ask.Offset+pageSize, len(removed))], v.Members, icons, v.Now)
+	}
+	if ask.Offset > 0 && ask.Offset >= page.Total { // the list has become shorter, so show its last page
+		q.Set("offset", strconv.Itoa(max(0, page.Total-1)/pageSize*pageSize))
+		r.URL.RawQuery = q.Encode()
+		return s.items(r, v)
+	}
+
+	icons := s.icons(r)
+	if d.State == "removed" {
+		d.addRemoved(removed[ask.Offset:min(ask.Offset+pageSize, len(removed))], v.Members, icons, v.Now)
 	}
 
 	d.addRows(&page, ask.Before, icons, v)
@@ -234,6 +242,8 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons
 		}
 		if len(r.Holders) > 0 {
 			row.Cover = coverAddress(&r.Pin)
+			row.HasData = true
+			d.InTrash++
 		}
 
 		for _, m := range members {
@@ -245,7 +255,6 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons
 		switch {
 		case len(r.Holders) > 0 && r.Partial:
 			row.Text += ". " + sentence(r.Data())
-			d.InTrash++
 		case len(r.Holders) > 0:
 			row.Text += ". You can restore it until " + r.DataUntil.Local().Format("2 January") + "."
 			if r.Fresh && r.Pin.Rescued {
@@ -253,7 +262,6 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons
 			} else if r.Fresh {
 				row.Text += " It was new, so it may go earlier if its space is needed."
 			}
-			d.InTrash++
 		case !r.WasRemoved():
 			row.Text += ". " + sentence(r.Data()) + " Restoring undoes the change."
 		case r.Garbage > 0 || r.Unknown:
@@ -270,7 +278,7 @@ func (d *itemsData) addPages(offset, total int) {
 		return
 	}
 	last := min(offset+pageSize, total)
-	d.Range = fmt.Sprintf("%s to %s of %s", count(min(offset+1, total)), count(last), count(total))
+	d.Range = fmt.Sprintf("%s to %s of %s", count(offset+1), count(last), count(total))
 	if offset > 0 {
 		d.Previous = d.link("offset", strings.TrimPrefix(strconv.Itoa(max(0, offset-pageSize)), "0"))
 	}
@@ -422,13 +430,11 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 			continue
 		}
 
-		id, escaped, _ := strings.Cut(text, "~")
-		k, err := cid.Decode(id)
-		owner, ownerErr := url.QueryUnescape(escaped)
-		if err != nil || ownerErr != nil {
-			return nil, pinset.Invalid("%q is not a CID", text)
+		key, err := removedKey(text)
+		if err != nil {
+			return nil, err
 		}
-		q.Keys = append(q.Keys, pinset.Key(k, owner))
+		q.Keys = append(q.Keys, key)
 	}
 	if len(q.Keys) > 0 || len(queries) == 0 {
 		queries = append(queries, q)
@@ -467,7 +473,7 @@ func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 	}
 	if q.Owner != nil {
 		list, _ := pinset.PurposeList.NameOf(*q.Owner)
-		text = "Restored the list " + list + " with " + plural(len(restored), "item")
+		text = "Restored the list " + list + " with " + history.CountRemoved(restored)
 	}
 
 	if worst.Warning != "" {

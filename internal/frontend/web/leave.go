@@ -14,6 +14,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+type leftData struct{ CanFree, Frees, WasRemoved bool }
+
 // leave takes this computer out of the cluster. The peer then stops, so the answer is a page
 // that needs nothing from it.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
@@ -21,14 +23,21 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = s.checkLeave(r)
 	}
+	left := leftData{CanFree: s.FreeOnLeave != nil, Frees: r.PostForm.Has("free"), WasRemoved: r.PostForm.Has("removed")}
+	if err == nil && left.CanFree {
+		s.FreeOnLeave(left.Frees)
+	}
 	if err == nil {
 		_, err = restclient.Call(r.Context(), s.API, api.LeaveCluster, api.LeaveQuery{KeepTrash: isRemote(r)})
 	}
 	if err != nil {
+		if left.CanFree {
+			s.FreeOnLeave(false) // the choice must not apply to a later command
+		}
 		s.display(w, r, http.StatusUnprocessableEntity, s.computer, err)
 		return
 	}
-	s.render(w, r, http.StatusOK, "left", &view{Title: "You have left"})
+	s.render(w, r, http.StatusOK, "left", &view{Title: "You have left", Data: left})
 }
 
 // checkLeave refuses what `pinfold leave` refuses without --force.
@@ -58,7 +67,7 @@ func (s *Server) checkLeave(r *http.Request) error {
 		return pinset.Errorf(pinset.KindRefused, "nobody can take over some items, because %s", why.Words()).WithHint("%s", why.Cure(""))
 	}
 	if n := preview.Needed; err == nil && n.Copies > 0 {
-		return pinset.Errorf(pinset.KindRefused, "the others still need %s (%s) from this computer", plural(int(n.Copies), "item"), size(n.Bytes)).
+		return pinset.Errorf(pinset.KindRefused, "the others still need %s (%s) from this computer", plural(int(n.Copies), "copy"), size(n.Bytes)).
 			WithHint("move your copies to others, and try again later")
 	}
 	return err

@@ -125,6 +125,8 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 		return &memberState{"hard-drive", "short", "The IPFS node or the disk does not work"}
 	case p.CannotWrite != pinset.NoReason:
 		return &memberState{"hard-drive", "short", strings.TrimSuffix(sentence(p.CannotWrite.Words()), ".")}
+	case p.State == "draining" && p.Held == 0 && p.Error == "":
+		return &memberState{"circle-check", "unknown", "Drained: has no copies left"}
 	case p.State == "draining":
 		return &memberState{"circle-arrow-down", "busy", "Draining: hands the items over"}
 	case p.State == "joining":
@@ -288,7 +290,10 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	}
 
 	d.Member = all[i]
-	d.Others = slices.Delete(slices.Clone(all), i, i+1)
+	d.Others = slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool {
+		takesCopies := m.Peer.Role != "observer" && m.Peer.State != "draining" && m.Peer.Lent > 0
+		return m.ID == d.Member.ID || !takesCopies
+	})
 	switch id := d.Member.Peer.ID; d.Do { // if a dry run fails, sending the form says why
 	case "role":
 		d.Role = cmp.Or(r.PostForm.Get("role"), d.Member.Peer.Role)

@@ -55,3 +55,14 @@ func removedRef(p *pinset.Pin) string {
 	}
 	return p.CID.String() + "~" + url.QueryEscape(p.Owner) // spaces separate the pins
 }
+
+// removedKey returns the key of the pin that a result of removedRef names.
+func removedKey(text string) (string, error) {
+	id, escaped, _ := strings.Cut(text, "~")
+	k, err := cid.Decode(id)
+	owner, ownerErr := url.QueryUnescape(escaped)
+	if err != nil || ownerErr != nil {
+		return "", pinset.Invalid("%q is not a CID", text)
+	}
+	return pinset.Key(k, owner), nil
+}

@@ -44,6 +44,9 @@ type Config struct {
 	// HasKubo reports whether the computer has a Kubo that the user can choose. It may be nil.
 	HasKubo func(context.Context) bool
 
+	// FreeOnLeave chooses whether leaving deletes unpinned data. It is nil unless the IPFS node is the embedded one.
+	FreeOnLeave func(bool)
+
 	InContainer bool // whether pinfold runs in a container, and does not know the address of the computer
 
 	// AddToken and ClusterLogin are like the endpoints with these names, but bypass the REST API. That
@@ -71,6 +74,7 @@ type Server struct {
 	plans        resultCache[plan.Plan]
 	deleted      resultCache[cluster.DeletedFiles]
 	compared     resultCache[[]cluster.Version]
+	mayLeave     resultCache[bool]
 	thumbnails   *thumbnail.Maker
 	isFolder     cache.LRU[cid.Cid, bool] // see icons
 }

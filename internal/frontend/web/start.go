@@ -121,6 +121,9 @@ func (s *Server) createCluster(r *http.Request) (api.Joined, error) {
 
 // welcome is the second step of the first start.
 func (s *Server) welcome(r *http.Request, v *view) (_ string, err error) {
+	if len(v.Clusters) > 1 { // the user has joined with a further peer, which has a page of its own
+		return s.clusterPage(r, v)
+	}
 	v.Title = "Welcome"
 	v.Data, err = s.access(r, v, "/web/welcome")
 	return "welcome", err

@@ -181,7 +181,7 @@ func TestAdviceAndLeaving(t *testing.T) {
 	b.press("Leave the cluster")
 	b.views("leave")
 	b.press("Leave now")
-	b.sees("The others still need 2 items (1 GB) from this computer")
+	b.sees("The others still need 2 copies (1 GB) from this computer")
 	b.expectError("422")
 	b.press("Drain this computer")
 	b.sees("The others are copying what this computer has")

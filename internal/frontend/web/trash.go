@@ -40,9 +40,18 @@ func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
 	return s.restore(r, history.Query{By: by, Since: time.Unix(since, 0)})
 }
 
-// emptyTrash deletes the data of all removed items.
+// emptyTrash deletes the data of the removed pins in the field "cid". Without that field, it deletes that of all.
 func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
-	emptied, err := restclient.Call(r.Context(), s.API, history.EmptyTrash, history.EmptyQuery{All: true, Ask: isRemote(r)})
+	q := history.EmptyQuery{All: !r.PostForm.Has("cid"), Ask: isRemote(r)}
+	for text := range strings.FieldsSeq(r.PostForm.Get("cid")) {
+		key, err := removedKey(text)
+		if err != nil {
+			return nil, err
+		}
+		q.Keys = append(q.Keys, key)
+	}
+
+	emptied, err := restclient.Call(r.Context(), s.API, history.EmptyTrash, q)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +62,7 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 		if m.Erasure == pinset.Erased {
 			freed += m.Freed.Bytes
 		} else if m.Freed.Copies > 0 {
-			remainders = append(remainders, m.Name+" has emptied its trash. "+m.Erasure.Remainder())
+			remainders = append(remainders, m.Name+" has taken it out of the trash. "+m.Erasure.Remainder())
 		}
 		if m.Error != "" {
 			missed = append(missed, m.Name)

@@ -2,8 +2,8 @@ package web
 
 import (
 	"bytes"
+	"crypto/rand"
 	"embed"
-	"encoding/json"
 	"html/template"
 	"net/http"
 	"net/url"
@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
@@ -49,12 +51,11 @@ type view struct {
 	LentToOthers uint64        // bytes that this computer lends to its other clusters
 }
 
-// notice is a message that appears once, after an action. It must fit into a cookie of 4096
-// bytes.
+// notice is a message that appears once, after an action.
 type notice struct {
 	Text string
-	Undo string            `json:",omitempty"` // path to which the Undo button sends a POST request, or "" for no such button
-	With map[string]string `json:",omitempty"` // parameters of this POST request
+	Undo string            // path to which the Undo button sends a POST request, or "" for no such button
+	With map[string]string // parameters of this POST request
 }
 
 // problem explains why an action failed, next to the HTML form with the given ID.
@@ -223,14 +224,19 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	s.render(w, r, pinset.KindOf(err).Info().HTTP, "error", &view{Title: "Error", Data: v.problem("", err)})
 }
 
-// noticeCookie returns the name of the cookie that carries a notice to the next page. The
+// notices has the latest notices by their random IDs, because a cookie is too small for the Undo of many
+// pins. It belongs to no Server, since an action such as joining a cluster replaces that.
+var notices, _ = lru.New[string, *notice](64) // fails only for a size below 1
+
+// noticeCookie returns the name of the cookie that carries a notice's ID to the next page. The
 // name contains the session's secret, so that a server on another port cannot set this cookie
 // and choose what the Undo button does.
 func noticeCookie(r *http.Request) string { return "pinfold-notice-" + path.Base(prefixOf(r)) }
 
 func (s *Server) setNotice(w http.ResponseWriter, r *http.Request, n *notice) {
-	raw, _ := json.Marshal(n)
-	http.SetCookie(w, &http.Cookie{Name: noticeCookie(r), Value: url.QueryEscape(string(raw)), Path: prefixOf(r) + "/", MaxAge: 60, HttpOnly: true, SameSite: http.SameSiteStrictMode})
+	id := rand.Text()
+	notices.Add(id, n)
+	http.SetCookie(w, &http.Cookie{Name: noticeCookie(r), Value: id, Path: prefixOf(r) + "/", MaxAge: 60, HttpOnly: true, SameSite: http.SameSiteStrictMode})
 }
 
 func (s *Server) takeNotice(w http.ResponseWriter, r *http.Request) *notice {
@@ -239,10 +245,6 @@ func (s *Server) takeNotice(w http.ResponseWriter, r *http.Request) *notice {
 		return nil
 	}
 	http.SetCookie(w, &http.Cookie{Name: noticeCookie(r), Path: prefixOf(r) + "/", MaxAge: -1})
-	var n notice
-	raw, err := url.QueryUnescape(c.Value)
-	if err != nil || json.Unmarshal([]byte(raw), &n) != nil || n.Undo != "" && !strings.HasPrefix(n.Undo, "/web/") {
-		return nil
-	}
-	return &n
+	n, _ := notices.Get(c.Value)
+	return n
 }
