@@ -59,7 +59,7 @@ func (b browser) sees(text string) {
 	b.t.Helper()
 	kubotest.Eventually(b.t, testnettest.Timeout, "the page shows "+text, func() error {
 		shown, err := b.run("return document.readyState === 'complete' ? document.body.innerText : ''")
-		if err == nil && !strings.Contains(shown, text) {
+		if err == nil && !strings.Contains(testnettest.Unwrap(shown), testnettest.Unwrap(text)) {
 			err = fmt.Errorf("it shows %q", shown)
 		}
 		return err
@@ -77,6 +77,7 @@ const visitAllPages = `
 			for (const { name, value } of element.attributes) {
 				if (!value.startsWith('/') || name === 'value' || name === 'placeholder') continue
 				if (!value.startsWith(prefix + '/')) return path + ' has ' + name + '=' + value
+				if (value.startsWith(prefix + '/web/follow')) continue // it leads to all folders of this computer
 				if (name === 'href' || name === 'src') todo.add(value.split('#')[0])
 			}
 		}
