@@ -21,6 +21,7 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 	}{
 		{"the same again", 0, home, "Photos", 1},
 		{"the same upload again", 0, pinset.AddOptions{From: "home", NoVersion: true}, "Photos", 1},
+		{"the same upload from another place", 0, pinset.AddOptions{From: "web page", NoVersion: true}, "Photos", 2},
 		{"another name", 0, home, "Copy", 2},
 		{"another member", 1, home, "Photos", 2},
 		{"a client of ipfs-cluster", 1, pinset.AddOptions{}, "Copy", 2},

@@ -88,6 +88,7 @@ type size struct {
 
 var (
 	desktop = size{1440, 900, true}
+	laptop  = size{1280, 800, false}
 	phone   = size{390, 844, false}
 	sizes   = map[string]size{"desktop": {1440, 900, false}, "desktop-dark": desktop, "phone": phone, "phone-dark": {390, 844, true}}
 )
@@ -101,6 +102,8 @@ func open(t *testing.T, a *archive, path string, s size) *tab {
 	ctx, cancel := context.WithTimeout(browser(t), time.Minute)
 	b := &tab{t: t, ctx: ctx, address: address, flushed: make(chan struct{}, 1)}
 	t.Cleanup(func() {
+		// With an open upload, the browser would ask before it leaves the page.
+		_, _ = chromedp.Run(ctx, chromedp.Evaluate[bool]("document.getElementById('album')?.close(), uploads.length = 0, true"))
 		_ = chromedp.Do(ctx, chromedp.Navigate(address+"/empty"))
 		a.disconnect() // ends requests that the browser keeps open for its history
 		cancel()

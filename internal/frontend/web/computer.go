@@ -3,6 +3,8 @@ package web
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -43,6 +45,15 @@ type computerData struct {
 	Access   *accessData
 	Pinning  *api.PinningService // values of a new token for the Pinning Service API, or nil
 	DAV      *dav.Access         // the same for WebDAV
+
+	stored map[string]string // what the fields show unless a form was refused
+}
+
+// Was returns the stored values of the given fields.
+func (d *computerData) Was(names ...string) map[string]string {
+	was := maps.Clone(d.stored)
+	maps.DeleteFunc(was, func(name, _ string) bool { return !slices.Contains(names, name) })
+	return was
 }
 
 type memberConnection struct{ Name, How string }
@@ -67,15 +78,14 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		}
 	}
 
+	hours := d.Settings["traffic.schedule"]
+	d.Settings["from"], d.Settings["to"], _ = strings.Cut(hours, "-")
+	d.stored = maps.Clone(d.Settings)
 	for key := range v.Form { // if the form was rejected, show what the user has typed
 		d.Settings[key] = v.Form.Get(key)
 	}
-	hours := d.Settings["traffic.schedule"]
-	if v.Form.Has("from") {
-		d.Hours = []string{v.Form.Get("from"), v.Form.Get("to")}
-	} else if !strings.Contains(hours, ",") {
-		from, to, _ := strings.Cut(hours, "-")
-		d.Hours = []string{from, to}
+	if v.Form.Has("from") || !strings.Contains(hours, ",") {
+		d.Hours = []string{d.Settings["from"], d.Settings["to"]}
 	}
 	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return restclient.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
 		return "", err
@@ -95,6 +105,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if err != nil || v.Self.DiskAway {
 		d.Disk.All = ""
 	}
+	d.stored["give"] = d.Disk.Lent
 	if v.Form.Get("unit") == d.Disk.Unit {
 		d.Disk.Lent = v.Form.Get("give")
 	}
@@ -243,7 +254,7 @@ func newLentDisk(self *pinset.Peer, stat pinset.RepoStat, reserve string, o *ove
 	return d
 }
 
-func number(f float64) string { return strings.TrimSuffix(strconv.FormatFloat(f, 'f', 1, 64), ".0") }
+func number(f float64) string { return strconv.FormatFloat(math.Round(f*1000)/1000, 'f', -1, 64) }
 
 func (s *Server) addQueue(r *http.Request, d *computerData, now time.Time) error {
 	q, err := s.API.Queue(r.Context(), 1)
@@ -292,20 +303,20 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
+	form := changedFields(r.PostForm)
 	changes := map[string]string{}
 	for _, o := range current {
-		if !r.PostForm.Has(o.Key) {
+		if !form.Has(o.Key) {
 			continue
 		}
-		value := strings.TrimSpace(r.PostForm.Get(o.Key))
+		value := strings.TrimSpace(form.Get(o.Key))
 		if o.Key == "give" && value == "" {
 			continue // an empty field must not hand over all copies
 		}
 		if o.Key == "give" || o.Key == "traffic.day" || o.Key == "traffic.month" {
-			if _, err := strconv.ParseFloat(value, 64); err == nil { // a number without a unit, which the form sends separately
-				value += cmp.Or(r.PostForm.Get("unit"), "GB")
+			if value, err = typedSize(cmp.Or(value, "0 B"), cmp.Or(form.Get("unit"), "GB")); err != nil {
+				return nil, err
 			}
-			value = cmp.Or(value, "0 B")
 		}
 		if value != o.Value {
 			changes[o.Key] = value
@@ -313,7 +324,7 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 	}
 
 	from, to := r.PostForm.Get("from"), r.PostForm.Get("to")
-	if r.PostForm.Has("from") {
+	if form.Has("from") || form.Has("to") {
 		if (from == "") != (to == "") {
 			return nil, pinset.Invalid("enter a start and an end, or neither")
 		}

@@ -108,6 +108,7 @@ type archive struct {
 
 	traffic     []string // unless nil: method, URL and body of all requests, also those for the page
 	refusedOnce string   // method and path of a request that fails the next time
+	refusesAll  bool     // whether all requests that would change something fail
 	unanswered  string   // method and path of a request that gets no answer
 }
 
@@ -330,7 +331,10 @@ func (a *archive) note(r *http.Request) {
 // obstruct handles the requests a.refusedOnce and a.unanswered, and reports whether r was one.
 func (a *archive) obstruct(w http.ResponseWriter, r *http.Request) bool {
 	request := r.Method + " " + r.URL.Path
-	if request == a.unanswered {
+	a.mu.Lock()
+	isUnanswered := request == a.unanswered && !a.refusesAll
+	a.mu.Unlock()
+	if isUnanswered {
 		select {
 		case <-r.Context().Done():
 		case <-time.After(time.Minute): // the test has failed
@@ -340,7 +344,7 @@ func (a *archive) obstruct(w http.ResponseWriter, r *http.Request) bool {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if request != a.refusedOnce {
+	if request != a.refusedOnce && (!a.refusesAll || r.Method == http.MethodGet) {
 		return false
 	}
 	a.refusedOnce = ""

@@ -65,7 +65,19 @@ func openForForm(t *testing.T, use formUse) formTab {
 }
 
 // submitForm submits a form, after those that lead to it.
-func submitForm(t *testing.T, name string) (b formTab) {
+func submitForm(t *testing.T, name string) formTab {
+	b := fillForm(t, name)
+	b.send(name)
+	b.expectResult(formNamed(name), formUses[name])
+	return b
+}
+
+func formNamed(name string) string {
+	return fmt.Sprintf("document.querySelector('[data-form=%s]')", name)
+}
+
+// fillForm fills in a form, and moves the focus to what sends it.
+func fillForm(t *testing.T, name string) (b formTab) {
 	use := formUses[name]
 	if use.After != "" {
 		b = submitForm(t, use.After)
@@ -73,7 +85,7 @@ func submitForm(t *testing.T, name string) (b formTab) {
 		b = openForForm(t, use)
 	}
 
-	form := fmt.Sprintf("document.querySelector('[data-form=%s]')", name)
+	form := formNamed(name)
 	b.await("document.readyState === 'complete' && " + form + " !== null")
 	if use.Choose != "" {
 		b.do(chromedp.SetUploadFiles(use.Choose, []string{b.fileWith("one"), b.fileWith("two")}))
@@ -102,11 +114,13 @@ func submitForm(t *testing.T, name string) (b formTab) {
 		button += " ?? " + field
 	}
 	b.await("(wanted = " + button + ")?.focus(), document.activeElement === wanted")
+	return b
+}
+
+func (b formTab) send(name string) {
+	b.t.Helper()
 	b.do(keytest.Type(kb.Enter))
 	b.await(fmt.Sprintf("sessionStorage.submitted === %q", name))
-
-	b.expectResult(form, use)
-	return b
 }
 
 // reveal opens the group or the dialog that contains an element.

@@ -201,18 +201,19 @@ func (s *Server) changeItem(r *http.Request) (*notice, error) {
 		return nil, pinset.Errorf(pinset.KindRefused, "only %s can change %s", it.Pin.Owner, nameOf(&it.Pin))
 	}
 
+	form := changedFields(r.PostForm)
 	options := changeOptions(&it.Pin)
-	if name := strings.TrimSpace(r.PostForm.Get("name")); name != nameOf(&it.Pin) { // if the pin has no name, the form contains the CID
+	if name := strings.TrimSpace(form.Get("name")); form.Has("name") && name != nameOf(&it.Pin) { // if the pin has no name, the form contains the CID
 		options.Set("name", name)
 	}
 
-	copies, err := pinset.ParseReplication(cmp.Or(r.PostForm.Get("copies"), "0"))
+	copies, err := pinset.ParseReplication(cmp.Or(form.Get("copies"), "0"))
 	if err != nil {
 		return nil, err
 	}
 
 	switch {
-	case !r.PostForm.Has("copies"): // the item has an erasure code
+	case !form.Has("copies"): // unchanged, or the item has an erasure code
 	case copies.IsDefault():
 		options.Set("replication", "0")
 	default:

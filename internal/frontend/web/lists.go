@@ -86,8 +86,7 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 		}
 		return &notice{Text: "The members search again for everything that is missing"}, nil
 	case "options":
-		copies := cmp.Or(strings.TrimSpace(form.Get("copies")), "0")
-		return s.setListOptions(r, list, lists.Options{Replication: copies, Gateway: new(form.Get("gateway")), Origins: new(form.Get("origins"))})
+		return s.setListOptions(r, list, changedListOptions(changedFields(form)))
 	case "links":
 		return s.addLinks(r, list)
 	case "remove", "force":
@@ -102,6 +101,20 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 		return s.restore(r, history.Query{Owner: new(pinset.ListOwner + list.Name), Since: time.Unix(since, 0)})
 	}
 	return s.addList(r)
+}
+
+// changedListOptions returns the options that a form has. An empty field means the default.
+func changedListOptions(form url.Values) (o lists.Options) {
+	if form.Has("copies") {
+		o.Replication = cmp.Or(strings.TrimSpace(form.Get("copies")), "0")
+	}
+	if form.Has("gateway") {
+		o.Gateway = new(form.Get("gateway"))
+	}
+	if form.Has("origins") {
+		o.Origins = new(form.Get("origins"))
+	}
+	return o
 }
 
 // readListForm copies the fields of a form to r.PostForm, and returns its file. That comes last,

@@ -51,7 +51,7 @@ func TestMembers(t *testing.T) {
 	b.press("Copy the message")
 	b.sees("Copied")
 	b.press("Done")
-	b.await("location.search === '' && !document.querySelector('dialog')")
+	b.await("location.search === '' && !document.querySelector('main dialog')")
 	b.sees("0 of 1")
 	b.press("Close")
 	b.await("!document.querySelector('#invite-a3f9ab')")
@@ -90,7 +90,7 @@ func TestChangeMembers(t *testing.T) {
 
 	ask("attic", "Evict this member", "To join again, attic needs a new invite")
 	b.press("Cancel")
-	b.await("!document.querySelector('dialog')")
+	b.await("!document.querySelector('main dialog')")
 	ask("attic", "Evict this member", "To join again, attic needs a new invite")
 	b.press("Evict attic")
 	b.sees("attic is no longer a member")

@@ -2,7 +2,6 @@ package web
 
 import (
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -22,11 +21,8 @@ func (s *Server) createPinningToken(r *http.Request) (*notice, error) {
 
 	var quota uint64
 	if text := strings.TrimSpace(r.PostForm.Get("quota")); text != "" {
-		if _, err := strconv.ParseFloat(text, 64); err == nil { // a number without a unit
-			text += "GB"
-		}
-		var err error
-		if quota, err = pinset.ParseTypedSize(text); err != nil || quota == 0 {
+		text, err := typedSize(text, "GB")
+		if quota, _ = pinset.ParseSize(text); err != nil || quota == 0 {
 			return nil, pinset.Invalid("enter a size such as 10 GB, or nothing for no limit")
 		}
 	}

@@ -37,13 +37,18 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 	v.Title = "Plan"
 	d := newPlanData(r.URL.Query(), v.Members)
 	v.Data = d
+	change, err := d.change()
 	maxAge := 10 * time.Minute
-	if strings.HasPrefix(d.change(), "leave:") { // the answer depends on the copies that exist now
+	if strings.HasPrefix(change, "leave:") { // the answer depends on the copies that exist now
 		maxAge = askedAge
 	}
-	p, err := s.plans.get(d.change()+v.membersKey(), maxAge, func() (plan.Plan, error) {
-		return restclient.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{d.change()}})
-	})
+
+	var p plan.Plan
+	if err == nil {
+		p, err = s.plans.get(change+v.membersKey(), maxAge, func() (plan.Plan, error) {
+			return restclient.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{change}})
+		})
+	}
 	if err != nil {
 		v.Problem = v.problem("plan", err)
 		return "plan", nil
@@ -71,16 +76,17 @@ func newPlanData(q url.Values, all []memberBar) *planData {
 	return d
 }
 
-func (d *planData) change() string {
+func (d *planData) change() (string, error) {
+	lent, err := typedSize(d.Size, "TB")
 	switch {
 	case d.Who == "new":
-		return "join:" + d.Size + "TB"
+		return "join:" + lent, err
 	case d.Who == "copies":
-		return "replication=" + d.Copies
+		return "replication=" + d.Copies, nil
 	case d.Does == "give":
-		return "give:" + d.Who + "=" + d.Size + "TB"
+		return "give:" + d.Who + "=" + lent, err
 	}
-	return d.Does + ":" + d.Who
+	return d.Does + ":" + d.Who, nil
 }
 
 func nameOfMember(id string, all []memberBar) string {

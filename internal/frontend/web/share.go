@@ -48,7 +48,7 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 	case shown.Folder != nil:
 		return &openData{Path: shown.Folder.Path, Name: shown.Folder.Name, IsFolder: true, cid: shown.cid}
 	}
-	return &openData{Name: nameOf(p), IsFolder: shown.Away} // it may be a folder if its data is away
+	return &openData{Name: nameOf(p), IsFolder: shown.Away, cid: shown.cid} // it may be a folder if its data is away
 }
 
 // sharesOf returns the links into all versions of an item.

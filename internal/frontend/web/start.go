@@ -74,7 +74,12 @@ func (s *Server) firstCluster(r *http.Request) (api.Joined, error) {
 
 // join joins the cluster of the invite in a form. With a saved key, the old name comes back.
 func (s *Server) join(r *http.Request) (api.Joined, error) {
-	in := api.Join{Invite: r.PostForm.Get("invite"), Settings: peerSettings(r.PostForm), Key: r.PostForm.Get("key")}
+	settings, err := peerSettings(r.PostForm)
+	if err != nil {
+		return api.Joined{}, err
+	}
+
+	in := api.Join{Invite: r.PostForm.Get("invite"), Settings: settings, Key: r.PostForm.Get("key")}
 	in.Replaces = r.PostForm.Has("replaces")
 	return restclient.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(in))
 }
@@ -90,25 +95,30 @@ func (s *Server) started(w http.ResponseWriter, r *http.Request) {
 }
 
 // peerSettings returns the name, the lent space and the IPFS node in a form that creates or joins a cluster.
-func peerSettings(form url.Values) map[string]string {
-	settings := map[string]string{}
+func peerSettings(form url.Values) (settings map[string]string, err error) {
+	settings = map[string]string{}
 	if name := strings.TrimSpace(form.Get("member")); name != "" {
 		settings["name"] = name
 	}
 	if give := strings.TrimSpace(form.Get("give")); give != "" {
-		settings["give"] = give + cmp.Or(form.Get("unit"), "GB")
+		settings["give"], err = typedSize(give, cmp.Or(form.Get("unit"), "GB"))
 	}
 	if form.Has("kubo") {
 		settings["ipfs.node"] = "kubo"
 	}
-	return settings
+	return settings, err
 }
 
 // createCluster creates the cluster that a form describes.
 func (s *Server) createCluster(r *http.Request) (api.Joined, error) {
 	form := r.PostForm
+	settings, err := peerSettings(form)
+	if err != nil {
+		return api.Joined{}, err
+	}
+
 	help := volunteerSettings(form)
-	in := api.NewCluster{Settings: peerSettings(form), Only: help.Only, Nickname: help.Nickname}
+	in := api.NewCluster{Settings: settings, Only: help.Only, Nickname: help.Nickname}
 	if form.Get("do") != "volunteer" {
 		in.Name = strings.TrimSpace(form.Get("name"))
 		in.Public = form.Get("readers") == "public"

@@ -31,6 +31,7 @@ func TestUploadAsksAboutAName(t *testing.T) {
 	a := harbourStreet()
 	_, long := folder(t)
 	a.items[0].Pin.Name = filepath.Base(long)
+	a.files = map[string]string{a.items[0].Pin.CID.String(): "other text"}
 	b := open(t, a, "/web/add", desktop)
 	b.drop(long)
 	b.sees("There is already an item with this name")

@@ -62,6 +62,23 @@ type notice struct {
 type problem struct {
 	Form, Text string
 	Hint       template.HTML
+	IsRefusal  bool // whether it answers a form that the user has just sent
+
+	isShown bool
+}
+
+// Show returns the text, and notes that the page has it.
+func (p *problem) Show() string {
+	p.isShown = true
+	return p.Text
+}
+
+// Unshown returns the problem if no part of the page has shown it so far, and otherwise nil.
+func (p *problem) Unshown() *problem {
+	if p == nil || p.isShown {
+		return nil
+	}
+	return p
 }
 
 // In returns the problem if it belongs to the HTML form with this ID, and otherwise nil.
@@ -169,6 +186,7 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 	err := s.load(r, v)
 	if failed != nil {
 		v.Problem = v.problem(r.PostForm.Get("form"), failed)
+		v.Problem.IsRefusal = true
 	}
 	if err == nil {
 		var name string

@@ -18,8 +18,14 @@ try {
 } catch {} // the user has turned localStorage off
 
 // replace changes the page to the given HTML document. quiet says that the user has not asked for that.
-function replace(html, quiet) {
+// form is the one to which the document is the response, if any.
+function replace(html, { quiet, form }) {
 	const next = new DOMParser().parseFromString(html, 'text/html')
+	const reason = next.querySelector('[data-refusal]')
+	if (reason && next.body.classList[0] !== document.body.classList[0]) { // several pages have this form, and the user stays on this one
+		document.querySelector('[data-refusal]')?.remove()
+		return form.isConnected ? form.after(reason) : document.getElementById('main').append(reason)
+	}
 	document.title = next.title
 	const icon = next.querySelector('link[rel=icon]')
 	if (icon) document.querySelector('link[rel=icon]').href = icon.href
@@ -59,6 +65,20 @@ document.addEventListener('close', (event) => {
 }, true)
 showDialog()
 
+// showRefusal brings the reason for which a form was refused into view. Only one response has
+// that reason, so it gets an ID with which updates leave it on the page.
+function showRefusal() {
+	document.querySelectorAll('[data-refusal], [data-form$=-force]').forEach((e, i) => { e.id ||= 'refusal-' + i })
+	const reason = document.querySelector('dialog[open] [data-refusal]') ?? document.querySelector('[data-refusal]')
+	reason?.closest('details')?.setAttribute('open', '')
+	reason?.closest('form')?.setAttribute('data-dirty', 'true')
+	reason?.scrollIntoView({ block: 'nearest' })
+}
+if (document.querySelector('[data-refusal]')) { // the browser has sent a form itself, and its address may be no page
+	if (document.referrer) history.replaceState(null, '', document.referrer)
+	showRefusal()
+}
+
 let loading // the running request for a new version of this page
 let outdated = false // whether something has changed since that request began
 
@@ -78,9 +98,8 @@ async function load(url, options = {}) {
 			document.querySelectorAll('[data-dirty]').forEach((f) => delete f.dataset.dirty)
 			document.getElementById('notice')?.remove()
 		}
-		replace(html, options.quiet)
-		// Only this response says why a form was refused, so updates must leave that on the page.
-		if (options.method && !response.ok) document.querySelectorAll('.problem, [data-form$=-force]').forEach((e, i) => { e.id ||= 'refusal-' + i })
+		replace(html, options)
+		if (options.method && !response.ok) showRefusal()
 		if (response.ok && response.url !== location.href) history[options.replaceURL ? 'replaceState' : 'pushState'](null, '', response.url)
 		return response
 	} catch (error) {
@@ -127,6 +146,15 @@ async function fieldsOf(form, submitter) {
 	return fields
 }
 
+// The second click of a double click does nothing. By then, another button can be in that place.
+addEventListener('click', (event) => {
+	if (event.detail < 2 || !event.target.closest('button, a.button:not(.step)')) return
+	event.preventDefault()
+	event.stopPropagation()
+}, true)
+
+const sending = new Set() // the forms that wait for their response
+
 // Forms that change something are sent without reloading the page.
 document.addEventListener('submit', async (event) => {
 	const form = event.target
@@ -134,13 +162,16 @@ document.addEventListener('submit', async (event) => {
 	if (event.defaultPrevented || method === 'dialog' || form.hasAttribute('data-plain') || event.submitter?.hasAttribute('data-plain')) return
 	event.preventDefault()
 	const data = await fieldsOf(form, event.submitter)
+	if (sending.has(form)) return
 	if (form.method === 'get') {
 		delete form.dataset.dirty
 		return load(form.action.split('?')[0] + '?' + data)
 	}
 	const button = event.submitter
 	button?.setAttribute('aria-busy', 'true')
-	const response = await load(form.action, { method: 'POST', body: data })
+	sending.add(form)
+	const response = await load(form.action, { method: 'POST', body: data, form })
+	sending.delete(form)
 	button?.removeAttribute('aria-busy')
 	if (response?.ok) form.closest('dialog')?.close()
 	else if (response) form.dataset.dirty = true // keeps the error on the page when something else changes
@@ -153,9 +184,10 @@ document.addEventListener('input', (event) => {
 	}
 	const form = event.target.form
 	if (!form) return
-	if (event.target.closest('.lend')) { // the slider, the field and the bar show the same number
-		form.querySelectorAll('.lend input').forEach((input) => { if (input !== event.target) input.value = event.target.value })
-		form.querySelector('.lent').setAttribute('width', 100 * Math.min(1, event.target.value / form.querySelector('[type=range]').max))
+	const lent = Number(event.target.value.replace(',', '.'))
+	if (event.target.closest('.lend') && lent >= 0) { // the slider, the field and the bar show the same number
+		form.querySelectorAll('.lend input').forEach((input) => { if (input !== event.target) input.value = lent })
+		form.querySelector('.lent').setAttribute('width', 100 * Math.min(1, lent / form.querySelector('[type=range]').max))
 	}
 	if (form.hasAttribute('data-live')) load(form.action.split('?')[0] + '?' + new URLSearchParams(new FormData(form)), { replaceURL: true })
 	else form.dataset.dirty = true

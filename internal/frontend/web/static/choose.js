@@ -17,6 +17,7 @@ const omissions = {
 	hidden: (n) => `Left out ${n('hidden entry', 'hidden entries')}`,
 	secret: (n) => `Left out ${n('hidden entry', 'hidden entries')} that may contain secrets`,
 	own: (n) => `Left out ${n('entry', 'entries')} with the data or keys of pinfold or IPFS`,
+	garbled: (n) => `Save ${ignoreFile} as UTF-8. Because it is not, left out ${n('folder', 'folders')}`,
 	ignored: (n) => `Ignored ${n('entry', 'entries')}`,
 }
 
@@ -73,7 +74,7 @@ function askAboutHidden({ hidden }, why) {
 
 // chooseBy is like choose, but asks nothing. In the result, hidden has the hidden entries that nobody has agreed to.
 async function chooseBy(roots, options) {
-	const files = [], folders = [], hidden = [], left = { unreadable: [], hidden: [], secret: [], own: [], ignored: [] }
+	const files = [], folders = [], hidden = [], left = { unreadable: [], hidden: [], secret: [], own: [], garbled: [], ignored: [] }
 	const visit = async (entry, path, rules, flags) => {
 		if (entry.file) {
 			const file = await entry.file()
@@ -82,7 +83,9 @@ async function chooseBy(roots, options) {
 		}
 		const entries = (await entry.list()).sort((a, b) => a.name < b.name ? -1 : 1), named = new Map(entries.map((e) => [e.name, e]))
 		if (entry.name === 'pinfold-blocks' || ownMarks.some((mark) => mark.every((name) => named.has(name)))) return left.own.push(path)
-		if (named.has(ignoreFile)) rules = rules.concat(parseRules(path, await textOf(await named.get(ignoreFile).file())))
+		const patterns = named.has(ignoreFile) ? await textOf(await named.get(ignoreFile).file()) : ''
+		if (/^(?!#).*\ufffd/m.test(patterns)) return left.garbled.push(path) // that pattern would not keep its files out
+		rules = rules.concat(parseRules(path, patterns))
 		if (!entries.length) folders.push(path)
 		for (const e of entries) {
 			const below = path + '/' + e.name, isHidden = e.name[0] === '.' && options.hidden === 'none'
@@ -148,7 +151,7 @@ const textOf = (file) => new Promise((resolve, reject) => {
 
 // parseRules reads patterns with the syntax of .gitignore, for the entries below a folder.
 function parseRules(folder, text) {
-	return text.normalize().replace(/^\ufeff/, '').split(/\r?\n/).flatMap((line) => {
+	return text.normalize().replace(/^\ufeff/, '').split(/\r\n?|\n/).flatMap((line) => {
 		line = line.replace(/(^|[^\\]) +$/, '$1')
 		if (!line || line[0] === '#') return []
 		const include = line[0] === '!', onlyFolder = line.endsWith('/')

@@ -41,5 +41,6 @@
 		status.textContent = ''
 		problem.querySelector('span').textContent = error
 		problem.hidden = false
+		problem.scrollIntoView({ block: 'nearest' })
 	})
 }

@@ -10,10 +10,11 @@ let current // the running upload
 const addItem = (entry) => addUpload({ name: entry.name }, (options) => choose([entry], options))
 
 // addUpload adds an upload to the list, and starts it. target has the name of the item. It has isAlbum
-// for a new album, and the reference into for an existing one. read returns what choose does.
+// for a new album, and the reference into for an existing folder, with the escaped path in it.
+// read returns what choose does.
 async function addUpload(target, read) {
 	const row = document.getElementById('upload').content.firstElementChild.cloneNode(true)
-	const upload = { ...target, row, read, options: uploadOptions() }
+	const upload = { path: '', ...target, row, read, options: uploadOptions() }
 	row.querySelector('bdi').textContent = upload.name
 	row.querySelector('.cancel').onclick = () => {
 		if (upload === current) return upload.request.abort()
@@ -24,6 +25,7 @@ async function addUpload(target, read) {
 	for (const choice of ['version', 'both']) {
 		row.querySelector('.' + choice).onclick = async () => {
 			upload.choice = choice
+			if (choice === 'both') upload.from = `${uploadFolder} ${Math.random()}` // from the same place, the same data would be the same item
 			if (choice === 'version') await checkHidden(upload)
 			row.querySelector('.again').onclick()
 		}
@@ -70,13 +72,12 @@ const uploadFolder = 'web page'
 // it asks the user, and the other uploads go on.
 function checkName(upload) {
 	const request = upload.request = new XMLHttpRequest()
-	request.onload = () => {
+	request.onload = async () => {
 		if (request.status !== 200) return explain(upload, request.responseText)
 		upload.other = JSON.parse(request.responseText)[0]
 		if (!upload.other) return send(upload)
-		show(upload, 'There is already an item with this name.')
+		show(upload, 'There is already an item with this name. ' + await lossOfVersion(upload))
 		upload.row.querySelectorAll(upload.isAlbum ? '.both' : '.version, .both').forEach((e) => { e.hidden = false }) // a version would lack the older files
-		upload.row.scrollIntoView({ block: 'center' }) // on a phone, the list is below the screen
 		current = undefined
 		uploadNext()
 	}
@@ -85,6 +86,16 @@ function checkName(upload) {
 	request.open('POST', prefix + '/name-conflicts')
 	request.setRequestHeader('Content-Type', 'application/json')
 	request.send(JSON.stringify([{ name: upload.name, from: '' }])) // no item comes from this folder, so all of them count
+}
+
+// lossOfVersion says what the newest version of the other item would lack if it were the upload.
+async function lossOfVersion({ other, files, name, isAlbum }) {
+	if (isAlbum) return ''
+	if (other.owner?.startsWith('follow:')) return 'It follows a folder. A new version would have only this upload, and lack all other files of that folder.'
+	if (files[0].path !== name) return '' // the upload is a folder, too
+	const stat = await fetch(`${prefix}/data/${other.cid}?format=stat`, { signal: AbortSignal.timeout(3000) }).then((r) => r.json()).catch(() => ({}))
+	if (stat.cid && !stat.dir) return ''
+	return `It ${stat.dir ? 'is' : 'may be'} a folder. A new version would be only this file, and lack all files of that folder.`
 }
 
 function send(upload) {
@@ -100,7 +111,7 @@ function send(upload) {
 	request.onload = () => request.status === 200 ? finish(upload) : explain(upload, request.responseText)
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
 	request.onabort = () => fail(upload, 'You have cancelled it.')
-	const query = new URLSearchParams({ 'stream-channels': false, from: uploadFolder, size: upload.stored })
+	const query = new URLSearchParams({ 'stream-channels': false, from: upload.from ?? uploadFolder, size: upload.stored })
 	if (dates) for (const name of ['preserve-mtime', 'raw-content']) query.set(name, true)
 	if (split) query.set('split', true)
 	if (raid) query.set('raid', raid)
@@ -110,7 +121,7 @@ function send(upload) {
 	} else {
 		query.set('no-version', true)
 	}
-	request.open('POST', upload.into ? folderAddress(upload.into, '') : prefix + '/add?' + query)
+	request.open('POST', upload.into ? folderAddress(upload.into, upload.path) : prefix + '/add?' + query)
 	request.send(body)
 	show(upload, 'Uploading', 0)
 	showWaits(upload, request)
@@ -130,6 +141,7 @@ function showWaits(upload, request) {
 
 function finish(upload) {
 	current = undefined
+	upload.isAdded = true
 	const dismiss = upload.row.querySelector('.cancel')
 	const made = JSON.parse(upload.request.responseText)
 	const warning = upload.choice === 'version' && made.find((added) => added.warning)?.warning
@@ -138,8 +150,16 @@ function finish(upload) {
 	else show(upload, 'Added, but not all of it. ' + upload.note)
 	dismiss.textContent = 'Dismiss'
 	if (!upload.note && !upload.into && !warning) dismiss.onclick()
+	if (upload.into) followVersion(upload.into, made)
 	uploadNext()
 	refresh() // the list of added items now contains it
+}
+
+// followVersion makes the other uploads into a folder, and the page that shows it, go on with its new version.
+function followVersion(old, made) {
+	const next = made.cid + (made.owner ? '~' + made.owner : '')
+	for (const u of uploads) if (u.into === old) u.into = next
+	if (document.querySelector('.folder') && location.pathname.includes(old.split('~')[0])) load(prefix + '/web/items/' + next + location.search)
 }
 
 // folderAddress returns where the REST API takes files for a folder. path is already escaped.
@@ -159,7 +179,8 @@ function addedToFolder(made, { files, note }) {
 function explain(upload, response) {
 	let problem = {}
 	try { problem = JSON.parse(response) } catch {}
-	const why = [problem.message, problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
+	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
+	const why = [problem.message, !isForTerminal && problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
 	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused')
 }
 
@@ -211,22 +232,21 @@ addEventListener('drop', async (event) => {
 	event.preventDefault()
 	document.documentElement.classList.remove('dropping')
 	const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)
-	if (!document.getElementById('uploads')) await load(prefix + '/web/add')
+	if (!document.querySelector('.drop')) await load(prefix + '/web/add')
 	addEntries(entries.map(droppedEntry))
 })
 
-// Opening another page would end the uploads, so links only replace the content of this
-// page while an upload runs.
+// hasOpenUploads reports whether the user has chosen files that are neither added nor dismissed.
+const hasOpenUploads = () => uploads.some((u) => !u.isAdded) || document.getElementById('album')?.open
+
+// Opening another page would lose those files, so links only replace the content of this page.
+// The browser asks before it follows a link to something else.
 document.addEventListener('click', async (event) => {
-	const link = event.target.closest(`a[href^="/"]:not([href^="${prefix}/web/download"], [target])`)
-	if (!current || !link || event.ctrlKey || event.metaKey || event.shiftKey) return
+	const link = event.target.closest(`a[href^="/"]:not([href^="${prefix}/web/download"], [href*="/report"], [href*="/clusters/open"], [target])`)
+	if (!hasOpenUploads() || !link || event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey) return
 	event.preventDefault()
 	await load(link.href)
 	scrollTo(0, 0)
 })
-addEventListener('beforeunload', (event) => { if (current) event.preventDefault() })
-document.addEventListener('replaced', () => {
-	const list = document.getElementById('uploads')
-	if (!document.body.classList.contains('add')) return document.querySelectorAll('#uploads, #upload-options, #album').forEach((e) => e.remove())
-	for (const u of uploads) if (!list.contains(u.row)) list.append(u.row)
-})
+addEventListener('beforeunload', (event) => { if (hasOpenUploads()) event.preventDefault() })
+document.addEventListener('replaced', () => { if (!document.body.classList.contains('add')) document.getElementById('upload-options')?.remove() })
