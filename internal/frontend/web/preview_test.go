@@ -87,6 +87,7 @@ func TestPictureWithoutAnExtensionHasAPreview(t *testing.T) {
 	single := a.add("sunset", 30, a.items[0].Pin.Created).Pin.CID.String()
 	a.files[single] = photo()
 	a.files[root+"/dawn"] = photo()
+	a.files[testCID(photo()).String()] = photo() // the page reads the content by the CID that stat reports
 
 	b := open(t, a, "/web/items/"+single, desktop)
 	b.await("document.querySelector('button.picture img')?.naturalWidth > 0")
