@@ -13,6 +13,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 	"github.com/pinfold/pinfold/pinset"
@@ -63,7 +65,8 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 		}
 
 		// A name without an extension does not say what the file is, but its content does.
-		d.Away = s.addContent(ctx, d, s.fileNameOfRow(ctx, &pinset.Pin{Name: d.Name}, l)) != nil
+		withExtension := listfolder.FileName(ctx, s.API, lists.Row{Name: d.Name, Address: d.Path, CID: d.Path})
+		d.Away = s.addContent(ctx, d, withExtension) != nil
 	}
 	if l.Dir || file != "" {
 		d.Away = s.addFolder(r, &it.Pin, d, l.Dir) != nil || d.Away
