@@ -203,3 +203,25 @@ func TestACommaMeansWhatItsWriterMeans(t *testing.T) {
 	t.Setenv("PINFOLD_GIVE", "5,500kB")
 	lends("a variable", 5_500_000)
 }
+
+func TestTwoListenersCannotShareAPort(t *testing.T) {
+	o := initialised(t, map[string]string{"api.listen": "127.0.0.1:17394"})
+	for _, tc := range []struct {
+		key, value string
+		isRefused  bool
+	}{
+		{"proxy.listen", "127.0.0.1:17394", true},
+		{"metrics.listen", "0.0.0.0:17394", true},
+		{"network.listen", "/ip4/127.0.0.1/tcp/17394", true},
+		{"metrics.listen", "127.0.0.1:17395", false},
+		{"proxy.listen", "127.0.0.1:0", false},
+		{"metrics.listen", "127.0.0.1:0", false},
+	} {
+		before, _ := os.ReadFile(o.Dir.Config())
+		err := ChangeConfig(t.Context(), o, api.ConfigChange{Set: map[string]string{tc.key: tc.value}})
+		after, _ := os.ReadFile(o.Dir.Config())
+		if (err != nil) != tc.isRefused || bytes.Equal(before, after) != tc.isRefused {
+			t.Errorf("%s %s: error = %v, want a refusal: %v; the file has\n%s", tc.key, tc.value, err, tc.isRefused, after)
+		}
+	}
+}

@@ -29,7 +29,7 @@ func NotUTF8(line int) error {
 // NewReader returns the text of a file, in which each line ends in LF or CR LF. A byte order mark
 // decides the encoding. Without one, the bytes stay as they are, and need not be UTF-8.
 func NewReader(file io.Reader) io.Reader {
-	return transform.NewReader(transform.NewReader(file, unicode.BOMOverride(transform.Nop)), loneCR{})
+	return transform.NewReader(transform.NewReader(file, unicode.BOMOverride(transform.Nop)), &loneCR{})
 }
 
 // Decode is NewReader for a file in memory.
@@ -38,20 +38,25 @@ func Decode(file []byte) string {
 	return string(text)
 }
 
-// loneCR turns a CR that ends a line by itself into LF. Excel on a Mac writes such lines.
-type loneCR struct{ transform.NopResetter }
+// loneCR turns each CR into LF in a file without LF, as Excel on a Mac writes it. In other files, a CR is part
+// of its line. A stream cannot wait for its end, so the 4096 bytes from the first CR on decide.
+type loneCR struct {
+	transform.NopResetter
+	replacement []byte // what each CR becomes; nil until that is known
+}
 
-func (loneCR) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
-	n, _, err := transform.Nop.Transform(dst, src, atEOF)
-	for i, c := range src[:n] {
-		if c == '\r' && i == len(src)-1 && !atEOF {
-			return i, i, transform.ErrShortSrc
-		}
-		if c == '\r' && !bytes.HasPrefix(src[i:], []byte("\r\n")) {
-			dst[i] = '\n'
-		}
+func (t *loneCR) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	switch first := bytes.IndexByte(src, '\r'); {
+	case t.replacement != nil:
+	case bytes.Contains(src, []byte("\n")):
+		t.replacement = []byte("\r")
+	case first >= 0 && (atEOF || first == 0 && len(src) >= 4096): // a transform.Reader holds no more
+		t.replacement = []byte("\n")
+	case first >= 0:
+		return copy(dst, src[:first]), first, transform.ErrShortSrc // dst is as large as src
 	}
-	return n, n, err
+
+	return transform.Nop.Transform(dst, bytes.ReplaceAll(src, []byte("\r"), t.replacement), atEOF)
 }
 
 // NewScanner returns the lines of a file. It fails at one that is too long, or not UTF-8.

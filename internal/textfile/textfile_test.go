@@ -15,7 +15,10 @@ func TestEachFormGivesTheSameText(t *testing.T) {
 		{"UTF-16", "\xff\xfe\xfc\x00\r\x00\n\x00", "ü\r\n"},
 		{"UTF-16, big-endian", "\xfe\xff\x00\xfc", "ü"},
 		{"Windows-1252 stays as it is", "\xfc", "\xfc"},
-		{"CR", "one\rtwo\r\nthree\r", "one\ntwo\r\nthree\n"},
+		{"CR", "one\rtwo\r", "one\ntwo\n"},
+		{"CR in a long file", strings.Repeat("one\r", 3000), strings.Repeat("one\n", 3000)},
+		{"CR LF after a long line", strings.Repeat("x", 4095) + "\r\na\rb", strings.Repeat("x", 4095) + "\r\na\rb"},
+		{"CR in a file with LF", "Icon[\r]\nIcon\r\r\n", "Icon[\r]\nIcon\r\r\n"},
 	} {
 		got, err := io.ReadAll(textfile.NewReader(iotest.OneByteReader(strings.NewReader(tc.file))))
 		if string(got) != tc.want || err != nil {

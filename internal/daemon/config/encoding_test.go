@@ -35,3 +35,15 @@ func TestFileInOtherForms(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeKeepsCommentsInAnotherEncoding(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "config.toml")
+	if err := os.WriteFile(path, []byte("# M\xfcller\nname = 'a' # caf\xe9\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	text, err := Edit(path, Config{}, Config{Name: "b"}, api.ConfigChange{})
+	if want := "# M\xfcller\nname = \"b\" # caf\xe9\n"; string(text) != want {
+		t.Errorf("got %q, %v; want %q", text, err, want)
+	}
+}

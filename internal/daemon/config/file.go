@@ -168,7 +168,7 @@ func Edit(path string, defaults, cfg Config, asked api.ConfigChange) ([]byte, er
 		return nil, err
 	}
 
-	clean := strings.ReplaceAll(strings.ToValidUTF8(textfile.Decode(raw), "\uFFFD"), "\r\n", "\n")
+	clean := strings.ReplaceAll(textfile.Decode(raw), "\r\n", "\n")
 	original := strings.Split(strings.TrimRight(clean, "\n"), "\n")
 	lines := slices.Clone(original)
 	for _, s := range Settings() {
@@ -197,7 +197,7 @@ func Edit(path string, defaults, cfg Config, asked api.ConfigChange) ([]byte, er
 		return nil, readOnlyError(path)
 	}
 	text := strings.Join(lines, "\n") + "\n"
-	if _, err := toml.Decode(text, &map[string]any{}); err != nil { // for example, a section [ipfs] cannot be added if the file contains ipfs = 1
+	if _, err := toml.Decode(strings.ToValidUTF8(text, "\uFFFD"), &map[string]any{}); err != nil { // for example, a section [ipfs] cannot be added if the file contains ipfs = 1
 		return nil, pinset.Wrap(pinset.KindInvalid, err, "change %s", path)
 	}
 	return []byte(text), nil
@@ -280,7 +280,7 @@ func (s Setting) replace(lines []string, value string) []string {
 			end := i
 			for valid := false; !valid; end++ { // a list can have several lines
 				text += strings.TrimSuffix(" "+tomlLine.FindStringSubmatch(lines[end])[2], " ")
-				_, err := toml.Decode(strings.Join(lines[i:end+1], "\n"), &map[string]any{})
+				_, err := toml.Decode(strings.ToValidUTF8(strings.Join(lines[i:end+1], "\n"), "\uFFFD"), &map[string]any{})
 				valid = err == nil
 			}
 			return slices.Concat(lines[:i], []string{text}, lines[end:])

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -176,26 +178,35 @@ func (d Dir) checkStore(s config.Setting, next config.Config) error {
 	return nil
 }
 
-// checkAddresses returns an error if a listener has a port of another cluster. That
-// cluster may not run now, and would fail at its next start.
+// checkAddresses returns an error if a listener has the port of another one, in this cluster or
+// another. That listener may not run now, and the next start would fail.
 func (d Dir) checkAddresses(s config.Setting, next config.Config) error {
 	addrs := s.Text(&next)
 	if !config.IsListenSetting(s) || addrs == "" {
 		return nil
 	}
 
-	for _, other := range d.LocalClusters() {
-		if other.Dir == d {
-			continue
-		}
-		theirs := other.Dir.ports()
-		for port := range config.PortsIn(addrs) {
-			if theirs[port] {
+	for port := range config.PortsIn(addrs) {
+		for _, other := range d.LocalClusters() {
+			if other.Dir != d && other.Dir.ports()[port] {
 				return pinset.Errorf(pinset.KindConflict, "%s: cluster %q has the port %d", s.Key, other.Name, port).WithHint("choose another port")
+			}
+		}
+		for _, other := range config.Settings() {
+			hasPort := config.IsListenSetting(other) && config.PortsIn(other.Text(&next))[port]
+			if hasPort && other.Key != s.Key && !areApart(addrs, other.Text(&next)) {
+				return pinset.Errorf(pinset.KindConflict, "%s: %s has the port %d", s.Key, other.Key, port).WithHint("choose another port")
 			}
 		}
 	}
 	return nil
+}
+
+// areApart reports whether two listeners each have an IP address of their own.
+func areApart(a, b string) bool {
+	x, errX := netip.ParseAddrPort(a)
+	y, errY := netip.ParseAddrPort(b)
+	return cmp.Or(errX, errY) == nil && x != y && !slices.ContainsFunc([]netip.Addr{x.Addr(), y.Addr()}, netip.Addr.IsUnspecified)
 }
 
 // LockConfig waits until nobody else changes the settings of a peer that does not run. Without it,

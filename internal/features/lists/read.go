@@ -259,7 +259,7 @@ func (c Choice) label(f *field, text string) label {
 		l.rank = rankName
 	case slices.ContainsFunc([]string{"title", "filename", "file_name", "file"}, f.is):
 		l.rank = rankTitle
-	case l.text == "", f != nil && quantity.MatchString(l.text) && !numberTitle.MatchString(f.name):
+	case l.text == "", f != nil && (sizeWithUnit.MatchString(l.text) || sizeTitle.MatchString(f.name)):
 		return label{}
 	}
 
@@ -270,11 +270,10 @@ func (c Choice) label(f *field, text string) label {
 }
 
 var (
-	// quantity matches a number, a size or a time.
-	quantity = regexp.MustCompile(`(?i)^[-+]?\d[\d\pZ.,':/+tz-]*([kmgtp]i?b?|b|bytes)?$`)
-
-	// numberTitle matches the fields whose numbers can be names, such as that of a token. 1 is a first column without a title.
-	numberTitle = regexp.MustCompile(`(?i)id$|token|number|^(1|#|n[or]\.?)$`)
+	sizeWithUnit = regexp.MustCompile(`(?i)^\d[\d\pZ.,']*([kmgtp]i?b?|b|bytes)$`)
+	sizeTitle    = regexp.MustCompile(`(?i)size|bytes|length|grö(ß|ss)e|taille|tamaño|^[kmgt]i?b$`)
+	noTitle      = regexp.MustCompile(`://|^sep=|^(Qm|baf)[[:alnum:]]{10}`) // also a CID that is cut too short for scan
+	reportTitles = []string{"state", "copies", "note"}                      // of the columns that a report against a file appends
 )
 
 func (l *label) consider(other label) {

@@ -14,7 +14,7 @@ const (
 	maxRowLines = 200 // lines that a row of CSV can span
 	maxColumns  = 1 << 14
 	maxTitle    = 60 // a longer text in the first row is more likely a sentence than a title
-	maxHead     = 20 // lines in which the titles are looked for
+	maxHead     = 20 // lines in which the titles are looked for, and rows that choose the separator
 	separators  = "\t,;|"
 )
 
@@ -70,28 +70,35 @@ func (t *textReader) read(yield func(draft) bool) {
 }
 
 // findTitles looks at the lines above the first address, and takes the one that looks most like titles of columns.
+// Excel's line sep= decides the separator. Without it the titles do, and without those the rows.
 func (t *textReader) findTitles() {
+	candidates := separators
 	head := 0
 	for ; head < maxHead; head++ {
 		line, exists := t.peek(head)
 		if !exists || line.continues {
 			break
 		}
+		if stated, ok := strings.CutPrefix(strings.TrimLeft(line.text, `"`), "sep="); ok && strings.IndexAny(stated, separators) == 0 {
+			candidates, t.separator = stated[:1], stated[0]
+		}
 		if hits, _ := scan(line.text); len(hits) > 0 && !isComment(line.text) {
-			t.chooseSeparator(head)
+			t.chooseSeparator(head, candidates)
 			break
 		}
 	}
 
-	candidates := []byte(separators)
-	if t.separator != 0 {
-		candidates = []byte{t.separator}
-	}
+	first, _ := t.peek(head)
+	ofRows := t.separator
 	best := 0
 	for _, line := range t.ahead[:head] {
-		for _, separator := range candidates {
+		for _, separator := range []byte(candidates) {
 			titles, _ := t.split(line.text, separator, true)
-			if score := t.scoreAsTitles(titles); score > best && !isComment(line.text) {
+			row, _ := t.split(first.text, separator, true)
+			score := t.scoreAsTitles(titles)
+			isAligned := len(titles) == len(row) && !strings.Contains(line.text, string(separator)+" ") // "Art, 2026" is prose
+			overrules := min(len(titles), len(row)) > 1 && (score >= maxColumns || isAligned)
+			if fits := ofRows == 0 || ofRows == separator || overrules; fits && score > best && !isComment(line.text) {
 				best = score
 				t.titles, t.titleLine = titles, line.line
 				t.separator = separator
@@ -99,9 +106,11 @@ func (t *textReader) findTitles() {
 		}
 	}
 
-	if len(t.titles) == 1 {
+	if len(t.titles) == 1 && candidates == separators {
 		t.separator = ','
 	}
+	row, _ := t.split(first.text, t.separator, true)
+	t.fromRow(first.line, row) // notes the columns for addresses
 	for i, title := range t.titles {
 		t.hasAddress[i] = t.hasAddress[i] || addressTitle.MatchString(title)
 	}
@@ -111,7 +120,7 @@ func (t *textReader) findTitles() {
 func (t *textReader) scoreAsTitles(cells []string) (score int) {
 	for _, cell := range cells {
 		switch {
-		case len(cell) > maxTitle || strings.Contains(cell, "://") || strings.HasPrefix(cell, "sep="):
+		case len(cell) > maxTitle || noTitle.MatchString(cell):
 			return 0
 		case addressTitle.MatchString(cell) || len(cells) > 1 && t.choice.label(&field{name: cell}, cell).rank >= rankTitle:
 			score += maxColumns
@@ -123,19 +132,29 @@ func (t *textReader) scoreAsTitles(cells []string) (score int) {
 }
 
 // chooseSeparator takes the separator that gives the addresses in the i-th line a column of their own, if there is one.
-func (t *textReader) chooseSeparator(i int) {
-	line := t.ahead[i]
-	for _, separator := range []byte(separators) {
-		if strings.IndexByte(unescape(line.text), separator) < 0 && strings.Count(line.text, `"`)%2 == 0 { // &amp; separates nothing
-			continue
-		}
-		if row, _ := t.row(i, separator); len(row) > 1 {
-			if _, hasColumn := t.fromRow(line.line, row); hasColumn {
-				t.separator = separator
-				return
+// A path can contain any separator, so the next rows count too, and an address without another separator counts double.
+func (t *textReader) chooseSeparator(i int, candidates string) {
+	best := 0
+	for _, separator := range []byte(candidates) {
+		score := 0
+		for j := i; j == i || score > 0 && j < i+maxHead; j++ {
+			line, _ := t.peek(j)
+			if strings.IndexByte(unescape(line.text), separator) < 0 && strings.Count(line.text, `"`)%2 == 0 { // &amp; separates nothing
+				continue
+			}
+			row, _ := t.row(j, separator)
+			if d, hasColumn := t.fromRow(line.line, row); hasColumn && len(row) > 1 {
+				score++
+				if !strings.ContainsAny(d.hits[0].text, separators) {
+					score++
+				}
 			}
 		}
+		if score > best {
+			best, t.separator = score, separator
+		}
 	}
+	clear(t.hasAddress) // the other separators have given other columns
 }
 
 // entry returns the entry that begins with the next line, and how many lines it spans.
@@ -144,7 +163,7 @@ func (t *textReader) entry(line piece) (d draft, lines int) {
 		return draft{cells: t.titles, separator: t.separator}, 1
 	}
 	if t.separator == 0 && !isComment(line.text) {
-		t.chooseSeparator(0)
+		t.chooseSeparator(0, separators)
 	}
 
 	row, lines := t.row(0, t.separator)
@@ -250,10 +269,14 @@ func (t *textReader) split(text string, separator byte, lazyQuotes bool) ([]stri
 // its column is then one for addresses.
 func (t *textReader) fromRow(line int, row []string) (d draft, hasColumn bool) {
 	d.cells = row
+	firstEmpty := slices.Index(row, "")
+	isReport := slices.Equal(t.titles[max(len(t.titles)-len(reportTitles), 0):], reportTitles)
 	for i, cell := range row {
 		f := &field{name: strconv.Itoa(i + 1)}
+		isNoName := 0 <= firstEmpty && firstEmpty < i && strings.Trim(cell, "0123456789.,") == "" // a size after an empty name
 		if i < len(t.titles) && t.titles[i] != "" {
 			f.name = t.titles[i]
+			isNoName = isReport && i >= len(t.titles)-len(reportTitles)
 		}
 
 		hits, rest := hitsIn(piece{text: cell, line: line}, f, scanField)
@@ -262,7 +285,7 @@ func (t *textReader) fromRow(line int, row []string) (d draft, hasColumn bool) {
 			hasColumn = true
 			t.hasAddress[i] = true
 		}
-		if l := t.choice.label(f, cell); len(hits) == 0 || l.rank >= rankName {
+		if l := t.choice.label(f, cell); len(hits) == 0 && !isNoName || l.rank >= rankName {
 			d.name.consider(l)
 		}
 	}

@@ -256,5 +256,5 @@ func writeTitles(out *csv.Writer, first Record) {
 	if first.separator == ';' || first.separator == '\t' {
 		out.Comma = rune(first.separator)
 	}
-	_ = writeCells(out, append(titles, "state", "copies", "note")...)
+	_ = writeCells(out, append(titles, reportTitles...)...)
 }

@@ -116,19 +116,21 @@ func writeDeleted(z *zipfile.Writer, top string, found cluster.DeletedFiles) err
 		z.NoteMissing(fmt.Sprintf("%s/: the deleted files of version %d", top, n))
 	}
 
-	used := map[string]map[string]bool{} // maps each folder to the names in it
+	used := map[string]map[string]bool{top: {}} // maps each folder of the archive to the names in it
+	paths := map[string]string{}                // maps each entry of the item to its path in the archive
 	for _, f := range found.Files {
 		own := exactPath(f)
-		folder := top
-		names := strings.Split(own, "/")
-		for _, name := range names[:len(names)-1] {
-			folder += "/" + zipfile.SafeName(name, map[string]bool{})
+		name := top
+		parts := strings.Split(own, "/")
+		for i, part := range parts {
+			isFile := i == len(parts)-1 && !f.File.Dir
+			entry := fmt.Sprint(isFile, strings.Join(parts[:i+1], "/")) // a path can be a file in one version, and a folder in another
+			if isFile || paths[entry] == "" {
+				paths[entry] = name + "/" + zipfile.SafeName(part, used[name])
+				used[paths[entry]] = map[string]bool{}
+			}
+			name = paths[entry]
 		}
-
-		if used[zipfile.FoldName(folder)] == nil {
-			used[zipfile.FoldName(folder)] = map[string]bool{}
-		}
-		name := folder + "/" + zipfile.SafeName(names[len(names)-1], used[zipfile.FoldName(folder)])
 		if name != top+"/"+own {
 			z.NoteChanged(fmt.Sprintf("%s had the name %q", name, own))
 		}

@@ -196,6 +196,10 @@ func TestUploadReadsPatternsAsTheyWereSaved(t *testing.T) {
 		"lines end in CR":         {"*.tmp\ra+b.jpg\r", "Ignored 1 entry"},
 		"comment in Windows-1252": {"# M\xfcller\na+b.jpg\n", "Ignored 1 entry"},
 		"pattern in Windows-1252": {"M\xfcller\n", "Not added. Save .pinfoldignore as UTF-8."},
+		"UTF-16 after UTF-8":      {"*.tmp\nb\x00\r\x00\n\x00", "Not added. Save .pinfoldignore as UTF-8."},
+		"ASCII after UTF-16":      {"\xff\xfea\x00\n\x00bc\r\n", "Not added. Save .pinfoldignore as UTF-8."},
+		"joined files":            {"\ufeff*.tmp\n\ufeffa+b.jpg\n", "Ignored 1 entry"},
+		"CR in brackets":          {"a[\r+]b.jpg\n", "Ignored 1 entry"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			garden, _ := folder(t)

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/ipfs/boxo/files"
+
+	"github.com/pinfold/pinfold/internal/textfile"
 )
 
 func must(t *testing.T, err error) {
@@ -310,14 +312,47 @@ func TestFileThatChangesIsReadAgain(t *testing.T) {
 }
 
 func TestIgnoreFileInOtherForms(t *testing.T) {
-	dir := t.TempDir()
-	write(t, dir, IgnoreFile, "# caf\xe9\r*.tmp\r*.log\r")
-	if rs, err := readRules(dir, ""); err != nil || !rs.ignores(&entry{path: "a.tmp"}, false, false) {
-		t.Errorf("lines that end in CR do not leave out a.tmp: %v", err)
-	}
+	for _, tc := range []struct{ name, file, ignored string }{
+		{"lines end in CR", "# caf\xe9\ra\rb\r", "a b"},
+		{"CR in brackets", "Icon[\r]\na\n", "a Icon\r"},
+		{"CR before CR LF", "Icon\r\r\na\r\n", "a Icon\r"},
+		{"joined files", "\ufeffa\n\ufeffb\n", "a b"},
+		{"joined files in UTF-16, without a line break", "\xff\xfea\x00\xff\xfeb\x00", "a b"},
+	} {
+		dir := t.TempDir()
+		write(t, dir, IgnoreFile, tc.file)
+		rs, err := readRules(dir, "")
 
-	write(t, dir, IgnoreFile, "*.tmp\ncaf\xe9\n")
-	if _, err := readRules(dir, ""); err == nil || !strings.Contains(err.Error(), "line 2 is not text in UTF-8") {
-		t.Errorf("error = %v, want one that names line 2", err)
+		var ignored []string
+		for _, name := range []string{"a", "b", "]", "Icon", "Icon\r"} {
+			if rs.ignores(&entry{path: name}, false, false) {
+				ignored = append(ignored, name)
+			}
+		}
+		if got := strings.Join(ignored, " "); got != tc.ignored || err != nil {
+			t.Errorf("%s: ignores %q, %v; want %q", tc.name, got, err, tc.ignored)
+		}
+	}
+}
+
+func TestGarbledIgnoreFileIsRefused(t *testing.T) {
+	for _, tc := range []struct{ name, file, line string }{
+		{"Windows-1252", "*.tmp\ncaf\xe9\n", "2"},
+		{"UTF-16 without a mark", "a\x00\n\x00", "1"},
+		{"UTF-32", "\xff\xfe\x00\x00a\x00\x00\x00", "1"},
+		{"UTF-16 after UTF-8", "a\nb\x00\r\x00\n\x00", "2"},
+		{"ASCII after UTF-16", "\xff\xfea\x00\n\x00bc\r\n", "2"},
+		{"ASCII after a comment in UTF-16", "\xfe\xff\x00#bcd\n", "1"},
+		{"an odd number of bytes after UTF-16", "\xff\xfea\x00\n\x00b", "2"},
+	} {
+		dir := t.TempDir()
+		write(t, dir, IgnoreFile, tc.file)
+		_, err := readRules(dir, "")
+		if want := "its .pinfoldignore: line " + tc.line + " is not text in UTF-8; save it as UTF-8"; err == nil || err.Error() != want {
+			t.Errorf("%s: error = %v, want %s", tc.name, err, want)
+		}
+		if errors.Is(err, textfile.ErrNotUTF8) {
+			t.Errorf("%s: the error has the advice for spreadsheets", tc.name)
+		}
 	}
 }

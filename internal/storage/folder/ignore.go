@@ -67,11 +67,15 @@ func readRules(onDisk, dir string) (rs rules, err error) {
 		dir += "/"
 	}
 
-	for i, line := range strings.Split(textfile.Decode(text), "\n") {
-		if !utf8.ValidString(line) && !strings.HasPrefix(line, "#") {
-			return nil, fmt.Errorf("its %s: %w; save it as UTF-8", IgnoreFile, textfile.NotUTF8(i+1))
+	// Joined files have a byte order mark where the next one begins.
+	lines := strings.Split(strings.NewReplacer("\n\ufeff", "\n", "\ufeff", "\n").Replace(textfile.Decode(text)), "\n")
+	for i, line := range lines {
+		isGarbled := strings.Contains(line, "\x00") || strings.ContainsRune(line, utf8.RuneError) && !utf8.Valid(text)
+		lostItsEnd := i == len(lines)-1 && line != "" && text[len(text)-1] == '\n' // ASCII was appended to UTF-16
+		if lostItsEnd || isGarbled && !strings.HasPrefix(line, "#") {
+			return nil, fmt.Errorf("its %s: line %d is not text in UTF-8; save it as UTF-8", IgnoreFile, i+1)
 		}
-		rs, _ = rs.add(dir, strings.TrimRight(line, "\r")) // as in git, an invalid pattern matches nothing
+		rs, _ = rs.add(dir, strings.TrimSuffix(line, "\r")) // as in git, an invalid pattern matches nothing
 	}
 	return rs, nil
 }

@@ -83,8 +83,9 @@ async function chooseBy(roots, options) {
 		}
 		const entries = (await entry.list()).sort((a, b) => a.name < b.name ? -1 : 1), named = new Map(entries.map((e) => [e.name, e]))
 		if (entry.name === 'pinfold-blocks' || ownMarks.some((mark) => mark.every((name) => named.has(name)))) return left.own.push(path)
-		const patterns = named.has(ignoreFile) ? await textOf(await named.get(ignoreFile).file()) : ''
-		if (/^(?!#).*\ufffd/m.test(patterns)) return left.garbled.push(path) // that pattern would not keep its files out
+		const saved = await named.get(ignoreFile)?.file(), patterns = saved ? await textOf(saved) : ''
+		const lostItsEnd = await saved?.slice(-1).text() === '\n' && !patterns.endsWith('\n') // ASCII was appended to UTF-16
+		if (lostItsEnd || linesOf(patterns).some((line) => /^(?!#).*[\0\ufffd]/s.test(line))) return left.garbled.push(path) // that pattern would not keep its files out
 		rules = rules.concat(parseRules(path, patterns))
 		if (!entries.length) folders.push(path)
 		for (const e of entries) {
@@ -149,9 +150,12 @@ const textOf = (file) => new Promise((resolve, reject) => {
 	reader.readAsText(file)
 })
 
+// CR ends a line only in a file without LF. Joined files have a byte order mark where the next one begins.
+const linesOf = (text) => text.split(text.includes('\n') ? /\r?\n|\ufeff/ : /\r|\ufeff/)
+
 // parseRules reads patterns with the syntax of .gitignore, for the entries below a folder.
 function parseRules(folder, text) {
-	return text.normalize().replace(/^\ufeff/, '').split(/\r\n?|\n/).flatMap((line) => {
+	return linesOf(text.normalize()).flatMap((line) => {
 		line = line.replace(/(^|[^\\]) +$/, '$1')
 		if (!line || line[0] === '#') return []
 		const include = line[0] === '!', onlyFolder = line.endsWith('/')
