@@ -184,6 +184,28 @@ func TestMembershipMovesItemsAndBackMovesNothing(t *testing.T) {
 	})
 }
 
+func TestReportCountsTheBytesOfSurplusCopies(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t, self).start()
+		defer r.stop()
+		for i := range uint64(20) {
+			r.sets.pin(pinAt(testCID(i), "x"))
+		}
+		settle(time.Minute)
+		before := r.Report()
+
+		r.sets.setMembers(self, other)
+		settle(time.Minute)
+		after := r.Report()
+		if after.Items >= before.Items || before.Bytes == 0 {
+			t.Fatalf("%d of %d copies with %d bytes are still assigned, want fewer", after.Items, before.Items, before.Bytes)
+		}
+		if after.Bytes != before.Bytes {
+			t.Errorf("the report has %d bytes, want %d", after.Bytes, before.Bytes)
+		}
+	})
+}
+
 // add imports a file as the add command does.
 func (r *rig) add(name, text string) cid.Cid {
 	r.t.Helper()

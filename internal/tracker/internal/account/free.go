@@ -50,7 +50,7 @@ func (a *Account) FreshRoom(fresh, shared uint64) uint64 {
 	return fresh - min(fresh, shared)
 }
 
-// SharedBytes returns how many bytes the sizes of the assigned copies and of the trash count twice.
+// SharedBytes returns how many bytes the sizes of the copies and of the trash count twice.
 // The ledger knows that for versions. For other replicas, only the size of the node's repository shows it.
 func (a *Account) SharedBytes(totals Totals) uint64 {
 	held, reserved := a.Used()
