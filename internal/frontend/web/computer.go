@@ -311,7 +311,7 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 		}
 		value := strings.TrimSpace(form.Get(o.Key))
 		if o.Key == "give" && value == "" {
-			continue // an empty field must not hand over all copies
+			return nil, pinset.Invalid("enter how much you lend") // an empty field must not hand over all copies
 		}
 		if o.Key == "give" || o.Key == "traffic.day" || o.Key == "traffic.month" {
 			if value, err = typedSize(cmp.Or(value, "0 B"), cmp.Or(form.Get("unit"), "GB")); err != nil {

@@ -66,6 +66,8 @@ type archive struct {
 	autostart bool
 	needed    pinset.Amount // what the others need from this computer
 
+	isTrashElsewhere bool // whether only the second member has the data of removed items
+
 	mu        sync.Mutex
 	name      string
 	overview  overview.Overview
@@ -415,9 +417,13 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.Free = (c.Lent - min(c.Lent, c.Used)) / 3
 		lines = append(lines, c)
 	case "GET /removed":
+		holder := a.members[0].ID
+		if a.isTrashElsewhere {
+			holder = a.members[1].ID
+		}
 		for _, it := range a.removed {
 			lines = append(lines, history.Removed{Pin: it.Pin, By: a.members[0].ID, At: time.Now(), RestorableUntil: time.Now().Add(30 * 24 * time.Hour),
-				Holders: []peer.ID{a.members[0].ID}, DataUntil: time.Now().Add(7 * 24 * time.Hour)})
+				Holders: []peer.ID{holder}, DataUntil: time.Now().Add(7 * 24 * time.Hour)})
 		}
 	case "POST /unlisted/pin", "POST /unlisted/delete":
 		lines = append(lines, unlisted.Result{Items: 1})
@@ -433,6 +439,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.findings = nil
 		lines = append(lines, history.Accepted{Amount: pinset.Amount{Copies: 1, Bytes: 2 * gb}, Erasure: pinset.Erased})
 	case "POST /trash/empty":
+		if a.isTrashElsewhere {
+			lines = append(lines, history.Emptied{})
+			break
+		}
 		a.removed = nil
 		lines = append(lines, history.Emptied{Members: []history.EmptiedAt{
 			{Peer: a.members[0].ID, Name: "study-pc", Freed: pinset.Amount{Copies: 1, Bytes: 2 * gb}, Erasure: pinset.Erased},

@@ -246,9 +246,13 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons
 			d.InTrash++
 		}
 
+		var others []string // the holders besides this computer
 		for _, m := range members {
 			if m.Peer.ID == r.By {
 				row.Text += " by " + m.Name
+			}
+			if !m.Self && slices.Contains(r.Holders, m.Peer.ID) {
+				others = append(others, m.Name)
 			}
 		}
 
@@ -268,6 +272,9 @@ func (d *itemsData) addRemoved(removed []removedItem, members []memberBar, icons
 			row.Text += ". " + sentence(r.Data())
 		default:
 			row.Text += ". No member that is online keeps it in the trash. Restoring works only if the data is still on some computer."
+		}
+		if len(others) > 0 && len(others) == len(r.Holders) {
+			row.Text += " Its data is not on this computer, so deleting it for good waits for " + names(others) + "."
 		}
 		d.Removed = append(d.Removed, row)
 	}

@@ -34,6 +34,10 @@ type memberBar struct {
 	Peer             pinset.Peer
 }
 
+func (m memberBar) takesNoCopies() bool {
+	return m.Peer.Role == "observer" || m.Peer.State == "draining" || m.Peer.Lent == 0
+}
+
 type memberState struct{ Icon, Class, Text string }
 
 var memberRoles = []struct{ ID, Name, Text string }{
@@ -290,10 +294,7 @@ func (s *Server) memberDialog(r *http.Request, v *view, all []memberBar) (*membe
 	}
 
 	d.Member = all[i]
-	d.Others = slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool {
-		takesCopies := m.Peer.Role != "observer" && m.Peer.State != "draining" && m.Peer.Lent > 0
-		return m.ID == d.Member.ID || !takesCopies
-	})
+	d.Others = slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool { return m.ID == d.Member.ID || m.takesNoCopies() })
 	switch id := d.Member.Peer.ID; d.Do { // if a dry run fails, sending the form says why
 	case "role":
 		d.Role = cmp.Or(r.PostForm.Get("role"), d.Member.Peer.Role)

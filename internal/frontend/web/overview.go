@@ -215,6 +215,9 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 	}
 
 	d.Room = "The disks are almost full."
+	if takers := slices.DeleteFunc(slices.Clone(all), memberBar.takesNoCopies); len(takers) < max(1, v.Overview.Copies) {
+		d.Room = "Too few members take copies of new items."
+	}
 	if online := slices.DeleteFunc(slices.Clone(all), func(m memberBar) bool { return m.Offline }); len(online) < v.Overview.Copies {
 		d.Room = fmt.Sprintf("A new item is safe once %d members have a copy.", v.Overview.Copies)
 	}

@@ -75,6 +75,9 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 		remainders = slices.Insert(remainders, 0, "Freed "+size(freed))
 	}
 	text := strings.Join(remainders, ". ")
+	if freed == 0 {
+		text += ". Data that another item also has stays on the disk"
+	}
 	if len(asked) > 0 {
 		text += ". Asked " + names(asked) + " to delete the rest"
 	}

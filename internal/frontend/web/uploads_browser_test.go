@@ -159,7 +159,7 @@ func TestQuestionSaysWhatANewVersionWouldLack(t *testing.T) {
 	}{
 		"file":     {func(*archive) {}, ""},
 		"folder":   {func(a *archive) { a.files[a.items[0].Pin.CID.String()+"/a.jpg"] = "" }, "It is a folder. A new version would be only this file, and lack all files of that folder."},
-		"followed": {func(a *archive) { a.items[0].Pin.Owner = pinset.FollowOwner + "docs" }, "It follows a folder. A new version would have only this upload, and lack all other files of that folder."},
+		"followed": {func(a *archive) { a.items[0].Pin.Owner = pinset.FollowOwner + "docs" }, "It follows a folder. A new version would have only this upload, and lack all other files of that folder. It would stay the newest version until the folder changes."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := withItemNamedLike(long)

@@ -36,7 +36,7 @@ function replace(html, { quiet, form }) {
 		same?.parentNode.prepend(same)
 	}
 	Idiomorph.morph(document.body, next.body, {
-		ignoreActiveValue: !document.activeElement?.matches('[aria-busy]'), // a button that was pressed can get a new label
+		ignoreActiveValue: !document.activeElement?.matches('[aria-busy]') && !form?.contains(document.activeElement), // what was sent can get a new label or value
 		callbacks: {
 			// Leave forms alone in which the user has typed something, and everything that
 			// other scripts manage.
@@ -79,6 +79,15 @@ if (document.querySelector('[data-refusal]')) { // the browser has sent a form i
 	showRefusal()
 }
 
+const isTextField = (e) => e.matches('input:not([type=hidden], [type=checkbox], [type=radio], [type=file], [type=range])')
+
+// rememberFields returns a function that puts back what the user has typed or selected in a form.
+function rememberFields(form) {
+	const fields = () => [...form?.elements ?? []].filter((e) => e.name && (isTextField(e) || e.matches('textarea, select')))
+	const typed = new Map(fields().filter((e) => e.value !== e.defaultValue).map((e) => [e.name, e.value]))
+	return () => fields().forEach((e) => { if (typed.has(e.name)) e.value = typed.get(e.name) })
+}
+
 let loading // the running request for a new version of this page
 let outdated = false // whether something has changed since that request began
 
@@ -94,12 +103,12 @@ async function load(url, options = {}) {
 		if (mine.signal.aborted) return
 		if (response.status === 401) return loggedOut()
 		connected(true)
-		if (options.method) {
-			document.querySelectorAll('[data-dirty]').forEach((f) => delete f.dataset.dirty)
-			document.getElementById('notice')?.remove()
-		}
+		const isOtherPage = !options.quiet && new URL(response.url).pathname !== location.pathname
+		if (options.method || isOtherPage) document.getElementById('notice')?.remove()
+		if (options.method) document.querySelectorAll('[data-dirty]').forEach((f) => delete f.dataset.dirty)
+		const restoreFields = rememberFields(options.form)
 		replace(html, options)
-		if (options.method && !response.ok) showRefusal()
+		if (options.method && !response.ok) restoreFields(), showRefusal()
 		if (response.ok && response.url !== location.href) history[options.replaceURL ? 'replaceState' : 'pushState'](null, '', response.url)
 		return response
 	} catch (error) {
@@ -212,6 +221,12 @@ document.addEventListener('click', (event) => {
 document.addEventListener('keydown', (event) => {
 	const menu = event.key === 'Escape' && event.target.closest('details.menu[open]')
 	if (menu) menu.open = false, menu.firstElementChild.focus()
+
+	// The browser would press the first button, which is mostly Cancel. A button that deletes or leaves is never primary.
+	if (event.key === 'Enter' && !event.isComposing && isTextField(event.target) && event.target.closest('dialog form')) {
+		event.preventDefault()
+		event.target.form.querySelector('button.primary')?.click()
+	}
 })
 
 // A link can lead to a section in a closed group. Not all browsers open the group by themselves.

@@ -91,11 +91,11 @@ function checkName(upload) {
 // lossOfVersion says what the newest version of the other item would lack if it were the upload.
 async function lossOfVersion({ other, files, name, isAlbum }) {
 	if (isAlbum) return ''
-	if (other.owner?.startsWith('follow:')) return 'It follows a folder. A new version would have only this upload, and lack all other files of that folder.'
-	if (files[0].path !== name) return '' // the upload is a folder, too
+	if (other.owner?.startsWith('follow:')) return 'It follows a folder. A new version would have only this upload, and lack all other files of that folder. It would stay the newest version until the folder changes.'
 	const stat = await fetch(`${prefix}/data/${other.cid}?format=stat`, { signal: AbortSignal.timeout(3000) }).then((r) => r.json()).catch(() => ({}))
 	if (stat.cid && !stat.dir) return ''
-	return `It ${stat.dir ? 'is' : 'may be'} a folder. A new version would be only this file, and lack all files of that folder.`
+	const loss = files[0].path === name ? 'be only this file, and lack all files' : 'have only this upload, and lack all other files'
+	return `It ${stat.dir ? 'is' : 'may be'} a folder. A new version would ${loss} of that folder.`
 }
 
 function send(upload) {
@@ -148,6 +148,7 @@ function finish(upload) {
 	if (upload.into) show(upload, addedToFolder(made, upload))
 	else if (warning) show(upload, `Added, but ${warning}. ${upload.note}`.trim())
 	else show(upload, 'Added, but not all of it. ' + upload.note)
+	upload.row.classList.add('done')
 	dismiss.textContent = 'Dismiss'
 	if (!upload.note && !upload.into && !warning) dismiss.onclick()
 	if (upload.into) followVersion(upload.into, made)
