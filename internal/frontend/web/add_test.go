@@ -90,6 +90,7 @@ func TestChooseFiles(t *testing.T) {
 
 func TestUploadFollowsTheRulesOfAdd(t *testing.T) {
 	a := harbourStreet()
+	a.files = map[string]string{testCID("Work").String() + "/sub.txt": ""} // the question about the second upload looks at the first
 	b := open(t, a, "/web/add", desktop)
 	b.await("uploadOptions().dates")
 	b.await(`isIgnored(parseRules('a', '\u00e9u\u0308'), 'a/e\u0301\u00fc')`)

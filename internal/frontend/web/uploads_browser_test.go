@@ -88,7 +88,7 @@ func TestQuestionAboutAnAlbumSurvivesTheBackButton(t *testing.T) {
 	b.await("document.body.matches('.items') && document.getElementById('album')?.matches(':modal')")
 	b.enter("#album-name", "Lake")
 	b.press("Add files")
-	b.sees("1 new item")
+	b.sees("Members are fetching 1 item") // the list shows it or offers it, depending on the second in which it arrives
 }
 
 func TestFailedUploadIntoAFolderOutlastsTheNext(t *testing.T) {
