@@ -76,8 +76,8 @@ func (r comparisonRow) cell(contender string) string {
 	return fmt.Sprintf("%s %s (%s–%s)", number(median(runs)), r.unit, number(slices.Min(runs)), number(slices.Max(runs)))
 }
 
-func caption() string {
-	runs := fmt.Sprintf("Median and range of %d runs", *realRuns)
+func caption(figures string) string {
+	runs := fmt.Sprintf("%s of %d runs", figures, *realRuns)
 	if *realRuns == 1 {
 		runs = "One run"
 	}
@@ -95,7 +95,7 @@ func (c *comparison) markdown() string {
 		}
 		fmt.Fprintf(&text, "| %s |\n", strings.Join(cells, " | "))
 	}
-	fmt.Fprintf(&text, "\n%s\n", caption())
+	fmt.Fprintf(&text, "\n%s\n", caption("Median and range"))
 	return text.String()
 }
 
@@ -110,8 +110,12 @@ func (c *comparison) publish(b *testing.B) {
 // write replaces the chart and the table in the folder of the documents.
 func (c *comparison) write(b *testing.B, docs string) {
 	must(b, os.WriteFile(filepath.Join(docs, "pictures", c.picture), c.chart(b), 0o644))
+	writeTable(b, docs, c.benchmark, c.markdown())
+}
 
-	begin, end := "<!-- "+c.benchmark+" begins -->\n", "<!-- "+c.benchmark+" ends -->\n"
+// writeTable replaces the table of a benchmark in benchmarks.md.
+func writeTable(b *testing.B, docs, benchmark, table string) {
+	begin, end := "<!-- "+benchmark+" begins -->\n", "<!-- "+benchmark+" ends -->\n"
 	file := filepath.Join(docs, "benchmarks.md")
 	old, err := os.ReadFile(file)
 	must(b, err)
@@ -121,14 +125,14 @@ func (c *comparison) write(b *testing.B, docs string) {
 		b.Fatalf("%s lacks the lines %q and %q", file, begin, end)
 	}
 
-	page := strings.Join([]string{before + begin, c.markdown(), end + after}, "\n")
+	page := strings.Join([]string{before + begin, table, end + after}, "\n")
 	must(b, os.WriteFile(file, []byte(page), 0o644))
 }
 
 // chart draws a panel for each row, as SVG. It has its own background, so that it can be read on dark pages.
 func (c *comparison) chart(b *testing.B) []byte {
 	const panelWidth, legend, lineHeight = 440, 36, 18
-	lines := append([]string{caption()}, c.notes...)
+	lines := append([]string{caption("Median and range")}, c.notes...)
 	footer := 20 + lineHeight*len(lines)
 	panelHeight := 56 + 24*len(c.rows[0].runs)
 	bottom := legend + (len(c.rows)+1)/2*panelHeight
