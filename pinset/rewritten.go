@@ -7,10 +7,13 @@ import (
 	"github.com/pinfold/pinfold/internal/cbor"
 )
 
-const rewrittenField = "rewritten" // newer than version 1 of the format, and names its CID, like omittedField
+// These fields are newer than version 1 of the format, and name their CID, like omittedField.
+const (
+	rewrittenField = "rewritten"
+	withdrawnField = "withdrawn"
+)
 
-// IsRewritten reports whether a withdrawal has cleared a version of a path: it has replaced one with its
-// number, or it was the newest version then.
+// IsRewritten reports whether a version has replaced one with its number, from which a path was withdrawn.
 func (p Pin) IsRewritten() bool {
 	var named []byte
 	return cbor.Unmarshal(p.extra[rewrittenField], &named) == nil && bytes.Equal(named, V1(p.CID).Bytes())
@@ -23,13 +26,48 @@ func (p Pin) AsRewritten() Pin {
 	return p
 }
 
+type withdrawnRecord struct {
+	CID   []byte   `cbor:"cid"`
+	Paths [][]byte `cbor:"paths"`
+}
+
+// Withdrawn returns the paths that were withdrawn while this version was the newest one. A member that was
+// offline then can have made versions that do not include this one, and still have the paths.
+func (p Pin) Withdrawn() (paths []string) {
+	var r withdrawnRecord
+	if cbor.Unmarshal(p.extra[withdrawnField], &r) != nil || !bytes.Equal(r.CID, V1(p.CID).Bytes()) {
+		return nil
+	}
+	for _, path := range r.Paths {
+		paths = append(paths, string(path))
+	}
+	return paths
+}
+
+// WithWithdrawn returns a copy of p whose Withdrawn also has some paths. The oldest ones give way if they do
+// not all fit into the pin. Set the CID first.
+func (p Pin) WithWithdrawn(more ...string) Pin {
+	r := withdrawnRecord{CID: V1(p.CID).Bytes()}
+	size := 0
+	for _, path := range slices.Backward(append(p.Withdrawn(), more...)) {
+		if size += len(path); size <= maxChanged {
+			r.Paths = slices.Insert(r.Paths, 0, []byte(path))
+		}
+	}
+
+	if len(r.Paths) > 0 {
+		raw, _ := cbor.Marshal(r) // cannot fail for bytes
+		p.extra = withField(p.extra, withdrawnField, raw)
+	}
+	return p
+}
+
 // NewestCleared returns the newest of some versions that was made with knowledge of the last withdrawal.
-// A member that was offline then can have made a newer one that still has the path. The versions begin
-// with the oldest, and there is at least one.
+// The versions begin with the oldest, and there is at least one.
 func NewestCleared(versions []Pin) Pin {
 	newest := len(versions) - 1
 	for i, cleared := range slices.Backward(versions) {
-		if cleared.IsRewritten() {
+		if len(cleared.Withdrawn()) > 0 {
 			for newest > i && !versions[newest].Includes(cleared) {
 				newest--
 			}
@@ -37,4 +75,15 @@ func NewestCleared(versions []Pin) Pin {
 		}
 	}
 	return versions[newest]
+}
+
+// MissedWithdrawals returns the withdrawn paths of which a side of a conflict does not know.
+func (it Item) MissedWithdrawals() (paths []string) {
+	for _, v := range it.Versions {
+		hasMissed := func(side Pin) bool { return side.Key() != v.Key() && !side.Includes(v) }
+		if slices.ContainsFunc(it.Sides(), hasMissed) {
+			paths = append(paths, v.Withdrawn()...)
+		}
+	}
+	return paths
 }

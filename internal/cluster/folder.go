@@ -156,10 +156,17 @@ func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (a
 }
 
 // mergeConflicts is the folderEdit that adds the new files of all conflicts to the newest version.
+// It leaves out what was withdrawn meanwhile.
 func mergeConflicts(ctx context.Context, e folderEditor, item pinset.Item) (root cid.Cid, err error) {
 	root = item.Newest().CID
 	for _, i := range item.Conflicts {
 		if root, err = e.Add(ctx, root, "", item.Versions[i].CID, item.CommonBase(i)); err != nil {
+			return cid.Undef, err
+		}
+	}
+
+	for _, path := range item.MissedWithdrawals() {
+		if root, err = e.Without(ctx, root, path); err != nil {
 			return cid.Undef, err
 		}
 	}

@@ -163,7 +163,7 @@ func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path 
 			continue
 		}
 
-		if err := f.markCleared(ctx, item.Newest()); err != nil {
+		if err := f.noteWithdrawn(ctx, item.Newest(), path); err != nil {
 			return replaced, err
 		}
 		next, err := f.replaceVersion(ctx, v, path, entry)
@@ -175,10 +175,10 @@ func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path 
 	return replaced, ctx.Err()
 }
 
-// markCleared marks the version at which a withdrawal has happened; see pinset.NewestCleared.
-func (f *Folders) markCleared(ctx context.Context, newest pinset.Pin) error {
+// noteWithdrawn records a path in the newest version; see pinset.Pin.Withdrawn.
+func (f *Folders) noteWithdrawn(ctx context.Context, newest pinset.Pin, path string) error {
 	return f.cluster.ChangePins(ctx, []pinset.Pin{newest}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
-		return p.AsRewritten(), exists && !p.IsRewritten()
+		return p.WithWithdrawn(path), exists && !slices.Contains(p.Withdrawn(), path)
 	})
 }
 
@@ -246,7 +246,7 @@ func replacementOf(old pinset.Pin, root cid.Cid, path string) pinset.Pin {
 
 	changed := old.ChangedFiles()
 	changed.Paths = slices.DeleteFunc(changed.Paths, func(other string) bool { return strings.HasPrefix(other+"/", path+"/") })
-	return p.WithOmitted(old.Omitted()).WithChanged(changed).WithUploaded(true).AsRewritten()
+	return p.WithOmitted(old.Omitted()).WithChanged(changed).WithWithdrawn(old.Withdrawn()...).WithUploaded(true).AsRewritten()
 }
 
 // merged returns the one pin for two versions that have become equal. It stays for as long as either would have.
@@ -260,6 +260,7 @@ func merged(a, b pinset.Pin) (pinset.Pin, error) {
 	}
 
 	p := overOlder(newer, older).WithEarlier(append(older.Noted().Earlier, older.Created.Unix())...)
+	p = p.WithWithdrawn(older.Withdrawn()...)
 	p.Item = a.Item
 	o := older.Noted()
 	return p.WithNotes(func(n *pinset.Notes) {

@@ -95,6 +95,18 @@ func (e *Editor) Remove(ctx context.Context, root cid.Cid, path string, want cid
 	})
 }
 
+// Without is like Remove for whatever is at the path. It returns root if there is nothing.
+func (e *Editor) Without(ctx context.Context, root cid.Cid, path string) (cid.Cid, error) {
+	nd, err := Resolve(ctx, e.dag, root.String()+"/"+path)
+	if errors.Is(err, pinset.ErrNoSuchPath) {
+		return root, nil
+	}
+	if err != nil {
+		return cid.Undef, err
+	}
+	return e.Remove(ctx, root, path, nd.Cid())
+}
+
 // change applies f to the folder at a path, and returns the new root.
 func (e *Editor) change(ctx context.Context, root cid.Cid, path string, f func(uio.Directory) error) (cid.Cid, error) {
 	nd, err := e.dag.Get(ctx, root)

@@ -74,7 +74,7 @@ func TestLatestLinkSkipsAVersionThatHasMissedAWithdrawal(t *testing.T) {
 	cleared := s.pins[s.holiday]
 	second := s.replace(s.holiday, map[string]cid.Cid{"tax.txt": s.file("income")})
 	cleared.Seen = map[string]uint64{"alice": 1}
-	s.pins[s.holiday] = cleared.AsRewritten()
+	s.pins[s.holiday] = cleared.WithWithdrawn("tax.txt")
 
 	later := s.pins[second]
 	later.Number = cleared.Number + 2
