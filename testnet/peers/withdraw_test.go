@@ -231,7 +231,7 @@ func TestLatestLinkNeverShowsAWithdrawnFile(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := withRealBlocks(t, 2)
 		alice, bob, dir := r.Peers[0], r.Peers[1], t.TempDir()
-		for _, name := range []string{"Archive/tax", "Archive/letter", "one", "two"} {
+		for _, name := range []string{"Archive/tax", "Archive/letter", "one", "two", "three"} {
 			writeOldFile(t, filepath.Join(dir, name), name)
 		}
 		mustType(t, alice, "add", "-r", "--replication", "1..2", "--wait=pinned:2", filepath.Join(dir, "Archive"))
@@ -253,6 +253,12 @@ func TestLatestLinkNeverShowsAWithdrawnFile(t *testing.T) {
 		}
 		if tree := treeOf(t, bob, pinset.NewestCleared(item.Versions)); tree["tax"] != "" || tree["letter"] == "" {
 			t.Errorf("a link shows %v", tree)
+		}
+
+		mustType(t, bob, "add", filepath.Join(dir, "three"), "--to", "Archive")
+		item = daemontest.Must(pinset.FindItem(t.Context(), bob.Daemon.State(), item.Key))
+		if got := slices.Sorted(maps.Keys(treeOf(t, bob, pinset.NewestCleared(item.Versions)))); !slices.Equal(got, []string{"letter", "one", "three", "two"}) {
+			t.Errorf("after a merge, a link shows %v", got)
 		}
 	})
 }
@@ -297,4 +303,25 @@ func TestWithdrawalSparesAFileWithALikeName(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeletingOneRemovedItemSparesAnotherWithItsData(t *testing.T) {
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 1, nil)
+		p := r.Peers[0]
+		k := daemontest.SimulatedCID(1).String()
+		mustType(t, p, "pin", "add", k, "--name", "photo", "--replication", "1", "--wait")
+		mustType(t, p, "pin", "add", k, "--name", "art", "--owner", "gallery", "--replication", "1")
+		mustType(t, p, "pin", "rm", "--force", "photo")
+		mustType(t, p, "pin", "rm", "--force", k, "--owner", "gallery")
+		time.Sleep(time.Minute)
+
+		if out, code := typeInProcess(t, p, "trash", "empty", "--yes", "art"); code == 0 || r.NodePins() != 1 {
+			t.Errorf("deleting one of them leaves %d copies, and says: %s", r.NodePins(), out)
+		}
+		mustType(t, p, "trash", "empty", "--yes", k)
+		if r.NodePins() != 0 {
+			t.Error("deleting both leaves the copy")
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -198,14 +199,15 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool
 	return out, nil
 }
 
-func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emptyTrashRequest, err error) {
-	var cids []cid.Cid
+// dataOfRemoved returns the CIDs that hold the data of some removed pins, by the keys of these.
+func (h *History) dataOfRemoved(ctx context.Context, f RemovedFilter) (map[string][]cid.Cid, error) {
+	data := map[string][]cid.Cid{}
 	for r, err := range h.Removed(ctx, f) {
 		if err != nil {
 			return nil, err
 		}
-		cids = append(cids, r.Pin.CID)
 
+		cids := []cid.Cid{r.Pin.CID}
 		for _, at := range r.Pin.Addresses() {
 			found, err := pinset.ResolutionOf(ctx, h.state, at.Alias())
 			if err != nil {
@@ -218,10 +220,35 @@ func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emp
 				cids = append(cids, found.TargetCID())
 			}
 		}
+		data[r.Pin.Key()] = cids
+	}
+	return data, nil
+}
+
+// emptyRequests leaves out the data that another removed pin needs to come back.
+func (h *History) emptyRequests(ctx context.Context, f RemovedFilter) (out []emptyTrashRequest, err error) {
+	chosen, err := h.dataOfRemoved(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	if len(chosen) == 0 {
+		return nil, pinset.NotFound("this computer knows no removed item that matches").WithHint("list them with: %s", pinset.DoTrash)
 	}
 
+	all, err := h.dataOfRemoved(ctx, RemovedFilter{})
+	if err != nil {
+		return nil, err
+	}
+	needed := map[cid.Cid]bool{}
+	for key, cids := range all {
+		for _, k := range cids {
+			needed[pinset.V1(k)] = needed[pinset.V1(k)] || chosen[key] == nil
+		}
+	}
+
+	cids := slices.DeleteFunc(slices.Concat(slices.Collect(maps.Values(chosen))...), func(k cid.Cid) bool { return needed[pinset.V1(k)] })
 	if len(cids) == 0 {
-		return nil, pinset.NotFound("this computer knows no removed item that matches").WithHint("list them with: %s", pinset.DoTrash)
+		return nil, pinset.Errorf(pinset.KindRefused, "another item in the trash has the same data").WithHint("delete all that have it by its CID, or empty the whole trash")
 	}
 	slices.SortFunc(cids, pinset.CompareCIDs)
 	for part := range slices.Chunk(slices.Compact(cids), ask.BatchStatuses) {
