@@ -153,6 +153,8 @@ func (s *sets) Unable() map[peer.ID]time.Time {
 
 func (s *sets) Asleep() map[peer.ID]time.Time { return nil }
 
+func (s *sets) WasOnlineLast(peer.ID) bool { return true }
+
 func (s *sets) Absent() map[peer.ID]bool {
 	if s.onlyPresumes.Load() {
 		return nil

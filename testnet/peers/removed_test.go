@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -159,6 +161,33 @@ func TestEvictedMemberKeepsItsData(t *testing.T) {
 			if _, err := p.Node.PinOf(t.Context(), all.CID); err != nil {
 				t.Errorf("at a member: %v", err)
 			}
+		}
+	})
+}
+
+// An evicted member has only old reports. That of a member who was offline even then proves nothing.
+func TestEvictedMemberKeepsWhatOnlyAnOfflineOneHasReported(t *testing.T) {
+	tiertest.Second(t, "several whole peers run through a long scenario")
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := daemontest.New(t, 3, nil)
+		boss, dead, out := r.Peers[0], r.Peers[1], r.Peers[2]
+		for i, other := range []*daemontest.Peer{boss, dead} {
+			p := daemontest.PinNumber(i)
+			p.Replication = pinset.Replication{Min: 1, Max: 2}
+			p.Include = []peer.ID{other.ID(t), out.ID(t)}
+			daemontest.Must(clienttest.Pin(t.Context(), boss, p, "pinned:2"))
+		}
+		time.Sleep(5 * time.Minute)
+
+		r.End(dead)
+		time.Sleep(45 * time.Second)
+		daemontest.Must(boss.Daemon.Rights().Roles.Change(t.Context(), rights.Change{Action: rights.Evict, Member: out.ID(t), Force: true}))
+		time.Sleep(10 * time.Minute)
+
+		preview := daemontest.Must(out.PreviewLeave(t.Context()))
+		if preview.Unpinned.Copies != 1 || preview.Needed.Copies != 1 || preview.Examples[0] != daemontest.SimulatedCID(1).String() {
+			t.Errorf("leaving would do this: %+v", preview)
 		}
 	})
 }

@@ -107,6 +107,23 @@ func (ms *Members) LastSeen(id peer.ID) time.Time {
 	return at
 }
 
+// farewellTime is how long the members may take to drop a peer after its eviction.
+const farewellTime = 5 * time.Second
+
+// WasOnlineLast reports whether a member was online when this peer last heard from any. An evicted peer
+// has no later news.
+func (ms *Members) WasOnlineLast(id peer.ID) bool {
+	var last time.Time
+	for _, m := range ms.state.Authority().Members() {
+		if at := ms.LastSeen(m.Peer); m.Peer != ms.self && at.After(last) {
+			last = at
+		}
+	}
+
+	lost := ms.presence.of(id).unlinked
+	return last.Sub(ms.LastSeen(id)) <= ms.cfg.OnlineTimeout && (lost.IsZero() || last.Sub(lost) <= farewellTime)
+}
+
 // isOnline reports whether a member is online, even if it is not connected to this peer
 // directly. A message from before that connection was lost does not show that the member is still online.
 func (ms *Members) isOnline(s pinset.PeerState, anyConnected bool) bool {

@@ -85,6 +85,8 @@ type Absence interface {
 	// Asleep is like Unable for the members that are offline, but not yet away. It has the times of
 	// their last messages.
 	Asleep() map[peer.ID]time.Time
+	// WasOnlineLast reports whether a member was online when this peer last heard from any.
+	WasOnlineLast(id peer.ID) bool
 }
 
 // Config is what Holders needs. tracker.Config and tracker.Deps describe the fields.

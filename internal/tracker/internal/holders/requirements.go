@@ -150,6 +150,14 @@ func (h *Holders) IsCovered(ctx context.Context, required []Requirement) bool {
 	return allMet(required, func(r *Requirement, id peer.ID) bool { return h.cfg.Coverage.Covered(ctx, r.Pin, id) })
 }
 
+// WasCoveredLast is like IsCovered for a peer that nobody answers. A member that had gone offline
+// before the others fell silent can have lost its disk, so its report does not count.
+func (h *Holders) WasCoveredLast(ctx context.Context, required []Requirement) bool {
+	return allMet(required, func(r *Requirement, id peer.ID) bool {
+		return h.cfg.Coverage.Covered(ctx, r.Pin, id) && h.cfg.Absence.WasOnlineLast(id)
+	})
+}
+
 // AreOnline reports whether enough members are online to meet the requirements.
 func (h *Holders) AreOnline(required []Requirement) bool {
 	away, _, _ := h.cfg.Absence.Away()

@@ -105,6 +105,9 @@ func (c *Cluster) Unable() map[peer.ID]time.Time { return nil }
 
 func (c *Cluster) Asleep() map[peer.ID]time.Time { return nil }
 
+// WasOnlineLast implements holders.Absence.
+func (c *Cluster) WasOnlineLast(peer.ID) bool { return true }
+
 func (c *Cluster) Absent() map[peer.ID]bool {
 	_, absent, _ := c.Away()
 	return absent

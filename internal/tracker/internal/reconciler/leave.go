@@ -184,7 +184,7 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 
 		for _, it := range batch {
 			list := required[it.CID]
-			ownerDecides := how == trustReports && consent
+			ownerDecides := how == trustReports && consent && d.rc.holders.WasCoveredLast(ctx, list)
 			goes := d.rc.holders.IsCovered(ctx, list) && (ownerDecides || d.rc.holders.IsConfirmed(ctx, list, got[it.CID]))
 			if !goes && it.Entry.Actual > ledger.Nothing {
 				d.addAwaited(ctx, list, got[it.CID], w)
