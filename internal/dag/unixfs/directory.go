@@ -1,16 +1,26 @@
 package unixfs
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"math/bits"
+	"os"
 	gopath "path"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/boxo/ipld/merkledag"
+	"github.com/ipfs/boxo/ipld/unixfs"
+	"github.com/ipfs/boxo/ipld/unixfs/hamt"
 	uio "github.com/ipfs/boxo/ipld/unixfs/io"
+	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/spaolacci/murmur3"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,9 +29,16 @@ import (
 type openDir struct {
 	im      *Importer
 	path    string
-	dir     uio.Directory
-	names   map[string]bool     // of all entries so far
+	dir     uio.Directory // nil once the directory needs shards; see addShards
+	mode    os.FileMode
+	mtime   time.Time
+	entries map[string]dirEntry // all so far; zero until an entry is finished
 	subdirs map[string]*openDir // those that stay open because of AddOptions.AnyOrder
+}
+
+type dirEntry struct {
+	cid  cid.Cid
+	size uint64
 }
 
 // addDir adds the root directory and everything in it.
@@ -38,14 +55,15 @@ func (im *Importer) addDir(ctx context.Context, path string, f files.Directory) 
 
 func (im *Importer) openDir(path string, f files.Directory) (*openDir, error) {
 	l := im.opts.Layout
+	mode, mtime := im.stat(f)
 	dir, err := uio.NewDirectory(im.dag, uio.WithCidBuilder(im.builder), uio.WithSizeEstimationMode(sizeEstimation(l.ShardBy)),
-		uio.WithMaxLinks(l.DirectoryLinks), uio.WithMaxHAMTFanout(cmp.Or(l.Fanout, uio.DefaultShardWidth)), uio.WithStat(im.stat(f)))
+		uio.WithMaxLinks(l.DirectoryLinks), uio.WithMaxHAMTFanout(cmp.Or(l.Fanout, uio.DefaultShardWidth)), uio.WithStat(mode, mtime))
 	if err != nil {
 		return nil, err
 	}
 
 	dir.SetHAMTShardingSize(l.ShardAbove)
-	return &openDir{im: im, path: path, dir: dir, names: map[string]bool{}, subdirs: map[string]*openDir{}}, nil
+	return &openDir{im: im, path: path, dir: dir, mode: mode, mtime: mtime, entries: map[string]dirEntry{}, subdirs: map[string]*openDir{}}, nil
 }
 
 // sizeEstimation converts pinset.Layout.ShardBy.
@@ -77,10 +95,11 @@ func (d *openDir) add(ctx context.Context, name string, f files.Node) error {
 	path := gopath.Join(d.path, name)
 	dir, isDir := f.(files.Directory)
 	returns := isDir && d.subdirs[name] != nil
-	if name != "" && d.names[name] && !returns {
+	if _, isTaken := d.entries[name]; isTaken && name != "" && !returns {
 		return pinset.Invalid("two files have the name %q", path)
 	}
-	d.names[name] = true
+	name = strings.Clone(name) // it can be a part of a long header
+	d.entries[name] = dirEntry{}
 
 	if isDir {
 		return d.enter(ctx, name, dir)
@@ -113,7 +132,7 @@ func (d *openDir) enter(ctx context.Context, name string, f files.Directory) (er
 }
 
 func (d *openDir) closeSubdir(ctx context.Context, name string, sub *openDir) error {
-	if len(sub.names) == 0 && d.im.opts.Layout.NoEmptyDirs {
+	if len(sub.entries) == 0 && d.im.opts.Layout.NoEmptyDirs {
 		return nil
 	}
 	nd, err := sub.close(ctx)
@@ -129,13 +148,19 @@ func (d *openDir) link(ctx context.Context, name string, nd ipld.Node) error {
 		name = nd.Cid().String()
 	}
 	path := gopath.Join(d.path, name)
-	if err := d.dir.AddChild(ctx, name, nd); err != nil {
-		return fmt.Errorf("add %q to its directory: %w", path, err)
-	}
-
 	e, err := d.im.added(path, nd)
 	if err != nil {
 		return err
+	}
+	d.entries[name] = dirEntry{e.CID, e.Size}
+
+	if dynamic, ok := d.dir.(*uio.DynamicDirectory); ok {
+		if err := dynamic.AddChild(ctx, name, nd); err != nil {
+			return fmt.Errorf("add %q to its directory: %w", path, err)
+		}
+		if _, isSharded := dynamic.Directory.(*uio.HAMTDirectory); isSharded {
+			d.dir = nil
+		}
 	}
 	return d.im.report(e)
 }
@@ -148,9 +173,72 @@ func (d *openDir) close(ctx context.Context) (ipld.Node, error) {
 		}
 	}
 
-	nd, err := d.dir.GetNode()
+	build := func() (ipld.Node, error) { return d.addShards(ctx) }
+	if d.dir != nil {
+		build = d.dir.GetNode
+	}
+	nd, err := build()
 	if err != nil {
 		return nil, fmt.Errorf("build directory %q: %w", d.path, err)
 	}
 	return nd, d.im.dag.Add(ctx, nd)
+}
+
+// addShards stores the shards below the root of a large directory, and returns that root. boxo v0.43.0 needs
+// 600 bytes for each entry, so it gets only those of one position in the root at a time.
+func (d *openDir) addShards(ctx context.Context) (ipld.Node, error) {
+	fanout := cmp.Or(d.im.opts.Layout.Fanout, uio.DefaultShardWidth)
+	positions := make([][]string, fanout)
+	for name, e := range d.entries {
+		if e.cid.Defined() {
+			i := murmur3.Sum64([]byte(name)) >> (64 - bits.TrailingZeros(uint(fanout)))
+			positions[i] = append(positions[i], name)
+		}
+	}
+
+	root := new(merkledag.ProtoNode)
+	used := make([]byte, fanout/8) // a big-endian bit field
+	for i, names := range positions {
+		if len(names) == 0 {
+			continue
+		}
+		link, err := d.addPosition(ctx, fanout, names)
+		if err == nil {
+			err = root.AddRawLink(link.Name, link)
+		}
+		if err != nil {
+			return nil, err
+		}
+		used[len(used)-1-i/8] |= 1 << (i % 8)
+	}
+
+	data, err := unixfs.HAMTShardDataWithStat(bytes.TrimLeft(used, "\x00"), uint64(fanout), hamt.HashMurmur3, d.mode, d.mtime)
+	root.SetData(data)
+	return root, cmp.Or(err, root.SetCidBuilder(d.im.builder))
+}
+
+// addPosition returns the root's link for the entries that share a position in it.
+func (d *openDir) addPosition(ctx context.Context, fanout int, names []string) (*ipld.Link, error) {
+	var made []ipld.Node
+	shard, err := hamt.NewShard(NewSink(func(nd ipld.Node) error { made = append(made, nd); return nil }), fanout)
+	if err != nil {
+		return nil, err
+	}
+	shard.SetCidBuilder(d.im.builder)
+	for _, name := range names {
+		if err := shard.SetLink(ctx, name, &ipld.Link{Cid: d.entries[name].cid, Size: d.entries[name].size}); err != nil {
+			return nil, err
+		}
+	}
+
+	partial, err := shard.Node()
+	if err != nil {
+		return nil, err
+	}
+	for _, nd := range made[:len(made)-1] { // the last one is the partial root
+		if err := d.im.dag.Add(ctx, nd); err != nil {
+			return nil, err
+		}
+	}
+	return partial.Links()[0], nil
 }

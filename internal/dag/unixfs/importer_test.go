@@ -2,13 +2,20 @@ package unixfs
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/fstest"
 	"testing/iotest"
 	"time"
+
+	"github.com/ipfs/boxo/ipld/merkledag"
+	mdtest "github.com/ipfs/boxo/ipld/merkledag/test"
+	uio "github.com/ipfs/boxo/ipld/unixfs/io"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/boxo/ipld/merkledag"
@@ -85,6 +92,51 @@ func TestBlockThatIsDeclaredEmptyMustBeEmpty(t *testing.T) {
 		}
 		if _, err := NewFile(t.Context(), dag, root); (err == nil) != isValid {
 			t.Errorf("with %q below it, the error is %v", content, err)
+		}
+	}
+}
+
+// The importer builds a large directory in pieces, and must arrive at the blocks of boxo, which Kubo uses.
+func TestLargeDirectoryHasTheBlocksOfBoxo(t *testing.T) {
+	dice := rand.New(rand.NewPCG(1, 1))
+	for range 20 {
+		layout := pinset.Layout{Fanout: 8 << dice.IntN(8), DirectoryLinks: 1 + dice.IntN(20)}
+		if dice.IntN(2) == 0 {
+			layout.Mode, layout.Mtime = 0o750, time.Unix(1e9, 0)
+		}
+		entries := map[string]files.Node{}
+		for range 21 + dice.IntN(1<<dice.IntN(11)) {
+			entries[fmt.Sprint(dice.Uint64())] = files.NewBytesFile([]byte{byte(dice.Uint32())})
+		}
+
+		ours := mdtest.Mock()
+		var children []pinset.Added
+		im, err := NewImporter(pinset.AddOptions{CIDVersion: dice.IntN(2), Layout: layout}, func(e pinset.Added) error { children = append(children, e); return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		root, err := im.Import(t.Context(), ours, "", files.NewMapDirectory(entries))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		theirs, err := uio.NewHAMTDirectory(mdtest.Mock(), 0, uio.WithCidBuilder(im.builder), uio.WithMaxHAMTFanout(layout.Fanout), uio.WithStat(layout.Mode, layout.Mtime))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range children {
+			nd, err := ours.Get(t.Context(), e.CID)
+			if err := cmp.Or(err, theirs.AddChild(t.Context(), e.Path, nd)); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		want, err := theirs.GetNode()
+		if err != nil || want.Cid() != root.CID {
+			t.Fatalf("%d entries with %+v give %s, want %v: %v", len(entries), layout, root.CID, want, err)
+		}
+		if err := merkledag.FetchGraph(t.Context(), root.CID, ours); err != nil {
+			t.Errorf("a block is missing: %v", err)
 		}
 	}
 }
