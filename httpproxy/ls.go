@@ -250,6 +250,12 @@ func (w *refWalk) visit(k cid.Cid, depth int) (send, descend bool) {
 
 // links returns the links in a block.
 func (c *call) links(k cid.Cid) ([]pinset.Link, error) {
+	if c.s.deps.Embedded != nil && c.remote == nil {
+		if links, _, err := c.s.deps.Node.LocalLinks(c.ctx, k); err == nil { // this does not read a leaf
+			return links, nil
+		}
+	}
+
 	data, err := c.source().Block(c.ctx, k)
 	if err != nil {
 		return nil, err
