@@ -257,7 +257,10 @@ type readBlock struct {
 	hasGoodHead bool
 }
 
-// readPack reads some blocks of a pack through one file, so that the system reads ahead.
+// hashedAtOnce is the number of blocks that readPack hashes while it reads further ones.
+const hashedAtOnce = 16
+
+// readPack reads some blocks of a pack in order through one file, so that the system reads ahead.
 func (s *Store) readPack(name string, entries []located) iter.Seq[readBlock] {
 	return func(yield func(readBlock) bool) {
 		file, err := s.fs.Open(s.path(name))
@@ -265,13 +268,19 @@ func (s *Store) readPack(name string, entries []located) iter.Seq[readBlock] {
 			defer func() { _ = file.Close() }()
 		}
 
-		for _, l := range entries {
+		var hashing []chan readBlock
+		for i, l := range entries {
 			b := readBlock{located: l}
 			if err == nil {
 				b.read(file)
 			}
-			if !yield(b) {
-				return
+			checked := make(chan readBlock, 1)
+			go func() { checked <- b.checked() }()
+
+			for hashing = append(hashing, checked); len(hashing) > min(hashedAtOnce, len(entries)-1-i); hashing = hashing[1:] {
+				if !yield(<-hashing[0]) {
+					return
+				}
 			}
 		}
 	}
@@ -281,10 +290,14 @@ func (b *readBlock) read(file io.ReaderAt) {
 	head, _ := readData(file, section{start: b.start, size: b.head}) // after an error, it is no head
 	found, hash, ok := parseHead(head, b.start)
 	b.hasGoodHead = ok && found.end() == b.end() && bytes.Equal(hash, []byte(b.hash))
+	b.data, _ = readData(file, b.section) // after an error, it is nil
+}
 
-	if data, err := readData(file, b.section); err == nil && pinset.MatchesHash(multihash.Multihash(b.hash), data) {
-		b.data = data
+func (b readBlock) checked() readBlock {
+	if !pinset.MatchesHash(multihash.Multihash(b.hash), b.data) {
+		b.data = nil
 	}
+	return b
 }
 
 // Verify reads each pack from start to end, and calls visit for each block until it returns false. Get says what
