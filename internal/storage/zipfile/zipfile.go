@@ -4,6 +4,7 @@ package zipfile
 
 import (
 	"archive/zip"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -41,6 +42,12 @@ var ErrTooMany = errors.New("the folder has too many files for one ZIP archive")
 type Source interface {
 	List(ctx context.Context, path string) iter.Seq2[api.Link, error]
 	ReadFrom(ctx context.Context, path string, offset int64) (io.ReadCloser, error)
+}
+
+// entrySource is a Source that need not resolve a path if it gets its CID, and lists small files with their content.
+type entrySource interface {
+	ListEntry(ctx context.Context, path, id string) iter.Seq2[api.Link, error]
+	ReadEntry(ctx context.Context, path, id string, offset int64) (io.ReadCloser, error)
 }
 
 // CARSource is a Source that can also read what is neither a file nor a folder.
@@ -115,7 +122,8 @@ func (z *Writer) Add(name string, d Item) error {
 
 func (z *Writer) addEntries(name string, folder Item) error {
 	var entries []api.Link // the server does not wait for a list while large files are sent
-	for l, err := range z.source.List(z.ctx, folder.At) {
+	listed := 0            // bytes of content in entries
+	for l, err := range list(z.ctx, z.source, folder) {
 		if pinset.KindOf(err) == pinset.KindNotFound {
 			z.missing = append(z.missing, name+"/: some files whose names are not known")
 			break
@@ -126,11 +134,15 @@ func (z *Writer) addEntries(name string, folder Item) error {
 		if z.MaxMemory > 0 && z.memory > z.MaxMemory {
 			return ErrTooMany
 		}
+		if listed += len(l.Content); listed > maxBuffered {
+			l.Content = nil
+		}
 		entries = append(entries, l)
 	}
 
 	used := map[string]bool{}
-	for _, l := range entries {
+	for i, l := range entries {
+		entries[i].Content = nil
 		own := cmp.Or(string(l.RawName), l.Name)
 		d := Item{Link: l, At: folder.At + "/" + own, Partial: folder.Partial, IsCAR: l.AsCAR}
 		isOdd := own == "" || own == "." || own == ".." || strings.Contains(own, "/") // no path leads to such an entry
@@ -155,6 +167,13 @@ func (z *Writer) addEntries(name string, folder Item) error {
 	return nil
 }
 
+func list(ctx context.Context, source Source, folder Item) iter.Seq2[api.Link, error] {
+	if s, ok := source.(entrySource); ok {
+		return s.ListEntry(ctx, folder.At, folder.CID)
+	}
+	return source.List(ctx, folder.At)
+}
+
 // addFile adds a file only if it is complete. Data that was sent cannot be taken back, so
 // addFile reads a large file twice if data may be missing. If a block turns out to be lost only
 // while it is sent, the download fails. The copy then stops counting, and the next download works.
@@ -162,7 +181,7 @@ func (z *Writer) addFile(header *zip.FileHeader, d Item) (err error) {
 	var content fileBuffer
 	isSmall := d.Size <= maxBuffered && !d.IsCAR // the size of a CAR file is not known
 	if isSmall {
-		err = CopyFile(z.ctx, &content, z.source, d.At)
+		err = Copy(z.ctx, &content, z.source, d)
 	} else if d.Partial || len(z.missing) > 0 {
 		err = Copy(z.ctx, io.Discard, z.source, d)
 	}
@@ -246,11 +265,18 @@ func (z *Writer) addList(name, heading string, lines []string) error {
 
 // Copy writes an item that is not a folder.
 func Copy(ctx context.Context, to io.Writer, source Source, d Item) error {
-	if !d.IsCAR {
-		return CopyFile(ctx, to, source, d.At)
+	var body io.ReadCloser
+	var err error
+	switch entries, hasEntries := source.(entrySource); {
+	case d.IsCAR:
+		body, err = source.(CARSource).CAR(ctx, d.At)
+	case d.Content != nil && uint64(len(d.Content)) == d.Size:
+		body = io.NopCloser(bytes.NewReader(d.Content))
+	case hasEntries:
+		body, err = entries.ReadEntry(ctx, d.At, d.CID, 0)
+	default:
+		body, err = source.ReadFrom(ctx, d.At, 0)
 	}
-
-	body, err := source.(CARSource).CAR(ctx, d.At)
 	if err != nil {
 		return err
 	}
@@ -261,13 +287,7 @@ func Copy(ctx context.Context, to io.Writer, source Source, d Item) error {
 
 // CopyFile writes the file at an IPFS path.
 func CopyFile(ctx context.Context, to io.Writer, source Source, at string) error {
-	body, err := source.ReadFrom(ctx, at, 0)
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	_, err = io.Copy(to, body)
-	return err
+	return Copy(ctx, to, source, Item{At: at})
 }
 
 // SafeName returns a name that is safe to unpack on every system, and adds it to the names
