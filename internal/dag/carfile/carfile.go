@@ -7,11 +7,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"time"
 
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -22,7 +24,17 @@ import (
 // are in depth-first order, each once. Reading fails at the first block that is missing. The caller
 // must close the result.
 func Open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode) io.ReadCloser {
-	return open(ctx, dag, root, mode, 0)
+	return ipfsclient.EncodeCAR(root, walk(ctx, dag, root, mode, 0))
+}
+
+// OpenWithoutInline is like Open for a whole DAG, but leaves out the blocks whose data is in their CID, as
+// gateways do.
+func OpenWithoutInline(ctx context.Context, dag ipld.NodeGetter, root cid.Cid) io.ReadCloser {
+	return ipfsclient.EncodeCAR(root, func(yield func(blocks.Block, error) bool) {
+		walk(ctx, dag, root, pinset.Recursive, 0)(func(b blocks.Block, err error) bool {
+			return err == nil && b.Cid().Prefix().MhType == multihash.IDENTITY || yield(b, err)
+		})
+	})
 }
 
 // holeTimeout limits how long OpenPastHoles waits for missing blocks in a row. Without a limit, it would
@@ -32,11 +44,11 @@ const holeTimeout = time.Minute
 // OpenPastHoles is like Open, but leaves out the blocks that are missing. Reading then fails at the end,
 // after a valid CAR file, with the error of the first one.
 func OpenPastHoles(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode) io.ReadCloser {
-	return open(ctx, dag, root, mode, holeTimeout)
+	return ipfsclient.EncodeCAR(root, walk(ctx, dag, root, mode, holeTimeout))
 }
 
-func open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode, timeout time.Duration) io.ReadCloser {
-	return ipfsclient.EncodeCAR(root, func(yield func(blocks.Block, error) bool) {
+func walk(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mode, timeout time.Duration) iter.Seq2[blocks.Block, error] {
+	return func(yield func(blocks.Block, error) bool) {
 		var missing error
 		var waited time.Duration // whole seconds, so the holes that cost no wait do not add up
 		err := dagwalk.InOrder(ctx, dagwalk.Set{}.Visit, root, func(k cid.Cid) ([]pinset.Link, error) {
@@ -60,5 +72,5 @@ func open(ctx context.Context, dag ipld.NodeGetter, root cid.Cid, mode pinset.Mo
 		if err = cmp.Or(err, missing); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 			yield(nil, err)
 		}
-	})
+	}
 }

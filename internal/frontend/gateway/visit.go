@@ -23,6 +23,7 @@ import (
 	"github.com/multiformats/go-multihash"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pinfold/pinfold/internal/dag/carfile"
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -308,6 +309,15 @@ func (b backend) GetAll(ctx context.Context, p path.ImmutablePath) (boxo.Content
 	}
 	all, err = unixfs.OpenNode(ctx, b.dag, node)
 	return about, all, err
+}
+
+// GetCAR lets package carfile write a whole DAG. boxo v0.43.0 would copy and hash each block once more.
+func (b backend) GetCAR(ctx context.Context, p path.ImmutablePath, params boxo.CarParams) (boxo.ContentPathMetadata, io.ReadCloser, error) {
+	about, err := b.ResolvePath(ctx, p)
+	if err != nil || len(p.Segments()) > 2 || params.Scope != boxo.DagScopeAll || params.Duplicates.Bool() {
+		return b.BlocksBackend.GetCAR(ctx, p, params)
+	}
+	return about, carfile.OpenWithoutInline(ctx, b.dag, p.RootCid()), nil
 }
 
 // fileAt returns the file whose first block boxo has just read, or nil if k is something else.
