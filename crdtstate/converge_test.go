@@ -38,6 +38,7 @@ func TestCompactionWaitsForTheFeatureLevel(t *testing.T) {
 }
 
 // Carol has the last changes of a dead steward. She joins again with Bob, who has missed them.
+// The pins that only her history has must come along.
 func TestGivingUpAHistoryDropsNoPin(t *testing.T) {
 	c := crdtstatetest.New(t, 3)
 	steward, bob := c.Founded(), c.Open(1)

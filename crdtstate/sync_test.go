@@ -89,6 +89,7 @@ func (d forgetfulDB) Apply(b *store.Batch, durable bool) error {
 
 // After a failed sync, the store is opened again before this peer acknowledges any
 // change.
+// The next sync would otherwise seem to succeed without the lost writes.
 func TestFailedSyncReopensStore(t *testing.T) {
 	c := crdtstatetest.New(t, 2)
 	from := c.Founded()

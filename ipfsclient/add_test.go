@@ -37,6 +37,7 @@ func TestGarbageCanBeCollectedWhileAnAddWaitsForRoom(t *testing.T) {
 }
 
 // An ipfs-cluster reports the root first, and ends its response when Kubo has stored all blocks.
+// An add that trusted the root alone could end without a pin.
 func TestAddPinsOnlyWhatAnIPFSClusterHasStored(t *testing.T) {
 	const root = "QmYYbWk3viSKx7iDVUX1g4CW8YH8uvFGuQ36VKui9jrQ8V"
 	for name, failure := range map[string]string{"stored": "", "not stored": "failed to put block on all destinations"} {

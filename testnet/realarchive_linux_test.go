@@ -33,7 +33,7 @@ var (
 )
 
 // The importer is killed three times, and the friend is off for the first half. The log has the figures
-// for docs/goals.md.
+// for docs/benchmarks.md.
 func TestRealArchive(t *testing.T) {
 	tiertest.Release(t, "it needs 45 GB of disk space")
 	folder := newRealArchive(t)

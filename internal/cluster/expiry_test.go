@@ -80,6 +80,7 @@ func TestPeerThatHearsNobodyRemovesNoExpiredPins(t *testing.T) {
 	})
 }
 
+// A removal reaches all members, so one fast clock could end pins early for everybody.
 func TestFastClockRemovesNoPinEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)

@@ -10,6 +10,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// Two identical folders have one CID. If they shared a pin, removing one would remove both.
 func TestAddingNeverChangesAnotherItem(t *testing.T) {
 	home := pinset.AddOptions{From: "home"}
 	for _, tc := range []struct {

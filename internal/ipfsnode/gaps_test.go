@@ -26,6 +26,7 @@ func saysGarbageIsKept(n *Node) bool {
 	return slices.ContainsFunc(n.Health(), func(f health.Finding) bool { return f.Code == "garbage-kept" })
 }
 
+// No walk reaches the intact blocks below a lost one, so they look like garbage.
 func TestBlocksBelowALostBlockAreNotGarbage(t *testing.T) {
 	t.Parallel()
 	data := noise(1, 1<<20) // four leaves

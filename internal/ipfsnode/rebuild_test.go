@@ -78,6 +78,7 @@ func TestDamageWhileRunningEndsWithARestart(t *testing.T) {
 	alarm.Ended(n.Health())
 }
 
+// One flipped bit can hide all pins of the node. A collection would then delete the trash.
 func TestPinsThatVanishWithoutAnErrorMakeNoGarbage(t *testing.T) {
 	n, dir := nodeWithPins(t)
 	check(t, n.Close())

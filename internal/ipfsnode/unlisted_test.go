@@ -46,6 +46,7 @@ func found(t *testing.T, n *Node) (all []pinset.NodePin) {
 	return all
 }
 
+// A new computer that gets the disk of a dead one knows none of its blocks, and must not wipe it.
 func TestUnknownDataIsNeverGarbage(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -199,7 +199,7 @@ func TestLinksInDocuments(t *testing.T) {
 func TestDocumentsNameRealTests(t *testing.T) {
 	testName := regexp.MustCompile("`(Test\\w+)`")
 	inPackage := regexp.MustCompile("`\\s+in\\s+`([^`]+)`")
-	for _, document := range []string{"docs/architecture.md", "docs/past-losses.md"} {
+	for _, document := range []string{"docs/architecture.md"} {
 		text, err := os.ReadFile(document)
 		if err != nil {
 			t.Fatal(err)

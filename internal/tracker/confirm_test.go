@@ -32,6 +32,7 @@ func surplusRig(t *testing.T, c cid.Cid, confirms func(cid.Cid, peer.ID) (bool, 
 	return r
 }
 
+// A status report can list a copy that is gone. A peer that relied on it would delete the only one.
 func TestWrongReportsCostNoCopy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := testCID(1)

@@ -182,6 +182,8 @@ func rescuedPin(c cid.Cid) pinset.Pin {
 	return p
 }
 
+// On full disks, the rows of a removed list would otherwise be gone seconds after `list rm` has printed how to
+// undo it.
 func TestRemovedRescueStaysForAnHour(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := tightRig(t, 1)
@@ -531,6 +533,8 @@ func TestReportCountsSharedBlocksOnce(t *testing.T) {
 	})
 }
 
+// After the embedded node has lost its database, only the ledger calls the blocks pinned, so a collection would
+// delete them.
 func TestClaimNeedsAPinOnTheNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := tightRig(t, 10)

@@ -41,6 +41,7 @@ func TestCopyStaysUntilTheGuestIsConfirmed(t *testing.T) {
 }
 
 // The thief of an admin's key confirms a key of its own, and moves the pin to the two.
+// If their word counted, all honest copies would go.
 func TestCopyStaysWhileOnlyNewcomersAndTheirAdminHaveIt(t *testing.T) {
 	for name, by := range map[string]peer.ID{"the other holder has confirmed it": other, "a third party has": "admin"} {
 		t.Run(name, func(t *testing.T) {

@@ -105,6 +105,7 @@ func (n *crashingNode) DAGSize(ctx context.Context, c cid.Cid, mode pinset.Mode)
 	return n.Fake.DAGSize(ctx, c, mode)
 }
 
+// Just after Kubo has crashed, items are fetched again, and nothing protects what had arrived before.
 func TestBlocksOfAnEarlierAttemptArePinnedBeforeACollection(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r, parent, kept := remnantRig(t)

@@ -342,6 +342,7 @@ func TestLowerPolicyFreesNoSpaceAtOnce(t *testing.T) {
 }
 
 // The pins of a restored split pin's parts return only when a writer has read its manifest.
+// The parts must stay while the manifest is unreachable.
 func TestPartsWaitForARestoredSplitPin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var restored atomic.Bool

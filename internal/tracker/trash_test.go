@@ -30,6 +30,7 @@ func newPin(c cid.Cid) pinset.Pin {
 	return p
 }
 
+// A removal on a pin's first day can be a mistake, too, and would be final without the trash.
 func TestEveryRemovalGoesIntoTheTrash(t *testing.T) {
 	for name, change := range map[string]func(*pinset.Pin){
 		"a pin of today":     func(*pinset.Pin) {},

@@ -124,6 +124,8 @@ func spareItem() pinset.Pin {
 	return item
 }
 
+// A copy counts only under the wrapper. Otherwise the Pinning Service would say "pinned" while only the owner's
+// pin holds the data.
 func TestWrapperOutlivesTheOwnersPin(t *testing.T) {
 	for _, data := range []struct {
 		name         string

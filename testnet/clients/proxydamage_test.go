@@ -229,6 +229,7 @@ func TestProxySendsNoDamagedBlockOfKubo(t *testing.T) {
 }
 
 // The owner has added a folder with --nocopy, so Kubo reads its blocks from the owner's files.
+// A file that is moved takes its blocks along, so its copy must stop counting.
 func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 	t.Parallel()
 	kubo := kubotest.Start(t, kubotest.Set("Experimental.FilestoreEnabled", true))

@@ -30,6 +30,7 @@ func drainedPair(t *testing.T) (r *daemontest.Rig, alice, bob *daemontest.Peer, 
 	}
 }
 
+// A peer can go on running and reporting after the disk with its blocks has failed.
 func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
@@ -56,6 +57,7 @@ func TestCopiesOnAFailedDiskDoNotCount(t *testing.T) {
 	})
 }
 
+// If a holder confirmed a copy with a bad sector, the good copy would go.
 func TestHolderReadsItsCopyBeforeItConfirms(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {

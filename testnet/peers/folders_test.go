@@ -90,6 +90,8 @@ func addTo(t *testing.T, p *daemontest.Peer, k cid.Cid, path string, names ...st
 	return cid.MustParse(made.CID)
 }
 
+// Of two edits at once, only one is in the newest version. The other must be shown, and its only version must not
+// be removed.
 func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {

@@ -334,6 +334,8 @@ var pinCases = []pinCase{{
 	want: "fails: .*name starts with.*",
 }}
 
+// No upload or wait may say "stored" while only the owner's pin holds the data, because her `pin rm` would lose
+// it.
 func TestEveryFrontEndTreatsAPinAlike(t *testing.T) {
 	t.Parallel()
 	for _, c := range slices.Concat(ownersPinCases(), absentFriendCases(), pinCases) {

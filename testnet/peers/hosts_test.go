@@ -32,6 +32,8 @@ func joinAsNamesake(t *testing.T, r *daemontest.Rig, set map[string]string) *dae
 	return p
 }
 
+// Hosts can get empty disks, one after the other. If their erased copies still counted, nobody would make new
+// ones.
 func TestNamesakeIsPresumedReplacedUntilTheyHaveMet(t *testing.T) {
 	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
 
+// A full member makes room for what it adds, but must not give up the only copies outside another household.
 func TestAddTakesNoLastCopyOutsideAHousehold(t *testing.T) {
 	tiertest.Second(t, "three peers run for some virtual minutes")
 	t.Parallel()

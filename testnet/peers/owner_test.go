@@ -123,6 +123,7 @@ func (k *ownedKubo) round(rnd *rand.Rand) {
 	acting.Wait()
 }
 
+// The owner can pin a CID at any moment, also during a fetch. That pin must never become pinfold's.
 func TestOwnerAndClusterNeverLoseData(t *testing.T) {
 	t.Parallel()
 	k := newOwnedKubo(t, *ownerDedicated)

@@ -153,6 +153,7 @@ func (s *sharedKubo) step(rnd *rand.Rand, clusters []int) {
 	s.must(errors.Join(errs[:]...))
 }
 
+// Kubo has one pin for a CID. If both clusters took it for their own, one would delete the other's only copy.
 func TestTwoClustersShareOneKubo(t *testing.T) {
 	t.Parallel()
 	kubo := kubotest.Start(t)

@@ -197,6 +197,7 @@ func restoreBy(t *testing.T, at *daemontest.Peer, by peer.ID) (back []history.Re
 }
 
 // A writer who may not remove data for good tries other changes with the same effect.
+// One is to bring the expiry forward.
 func TestWeakeningPinsCanBeUndone(t *testing.T) {
 	tiertest.Second(t, "several whole peers run through a long scenario")
 	t.Parallel()

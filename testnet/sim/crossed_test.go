@@ -121,6 +121,9 @@ func searched(seed uint64) cell {
 	return c
 }
 
+// Features fail in pairs. For example, a collection just after the pin of a path can take a folder on it that only
+// the author has read. And a new cluster that imports a split pin gets no data if it asks only its own members for
+// the manifest.
 func TestEveryKindSurvivesEveryEvent(t *testing.T) {
 	chosen := cellsNamed(typeCells)
 	switch {

@@ -150,6 +150,7 @@ func (s *steps) goBack(c *computer) {
 }
 
 // B is rolled back and signs numbers again, which an old report of A includes.
+// That report must not seem to cover B's new pins.
 func TestOldReportDoesNotCoverNewPin(t *testing.T) {
 	simulate(t, 0, []uint64{50 * mb, 50 * mb, 50 * mb}, func(w *world) {
 		a, b, c := w.computers[0], w.computers[1], w.computers[2]
@@ -214,6 +215,7 @@ func TestRestoredPeerKeepsOnlyCopy(t *testing.T) {
 }
 
 // A copy loses a block while it is in the trash, where nothing checks it.
+// It must not count as a copy again after a restore.
 func TestCopyFromTheTrashIsChecked(t *testing.T) {
 	simulate(t, 0, []uint64{2 * mb, 2 * mb}, func(w *world) {
 		a, b := w.computers[0], w.computers[1]

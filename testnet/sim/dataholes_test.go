@@ -78,6 +78,7 @@ func (w *world) expectSurvivors(h *holeyItem, blocks []ipld.Node, copies int) {
 }
 
 // The item is split after its source has gone, so its remnant is all that the parts can be made from.
+// So the split must not drop the remnant, or stop at the first hole.
 func TestSplittingKeepsWhatExists(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	for how, copies := range map[string]int{split: 2, coded: 1} {
@@ -166,6 +167,7 @@ func TestHoleThatFitsNobodyIsCutWhenItTurnsUp(t *testing.T) {
 
 // The old cluster is gone with its parts, and the source has since lost a file. The export has a size,
 // which fits no member of the new cluster.
+// The import must still get all files that the source has, also those beside the dead one.
 func TestImportedPinIsCutFromItsOriginal(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	for _, k := range kindtest.All() {

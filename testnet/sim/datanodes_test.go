@@ -88,6 +88,7 @@ func TestOthersStandInForANodeThatDoesNotWork(t *testing.T) {
 }
 
 // TestCountsAreTrueWhenNodesFail lets random nodes fail and return, under whole, split and coded pins.
+// The copies of a stopped node must not count.
 func TestCountsAreTrueWhenNodesFail(t *testing.T) {
 	tiertest.Second(t, "it simulates four members with split pins")
 	for seed := range tiertest.Seeds(*dataFrom, seeds(2)) {
@@ -160,6 +161,7 @@ func TestNewDataDoesNotWaitForANodeThatDoesNotWork(t *testing.T) {
 	}
 }
 
+// A new pin would otherwise have one copy for ten minutes whenever a holder is off.
 func TestNewDataDoesNotWaitForASleeper(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	simulate(t, 0, slices.Repeat([]uint64{4 * mb}, 4), func(w *world) {

@@ -332,6 +332,7 @@ func (w *world) awaitArrival(files []ipld.Node) {
 }
 
 // The source vanishes as soon as the members have its files. Their first attempt then still searches for the rest.
+// Without a pin during that search, a collection would delete what has arrived.
 func TestFetchedBlocksSurviveTheFirstSearch(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	for name, threat := range map[string]func(w *world, h *holeyItem){
@@ -393,6 +394,7 @@ func TestHolesLeaveTheSpaceToOthers(t *testing.T) {
 }
 
 // Beside the files that exist, there is no room for a block of the maximum size.
+// An item that is refused for the size of its holes would get no remnant.
 func TestHoleWithoutRoomRefusesNothing(t *testing.T) {
 	simulate(t, 0, []uint64{5 * mb, 5 * mb}, func(w *world) {
 		h := w.newHoleyItem(8, mb/2)

@@ -172,6 +172,7 @@ func TestRemovedVersionKeepsSharedPartsInTheTrash(t *testing.T) {
 	})
 }
 
+// Versions share parts, which must stay while one of them is in the trash.
 func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
 	tiertest.Second(t, "several peers split data into parts, and hours pass")
 	withVersion(t, split, func(w *world, first *file, a, b *computer) {

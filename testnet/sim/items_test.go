@@ -45,6 +45,7 @@ type family struct {
 	made  int                 // number of files so far
 }
 
+// After an interrupted scan, a folder's name must not go on meaning an old version.
 func TestAllFrontEndsAgreeOnTheNewestVersion(t *testing.T) {
 	tiertest.Second(t, "several peers restart and split data into parts")
 	for seed := range tiertest.Seeds[uint64](1, 2) {

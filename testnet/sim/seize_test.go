@@ -202,6 +202,7 @@ func shortly(t *testing.T) context.Context {
 	return ctx
 }
 
+// A former admin can sign with an old copy of its directory. If that counted, it could erase all files.
 func TestNobodyCanSeizeTheCluster(t *testing.T) {
 	for _, attack := range attacks {
 		t.Run(attack.name, func(t *testing.T) {

@@ -240,6 +240,7 @@ func TestNewStewardSeesWhoMustAccept(t *testing.T) {
 }
 
 // Bob claims the role, and goes offline. Mallory claims it too, and then announces that Bob has followed her.
+// Whoever accepts Bob must not obey her, or she could remove all pins.
 func TestFalseStewardCannotHideBeforeTheTrueOne(t *testing.T) {
 	inCircles(t, []int{4}, func(c *circle) {
 		bob, carol := c.friends[0], c.friends[1]

@@ -53,6 +53,7 @@ var snapshotCases = []struct {
 	{name: "the loser of two claims has the last pins", least: 3, run: (*snapshotGroup).rivalHasLastPins},
 }
 
+// One of two members must not be able to replace the pinset by an empty snapshot.
 func TestSnapshotsInSmallGroups(t *testing.T) {
 	for _, tc := range snapshotCases {
 		for size := max(2, tc.least); size <= tiertest.Pick(t, 2, 4); size++ {

@@ -20,6 +20,7 @@ func (b bench) raiseLevel() {
 }
 
 // The late delta builds on one that the first compaction drops, and its number is used again, as after a restore.
+// If the compaction forgot the dropped delta, pins would be lost, and a demoted admin would be an admin again.
 func TestDeltaIsValidInEveryEpoch(t *testing.T) {
 	b := newBench(t, storetest.NewMemory())
 	b.raiseLevel()

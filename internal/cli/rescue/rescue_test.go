@@ -167,6 +167,7 @@ func codedDisks(t *testing.T) (disks []string, root cid.Cid, shards map[uint8][]
 	return disks, root, shards
 }
 
+// If a bad block made its whole shard useless, one beside a lost disk would cost a third of the item.
 func TestBadBlockBesideAMissingDiskCostsOnlyItsColumn(t *testing.T) {
 	disks, root, shards := codedDisks(t)
 	check(t, os.Remove(blockFile(disks[1], shards[2][0].CID)))
@@ -194,6 +195,7 @@ func TestParityReplacesAMissingDisk(t *testing.T) {
 	}
 }
 
+// `get --all --disk` must not save a placeholder as if it were the lost file.
 func TestPathGivesOnlyTheFilesThatExist(t *testing.T) {
 	dir := t.TempDir()
 	store := func(nd ipld.Node) { put(t, dir, nd.Cid(), nd.RawData()) }

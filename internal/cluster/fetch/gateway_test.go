@@ -313,6 +313,7 @@ func (g *fakeGateway) countOn(t *testing.T, p *member) (stored int) {
 	return stored
 }
 
+// Some gateways answer 504 for dead files. A fetch that gave up there would miss the living ones.
 func TestAnyBlockThatAGatewayDoesNotSendIsAHole(t *testing.T) {
 	const silence = 0
 	for _, status := range []int{404, 412, 500, 502, 504, silence} {

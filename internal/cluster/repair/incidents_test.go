@@ -58,6 +58,7 @@ func TestConditionOutlastsRestarts(t *testing.T) {
 	})
 }
 
+// A member that did not look at its blocks would sign an audit report for deleted ones.
 func TestConditionFindsThatTheBlocksAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

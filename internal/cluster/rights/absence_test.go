@@ -84,6 +84,7 @@ func (noSettings) Joining() bool                                     { return fa
 func (noSettings) Replaces() peer.ID                                 { return "" }
 func (noSettings) Joined() error                                     { return nil }
 
+// A member that returns from a removal for absence would otherwise lose its mirrors and its drain.
 func TestMemberReturnsWithItsLastRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other := identitytest.Key(t, 99).ID()

@@ -141,6 +141,7 @@ func comparePaths(t *testing.T, want ipld.Node) {
 	}
 }
 
+// Decoded as a tree, a stranger's folder of 200 kB, or blocks full of empty maps, would take gigabytes.
 func TestOddBlocksTakeLittleMemory(t *testing.T) {
 	const n = 100_000
 	for name, row := range map[string]struct {

@@ -162,6 +162,8 @@ func TestRemnantWithOtherDataIsInvalid(t *testing.T) {
 	}
 }
 
+// With a path for each link, a stranger's folder of 1.2 MB with a long name would take each writer above 2 GB of
+// memory.
 func TestLongNamesAreNotRepeated(t *testing.T) {
 	a := newArchive(t)
 	top := ft.EmptyDirNode()

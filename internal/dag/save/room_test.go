@@ -30,6 +30,7 @@ func (b bomb) ListEntry(ctx context.Context, path, id string) iter.Seq2[api.Link
 	}
 }
 
+// A row of 20 kB can unfold to more than the disk has, which would leave no room for the other rows.
 func TestGetSkipsWhatCannotFit(t *testing.T) {
 	huge := file("x/huge", 0)
 	huge.Size = 1 << 60

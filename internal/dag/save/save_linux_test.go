@@ -55,6 +55,7 @@ func checkAllAreSaved(t *testing.T, data tree, to string, wantRenamed int) {
 	}
 }
 
+// On exFAT, a.jpg and A.jpg are one name, so the second file would replace the first without an error.
 func TestGetKeepsEveryFileOnExFAT(t *testing.T) {
 	tiertest.Root(t, "to mount a disk image")
 	top := t.TempDir()

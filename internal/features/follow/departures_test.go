@@ -20,6 +20,8 @@ func (f *followed) locked() int {
 	return len(slices.DeleteFunc(f.pins(), func(p pinset.Pin) bool { return !isLocked(p) }))
 }
 
+// A node that loses all its pins, at once or in two steps, must not let them expire just because it gains a new
+// one.
 func TestWhatLeavesANode(t *testing.T) {
 	moving := func(size, step, passes int) (all []contents) {
 		for i := range passes {
@@ -168,6 +170,8 @@ func TestNothingGoesWhileANodeIsAway(t *testing.T) {
 	}
 }
 
+// A node replaces its dump every two days, and the new ones never arrive. If the old ones expired, no member would
+// have any.
 func TestNothingExpiresUntilTheSuccessorHasArrived(t *testing.T) {
 	for _, isFull := range []bool{false, true} {
 		forEachKind(t, func(t *testing.T, f *followed) {
@@ -237,6 +241,7 @@ func TestForceExcusesPinsThatNeverArrive(t *testing.T) {
 	f.expectSays("then", "")
 }
 
+// A node with a few large pins is set up anew. That looks like their removal, but must not let them expire.
 func TestShrunkSourceIsKeptUntilItIsAccepted(t *testing.T) {
 	forEachKind(t, func(t *testing.T, f *followed) {
 		f.s.def.Keep = 1
@@ -276,6 +281,7 @@ func TestShrunkSourceIsKeptUntilItIsAccepted(t *testing.T) {
 	})
 }
 
+// Files that are overwritten at the same size change neither the count nor the size of their folder.
 func TestOverwrittenFilesRaiseAnAlarm(t *testing.T) {
 	forEachKind(t, func(t *testing.T, f *followed) {
 		f.live(span(0, 20), 1)
@@ -401,6 +407,7 @@ func TestNameIsLockedBeforeAnOldWatcherCanEndIt(t *testing.T) {
 	}
 }
 
+// One new file in an emptied folder must not let its last full version expire, however small the folder is.
 func TestEmptyFolderKeepsItsLastVersion(t *testing.T) {
 	for name, tc := range map[string]struct {
 		then    map[string]string

@@ -37,6 +37,7 @@ func (m member) fileIn(s Source, name string) cid.Cid {
 	return memberstest.Value(m.cfg.Pins.Stat(m.ctx, "/ipfs/"+s.Versions[0].CID.String()+"/"+name)).CID
 }
 
+// A scan that knew files only by size and date would save a renamed file with the content of another.
 func TestRenamedFilesWithTheSameSizeAndTime(t *testing.T) {
 	m := newMember(t, clustertest.New(t, 1).Peers[0])
 	dir := newFolder(t, "")

@@ -75,6 +75,7 @@ func TestRetention(t *testing.T) {
 	}
 }
 
+// The schedule goes by dates, so one scan with a wrong date could let several daily versions expire.
 func TestWrongClockCostsNoOtherVersionItsPeriod(t *testing.T) {
 	day := func(n int) time.Time { return time.Date(2025, 1, n, 12, 0, 0, 0, time.UTC) }
 	r := retention{last: 1, Schedule: Schedule{Daily: 3, Within: 3600}, zone: time.UTC}
@@ -190,6 +191,7 @@ func (p photos) store(t *testing.T, dag ipld.DAGService, modified int64) ipld.No
 	return memberstest.Must(t, dir, dag.Add(t.Context(), dir))
 }
 
+// Slow ransomware changes little in each scan, and would replace all good versions without a warning.
 func TestAnomalyCheck(t *testing.T) {
 	film := func(text string) string { return strings.Repeat(text, 2<<20) }
 	encrypt := func(n int) func(photos, int) {

@@ -61,6 +61,8 @@ func (f *family) remove(items int, change func(*takenPin), then time.Duration) {
 
 func (f *family) isWarned() bool { return len(f.runs) > 0 && f.runs[0].isMass(20) }
 
+// A member can remove all of a few items, or 15 % every 11 minutes. Neither is much at once, but the others must
+// hear of it.
 func TestRemovalsAddUp(t *testing.T) {
 	plain := func(*takenPin) {}
 	large := func(p *takenPin) { p.bytes = 100 }

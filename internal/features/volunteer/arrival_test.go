@@ -43,6 +43,7 @@ func (h *helper) live(list *exportdag.List, days int) {
 	}
 }
 
+// An archive replaces its items and dies. A volunteer that let the old ones expire would have nothing.
 func TestVolunteerKeepsItsShareIfTheSuccessorsNeverArrive(t *testing.T) {
 	for name, tc := range map[string]struct {
 		room  uint64

@@ -185,6 +185,7 @@ func TestFullVolunteerKeepsWhatTheArchiveLoses(t *testing.T) {
 	}
 }
 
+// An archive that removes ten items an hour never loses much at once, but its volunteer would end with 1 of 60.
 func TestSmallLossesOfAnArchiveAddUp(t *testing.T) {
 	h := newHelper(t, 60)
 	h.pass(h.list(0, 60, 0), false, pinCount{listed: 60})
@@ -200,6 +201,7 @@ func TestSmallLossesOfAnArchiveAddUp(t *testing.T) {
 	h.pass(h.list(59, 60, 0), false, pinCount{listed: 1})
 }
 
+// A full volunteer gives the space of removed items to growing ones, which can hide its losses.
 func TestLossesAddUpAlsoIfTheyHaveMadeRoom(t *testing.T) {
 	h := newHelper(t, 61)
 	h.pass(h.list(0, 60, 0), false, pinCount{listed: 60})
@@ -208,6 +210,7 @@ func TestLossesAddUpAlsoIfTheyHaveMadeRoom(t *testing.T) {
 	h.pass(h.list(18, 60, 0), false, pinCount{listed: 42, locked: 9})
 }
 
+// An archive of two items removes the one with all its data. A count of items alone would let that expire.
 func TestFewItemsLoseNearlyAllBytes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		to   int

@@ -82,6 +82,7 @@ func TestOthersTakeOverOnlyIfThereAreEnough(t *testing.T) {
 	}
 }
 
+// The old versions of a folder that is no longer saved still have their copies, but the page must not say "safe".
 func TestStoppedBackupIsNotGreen(t *testing.T) {
 	answerWith := func(f health.Finding) (tone, string) {
 		o := concluded(overview.Overview{State: pinset.StateSafe, Fewest: 2, FewestOnline: 2, Findings: []health.Finding{f}})

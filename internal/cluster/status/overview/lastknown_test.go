@@ -172,6 +172,7 @@ func TestSurplusCopyIsSafeButBusy(t *testing.T) {
 }
 
 // A stand-in has only the root block, for a direct pin that is removed while another owner's recursive pin stays.
+// That block must not count as the whole DAG.
 func TestTemporaryCopyProvesNoDepthAfterARemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.New(t, 3)

@@ -207,6 +207,7 @@ func TestUnsortedTableIsRefused(t *testing.T) {
 	}
 }
 
+// A published list of 663 kB would otherwise take 3.9 GB of memory at a volunteer.
 func TestManyPinsOfOneManifestCostLittle(t *testing.T) {
 	const n = 200
 	a := newArchive(t)

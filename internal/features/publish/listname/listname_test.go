@@ -230,6 +230,7 @@ func TestAdminStandsInForAListThatNobodyHas(t *testing.T) {
 	w.follows(reader, 'b')
 }
 
+// The newest list may have reached no volunteer yet. An archive must still be rebuilt from an earlier one.
 func TestNameLeadsToTheNewestListThatSurvives(t *testing.T) {
 	w := newWorld(t, nil)
 	var roots []cid.Cid

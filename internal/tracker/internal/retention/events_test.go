@@ -71,6 +71,7 @@ func TestPinThatReturnsEndsConsent(t *testing.T) {
 	})
 }
 
+// A peer that has lost its state lacks pins that nobody has removed.
 func TestMissingPinIsNotARemovedPin(t *testing.T) {
 	ask(t, "WasRemoved", Retention.WasRemoved, []row[bool]{
 		{"pinned", after(pinned), false},
