@@ -5,6 +5,31 @@
 // no progress, or if the blocks are small, a copy takes over. The embedded node asks only members for what a
 // member has uploaded (private.go).
 //
+// # Between homes
+//
+// A copy begins as soon as more than 512 KiB wait in other homes, in one item or in a stream of them. The node still
+// fetches items of up to 32 KiB, for which the round trips of a copy would cost more than the line. Fetcher.Route
+// chooses again when data comes after a pause. A member is nearby if its round trip is under 5 ms.
+//
+//   - One scheduler serves all copies and reads. It gives each block to the holder that would send it first. If a
+//     block is late, a faster holder is asked, too.
+//   - A block spreads as a tree. The first holder sends it once, and then names the member who got it. That member
+//     sends it about twice, and names those receivers. Blocks leave one after the other, because only a whole one
+//     can be passed on. A name only delays: a block is a hole only when all who have the root lack it.
+//   - A time limit counts silence. A request fails after two minutes without a byte from its member. A sender queues
+//     only what the receiver takes in about two seconds, because yamux drops a connection after ten.
+//   - The upload yields to the household, as LEDBAT does (RFC 6817). When the round trips to all receivers have
+//     grown, the queue is at this peer's own uplink, and it slows down. It never falls below half of the line's
+//     rate, which it measures every ten minutes.
+//
+// # Reading
+//
+// While several blocks are wanted, a read asks who else has them. A holder is asked for only 300 ms of data at a
+// time, but holders in the same network get all requests, and a block that the reader is waiting for is requested
+// at once. If the holders lack it, or are silent for five seconds, all members are asked.
+//
+// # Packages
+//
 // Each package below has one job, and uses only those before it:
 //
 //   - lines knows round trips and rates, and has the request slots.
