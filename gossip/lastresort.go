@@ -18,8 +18,8 @@ import (
 
 // Every member runs a relay, because in a private network, such as a VPN, it can be the only member
 // that all others reach. But peers outside that network cannot use such a relay. So it must not
-// replace a public relay, or appear in a published address. Older versions of pinfold make both
-// mistakes with every member that announces libp2p's hop protocol.
+// replace a public relay, or appear in a published address. A peer that does not know this rule
+// makes both mistakes with every member that announces libp2p's hop protocol.
 
 // lastResortProtocol is what a member that is not public announces instead. It still answers the hop protocol.
 const lastResortProtocol protocol.ID = "/pinfold/hop/1"

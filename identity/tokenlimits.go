@@ -33,8 +33,8 @@ func (t Token) CheckLimits() error {
 	return nil
 }
 
-// withinLimits returns a token without the scopes that ignore its limits. Earlier versions of pinfold
-// have made such tokens.
+// withinLimits returns a token without the scopes that ignore its limits. A stored token
+// can have such scopes.
 func (t Token) withinLimits() Token {
 	if !t.isLimited() {
 		return t

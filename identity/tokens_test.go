@@ -175,7 +175,7 @@ func TestImportKuboSecrets(t *testing.T) {
 	}
 }
 
-// Earlier builds stored tokens that had the ID of a peer in place of a secret.
+// A stored token can have the ID of a peer in place of a secret.
 func TestStoredTokenWithoutSecretIsIgnored(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.json")
 	const file = `{"version": 1, "tokens": [{"id": "0123456789ab", "scopes": ["admin"], "peer": "12D3bob"}]}`

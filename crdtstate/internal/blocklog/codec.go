@@ -21,7 +21,7 @@ const (
 	authorPrefix = 'v' // the table of authors, indexed by Meta.Author
 	sumPrefix    = 'u' // the state of an author after each of its blocks, indexed by Author.Sum
 
-	// Do not use the prefix 'f'. Older versions have stored other data under it.
+	// Do not use the prefix 'f'. Existing stores can have other data under it.
 )
 
 // Meta describes a block. It is stored separately, because reading a block takes longer.

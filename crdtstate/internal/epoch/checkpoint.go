@@ -21,7 +21,7 @@ const (
 	unsignedKey   = 'q' // deltas that this peer must sign again (see KeepUnsent), indexed by number
 	downloadKey   = 'w' // see Epoch.LastDownload
 
-	// Do not use the prefix 'j'. Older versions have stored other data under it.
+	// Do not use the prefix 'j'. Existing stores can have other data under it.
 )
 
 var errDamaged = errors.New("damaged record")

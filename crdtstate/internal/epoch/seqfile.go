@@ -33,7 +33,7 @@ const (
 	seqFileFormat = "pinfold mark 1 %020d %020d %020d\n"
 	seqFileSize   = len("pinfold mark 1 \n") + 3*20 + 2
 
-	unsyncedInode uint64 = math.MaxUint64 // older versions take such a directory for a moved one
+	unsyncedInode uint64 = math.MaxUint64 // matches no inode, so a program that does not know it sees a moved directory
 )
 
 // OpenSeqFile returns the stored sequence number, or 0. The result moved is true if the
@@ -67,7 +67,7 @@ func OpenSeqFile(dir string) (f *SeqFile, seq uint64, moved bool, err error) {
 	if n, err := fmt.Sscanf(string(raw), "pinfold mark 1 %d %d %d\n", &inode, &dirInode, &seq); err != nil || n != 3 || len(raw) != seqFileSize {
 		return f, 0, false, nil // a crash has interrupted the first write, so nothing was signed yet
 	}
-	if inode == 0 && dirInode == 0 { // earlier versions stored no numbers on Windows
+	if inode == 0 && dirInode == 0 { // a file from Windows can lack the numbers
 		return f, seq, false, nil
 	}
 	f.Unsynced = inode == unsyncedInode && dirInode == unsyncedInode

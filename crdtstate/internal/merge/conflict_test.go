@@ -107,7 +107,7 @@ func TestWhichOfTwoConcurrentPinsWins(t *testing.T) {
 	}
 }
 
-// A removal can arrive before its value if an older version has signed it again after a compaction.
+// A removal can arrive before its value if it was signed again after a compaction below level 3.
 func TestRemovalRemovesOnlyTheValueThatItNames(t *testing.T) {
 	const key = "/r/x"
 	a, b := []byte("a"), []byte("b")

@@ -95,7 +95,7 @@ func readAll(path string) (map[string]string, error) {
 		return nil, pinset.Invalid("read %s: a setting is not text in UTF-8", path).WithOpenHint("save the file as UTF-8")
 	}
 
-	delete(raw, "version") // ignore this setting, which pinfold wrote in the past
+	delete(raw, "version") // existing files can have this key, which has no effect
 	out := map[string]string{}
 	err = flatten(path, "", raw, out)
 	if out["ipfs.node"] == "auto" { // leaves the choice to pinfold, like a missing key

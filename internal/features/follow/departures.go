@@ -114,7 +114,7 @@ func (r Pass) Accept(m *HighWaterMarks, left []Departure) {
 func (r Pass) Rebuild(m *HighWaterMarks, kept []Amount, left []Departure) {
 	var known time.Time
 	if !m.isMissing() {
-		known = cmp.Or(m.Known, m.Last.Until) // earlier builds have stored only the second
+		known = cmp.Or(m.Known, m.Last.Until) // a stored file can have only the second
 		if r.Renews > 0 {                     // the high-water marks ignore spikes
 			return
 		}

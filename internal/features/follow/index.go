@@ -44,7 +44,7 @@ type indexedFile struct {
 	CID     cid.Cid
 	DAGSize uint64
 	ReadAt  int64    // when the file was last read, in Unix seconds
-	Inner   [][]byte // only in an index of an earlier version of pinfold
+	Inner   [][]byte // only in an index file with one section
 
 	inner     []disk.Extent // see unixfs.Recorded
 	lastBlock int           // how many blocks the running import had made at the end of the file

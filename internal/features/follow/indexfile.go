@@ -17,8 +17,8 @@ import (
 // and the inner blocks of the files in the same order. The first two are one gob stream. The blocks
 // are most of the index, and stay on the disk until a pass needs them.
 //
-// Earlier versions of pinfold wrote only the first section, with Files and their blocks in it. If such
-// a version reads a newer index, it finds no Files, and so reads the whole folder for the next change.
+// A file can also have only the first section, with Files and their blocks in it. A program that knows only
+// that layout finds no Files in three sections, and so reads the whole folder for the next change.
 
 type fileRecord struct {
 	Path  string

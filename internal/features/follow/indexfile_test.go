@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// firstIndex has the layout in which earlier versions of pinfold read and write an index.
+// firstIndex has the layout of an index file with one section.
 type firstIndex struct {
 	Split bool
 	Files map[string]firstFile

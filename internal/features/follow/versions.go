@@ -160,7 +160,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 
 	p = p.WithOmitted(found.omitted).WithChanged(found.changed).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
-	if i == len(versions)-1 { // earlier versions of pinfold have locked it while the source was empty
+	if i == len(versions)-1 { // a stored pin can have a lock from a time when the source was empty
 		p = withRetentionLock(p, "")
 	}
 	if i >= 0 && i < len(versions)-1 {

@@ -59,7 +59,7 @@ type removalRun struct {
 	Left  uint64            `json:"left"` // number of items after the last removal; until IsMeasured, of pins
 	Keys  map[string]Change `json:"keys"` // pins that are still removed, or changed in such a way
 
-	// These maps describe the pins in Keys. Earlier versions of pinfold wrote only the first.
+	// These maps describe the pins in Keys. A stored record can have only the first.
 	Items map[string]pinset.ItemID `json:"items"`
 	Sizes map[string]uint64        `json:"sizes,omitempty"` // in bytes
 	Times map[string]int64         `json:"times,omitempty"` // in Unix seconds

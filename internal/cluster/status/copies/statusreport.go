@@ -62,7 +62,7 @@ type StatusReport struct {
 	Digest        []byte        `cbor:"digest,omitempty"`   // digest of the author's pinset at the time of the report, 32 bytes, or nil
 	PrevHash      []byte        `cbor:"prev,omitempty"`     // hash of the author's previous status report, 32 bytes, or nil
 
-	ListsSurplus bool `cbor:"surplus,omitempty"` // whether Except has all surplus copies, which older builds leave out
+	ListsSurplus bool `cbor:"surplus,omitempty"` // whether Except has all surplus copies; without it, the member may have any
 
 	// If Except does not fit into the report, it can be described by its difference to an earlier set.
 	base [32]byte // digest of that set, or zero
