@@ -78,7 +78,7 @@ func (w *world) expectSurvivors(h *holeyItem, blocks []ipld.Node, copies int) {
 }
 
 // The item is split after its source has gone, so its remnant is all that the parts can be made from.
-// So the split must not drop the remnant, or stop at the first hole.
+// The split must not drop the remnant, or stop at the first hole.
 func TestSplittingKeepsWhatExists(t *testing.T) {
 	tiertest.Second(t, "many peers run for a long virtual time")
 	for how, copies := range map[string]int{split: 2, coded: 1} {

@@ -141,7 +141,7 @@ func comparePaths(t *testing.T, want ipld.Node) {
 	}
 }
 
-// Decoded as a tree, a stranger's folder of 200 kB, or blocks full of empty maps, would take gigabytes.
+// A stranger chooses these blocks. If decoding took much more than their size, they could stop one peer after the other.
 func TestOddBlocksTakeLittleMemory(t *testing.T) {
 	const n = 100_000
 	for name, row := range map[string]struct {
