@@ -50,7 +50,8 @@ func (p Pin) WithWithdrawn(more ...string) Pin {
 	r := withdrawnRecord{CID: V1(p.CID).Bytes()}
 	size := 0
 	for _, path := range slices.Backward(append(p.Withdrawn(), more...)) {
-		if size += len(path); size <= maxChanged {
+		size += len(path)
+		if size <= maxChanged {
 			r.Paths = slices.Insert(r.Paths, 0, []byte(path))
 		}
 	}

@@ -134,7 +134,8 @@ func (z *Writer) addEntries(name string, folder Item) error {
 		if z.MaxMemory > 0 && z.memory > z.MaxMemory {
 			return ErrTooMany
 		}
-		if listed += len(l.Content); listed > maxBuffered {
+		listed += len(l.Content)
+		if listed > maxBuffered {
 			l.Content = nil
 		}
 		entries = append(entries, l)
