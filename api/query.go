@@ -106,12 +106,8 @@ func OptionText(p pinset.Pin, name string) string {
 	return format(reflect.ValueOf(&p).Elem().Field(options[i].index))
 }
 
-// format returns the text of an addressable field.
+// format returns the text of a field.
 func format(v reflect.Value) string {
-	if l, ok := v.Addr().Interface().(pinset.AnyLenient); ok {
-		v = reflect.ValueOf(l.Any())
-	}
-
 	var words []string
 	switch {
 	case v.Kind() == reflect.Map:
@@ -179,9 +175,6 @@ func setMap(v reflect.Value, prefix string, q url.Values) {
 func parse(v reflect.Value, text string) error {
 	if text == "" {
 		return nil
-	}
-	if l, ok := v.Addr().Interface().(pinset.AnyLenient); ok {
-		return l.Parse(func(value any) error { return parse(reflect.ValueOf(value).Elem(), text) })
 	}
 	if t, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
 		err := t.UnmarshalText([]byte(text))

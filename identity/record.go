@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -13,7 +14,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/record"
 
 	"github.com/pinfold/pinfold/internal/cbor"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // MemberState determines whether a member takes new data.
@@ -57,20 +57,27 @@ type Record struct {
 	OpenNode    bool        `cbor:"open,omitempty"`      // whether the IPFS node gives data to others than the members, whatever the policy says
 	Version     string      `cbor:"ver,omitempty"`       // version of pinfold, such as 1.0.0; only for people, and it can be any text
 
-	ShareKeys pinset.Lenient[string] `cbor:"sharekeys,omitzero"` // see ServesShareKeys
-
 	extra cbor.Extra
 }
+
+// shareKeysField is newer than version 1 of the format, which accepts any value in it. So it stays among
+// the unknown fields of a record, as bytes.
+const shareKeysField = "sharekeys"
 
 // WithShareKeys returns the record of a member whose gateway serves /share/KEY. The field repeats
 // Version, because a member that returns to an older program keeps the fields that it does not know.
 func (r Record) WithShareKeys() Record {
-	r.ShareKeys = pinset.LenientOf("pinfold " + r.Version)
+	extra := cbor.Extra{} // copies of a record share the old map
+	maps.Copy(extra, r.extra)
+	extra[shareKeysField], _ = cbor.Marshal("pinfold " + r.Version) // cannot fail for a string
+	r.extra = extra
 	return r
 }
 
 // ServesShareKeys reports whether the member's gateway serves /share/KEY.
-func (r Record) ServesShareKeys() bool { return r.ShareKeys == r.WithShareKeys().ShareKeys }
+func (r Record) ServesShareKeys() bool {
+	return bytes.Equal(r.extra[shareKeysField], r.WithShareKeys().extra[shareKeysField])
+}
 
 // Domains returns the member's region and household, of which one can be "". It returns nil if the
 // member has neither.

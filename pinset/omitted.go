@@ -9,7 +9,7 @@ import (
 )
 
 // omittedField is newer than version 1 of the format, which accepts any value in it. So it stays among
-// the unknown fields of a pin, as bytes. Unlike a Lenient field, that also keeps it out of exports.
+// the unknown fields of a pin, as bytes. That also keeps it out of exports.
 const omittedField = "omitted"
 
 // omittedRecord names its CID, because members of version 1 pass the field on to later versions.

@@ -168,8 +168,8 @@ func (r Replication) Validate() error {
 // in the API, and "query" in the parameters of a request. A field with the tag "-" is
 // encoded separately, by pinRecord or by PinObject.
 //
-// A new field must be a Lenient, and Validate must not look at it. Otherwise, this version would
-// refuse deltas that older ones accept. See "How to add an option of a pin" in CONTRIBUTING.md.
+// A new field stays among the unknown ones, as in omitted.go, and Validate must not look at it. Otherwise, this
+// version would refuse deltas that older ones accept. See "How to add an option of a pin" in CONTRIBUTING.md.
 type Pin struct {
 	CID          cid.Cid           `cbor:"-" json:"-"`                           // CIDv0 or CIDv1, as the user gave it
 	Owner        string            `cbor:"-" json:"owner,omitempty"`             // name of the owner; "" is the default owner

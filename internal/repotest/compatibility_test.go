@@ -45,7 +45,7 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 				return err
 			}},
 	} {
-		names := []string{"unknown"}
+		names := []string{"unknown", "omitted", "sharekeys"}
 		for f := range c.of.Fields() {
 			names = append(names, strings.Split(f.Tag.Get("cbor"), ",")[0])
 		}
@@ -62,7 +62,7 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 			}
 			for _, anything := range []any{nil, false, 0, -1, uint64(1 << 63), "", "text", []byte{1}, []any{}, map[string]any{"a": 1}} {
 				if err := c.check(withField(t, c.value, name, anything)); err != nil {
-					t.Errorf("%s with %s = %#v: %v. Make the field a pinset.Lenient; see Versions in docs/protocol.md", c.of, name, anything, err)
+					t.Errorf("%s with %s = %#v: %v. Keep it among the unknown fields, as pinset/omitted.go does; see Versions in docs/protocol.md", c.of, name, anything, err)
 				}
 			}
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -30,8 +29,6 @@ func fill(v reflect.Value) {
 		v.Set(reflect.ValueOf(cid.MustParse("bafkqaaa")))
 	case v.Type() == reflect.TypeFor[time.Time]():
 		v.Set(reflect.ValueOf(time.Unix(1, 0)))
-	case v.Addr().Type().Implements(reflect.TypeFor[pinset.AnyLenient]()):
-		_ = cbor.Unmarshal([]byte{1}, v.Addr().Interface()) // it accepts any value
 	case kind == reflect.Struct:
 		for i := range v.NumField() {
 			fill(v.Field(i))
@@ -88,7 +85,7 @@ func TestEveryFieldIsListedOrExcluded(t *testing.T) {
 
 	// The IDs of steward and admins come from the charter. The crossed test looks for members in the blocks.
 	expectFields(t, nothing[identity.Record], "",
-		"Peer Name Lent InPerDay Region Household Tags Mirrors State Incarnation IPFSPeer Seq Level Replaces IPFSProof OpenNode Version ShareKeys extra")
+		"Peer Name Lent InPerDay Region Household Tags Mirrors State Incarnation IPFSPeer Seq Level Replaces IPFSProof OpenNode Version extra")
 	expectFields(t, nothing[identity.Policy], "",
 		"Writers Min Max Algo FillDays Absent Grace MassRemoval Retention Trash Public AdminsInvite Isolated extra")
 }

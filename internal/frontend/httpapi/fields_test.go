@@ -22,13 +22,6 @@ import (
 // fill sets every exported field to a value that is not zero.
 func fill(t *testing.T, v reflect.Value) {
 	t.Helper()
-	if l, ok := v.Addr().Interface().(pinset.AnyLenient); ok {
-		if err := l.Parse(func(value any) error { fill(t, reflect.ValueOf(value).Elem()); return nil }); err != nil {
-			t.Fatalf("give fill a case with a valid %T: %v", l.Any(), err)
-		}
-		return
-	}
-
 	switch v.Interface().(type) {
 	case time.Time:
 		v.Set(reflect.ValueOf(time.Now().Add(time.Hour).UTC().Truncate(time.Second)))

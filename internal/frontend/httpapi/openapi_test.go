@@ -410,10 +410,6 @@ func (g *schemas) schema(t reflect.Type) object {
 		t = reflect.TypeFor[pinset.PinObject]()
 	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return object{"type": "string"}
-	case reflect.PointerTo(t).Implements(reflect.TypeFor[pinset.AnyLenient]()):
-		value := reflect.New(t).Interface().(pinset.AnyLenient).Any()
-		unreadable := object{"type": "object", "description": "a value that this version cannot read, and ignores", "properties": object{"cbor": g.schema(reflect.TypeFor[[]byte]())}}
-		return object{"anyOf": []object{g.schema(reflect.TypeOf(value)), unreadable}}
 	}
 
 	switch t.Kind() {
