@@ -103,7 +103,7 @@ func TestOlderDirectoryIsRefusedBeforeAnythingIsWritten(t *testing.T) {
 		"cluster rename":  o.Dir.Rename("first", "other"),
 		"cluster default": o.Dir.SetDefault("first"),
 	} {
-		if !errors.Is(err, identity.ErrOlder) || !strings.Contains(pinset.HintOf(err), "pinfold state export") {
+		if !errors.Is(err, identity.ErrOlder) || !strings.Contains(pinset.HintOf(err), "nothing in it was changed") {
 			t.Errorf("%s: %v, want the reason and advice", command, err)
 		}
 	}

@@ -331,7 +331,7 @@ func (e *eviction) mayHold(ctx context.Context, a copies.Assignment, past dataHi
 	case a.Includes(id) && (isNews || e.reports.Disputed(id, hash)), isNewerThanReport, isNews && mayKnowRemovedPin:
 		return true, false
 	}
-	return !report.ListsSurplus && !e.deniesLostCopy(ctx, k, id), false
+	return !report.ListsSurplus, false
 }
 
 // hasPinned asks a leaver whether it has a CID. It asks for all CIDs at once, because a list can have a
@@ -358,14 +358,4 @@ func (e *eviction) hasPinned(ctx context.Context, id peer.ID, hash uint64) (has,
 		}
 	}
 	return e.pinned[id][hash], true
-}
-
-// deniesLostCopy reports whether a holder has searched for a CID in vain, and a member says now that it
-// has no copy either. An older build says that in no report, so a lost item would keep it from retiring.
-func (rp *Reporter) deniesLostCopy(ctx context.Context, k cid.Cid, id peer.ID) bool {
-	if !rp.reports.Searched([]cid.Cid{k}, nil)[0] || !rp.members.Answering()[id] {
-		return false
-	}
-	l, err := rp.askItem(ctx, k, id, nil)
-	return err == nil && (l.Status == pinset.StatusRemote || l.Status == pinset.StatusUnpinned)
 }

@@ -131,12 +131,6 @@ func TestEvictionNeedsAWitness(t *testing.T) {
 			s.runsOlderBuild()
 			s.other.Says(s.item...)
 		}},
-		{name: "an older build says that it lacks a lost item", holder: other, reports: func(s *evictionScene) {
-			s.leaver.Says()
-			s.runsOlderBuild()
-			s.leaver.Tracker.Set(pinset.Local{CID: s.item[0], Status: pinset.StatusRemote})
-			s.says(s.other, func(r *pinset.HoldingReport) { r.Missing, r.NotFound = s.item, s.item })
-		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

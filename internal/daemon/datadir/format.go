@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -108,8 +107,7 @@ func (errBeforeRelease) Unwrap() error { return identity.ErrOlder }
 
 func (d Dir) olderError(why error) error {
 	return pinset.Errorf(pinset.KindConflict, "cannot use %s: %w", d, why).
-		WithHint("nothing in it was changed. Save the items with that version: %s. Keep it running, found a new cluster in another directory, and run there: %s",
-			pinset.DoStateExport.With(shell.Text(">"), "pins.json"), pinset.DoStateImport.With("pins.json").Elsewhere())
+		WithHint("nothing in it was changed. Use another directory")
 }
 
 // RefuseNewer returns an error if a newer version has upgraded the directory of any peer of this
