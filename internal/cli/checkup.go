@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
@@ -36,7 +37,7 @@ func otherClusters(c *cli.Context, own []health.Finding) (others []health.Findin
 	knowsOfFailure := slices.ContainsFunc(own, func(f health.Finding) bool { return f.Code == codeOtherCluster })
 	for _, k := range dir.Clusters() {
 		other := datadir.Dir(k.Directory)
-		if other == dir || knowsOfFailure && !listening(other.Socket()) {
+		if other == dir || knowsOfFailure && !background.Listening(other.Socket()) {
 			continue
 		}
 		others = append(others, checkOtherCluster(c.Context, k)...)

@@ -2,23 +2,19 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"net"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
-	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -64,8 +60,8 @@ func connect(c *cli.Context) (*restclient.Client, error) {
 		awaitStart(c, dir)
 		address = dir.Socket()
 		token = ""
-		if !listening(address) {
-			if other := anyPeer(dir); other != nil {
+		if !background.Listening(address) {
+			if other := background.AnyPeer(dir); other != nil {
 				return nil, pinset.Errorf(pinset.KindUnavailable, "pinfold does not run in %s", dir).WithHint("to see why: %s", dir.Do(pinset.DoClusterLs))
 			}
 			if mustIdle(dir) {
@@ -93,30 +89,12 @@ func awaitStart(c *cli.Context, dir datadir.Dir) {
 	needsCluster := !c.Bool("alive") // a peer that waits for other hosts answers that check
 	for began := time.Now(); ; {
 		isStarting := dir.IsStarting()
-		isUp := listening(dir.Socket()) && !(isStarting && needsCluster)
+		isUp := background.Listening(dir.Socket()) && !(isStarting && needsCluster)
 		isDown := !isStarting && time.Since(began) >= spawnTime
 		if isUp || isDown || wait.Sleep(c.Context, 50*time.Millisecond) != nil {
 			return
 		}
 	}
-}
-
-// listening reports whether a daemon listens on the socket. It also returns true if the
-// user has no access to the socket.
-func listening(socket string) bool {
-	conn, err := disk.WithSocketPath(socket, func(at string) (net.Conn, error) { return net.Dial("unix", at) })
-	if err == nil {
-		conn.Close()
-	}
-
-	const windowsRefused = syscall.Errno(10061)
-	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsRefused) {
-		return false
-	}
-
-	// Windows does not report a missing socket as a missing file, so look for the file.
-	_, missing := os.Lstat(socket)
-	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(missing, fs.ErrNotExist)
 }
 
 func withPeer(do func(*cli.Context, *restclient.Client) error) cli.ActionFunc {

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
@@ -107,23 +108,10 @@ func newCluster(c *cli.Context) error {
 	return printResult(c, made, fmt.Sprintf("created cluster %q\n%s", made.Name, next))
 }
 
-// anyPeer returns a client of one of the running peers in dir's home directory, or nil.
-func anyPeer(dir datadir.Dir) *restclient.Client {
-	if socket := dir.Socket(); len(dir.Clusters()) == 0 && listening(socket) { // it waits for the other hosts
-		return restclient.New(socket, "")
-	}
-	for _, k := range dir.Clusters() {
-		if socket := datadir.Dir(k.Directory).Socket(); listening(socket) {
-			return restclient.New(socket, "")
-		}
-	}
-	return nil
-}
-
 // startCluster starts the peer in dir if pinfold runs, and returns once it is online. It
 // returns the line that tells the user what to type next: the given command, or `up`.
 func startCluster(c *cli.Context, dir datadir.Dir, command pinset.ActionKind) (next string, err error) {
-	running := anyPeer(dir)
+	running := background.AnyPeer(dir)
 	if running == nil {
 		return "next: " + dir.Do(pinset.DoUp).String(), nil
 	}
@@ -151,7 +139,7 @@ func listClusters(c *cli.Context) error {
 	}
 
 	all := home.Clusters()
-	if running := anyPeer(home); running != nil {
+	if running := background.AnyPeer(home); running != nil {
 		if all, err = restclient.Get(c.Context, running, api.ListClusters); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
@@ -138,9 +139,9 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 		if err != nil {
 			return err
 		}
-		if !listening(dir.Socket()) {
+		if !background.Listening(dir.Socket()) {
 			err := changeStopped(c, dir, change)
-			if !errors.Is(err, datadir.ErrRunning) || !listening(dir.Socket()) { // otherwise the peer was only restarting
+			if !errors.Is(err, datadir.ErrRunning) || !background.Listening(dir.Socket()) { // otherwise the peer was only restarting
 				return err
 			}
 		}
@@ -193,7 +194,7 @@ func changeStopped(c *cli.Context, dir datadir.Dir, change api.ConfigChange) err
 	if address := change.Set[webhookKey]; address != "" {
 		fmt.Fprintln(c.App.ErrWriter, events.SendTest(c.Context, address))
 	}
-	if anyPeer(dir) == nil {
+	if background.AnyPeer(dir) == nil {
 		return printDone(c, fmt.Sprintf("Saved for the next start: %s", dir.Do(pinset.DoUp)))
 	}
 	if _, err := startCluster(c, dir, pinset.DoStatus); err != nil {
@@ -226,7 +227,7 @@ func hasFailed(c *cli.Context) bool {
 	if err != nil || c.String("api") != "" {
 		return false
 	}
-	other := anyPeer(dir)
+	other := background.AnyPeer(dir)
 	if other == nil {
 		return !dir.IsUp()
 	}

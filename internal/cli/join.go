@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
@@ -97,7 +98,7 @@ func checkJoin(c *cli.Context, options daemon.Options) error {
 	case c.Bool("again") && len(options.Dir.LocalClusters()) == 0:
 		return pinset.NotFound("this computer is in no cluster").WithHint("to join one, leave out --again")
 	}
-	return daemon.CheckJoin(c.Context, options, listening(options.Dir.Socket()))
+	return daemon.CheckJoin(c.Context, options, background.Listening(options.Dir.Socket()))
 }
 
 func join(c *cli.Context, options daemon.Options, invite string) error {
@@ -140,7 +141,7 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 	}
 	if joined.ServesStrangers {
 		cure := "To give them to members only, type this before you start pinfold: " + dir.Do(pinset.DoConfigSet, "ipfs.node", "embedded").String()
-		if joined.Restarts || anyPeer(dir) != nil { // it fetches already, and cannot change its node with copies on it
+		if joined.Restarts || background.AnyPeer(dir) != nil { // it fetches already, and cannot change its node with copies on it
 			cure = "To change that, see docs/guide/who-can-fetch.md."
 		}
 		text += "\n" + wrap("note: your IPFS node gives this cluster's files to anybody who knows their CIDs, as Kubo does with all that it has. "+cure, 2)
@@ -179,7 +180,7 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 	switch {
 	case c.String("api") != "":
 		running, err = connect(c)
-	case !listening(options.Dir.Socket()):
+	case !background.Listening(options.Dir.Socket()):
 		if joined, err = daemon.JoinAgain(c.Context, options, invite); err == nil {
 			next, err = startCluster(c, options.Dir, pinset.DoStatus)
 		}
@@ -200,7 +201,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		if running, err = connect(c); err != nil {
 			return joined, err
 		}
-	case !listening(options.Dir.Socket()):
+	case !background.Listening(options.Dir.Socket()):
 		joined, err = daemon.Join(c.Context, options, invite)
 		return joined, err
 	default:

@@ -12,12 +12,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 )
 
 func TestSocketOfAKilledDaemonIsIgnored(t *testing.T) {
 	path := filepath.Join(disktest.ShortDir(t), "s")
-	if listening(path) {
+	if background.Listening(path) {
 		t.Error("there is none")
 	}
 
@@ -27,12 +28,12 @@ func TestSocketOfAKilledDaemonIsIgnored(t *testing.T) {
 	}
 
 	l.SetUnlinkOnClose(false)
-	if !listening(path) {
+	if !background.Listening(path) {
 		t.Error("somebody listens")
 	}
 
 	l.Close()
-	if listening(path) {
+	if background.Listening(path) {
 		t.Error("nobody listens any more")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 )
 
@@ -17,7 +18,9 @@ func TestServiceCommandsKnowThePackagedUnit(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	usePlatform(t, systemd)
+	actual := background.Platform
+	background.Platform = background.Systemd
+	t.Cleanup(func() { background.Platform = actual })
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("PATH", bin)
 	t.Setenv("PINFOLD_PATH", "")
@@ -31,7 +34,7 @@ func TestServiceCommandsKnowThePackagedUnit(t *testing.T) {
 		}
 	}
 
-	if unit := packagedUnit(t.Context(), datadir.Dir(bin)); unit != "" {
+	if unit := background.PackagedUnit(t.Context(), datadir.Dir(bin)); unit != "" {
 		t.Errorf("%s does not run a peer in another directory", unit)
 	}
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,7 +59,7 @@ func Main() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	defer context.AfterFunc(ctx, exitAtNextSignal)()
-	if len(os.Args) == 1 && hasOwnConsole() && onTerminal(s.Out) {
+	if len(os.Args) == 1 && background.HasOwnConsole() && onTerminal(s.Out) {
 		return runDoubleClick(ctx, s)
 	}
 	if !slices.Contains(os.Args, completeRequest) {

@@ -6,15 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 
-	"github.com/kardianos/service"
 	"github.com/urfave/cli/v2"
 	"gopkg.in/natefinch/lumberjack.v2"
 
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/pinset"
@@ -55,63 +52,18 @@ func serviceDirectory(c *cli.Context) (datadir.Dir, error) {
 	return datadir.Dir(path), err
 }
 
-// serviceOf returns the directory of all clusters, and the installer of its service.
-func serviceOf(c *cli.Context) (datadir.Dir, installer, error) {
-	dir, err := serviceDirectory(c)
-	if err != nil {
-		return "", nil, err
-	}
-	if !slices.Contains([]string{launchd, windowsLogin, systemd}, platform) {
-		return "", nil, pinset.Errorf(pinset.KindUnavailable, "this system has no systemd").WithHint("let your service manager run: pinfold up")
-	}
-
-	s, err := newInstaller(dir, serviceConfig(dir, os.Geteuid() == 0))
-	return dir, s, err
-}
-
 func installService(c *cli.Context) error {
 	options, err := daemonOptions(c)
 	if err != nil {
 		return err
 	}
 
-	program, err := os.Executable()
+	dir, err := serviceDirectory(c)
 	if err != nil {
 		return err
 	}
-	if err := checkPermanent(program); err != nil {
-		return err
-	}
-
-	dir, s, err := serviceOf(c)
+	when, err := background.Install(c.Context, dir, options)
 	if err != nil {
-		return err
-	}
-	if platform == systemd && os.Geteuid() != 0 {
-		// Check now whether systemctl works. During the installation, kardianos/service v1.3.0 would hide the
-		// error message of systemctl, and leave a file behind.
-		if out, err := exec.Command("systemctl", "--user", "daemon-reload").CombinedOutput(); err != nil {
-			return pinset.Errorf(pinset.KindUnavailable, "systemd does not answer: %s", strings.TrimSpace(string(out))).
-				WithHint("log in as this user directly, not with su or sudo")
-		}
-	}
-	if findService(c.Context, dir) != nil {
-		return pinset.Errorf(pinset.KindConflict, "the service for %s is already installed", dir).
-			WithHint("to install it again, first type: %s", dir.Do(pinset.DoService, "uninstall"))
-	}
-	if err := daemon.SaveSettings(c.Context, options); err != nil {
-		return err
-	}
-	if err := s.Install(); err != nil {
-		return serviceError("install", err)
-	}
-
-	when := whenStarted(c.Context)
-	installed := findService(c.Context, dir)
-	if installed == nil {
-		return serviceError("find", service.ErrNotInstalled)
-	}
-	if err := startService(c.Context, installed, dir); err != nil {
 		return err
 	}
 
@@ -120,49 +72,13 @@ func installService(c *cli.Context) error {
 			dir, when, dir.Log(), dir.Do(pinset.DoService, "status"), dir.Do(pinset.DoService, "uninstall")))
 }
 
-// checkPermanent refuses a program in a temporary folder, which the system can empty.
-func checkPermanent(program string) error {
-	temporary, err := filepath.EvalSymlinks(os.TempDir())
-	if err != nil {
-		temporary = os.TempDir()
-	}
-	if !strings.Contains(program, "go-build") && !strings.HasPrefix(program, temporary+string(filepath.Separator)) {
-		return nil
-	}
-	return pinset.Invalid("this program is in a temporary folder: %s", program).
-		WithHint("install it first, with `go install .` or by moving it to a folder where it can stay")
-}
-
-// whenStarted returns a message that says whether the service starts with the computer or
-// when the user logs in. Under systemd, it first enables lingering, so that the service
-// also runs while the user is not logged in.
-func whenStarted(ctx context.Context) string {
-	switch {
-	case os.Geteuid() == 0:
-		return startsAtBoot
-	case platform == launchd, platform == windowsLogin:
-		return startsAtLogin
-	case exec.CommandContext(ctx, "loginctl", "enable-linger").Run() == nil:
-		return startsAtBoot
-	}
-	return "It starts when you log in, and stops when you log out.\nTo keep it running, type: sudo loginctl enable-linger $USER"
-}
-
 func uninstallService(c *cli.Context) error {
-	dir, s, err := serviceOf(c)
+	dir, err := serviceDirectory(c)
 	if err != nil {
 		return err
 	}
-
-	installed := findService(c.Context, dir)
-	if installed == nil {
-		return pinset.Errorf(pinset.KindNotFound, "no service is installed for %s", dir)
-	}
-	if err := installed.stop(c.Context); err != nil {
+	if err := background.Uninstall(c.Context, dir); err != nil {
 		return err
-	}
-	if err := s.Uninstall(); err != nil {
-		return serviceError("uninstall", err)
 	}
 	return printDone(c, fmt.Sprintf("The service is stopped and removed. Your data stays in %s\nTo start pinfold in this terminal: %s", dir, dir.Do(pinset.DoUp)))
 }
@@ -174,24 +90,27 @@ type serviceStatus struct {
 }
 
 func printServiceStatus(c *cli.Context) error {
-	dir, _, err := serviceOf(c)
+	dir, err := serviceDirectory(c)
 	if err != nil {
 		return err
 	}
+	if err := background.CheckPlatform(); err != nil {
+		return err
+	}
 
-	s := findService(c.Context, dir)
+	s := background.FindService(c.Context, dir)
 	if s == nil {
 		return printResult(c, serviceStatus{}, fmt.Sprintf("not installed\nto install it: %s", dir.Do(pinset.DoService, "install")))
 	}
 
-	now := serviceStatus{Installed: true, Running: serviceAnswers(dir), Log: dir.Log()}
+	now := serviceStatus{Installed: true, Running: background.ServiceAnswers(dir), Log: dir.Log()}
 	var text string
-	switch state := s.state(c.Context); {
+	switch state := s.State(c.Context); {
 	case now.Running:
 		text = "running"
-	case state == serviceActive:
+	case state == background.Active:
 		text = "starting"
-	case state == serviceFailed:
+	case state == background.Failed:
 		text = "failed; the log says why"
 	case dir.IsUp():
 		text = "not running, but pinfold runs outside the service\nto replace it with the service: " + dir.Do(pinset.DoUp).String()
@@ -200,15 +119,15 @@ func printServiceStatus(c *cli.Context) error {
 	}
 
 	text += "\nlog: " + now.Log
-	if u, ok := s.(unit); ok && !u.ofUser {
-		text += "\nmore: systemctl status " + u.name
+	if name := background.SystemUnit(s); name != "" {
+		text += "\nmore: systemctl status " + name
 	}
 	return printResult(c, now, text)
 }
 
 func runService(c *cli.Context) error {
 	// An earlier version has installed this service. It has all rights, but any program of the user can change its files.
-	if platform == windowsLogin && !service.Interactive() {
+	if background.IsWindowsService() {
 		return pinset.Invalid("pinfold no longer runs as a service of Windows").WithHint("see %s", pinset.Document("guide/upgrade.md"))
 	}
 
@@ -225,13 +144,12 @@ func runService(c *cli.Context) error {
 		return err
 	}
 
-	definition := serviceConfig(dir, os.Geteuid() == 0)
-	if os.Getenv(roleVariable) == roleWatcher {
-		return loginItem{dir, definition}.watch(c.Context)
+	if background.IsWatcher() {
+		return background.Watch(c.Context, dir)
 	}
 
-	installed := findService(c.Context, dir)
-	isService := installed != nil && installed.isThisProcess()
+	installed := background.FindService(c.Context, dir)
+	isService := installed != nil && installed.IsThisProcess()
 	if installed != nil && !isService {
 		return upAsService(c, installed, daemon.Options{Dir: dir})
 	}
@@ -245,51 +163,40 @@ func runService(c *cli.Context) error {
 		defer file.Close()
 		log := openServiceLog(c, dir, file)
 
-		err := runPeers(ctx, daemon.Options{Dir: dir, Version: Version, Log: log.Logger, Autostart: newAutostart(dir)}, log)
+		err := runPeers(ctx, daemon.Options{Dir: dir, Version: Version, Log: log.Logger, Autostart: background.NewAutostart(dir)}, log)
 		if err != nil && ctx.Err() == nil {
-			saveStartError(dir, err)
+			background.SaveStartError(dir, err)
 		}
 		return log.close(err)
 	}
 
-	s, err := service.New(&serviceRun{ctx: c.Context, run: run}, definition)
-	if err != nil {
+	return background.Run(c.Context, dir, run)
+}
+
+// upAsService saves the options, and starts the service in place of a peer in this process.
+func upAsService(c *cli.Context, s background.Service, options daemon.Options) error {
+	dir := options.Dir
+	if len(options.Flags) > 0 {
+		if err := daemon.SaveSettings(c.Context, options); err != nil {
+			return err
+		}
+	}
+	if err := background.StartService(c.Context, s, dir); err != nil {
 		return err
 	}
-	return s.Run()
+	return printDone(c, fmt.Sprintf("pinfold runs as a service, so you can close this terminal.\n\n  log   %s\n  stop  %s", dir.Home().Log(), dir.Do(pinset.DoDown)))
 }
 
-// serviceRun is the service for the service manager, which calls Start and Stop.
-type serviceRun struct {
-	ctx  context.Context
-	run  func(context.Context) error
-	stop context.CancelFunc
-	done chan error
-}
-
-func (p *serviceRun) Start(service.Service) error {
-	ctx, stop := context.WithCancel(p.ctx)
-	p.stop = stop
-	p.done = make(chan error, 1)
-	go func() {
-		err := p.run(ctx)
-		if errors.Is(err, context.Canceled) { // a stop while a peer starts is no failure
-			err = nil
+// unlessPackaged refuses an action if the packaged unit runs this peer. Two services would
+// compete for one directory.
+func unlessPackaged(act cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if dir, err := givenDirectory(c); err == nil {
+			if unit := background.PackagedUnit(c.Context, dir.Home()); unit != "" {
+				return pinset.Errorf(pinset.KindConflict, "the system already runs pinfold as the service %s", unit).
+					WithHint("to stop that: sudo systemctl disable --now %s", unit)
+			}
 		}
-
-		switch {
-		case ctx.Err() != nil: // the service manager or the user has stopped the service
-		case err == nil: // the user has typed `pinfold down`, or the peer has left its cluster
-			os.Exit(0)
-		default: // end the process, so that the service manager starts it again
-			os.Exit(pinset.KindOf(err).Info().Exit)
-		}
-		p.done <- err
-	}()
-	return nil
-}
-
-func (p *serviceRun) Stop(service.Service) error {
-	p.stop()
-	return <-p.done
+		return act(c)
+	}
 }

@@ -4,8 +4,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-
-	"github.com/kardianos/service"
 )
 
 func TestImportGetsOneItemOnEachLine(t *testing.T) {
@@ -37,16 +35,5 @@ func TestTableAlignsWideCharacters(t *testing.T) {
 	table.Flush()
 	if want := "NAME    SIZE\n照片集  1 kB\n"; out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)
-	}
-}
-
-func TestSystemdTakesPathsAsTheyAre(t *testing.T) {
-	for program, want := range map[string]string{
-		"/my bin/100%": `"/my bin/100%%" "/%%b$$c\x7b"`,
-		"/o'brien/p":   `"/bin/sh" "-c" "exec \"$$@\"" "sh" "/o'brien/p" "/%%b$$c\x7b"`,
-	} {
-		if got := systemdCommand(&service.Config{Executable: program, Arguments: []string{"/%b$c{"}}); got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
@@ -53,7 +54,7 @@ func up(c *cli.Context) error {
 		return err
 	}
 
-	if s := findService(c.Context, dir); s != nil && !s.isThisProcess() {
+	if s := background.FindService(c.Context, dir); s != nil && !s.IsThisProcess() {
 		options, err := foundingOptions(c)
 		if err != nil {
 			return err
@@ -77,7 +78,7 @@ func upHere(c *cli.Context, log *programLog) error {
 	}
 
 	options.Log = log.Logger
-	options.Autostart = newAutostart(options.Dir)
+	options.Autostart = background.NewAutostart(options.Dir)
 	if err := joinFromEnvironment(c, options); err != nil || mustIdle(options.Dir) {
 		return err
 	}
@@ -86,8 +87,8 @@ func upHere(c *cli.Context, log *programLog) error {
 
 // runPeers is what `up` and `service run` have in common.
 func runPeers(ctx context.Context, options daemon.Options, log *programLog) error {
-	if s := findService(ctx, options.Dir); s != nil && s.isThisProcess() { // an administrator can make `up` the service's command
-		unlock, err := becomeService(ctx, options.Dir)
+	if s := background.FindService(ctx, options.Dir); s != nil && s.IsThisProcess() { // an administrator can make `up` the service's command
+		unlock, err := background.BecomeService(ctx, options.Dir)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/follow"
@@ -87,7 +88,7 @@ func startVolunteer(c *cli.Context) error {
 	}
 
 	text := "pinfold chooses your share of the items when it runs"
-	if listening(dir.Socket()) {
+	if background.Listening(dir.Socket()) {
 		text = firstShare(c, dir, source)
 	}
 	return printResult(c, made, fmt.Sprintf("created cluster %q\nit is public, so add no private files to it\n%s\n%s", made.Name, wrap(text, 2), next))
@@ -95,7 +96,7 @@ func startVolunteer(c *cli.Context) error {
 
 // changeVolunteer gives new settings to the volunteer in an existing cluster.
 func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[string]string) error {
-	if !listening(dir.Socket()) {
+	if !background.Listening(dir.Socket()) {
 		return pinset.Errorf(pinset.KindUnavailable, "cluster %q does not run", name).WithHint("%s", dir.Do(pinset.DoUp))
 	}
 

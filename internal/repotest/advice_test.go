@@ -69,7 +69,7 @@ func TestCommandsInAdviceAreActions(t *testing.T) {
 	for _, s := range sources(t) {
 		top, _, _ := strings.Cut(s.path, "/")
 		forTests := s.test || strings.HasSuffix(s.dir, "test")
-		if forTests || s.dir == "internal/cli" || slices.Contains([]string{"packaging", "testnet"}, top) {
+		if forTests || s.dir == "internal/cli" || s.dir == "internal/cli/background" || slices.Contains([]string{"packaging", "testnet"}, top) {
 			continue
 		}
 
@@ -125,7 +125,7 @@ func TestFlagsOfActionsAreDeclared(t *testing.T) {
 func TestNoCommandIsGluedToAVariable(t *testing.T) {
 	glued := regexp.MustCompile(`(?:: |Hint\("|App, "|\x60)pinfold [a-z][a-z -]*[ =](?:%|" ?\+)|\.Program\(\) ?\+`)
 	for _, s := range sources(t) {
-		if s.test || s.dir != "internal/cli" && !strings.HasPrefix(s.dir, "internal/daemon") {
+		if s.test || !isIn(s.dir, "internal/cli", "internal/daemon") {
 			continue
 		}
 		if found := glued.Find(s.text); found != nil {

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"encoding/xml"
@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/kardianos/service"
 
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
@@ -34,7 +36,7 @@ func TestServiceNeedsPermanentProgram(t *testing.T) {
 }
 
 func TestEachDirectoryHasItsOwnService(t *testing.T) {
-	usePlatform(t, systemd)
+	usePlatform(t, Systemd)
 	home := disktest.TempHome(t)
 	t.Setenv("PINFOLD_PATH", "")
 	def := serviceConfig(datadir.Dir(filepath.Join(home, ".pinfold")), false).Name
@@ -46,9 +48,9 @@ func TestEachDirectoryHasItsOwnService(t *testing.T) {
 }
 
 func usePlatform(t *testing.T, name string) {
-	actual := platform
-	platform = name
-	t.Cleanup(func() { platform = actual })
+	actual := Platform
+	Platform = name
+	t.Cleanup(func() { Platform = actual })
 }
 
 func TestLaunchdRestartsOnlyAfterAFailure(t *testing.T) {
@@ -105,12 +107,13 @@ func TestWatcherRestartsOnlyAPeerThatHasFailed(t *testing.T) {
 	}
 }
 
-func TestDoubleClickKeepsAnErrorOnTheScreen(t *testing.T) {
-	t.Setenv("PINFOLD_PATH", t.TempDir())
-	t.Setenv(clusterEnv, "missing")
-	var out strings.Builder
-	in := strings.NewReader("\n")
-	if code := runDoubleClick(t.Context(), Streams{In: in, Out: &out, Err: &out}); code == 0 || in.Len() > 0 {
-		t.Errorf("exit code %d, with %d keys unread:\n%s", code, in.Len(), &out)
+func TestSystemdTakesPathsAsTheyAre(t *testing.T) {
+	for program, want := range map[string]string{
+		"/my bin/100%": `"/my bin/100%%" "/%%b$$c\x7b"`,
+		"/o'brien/p":   `"/bin/sh" "-c" "exec \"$$@\"" "sh" "/o'brien/p" "/%%b$$c\x7b"`,
+	} {
+		if got := systemdCommand(&service.Config{Executable: program, Arguments: []string{"/%b$c{"}}); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"net"
@@ -32,7 +32,7 @@ func TestDownAsksAgainAfterARestart(t *testing.T) {
 	go func() { _ = restarting.Serve(socket) }()
 	defer restarting.Close()
 
-	if err := stopProgram(t.Context(), dir); err != nil || requests.Load() != 2 {
-		t.Errorf("stopProgram: %v after %d requests, want success after 2", err, requests.Load())
+	if err := StopProgram(t.Context(), dir); err != nil || requests.Load() != 2 {
+		t.Errorf("StopProgram: %v after %d requests, want success after 2", err, requests.Load())
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"net"
@@ -29,7 +29,7 @@ func TestDaemonOfAnotherUserIsFound(t *testing.T) {
 		runtime.LockOSThread() // do not unlock the thread, so that it ends together with its changed user ID
 		_, _, _ = syscall.RawSyscall(syscall.SYS_SETFSUID, 65534, 0, 0)
 		_ = os.Chmod(dir, 0) // needed if the test is not allowed to change its user ID
-		runs <- listening(socket)
+		runs <- Listening(socket)
 	}()
 	if !<-runs {
 		t.Error("a socket that may not be seen passes for none")

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"context"
@@ -25,8 +25,8 @@ const (
 	startsAtLogin = "It starts when you log in."
 )
 
-// autostart implements daemon.Autostart with the service that `pinfold service install` installs.
-type autostart struct {
+// Autostart implements daemon.Autostart with the service that `pinfold service install` installs.
+type Autostart struct {
 	program string // path of this program, or "" if it is unknown
 	dir     datadir.Dir
 	config  *service.Config
@@ -36,13 +36,14 @@ type autostart struct {
 	until time.Time // an open page often asks for the state, which takes other programs to find out
 }
 
-func newAutostart(dir datadir.Dir) *autostart {
+// NewAutostart returns what lets the web page install the service of dir.
+func NewAutostart(dir datadir.Dir) *Autostart {
 	home, _ := filepath.Abs(string(dir.Home())) // without a working directory, the peer does not start either
 	program, _ := os.Executable()
-	return &autostart{program: program, dir: datadir.Dir(home), config: serviceConfig(datadir.Dir(home), os.Geteuid() == 0)}
+	return &Autostart{program: program, dir: datadir.Dir(home), config: serviceConfig(datadir.Dir(home), os.Geteuid() == 0)}
 }
 
-func (a *autostart) State(ctx context.Context) api.Autostart {
+func (a *Autostart) State(ctx context.Context) api.Autostart {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if time.Now().After(a.until) {
@@ -54,8 +55,8 @@ func (a *autostart) State(ctx context.Context) api.Autostart {
 	return a.state
 }
 
-func (a *autostart) findState(ctx context.Context) api.Autostart {
-	if !slices.Contains([]string{systemd, launchd, windowsLogin}, platform) {
+func (a *Autostart) findState(ctx context.Context) api.Autostart {
+	if !slices.Contains([]string{Systemd, launchd, windowsLogin}, Platform) {
 		return api.Autostart{Text: "This system has no systemd, so pinfold cannot arrange that. Let its service manager run: pinfold up"}
 	}
 
@@ -63,11 +64,11 @@ func (a *autostart) findState(ctx context.Context) api.Autostart {
 	u, isUnit := s.(unit)
 	switch {
 	case s == nil:
-	case isUnit && !u.isEnabled(ctx), !s.isThisProcess() && s.state(ctx) != serviceActive:
+	case isUnit && !u.isEnabled(ctx), !s.IsThisProcess() && s.State(ctx) != Active:
 		return api.Autostart{Possible: true}
 	case u.ofUser && !lingers(ctx):
 		return api.Autostart{Enabled: true, Text: startsAtLogin + " It stops when you log out, unless an administrator types: loginctl enable-linger " + userName()}
-	case platform == windowsLogin, platform == launchd && os.Geteuid() != 0:
+	case Platform == windowsLogin, Platform == launchd && os.Geteuid() != 0:
 		return api.Autostart{Enabled: true, Text: startsAtLogin}
 	default:
 		return api.Autostart{Enabled: true, Text: startsAtBoot}
@@ -80,7 +81,7 @@ func (a *autostart) findState(ctx context.Context) api.Autostart {
 }
 
 // Enable installs and starts the service, which then replaces this process.
-func (a *autostart) Enable(ctx context.Context) error {
+func (a *Autostart) Enable(ctx context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.until = time.Time{}
@@ -104,23 +105,23 @@ func (a *autostart) Enable(ctx context.Context) error {
 	}
 
 	whenStarted(ctx) // enables lingering; State tells whether that has worked
-	if s.isThisProcess() {
+	if s.IsThisProcess() {
 		return nil
 	}
 	if err := a.dir.SaveEnvironment(nil); err != nil {
 		return err
 	}
-	return s.start(ctx)
+	return s.Start(ctx)
 }
 
 // install returns the service, and first installs it if there is none.
-func (a *autostart) install(ctx context.Context) (installedService, error) {
+func (a *Autostart) install(ctx context.Context) (Service, error) {
 	if s := a.service(ctx); s != nil {
 		return s, nil
 	}
-	if platform == systemd {
+	if Platform == Systemd {
 		manager := unit{ofUser: os.Geteuid() != 0}
-		if err := manager.run(ctx, "daemon-reload"); err != nil { // see installService
+		if err := manager.run(ctx, "daemon-reload"); err != nil { // see Install
 			return nil, err
 		}
 	}
@@ -141,14 +142,14 @@ func (a *autostart) install(ctx context.Context) (installedService, error) {
 
 // service returns the unit that has started this process, which the user can have written, or
 // else the service of the directory. It returns nil if there is neither.
-func (a *autostart) service(ctx context.Context) installedService {
+func (a *Autostart) service(ctx context.Context) Service {
 	if os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()) {
 		raw, _ := os.ReadFile("/proc/self/cgroup")
 		if group := strings.TrimSpace(string(raw)); strings.HasSuffix(group, ".service") {
 			return unit{path.Base(group), strings.Contains(group, "/user@")}
 		}
 	}
-	return findService(ctx, a.dir)
+	return FindService(ctx, a.dir)
 }
 
 // lingers reports whether systemd runs the services of this user while the user is not logged in.

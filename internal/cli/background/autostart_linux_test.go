@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"os"
@@ -24,10 +24,10 @@ func TestAutostartEnablesAndStartsTheUnit(t *testing.T) {
 		}
 	}
 
-	usePlatform(t, systemd)
+	usePlatform(t, Systemd)
 	t.Setenv("PATH", bin)
 	t.Setenv("HOME", home)
-	a := newAutostart(datadir.Dir(filepath.Join(home, ".pinfold")))
+	a := NewAutostart(datadir.Dir(filepath.Join(home, ".pinfold")))
 	if !a.State(t.Context()).Possible {
 		t.Fatalf("before: %+v", a.State(t.Context()))
 	}

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"cmp"
@@ -16,22 +16,30 @@ type unit struct {
 	ofUser bool
 }
 
-func (u unit) state(ctx context.Context) serviceState {
-	switch u.ask(ctx, "is-active") {
-	case "active", "deactivating":
-		return serviceActive
-	case "activating", "failed": // a unit is "activating" while it waits for the next attempt
-		return serviceFailed
+// SystemUnit returns the name of a service if it is a unit of the whole system, and otherwise "".
+func SystemUnit(s Service) string {
+	if u, ok := s.(unit); ok && !u.ofUser {
+		return u.name
 	}
-	return serviceStopped
+	return ""
 }
 
-// start uses "restart", because "start" would wait for the next attempt of a unit that has failed.
-func (u unit) start(ctx context.Context) error { return u.run(ctx, "restart", u.name) }
+func (u unit) State(ctx context.Context) State {
+	switch u.ask(ctx, "is-active") {
+	case "active", "deactivating":
+		return Active
+	case "activating", "failed": // a unit is "activating" while it waits for the next attempt
+		return Failed
+	}
+	return Stopped
+}
 
-func (u unit) stop(ctx context.Context) error { return u.run(ctx, "stop", u.name) }
+// Start uses "restart", because "start" would wait for the next attempt of a unit that has failed.
+func (u unit) Start(ctx context.Context) error { return u.run(ctx, "restart", u.name) }
 
-func (u unit) isThisProcess() bool { return fileContains("/proc/self/cgroup", "/"+u.name+"\n") }
+func (u unit) Stop(ctx context.Context) error { return u.run(ctx, "stop", u.name) }
+
+func (u unit) IsThisProcess() bool { return fileContains("/proc/self/cgroup", "/"+u.name+"\n") }
 
 // isEnabled reports whether systemd starts the unit by itself.
 func (u unit) isEnabled(ctx context.Context) bool { return u.ask(ctx, "is-enabled") == "enabled" }

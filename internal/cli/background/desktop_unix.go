@@ -1,12 +1,13 @@
 //go:build unix
 
-package cli
+package background
 
 import "errors"
 
 // Only Windows needs these functions.
 
-func hasOwnConsole() bool { return false }
+// HasOwnConsole reports whether a double click has started this process.
+func HasOwnConsole() bool { return false }
 
 func addToLogin(string, []string) error { return errors.ErrUnsupported }
 

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"errors"
@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/windows/registry"
 )
 
-// hasOwnConsole reports whether no shell shares the console of this process, as after a double click.
-func hasOwnConsole() bool {
+// HasOwnConsole reports whether no shell shares the console of this process, as after a double click.
+func HasOwnConsole() bool {
 	var ids [2]uint32
 	list := windows.NewLazySystemDLL("kernel32.dll").NewProc("GetConsoleProcessList")
 	count, _, _ := list.Call(uintptr(unsafe.Pointer(&ids[0])), uintptr(len(ids))) // 0 without a console

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"fmt"
@@ -104,9 +104,9 @@ func plistString(s string) string {
 func definitionFile(name string, root bool) string {
 	home, _ := os.UserHomeDir() // without one, the installation fails
 	switch {
-	case platform == launchd && root:
+	case Platform == launchd && root:
 		return filepath.Join("/Library/LaunchDaemons", name+".plist")
-	case platform == launchd:
+	case Platform == launchd:
 		return filepath.Join(home, "Library/LaunchAgents", name+".plist")
 	case root:
 		return filepath.Join("/etc/systemd/system", name+".service")

@@ -1,4 +1,4 @@
-package cli
+package background
 
 import (
 	"context"
@@ -37,21 +37,21 @@ func (l loginItem) Uninstall() error { return removeFromLogin(l.config.Name) }
 
 func (l loginItem) isInstalled() bool { return runsAtLogin(l.config.Name, l.words()) }
 
-func (l loginItem) isThisProcess() bool { return os.Getenv(roleVariable) == rolePeer }
+func (l loginItem) IsThisProcess() bool { return os.Getenv(roleVariable) == rolePeer }
 
 func (l loginItem) words() []string {
 	return append([]string{l.config.Executable}, l.config.Arguments...)
 }
 
-func (l loginItem) state(context.Context) serviceState {
+func (l loginItem) State(context.Context) State {
 	if l.dir.IsWatched() || l.dir.IsServiceUp() {
-		return serviceActive
+		return Active
 	}
-	return serviceStopped
+	return Stopped
 }
 
-// start returns once the watcher runs, or has ended.
-func (l loginItem) start(ctx context.Context) error {
+// Start returns once the watcher runs, or has ended.
+func (l loginItem) Start(ctx context.Context) error {
 	watcher := l.process(roleWatcher)
 	if err := watcher.Start(); err != nil {
 		return serviceError("start", err)
@@ -65,13 +65,13 @@ func (l loginItem) start(ctx context.Context) error {
 	return poll(ctx, func() bool { return l.dir.IsWatched() || ended.Load() })
 }
 
-func (l loginItem) stop(ctx context.Context) error {
-	hasStopped := func() bool { return l.state(ctx) == serviceStopped }
+func (l loginItem) Stop(ctx context.Context) error {
+	hasStopped := func() bool { return l.State(ctx) == Stopped }
 	for {
 		if err := poll(ctx, func() bool { return hasStopped() || l.dir.IsUp() }); err != nil || hasStopped() {
 			return err
 		}
-		if err := stopProgram(ctx, l.dir); err != nil {
+		if err := StopProgram(ctx, l.dir); err != nil {
 			return err
 		}
 	}
@@ -89,7 +89,12 @@ func (l loginItem) process(role string) *exec.Cmd {
 	return cmd
 }
 
-func (l loginItem) watch(ctx context.Context) error {
+// IsWatcher reports whether this process was started to call Watch.
+func IsWatcher() bool { return os.Getenv(roleVariable) == roleWatcher }
+
+// Watch runs the peer of a login item, and starts it again after a failure.
+func Watch(ctx context.Context, dir datadir.Dir) error {
+	l := loginItem{dir, serviceConfig(dir, os.Geteuid() == 0)}
 	unlock, err := l.dir.LockWatcher(ctx)
 	if err != nil {
 		return err
