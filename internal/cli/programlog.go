@@ -78,7 +78,7 @@ func (l *programLog) open(outs ...io.Writer) *programLog {
 
 	given, _ := keyValues("--set", l.c.StringSlice("set")) // the start reports a mistake
 	l.readSettings(given)
-	l.Info("pinfold is starting", "version", Version, "pid", os.Getpid())
+	l.Info("pinfold is starting", "version", buildVersion(), "pid", os.Getpid())
 	return l
 }
 
@@ -107,7 +107,7 @@ func (l *programLog) isForPeople() bool { return l.isTerminal && !l.isJSON.Load(
 func (l *programLog) started(info daemon.StartInfo) {
 	l.readSettings(nil) // a peer also starts again after a change of its settings
 	if !l.isForPeople() {
-		attrs := append([]slog.Attr{logs.Event("started"), slog.String("version", Version)}, info.Attrs()...)
+		attrs := append([]slog.Attr{logs.Event("started"), slog.String("version", buildVersion())}, info.Attrs()...)
 		l.LogAttrs(l.c.Context, slog.LevelInfo, "the peer is online", attrs...)
 		return
 	}

@@ -36,9 +36,6 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Version is the version of this program. GoReleaser sets it.
-var Version = "1.0.0-dev"
-
 // Streams are the standard input, output and error of a command.
 type Streams struct {
 	In       io.Reader
@@ -190,7 +187,7 @@ func app(s Streams) *cli.App {
 	return &cli.App{
 		Name:        "pinfold",
 		Usage:       "keep files on IPFS together with friends",
-		Version:     Version,
+		Version:     buildVersion(),
 		Description: "pinfold keeps files on IPFS together with friends.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "dir", Usage: "use the pinfold in this `DIRECTORY`", DefaultText: "~/.pinfold", EnvVars: []string{"PINFOLD_PATH"}},

@@ -39,10 +39,11 @@ type screen struct {
 
 	draining   string // what keeps this peer from leaving, or ""
 	volunteers string // what they report, or ""
+	version    string // of this command
 }
 
 func printScreen(c *cli.Context, running *restclient.Client) (err error) {
-	s := screen{app: c.App, now: time.Now()}
+	s := screen{app: c.App, now: time.Now(), version: buildVersion()}
 	if s.self, err = running.Self(c.Context); err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func printScreen(c *cli.Context, running *restclient.Client) (err error) {
 // String returns the verdict and the members, and between them as many entries as fit.
 func (s *screen) String() string {
 	top := s.verdict()
-	bottom := s.members()
+	bottom := s.members() + versionNote(s.version, s.self.Version)
 	entries := s.entries()
 	middle := strings.Join(entries, "")
 	room := screenLines - height(top+bottom) - 2

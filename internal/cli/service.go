@@ -163,7 +163,7 @@ func runService(c *cli.Context) error {
 		defer file.Close()
 		log := openServiceLog(c, dir, file)
 
-		err := runPeers(ctx, daemon.Options{Dir: dir, Version: Version, Log: log.Logger, Autostart: background.NewAutostart(dir)}, log)
+		err := runPeers(ctx, daemon.Options{Dir: dir, Version: buildVersion(), Log: log.Logger, Autostart: background.NewAutostart(dir)}, log)
 		if err != nil && ctx.Err() == nil {
 			background.SaveStartError(dir, err)
 		}

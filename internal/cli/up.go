@@ -154,7 +154,7 @@ func foundingOptions(c *cli.Context) (daemon.Options, error) {
 func namingOptions(c *cli.Context) (daemon.Options, error) {
 	warnOfVariables(c, func(text string) { printProblem(c.App.ErrWriter, "warning", text) })
 
-	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: Version, Log: logger(c), AskText: textAsker(c)}
+	o := daemon.Options{Flags: givenSettings(c, settingFlags()), Version: buildVersion(), Log: logger(c), AskText: textAsker(c)}
 	if asker(c) != nil {
 		o.Ask = func(question string) bool { return agrees(c, question) }
 	}
@@ -254,8 +254,8 @@ func versionCommand() *cli.Command {
 		Name: "version", Usage: "print the version",
 		Action: func(c *cli.Context) error {
 			system := runtime.GOOS + "/" + runtime.GOARCH
-			return printResult(c, map[string]string{"version": Version, "go": runtime.Version(), "system": system},
-				fmt.Sprintf("pinfold %s (%s, %s)", Version, runtime.Version(), system))
+			return printResult(c, map[string]string{"version": buildVersion(), "go": runtime.Version(), "system": system},
+				fmt.Sprintf("pinfold %s (%s, %s)", buildVersion(), runtime.Version(), system))
 		},
 	}
 }

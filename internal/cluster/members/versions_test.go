@@ -18,6 +18,7 @@ func TestWhoShouldUpdate(t *testing.T) {
 		{"a test version is newer", "1.0.0", "1.1.0-dev", ""},
 		{"a test version is older", "1.1.0", "1.1.0-dev", "peer1 should update to pinfold 1.1.0"},
 		{"a member from before the first release", "1.0.0", "", "peer1 should update to pinfold 1.0.0"},
+		{"different commits", "1.0.0-dev", "1.0.0-dev+9bdfa5e8", ""},
 		{"no releases", "test", "", ""},
 		{"hostile text", "", "9.0.0+visit.example.org", ""},
 	} {
