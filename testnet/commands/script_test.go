@@ -1,5 +1,3 @@
-//go:build secondtier
-
 package commands
 
 import (
@@ -20,6 +18,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
@@ -41,10 +40,18 @@ const scriptTimeout = 5 * time.Minute
 // The variable $P contains a directory for peers. Its path is short, because the path of
 // a Unix socket has a maximum length. $PORT1 and $PORT2 are free, and $SECRET1 and $SECRET2 are valid.
 func TestScripts(t *testing.T) {
+	tiertest.Second(t, "starts many real peers")
+	runScripts(t, "testdata/scripts")
+}
+
+// TestProgram is the only test of the first tier that starts pinfold as a process. Keep it short.
+func TestProgram(t *testing.T) { runScripts(t, "testdata/program") }
+
+func runScripts(t *testing.T, dir string) {
 	t.Parallel()
 
 	testscript.Run(t, testscript.Params{
-		Dir:           "testdata/scripts",
+		Dir:           dir,
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
 		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
