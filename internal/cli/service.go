@@ -126,7 +126,7 @@ func printServiceStatus(c *cli.Context) error {
 }
 
 func runService(c *cli.Context) error {
-	// An earlier version has installed this service. It has all rights, but any program of the user can change its files.
+	// pinfold may still be installed as a service of Windows. That has all rights, but any program of the user can change its files.
 	if background.IsWindowsService() {
 		return pinset.Invalid("pinfold no longer runs as a service of Windows").WithHint("see %s", pinset.Document("guide/upgrade.md"))
 	}
