@@ -89,7 +89,7 @@ func awaitStart(c *cli.Context, dir datadir.Dir) {
 	needsCluster := !c.Bool("alive") // a peer that waits for other hosts answers that check
 	for began := time.Now(); ; {
 		isStarting := dir.IsStarting()
-		isUp := background.Listening(dir.Socket()) && !(isStarting && needsCluster)
+		isUp := background.Listening(dir.Socket()) && (!isStarting || !needsCluster)
 		isDown := !isStarting && time.Since(began) >= spawnTime
 		if isUp || isDown || wait.Sleep(c.Context, 50*time.Millisecond) != nil {
 			return

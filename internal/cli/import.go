@@ -30,7 +30,7 @@ func stateImport(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(tmp)
+		defer func() { _ = os.RemoveAll(tmp) }()
 		open = func(path string) (*os.File, error) { return saveImport(c, path, filepath.Join(tmp, "pins.jsonl")) }
 	}
 
@@ -38,7 +38,7 @@ func stateImport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 
 	running, err := connect(c)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 func Listening(socket string) bool {
 	conn, err := disk.WithSocketPath(socket, func(at string) (net.Conn, error) { return net.Dial("unix", at) })
 	if err == nil {
-		conn.Close()
+		_ = conn.Close() // nothing was sent
 	}
 
 	const windowsRefused = syscall.Errno(10061)

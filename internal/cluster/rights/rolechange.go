@@ -17,7 +17,7 @@ import (
 func (p *plan) evict(ch *changer, c Change) error {
 	a := p.now
 	id := c.Member
-	if a.IsMember(id) && !(a.IsMember(ch.self) && a.IsAdmin(ch.self)) {
+	if a.IsMember(id) && (!a.IsMember(ch.self) || !a.IsAdmin(ch.self)) {
 		votes, voters, _ := a.AbsenceVotes(id, ch.self)
 		return ch.members.LeadToClaim(pinset.Errorf(pinset.KindForbidden, "this computer is not an admin and cannot evict members").
 			WithHint("ask an admin. Without an admin, %s is evicted when they have been offline for %s and more than half of the members have voted for that. So far: offline for %s, votes of %d of %d members",

@@ -188,7 +188,7 @@ func (d Dir) checkAddresses(s config.Setting, next config.Config) error {
 
 	for port := range config.PortsIn(addrs) {
 		for _, other := range d.LocalClusters() {
-			if other.Dir != d && other.Dir.ports()[port] {
+			if other.Dir != d && other.ports()[port] {
 				return pinset.Errorf(pinset.KindConflict, "%s: cluster %q has the port %d", s.Key, other.Name, port).WithHint("choose another port")
 			}
 		}
