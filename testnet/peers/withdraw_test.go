@@ -273,6 +273,13 @@ func TestRestoredVersionCanLoseThePathAgain(t *testing.T) {
 		second := versionsNamed(t, alice, "Archive")[1]
 
 		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
+		typeInProcess(t, alice, "pin", "restore", "--since", "2h")
+		for _, v := range versionsNamed(t, alice, "Archive") {
+			if treeOf(t, alice, v)["tax"] != "" {
+				t.Errorf("restoring all that was removed brings the file back in version %d", v.VersionNumber())
+			}
+		}
+
 		mustType(t, alice, "pin", "restore", second.CID.String())
 		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
 	})

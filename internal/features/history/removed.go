@@ -252,7 +252,7 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
 
 // Restore adds removed pins again, with the same options, and gives changed pins their old
 // holders back. A pin that has expired as announced returns without its expiry, and only if the
-// filter names it. Restore yields each pin once it is on this peer's disk.
+// filter names it. A version with a withdrawn file needs its CID there. Restore yields each pin once it is on this peer's disk.
 func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restored, error] {
 	return func(yield func(Restored, error) bool) {
 		var removed []Removed
@@ -262,6 +262,9 @@ func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restor
 				return
 			}
 			if named := len(f.CIDs)+len(f.Keys) > 0 || f.Name != ""; r.Pin.Expired(r.At) && !named {
+				continue
+			}
+			if len(f.CIDs)+len(f.Keys) == 0 && h.wasWithdrawn(ctx, r.Pin) {
 				continue
 			}
 			if r.Pin.Expired(h.cfg.Clock.Now()) {
@@ -283,6 +286,15 @@ func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restor
 			}
 		}
 	}
+}
+
+// wasWithdrawn reports whether a version has gone because it has a file that was taken out of its item.
+func (h *History) wasWithdrawn(ctx context.Context, p pinset.Pin) bool {
+	if p.ReplacedBy() == "" {
+		return false
+	}
+	item, _ := pinset.FindItem(ctx, h.state, p.ItemKey()) // after an error, restoring fails too
+	return slices.ContainsFunc(item.Versions, func(v pinset.Pin) bool { return len(v.Withdrawn()) > 0 })
 }
 
 // restoreGroup restores some pins together, and says for each one whether its data is there.
