@@ -137,6 +137,12 @@ func (log *incidentLog) of(ctx context.Context, root cid.Cid) ([]Incident, error
 	return log.storedOf(root).Load(ctx)
 }
 
+func (log *incidentLog) isOpen(root cid.Cid) bool {
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	return len(log.open) > 0 && log.open[incidentKey(root)]
+}
+
 func (log *incidentLog) begin(ctx context.Context, root cid.Cid) error {
 	log.mu.Lock()
 	defer log.mu.Unlock()

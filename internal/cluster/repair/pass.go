@@ -99,7 +99,7 @@ func (p *pass) checkVersion(ctx context.Context, root cid.Cid, placementKey pins
 
 func (p *pass) checkBeside(ctx context.Context, root cid.Cid, base baseCopy) (lost []cid.Cid, err error) {
 	l, held := p.n.held(ctx, root)
-	if !held && !p.n.isDamaged(root) {
+	if !held && !p.n.awaitsRepair(root, l) {
 		return nil, p.n.DiskError()
 	}
 	if l.Mode == pinset.Direct {
@@ -264,7 +264,7 @@ func (w *copyWalk) below(ctx context.Context, b *block, depth int, held dagblock
 // lose marks the copy, which has lost a block.
 func (w *copyWalk) lose(ctx context.Context, k cid.Cid) error {
 	w.n.markIfHeld(ctx, w.root, k)
-	if _, held := w.n.held(ctx, w.root); !held && !w.n.isDamaged(w.root) {
+	if l, held := w.n.held(ctx, w.root); !held && !w.n.awaitsRepair(w.root, l) {
 		return errRemoved
 	}
 	if w.damaged.Visit(k) {

@@ -208,3 +208,43 @@ func TestDamagedCopyIsNoBase(t *testing.T) {
 	}
 	wantBase(cid.Undef)
 }
+
+// incompleteNode has found by itself that its pins have lost blocks.
+type incompleteNode struct{ ipfsclient.Node }
+
+func (n incompleteNode) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
+	pin, err := n.Node.PinOf(ctx, c)
+	pin.Incomplete = true
+	return pin, err
+}
+
+type hasStatus struct {
+	holdsEverything
+	status pinset.Status
+}
+
+func (h hasStatus) Local(_ context.Context, c cid.Cid) (pinset.Local, error) {
+	return pinset.Local{CID: c, Status: h.status}, nil
+}
+
+func TestVerifyNamesWhatTheNodeHasFoundLostBefore(t *testing.T) {
+	for status, want := range map[pinset.Status]int{pinset.StatusPinning: 1, pinset.StatusRemote: 0} {
+		r := newRig(t)
+		r.change = func(cfg *repair.Config) {
+			cfg.Node, cfg.FindsLosses, cfg.Tracker = incompleteNode{r.fake}, true, hasStatus{holdsEverything{r}, status}
+		}
+		r.fake.Lose(r.leaf)
+		n := r.open()
+		if _, err := n.PinOf(t.Context(), r.root); err != nil {
+			t.Fatal(err)
+		}
+
+		found := 0
+		for range n.Verify(t.Context()) {
+			found++
+		}
+		if found != want {
+			t.Errorf("with the status %v, Verify names %d blocks, want %d", status, found, want)
+		}
+	}
+}
