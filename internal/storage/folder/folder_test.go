@@ -314,6 +314,8 @@ func TestFileThatChangesIsReadAgain(t *testing.T) {
 func TestIgnoreFileInOtherForms(t *testing.T) {
 	for _, tc := range []struct{ name, file, ignored string }{
 		{"lines end in CR", "# caf\xe9\ra\rb\r", "a b"},
+		{"a line with LF after lines with CR", "# private\r\r\ra\rb\n", "a b"},
+		{"lines with CR after a line with LF", "# private\na\rb\r", "a b"},
 		{"CR in brackets", "Icon[\r]\na\n", "a Icon\r"},
 		{"CR before CR LF", "Icon\r\r\na\r\n", "a Icon\r"},
 		{"joined files", "\ufeffa\n\ufeffb\n", "a b"},

@@ -52,6 +52,10 @@ func parseFlags(patterns []string) (rs rules, err error) {
 	return rs, nil
 }
 
+// otherLineEnd matches what ends a line where files were joined: the byte order mark of the next one, or CR.
+// A CR before LF or a bracket is part of its line, because the icon of a folder on a Mac has one in its name.
+var otherLineEnd = regexp.MustCompile(`\n?\x{feff}|\r+([^\r\n\]\x{feff}])`)
+
 // readRules reads the IgnoreFile in a folder. dir is the path of that folder below the root.
 func readRules(onDisk, dir string) (rs rules, err error) {
 	file := filepath.Join(onDisk, IgnoreFile)
@@ -67,8 +71,7 @@ func readRules(onDisk, dir string) (rs rules, err error) {
 		dir += "/"
 	}
 
-	// Joined files have a byte order mark where the next one begins.
-	lines := strings.Split(strings.NewReplacer("\n\ufeff", "\n", "\ufeff", "\n").Replace(textfile.Decode(text)), "\n")
+	lines := strings.Split(otherLineEnd.ReplaceAllString(textfile.Decode(text), "\n$1"), "\n")
 	for i, line := range lines {
 		isGarbled := strings.Contains(line, "\x00") || strings.ContainsRune(line, utf8.RuneError) && !utf8.Valid(text)
 		lostItsEnd := i == len(lines)-1 && line != "" && text[len(text)-1] == '\n' // ASCII was appended to UTF-16
