@@ -34,14 +34,14 @@ func (l located) info() Info {
 
 // Get returns a block. If the error is none of this package's and none of Config.Check, the disk cannot read it.
 func (s *Store) Get(hash multihash.Multihash) (data []byte, err error) {
-	start := time.Now()
+	start := s.cfg.Now()
 	err = s.withEntry(string(hash), func(e entry) error {
 		name, err := s.nameOf(e)
 		if err != nil {
 			return err
 		}
 		if s.followStream(e) {
-			start = time.Now()
+			start = s.cfg.Now()
 		}
 		file, err := s.fs.Open(s.path(name))
 		if err != nil {
@@ -52,7 +52,7 @@ func (s *Store) Get(hash multihash.Multihash) (data []byte, err error) {
 		if data, err = readData(file, e.section); err != nil {
 			return s.explain(err)
 		}
-		if time.Since(start) >= missTime {
+		if s.cfg.Now().Sub(start) >= missTime {
 			s.startStream(e)
 		}
 

@@ -12,6 +12,7 @@ import (
 
 const (
 	missTime      = 2 * time.Millisecond // a read that takes longer has probably missed the cache of a spinning disk
+	cachedByte    = time.Nanosecond      // no spinning disk delivers a byte so fast
 	minStep       = 1 << 20              // bytes that a stream reads at once
 	maxStep       = 4 << 20
 	maxStepBlocks = 1 << 10
@@ -144,7 +145,9 @@ func (s *Store) run(st *stream) {
 	for st.to < st.goal && !st.hasEnded {
 		from, size := st.to, min(max(st.lead(), minStep), maxStep)
 		r.mu.Unlock()
+		began := s.cfg.Now()
 		passed := s.step(st.pack, from, size)
+		took := s.cfg.Now().Sub(began)
 		r.mu.Lock()
 
 		if r.young == nil || len(r.young) > maxNeighbours {
@@ -156,6 +159,11 @@ func (s *Store) run(st *stream) {
 		}
 		st.hasEnded = len(passed) == 0
 		close(st.stepped)
+		if read := st.to - from; read >= minStep/2 && took < time.Duration(read)*cachedByte {
+			st.stepped = nil // nothing was gained: on a busy processor, any read can look like a miss
+			r.streams = slices.DeleteFunc(r.streams, func(other *stream) bool { return other == st })
+			return
+		}
 		st.stepped = make(chan struct{})
 	}
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/multiformats/go-multihash"
@@ -34,10 +35,13 @@ var (
 	ErrRebuilding = errors.New("pinfold is reading all packs to make a new index of its blocks")
 )
 
-// Config says where a Store keeps its files. No function may be nil.
+// Config says where a Store keeps its files. No function but Now may be nil.
 type Config struct {
 	Dir string // must exist
 	FS  vfs.FS // nil for the real disk
+
+	// Now measures how long reads take. It is nil for the real clock.
+	Now func() time.Time
 
 	// PackSize returns the most bytes of a new pack. A larger block gets a pack of its own.
 	PackSize func() int64
@@ -118,6 +122,9 @@ type Store struct {
 // few other packs must be read, it leaves that to Rebuild.
 func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, lanes: map[Lane]*pack{}}
+	if cfg.Now == nil {
+		s.cfg.Now = time.Now
+	}
 	s.cfg.Check = func() error {
 		if s.isClosed.Load() {
 			return fs.ErrClosed

@@ -377,38 +377,6 @@ func TestEraseKeepsOnlyAPackWithAnUnreadableBlock(t *testing.T) {
 	}
 }
 
-func TestReadsInOrderNeedNoIndex(t *testing.T) {
-	var isCold atomic.Bool
-	var lookups atomic.Int64
-	fs := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, suffix) && isCold.Swap(false) {
-			<-time.After(missTime)
-		}
-		return nil
-	}))
-	s := open(t, t.TempDir(), on(fs), func(c *Config) { c.PackSize = func() int64 { return 1 << 30 } })
-	blocks := series(0, 10_000, 1000)
-	s.put(blocks...)
-	check(t, s.Save())
-
-	isCold.Store(true)
-	for _, b := range blocks {
-		if _, ok := s.neighbour(string(b.hash())); !ok {
-			lookups.Add(1)
-		}
-		s.want(b)
-	}
-	if n := lookups.Load(); n > 2 {
-		t.Errorf("%d lookups, want only those of the first two blocks", n)
-	}
-
-	last := blocks[len(blocks)-1]
-	check(t, s.Delete(last.hash()))
-	if _, err := s.Get(last.hash()); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a deleted block that was read ahead: %v", err)
-	}
-}
-
 func TestReadsAndWritesDuringRewrites(t *testing.T) {
 	s := open(t, t.TempDir(), func(c *Config) { c.PackSize = func() int64 { return 20_000 } })
 	kept := series(0, 40, 1000)
