@@ -161,7 +161,8 @@ func (r Request) next(current, inherited pinset.Pin, to target) (p pinset.Pin, e
 	if r.Keep != KeepAll {
 		p.Name = cmp.Or(p.Name, current.Name)
 	}
-	if p.Name != current.Name && current.Name != "" && strings.TrimSpace(p.Name) == "" {
+	losesName := p.Name != current.Name && current.Name != "" && strings.TrimSpace(p.Name) == ""
+	if losesName && r.Means != Shared { // Kubo lets its clients clear a name
 		return p, pinset.Invalid("the name is empty: people find an item by its name")
 	}
 	return p, r.By.CheckName(p.Name)

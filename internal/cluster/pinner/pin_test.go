@@ -48,6 +48,8 @@ func TestWhatARepeatedPinKeeps(t *testing.T) {
 	}
 	renamed := old
 	renamed.Name = "winter"
+	unnamed := old
+	unnamed.Name = ""
 
 	for _, tc := range []struct {
 		name      string
@@ -58,6 +60,7 @@ func TestWhatARepeatedPinKeeps(t *testing.T) {
 	}{
 		{name: "KeepAll keeps everything, also a former member", want: old, changed: []string{}},
 		{name: "KeepAll changes what the request names", request: Request{Options: named("winter")}, want: renamed, changed: []string{"name"}},
+		{name: "KeepAll lets a client clear the name", request: Request{Options: named("")}, want: unnamed, changed: []string{"name"}},
 		{name: "KeepName keeps only the name", request: Request{Keep: KeepName}, want: pinset.Pin{Name: "holiday"}},
 		{name: "KeepName takes a new name", request: Request{Keep: KeepName, Options: named("winter")}, want: pinset.Pin{Name: "winter"}},
 		{
@@ -99,7 +102,7 @@ func TestAnItemKeepsAName(t *testing.T) {
 	r.peer.WritePin(pinset.Pin{CID: first, Name: "holiday"})
 
 	for _, name := range []string{"", " \t"} {
-		_, err := r.Pin(t.Context(), Request{CID: first, Options: named(name)})
+		_, err := r.Pin(t.Context(), Request{CID: first, Means: Named, Options: named(name)})
 		if got := r.stored(t, first).Name; pinset.KindOf(err) != pinset.KindInvalid || got != "holiday" {
 			t.Errorf("after renaming it to %q, the name is %q: %v", name, got, err)
 		}
