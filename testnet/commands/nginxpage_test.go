@@ -124,8 +124,7 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 			await load(prefix + '/web/items/' + added.at(-1).cid)
 			await new Promise(done => setTimeout(done, 100))
 		}
-		addHere(chosenEntries([new File([await canvas.convertToBlob()], 'b.png')]))
-		await additions`)
+		addHere(chosenEntries([new File([await canvas.convertToBlob()], 'b.png')]))`)
 
 	b.sees("2 of 2")
 	b.check("a thumbnail", `

@@ -132,8 +132,7 @@ func useFiles(b browser, p testnettest.Peer, session string) {
 	b.check("a picture in the folder", `
 		const canvas = new OffscreenCanvas(8, 8)
 		canvas.getContext('2d').fillRect(0, 0, 8, 8)
-		addHere(chosenEntries([new File([await canvas.convertToBlob()], 'b.png')]))
-		await additions`)
+		addHere(chosenEntries([new File([await canvas.convertToBlob()], 'b.png')]))`)
 	b.sees("b.png")
 	b.check("its thumbnail", `
 		let picture
