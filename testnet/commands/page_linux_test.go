@@ -241,7 +241,7 @@ func TestEvictedMemberLeavesFreesTheSpaceAndReturns(t *testing.T) {
 	film := filepath.Join(t.TempDir(), "film")
 	check(t, os.WriteFile(film, testnettest.Random(1<<20), 0o600))
 	alice.Expect(testnettest.Command{Args: "add " + film})
-	bob.prints(`"copies":2`, "--json", "status", "film")
+	bob.prints("is safe", "status") // this rests on alice's report, without which bob keeps his copy
 	home := strings.TrimPrefix(bob.env[0], "HOME=")
 	if !hasFileWith(home, testnettest.Random(1 << 20)[1000:1100]) {
 		t.Fatal("bob's disk lacks the film")
