@@ -233,6 +233,7 @@ const maxContentInRoot = 16 << 10
 // buildFile adds the blocks of a file to params.Dagserv, and returns the root.
 func buildFile(params helpers.DagBuilderParams, chunks chunk.Splitter, l pinset.Layout) (ipld.Node, error) {
 	ahead := &lookahead{Splitter: chunks}
+	defer ahead.reading.Wait()
 	builder, err := params.New(ahead)
 	if err != nil {
 		return nil, err
@@ -269,37 +270,6 @@ func addAboveRawLeaf(builder *helpers.DagBuilderHelper, content []byte) (ipld.No
 		return nil, err
 	}
 	return root, builder.Add(root)
-}
-
-// lookahead is a chunker that can tell whether a file has only one chunk.
-type lookahead struct {
-	chunk.Splitter
-	chunks [][]byte // those that onlyChunk has read
-	err    error    // what came after them
-}
-
-func (l *lookahead) onlyChunk() (content []byte, isAll bool) {
-	for len(l.chunks) < 2 && l.err == nil {
-		if content, l.err = l.Splitter.NextBytes(); l.err == nil {
-			l.chunks = append(l.chunks, content)
-		}
-	}
-	if len(l.chunks) != 1 || l.err != io.EOF {
-		return nil, false
-	}
-	return l.chunks[0], true
-}
-
-func (l *lookahead) NextBytes() ([]byte, error) {
-	if len(l.chunks) > 0 {
-		next := l.chunks[0]
-		l.chunks = l.chunks[1:]
-		return next, nil
-	}
-	if l.err != nil {
-		return nil, l.err
-	}
-	return l.Splitter.NextBytes()
 }
 
 // progressStep is the number of bytes between two progress reports, as in Kubo.
