@@ -177,7 +177,9 @@ func (e entry) openPart() (*os.File, error) {
 	part := e.partName()
 	old, err := e.dir.Lstat(part)
 	if err != nil || !folder.ModeOf(old).IsRegular() || hasOtherNames(old) {
-		_ = e.dir.Remove(part) // if the name stays, OpenFile fails
+		if err == nil {
+			_ = e.dir.Remove(part) // if the name stays, OpenFile fails
+		}
 		return e.dir.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, e.perm(0o644)|0o600)
 	}
 
