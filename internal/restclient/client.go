@@ -78,6 +78,7 @@ func (c *Client) WithCluster(name string) *Client {
 func NewWithDialer(base string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) *Client {
 	transport := &http.Transport{
 		MaxIdleConnsPerHost: 256, IdleConnTimeout: time.Minute, DisableCompression: true,
+		WriteBufferSize: 64 << 10, ReadBufferSize: 64 << 10, // with the default, each piece of a body takes three system calls
 		TLSHandshakeTimeout: 10 * time.Second, ExpectContinueTimeout: time.Second, DialContext: dial,
 	}
 	return &Client{base: base, address: base, http: &http.Client{
