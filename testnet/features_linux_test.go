@@ -119,7 +119,7 @@ func newWideInput(b *testing.B) featureInput {
 func newPinList(b *testing.B) featureInput {
 	var lines strings.Builder
 	for i := range scaled(100_000) {
-		fmt.Fprintf(&lines, `{"cid":"%s","type":2,"name":"item %d","mode":"recursive","max_depth":-1,"replication_factor_min":-1,"replication_factor_max":-1}`+"\n",
+		fmt.Fprintf(&lines, `{"cid":"%s","type":"pin","name":"item %d","mode":"recursive","max_depth":-1,"replication_factor_min":-1,"replication_factor_max":-1}`+"\n",
 			rawCID(fmt.Append(nil, i)), i)
 	}
 	file := filepath.Join(b.TempDir(), "pins.jsonl")
