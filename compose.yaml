@@ -40,7 +40,7 @@ services:
       - pinfold:/data
 
   kubo:
-    image: ipfs/kubo:v0.43.1
+    image: ipfs/kubo:v0.43.2
     restart: unless-stopped
     stop_grace_period: 1m
     healthcheck:

@@ -74,8 +74,7 @@ func (c *call) formatCIDs(f cidForm) error {
 	for _, arg := range c.args {
 		m := struct{ CidStr, Formatted, ErrorMsg string }{CidStr: arg}
 		text, err := f.apply(arg)
-		var bad cidutil.FormatStringError
-		if errors.As(err, &bad) {
+		if _, ok := errors.AsType[cidutil.FormatStringError](err); ok {
 			return out.end(err)
 		}
 

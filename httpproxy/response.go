@@ -21,7 +21,7 @@ import (
 
 // Versions of Kubo and of its repository format that pinfold reports to clients.
 const (
-	kuboVersion = "0.43.1"
+	kuboVersion = "0.43.2"
 	repoVersion = "18"
 )
 
@@ -43,8 +43,7 @@ func (c *call) writeError(err error) {
 		return
 	}
 
-	var text *textError
-	if errors.As(err, &text) {
+	if text, ok := errors.AsType[*textError](err); ok {
 		c.status = text.status
 		http.Error(c.w, text.text, text.status)
 		return
@@ -221,8 +220,7 @@ func errorf(format string, args ...any) error {
 // statusOf returns the HTTP status for an error. It is 500 for most errors, as in Kubo.
 // Errors that Kubo does not have, such as a missing permission, can have another status.
 func statusOf(err error) int {
-	var e *httpserver.StatusError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*httpserver.StatusError](err); ok {
 		return e.Status
 	}
 	switch k := pinset.KindOf(err); k {

@@ -115,8 +115,8 @@ func parseMultiaddr(api string) (endpoint, error) {
 }
 
 func invalidAPI(api string) error {
-	if at := strings.LastIndexByte(api, '@'); at >= 0 { // what comes before can be a password
-		api = "…" + api[at:]
+	if _, host, ok := strings.CutLast(api, "@"); ok { // what comes before can be a password
+		api = "…@" + host
 	}
 	return pinset.Invalid("ipfs api %q: want a multiaddress like %s or /unix/run/ipfs.sock, or a URL like http://127.0.0.1:5001",
 		api, DefaultAPI)

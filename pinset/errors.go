@@ -162,8 +162,7 @@ func Wrap(k Kind, err error, format string, args ...any) error {
 // KindOf returns the kind of the outermost Error in err's chain. Without one, it is
 // KindTimeout for an exceeded deadline, and KindInternal for everything else.
 func KindOf(err error) Kind {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

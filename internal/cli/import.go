@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -126,6 +127,9 @@ const maxIndented = 4 * textfile.MaxLine
 // notJSONLines matches the beginning of an array, or of an indented object.
 var notJSONLines = regexp.MustCompile(`^\s*(?:(\[)|\{\s*\n)`)
 
+// asWritten leaves it to the peer to refuse a pin, because the peer names its line.
+var asWritten = []jsontext.Options{jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true), jsontext.PreserveRawStrings(true)}
+
 // onePerLine puts each pin on one line, as the API needs them.
 func onePerLine(in io.Reader) io.Reader {
 	text := bufio.NewReader(textfile.NewReader(in))
@@ -137,27 +141,27 @@ func onePerLine(in io.Reader) io.Reader {
 
 	return piped(func(w io.Writer) (err error) {
 		limited := &io.LimitedReader{R: text, N: maxIndented}
-		values := json.NewDecoder(limited)
+		values, lines := jsontext.NewDecoder(limited, asWritten...), jsontext.NewEncoder(w, asWritten...)
 		if form[1] != nil {
-			_, err = values.Token() // the array begins
+			_, err = values.ReadToken() // the array begins
 		}
 
-		for err == nil && values.More() {
-			var pin json.RawMessage
-			if err = values.Decode(&pin); err == nil {
-				err = json.NewEncoder(w).Encode(pin)
+		for err == nil && values.PeekKind() != jsontext.KindEndArray && values.PeekKind() != jsontext.KindInvalid {
+			var pin jsontext.Value
+			if pin, err = values.ReadValue(); err == nil {
+				err = lines.WriteValue(pin)
 				limited.N = maxIndented
 			}
 		}
 		if err == nil && form[1] != nil {
-			_, err = values.Token() // the array ends
+			_, err = values.ReadToken() // the array ends
 		}
 
-		_, end := values.Token()
+		_, end := values.ReadToken()
 		if limited.N == 0 {
 			return pinset.Invalid("an item is longer than %s", pinset.FormatSize(maxIndented))
 		}
-		if err == io.EOF || err == nil && end != io.EOF {
+		if errors.Is(err, io.ErrUnexpectedEOF) || err == nil && end != io.EOF {
 			err = errors.New("the file does not end where its JSON does")
 		}
 		return pinset.Wrap(pinset.KindInvalid, err, "read the items")

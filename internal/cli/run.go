@@ -120,8 +120,7 @@ func Run(ctx context.Context, args []string, s Streams) int {
 		return pinset.KindOf(err).Info().Exit
 	}
 
-	var library cli.ExitCoder // urfave/cli v2.27.7 returns an error of this type if the user asks for the help of an unknown command
-	if errors.As(err, &library) {
+	if _, ok := errors.AsType[cli.ExitCoder](err); ok {
 		err = pinset.Invalid("%v", err).WithHint("pinfold help --all")
 	}
 	if failed != nil {

@@ -15,6 +15,8 @@ func TestImportGetsOneItemOnEachLine(t *testing.T) {
 		{"indented on Windows", "{\r\n \"a\": 1\r\n}\r\n{\r\n \"a\": 2\r\n}", both, ""},
 		{"many large items", "[" + large + "," + large + "," + large + "]", strings.Repeat(large+"\n", 3), ""},
 		{"an array without an end", `[{"a":1},{"a":2}`, both, "does not end"},
+		{"a name in Windows-1252", "[{\"a\": \"\xfc\"}]", "{\"a\":\"\xfc\"}\n", ""},
+		{"text after indented items", "{\n\"a\":1}{\"a\":2} x", both, "does not end"},
 		{"two arrays", `[{"a":1},{"a":2}][]`, both, "does not end"},
 		{"an item that is too long", "{\n\"a\":\"" + strings.Repeat("x", maxIndented) + `"}`, "", "longer than 4"},
 	} {

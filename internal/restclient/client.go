@@ -156,13 +156,11 @@ func (c *Client) sendError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return pinset.Wrap(pinset.KindOf(ctx.Err()), ctx.Err(), "send the request to pinfold")
 	}
-	var urlErr *url.Error
-	if errors.As(err, &urlErr) {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		err = urlErr.Err
 	}
 
-	var mine *pinset.Error
-	if errors.As(err, &mine) {
+	if mine, ok := errors.AsType[*pinset.Error](err); ok {
 		return mine // the files in the request's body could not be read
 	}
 

@@ -16,7 +16,7 @@ import (
 )
 
 // Version is the Kubo version in kubo/go.mod.
-const Version = "v0.43.1"
+const Version = "v0.43.2"
 
 // BinaryVariable is the name of an environment variable. If it contains the absolute path of an
 // ipfs program, tests use this program instead of the one with Version.

@@ -19,7 +19,7 @@ import (
 )
 
 // rpcClient is Kubo's JavaScript client.
-const rpcClient = "kubo-rpc-client@6.1.0"
+const rpcClient = "kubo-rpc-client@7.1.0"
 
 // install installs the client into the cache. It skips the test if node or npm is
 // missing.

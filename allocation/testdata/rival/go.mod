@@ -1,6 +1,6 @@
 module github.com/pinfold/pinfold/allocation/testdata/rival
 
-go 1.26.4
+go 1.27.0
 
 require (
 	github.com/ipfs-cluster/ipfs-cluster v1.1.6

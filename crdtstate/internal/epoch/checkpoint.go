@@ -153,7 +153,7 @@ func (s *SetHash) Digest() [32]byte { return sha256.Sum256(s[:]) }
 // expand computes 2 KiB of BLAKE3 output for an entry. A blake3.Hasher would give the same
 // result, but take much longer, because it allocates 16 KiB.
 func (e EntryHash) expand(out *SetHash) {
-	n := guts.CompressChunk(e[:], &guts.IV, 0, 0)
+	n := guts.CompressSlice(e[:], &guts.IV, 0, 0)
 	n.Flags |= guts.FlagRoot
 	const step = guts.MaxSIMD * guts.BlockSize
 	for i := 0; i < len(out); i += step {

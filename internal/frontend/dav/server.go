@@ -162,7 +162,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, owner string) error
 	defer f.Close()
 
 	ranges := r.Header.Get("Range")
-	if strings.Contains(ranges, ",") { // in Go 1.26, http.ServeContent would read several ranges in a goroutine that outlives it
+	if strings.Contains(ranges, ",") { // in Go 1.27, http.ServeContent would read several ranges in a goroutine that outlives it
 		r = r.Clone(r.Context())
 		r.Header.Del("Range")
 	}

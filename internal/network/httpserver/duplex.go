@@ -98,7 +98,7 @@ func (d *Duplex) drain() error {
 }
 
 // closeAfterResponse makes net/http close the connection after the last chunk and the trailers. Once the
-// headers are sent, the only way in Go 1.26 to ask for that is to exceed a MaxBytesReader of net/http's
+// headers are sent, the only way in Go 1.27 to ask for that is to exceed a MaxBytesReader of net/http's
 // own writer.
 func closeAfterResponse(w http.ResponseWriter) {
 	if wrapper, ok := w.(interface{ Unwrap() http.ResponseWriter }); ok {

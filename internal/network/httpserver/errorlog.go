@@ -12,7 +12,7 @@ func errorLog(to *slog.Logger) *log.Logger { return log.New(errorWriter{to}, "",
 type errorWriter struct{ log *slog.Logger }
 
 // Write warns only of the server's own trouble. Any port scanner can cause the other messages, and
-// In Go 1.26, net/http tells them apart only by their text.
+// net/http tells them apart only by their text.
 func (w errorWriter) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	if strings.Contains(text, "panic serving") || strings.HasPrefix(text, "http: Accept error") {
