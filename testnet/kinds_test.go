@@ -197,9 +197,8 @@ func expectOnDisks(t *testing.T, d *kindtest.Data, onDisks map[string]int) {
 		want = 1
 	}
 	for _, b := range d.Living {
-		name := string(b.Cid().Hash())
-		if onDisks[name] < want {
-			t.Errorf("%s: %d disks have the block %s, want %d", d.Name, onDisks[name], b.Cid(), want)
+		if disks := onDisks[string(b.Cid().Hash())]; disks < want {
+			t.Errorf("%s: %d disks have the block %s, want %d", d.Name, disks, b.Cid(), want)
 			return
 		}
 	}
