@@ -104,7 +104,10 @@ func (k *ownedKubo) round(rnd *rand.Rand) {
 		}
 	}
 	soon(func() {
-		for range k.node.GC(ctx) { // it fails if Kubo dies
+		for _, err := range k.node.GC(ctx) {
+			if err != nil { // Kubo has died
+				return
+			}
 		}
 	})
 

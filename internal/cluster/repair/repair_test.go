@@ -240,7 +240,10 @@ func TestVerifyNamesWhatTheNodeHasFoundLostBefore(t *testing.T) {
 		}
 
 		found := 0
-		for range n.Verify(t.Context()) {
+		for _, err := range n.Verify(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			found++
 		}
 		if found != want {

@@ -370,7 +370,8 @@ func TestEraseKeepsOnlyAPackWithAnUnreadableBlock(t *testing.T) {
 	if isOnDisk(deadBeside) || s.Usage().Dead != 0 {
 		t.Errorf("dead bytes stay after the repair: %+v", s.Usage())
 	}
-	for b := range s.All(t.Context()) {
+	for b, err := range s.All(t.Context()) {
+		check(t, err)
 		if b.Stored.Unix() != 1 {
 			t.Errorf("a rewrite has changed the age of a block to %s", b.Stored)
 		}
