@@ -43,7 +43,9 @@ func (l *lookahead) NextBytes() ([]byte, error) {
 		l.read()
 	}
 	if len(l.chunks) == 0 {
-		return nil, l.err
+		err := l.err
+		l.err = nil // Kubo reports progress again for each read at the end
+		return nil, err
 	}
 
 	next := l.chunks[0]
