@@ -65,7 +65,8 @@ func Build() (string, error) {
 		return "", fmt.Errorf("download %s: %w, sum %q, want %q: %s", modulePath, err, module.Sum, moduleSum, module.Error)
 	}
 
-	build := exec.Command("go", "build", "-C", module.Dir, "-o", exe, "./cmd/ipfs-cluster-service")
+	// Without the tag, its version of cockroachdb/swiss refuses Go 1.27. The next one allows it with the same code.
+	build := exec.Command("go", "build", "-C", module.Dir, "-tags", "untested_go_version", "-o", exe, "./cmd/ipfs-cluster-service")
 	build.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-mod=readonly")
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", modulePath, err, out)
