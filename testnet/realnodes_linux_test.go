@@ -92,6 +92,8 @@ type realCluster struct {
 	source   *kubotest.Daemon   // a stranger who has the items that are pinned by CID
 	origin   string             // address of source
 	items    int                // number of small items so far
+
+	inTrash map[int]int // for each member, the wrappers that its Kubo keeps for the large file
 }
 
 func newRealCluster(b *testing.B, who contender) *realCluster {
@@ -109,6 +111,7 @@ func (c *realCluster) measureAll() []figure {
 	c.startNodes(2)
 	c.grow(c.b, 2)
 	large := c.secondCopy()
+	c.inTrash = map[int]int{0: c.smallPins(0), 1: c.smallPins(1)}
 
 	c.rivalSettings["consensus.crdt.batching.max_batch_size"] = 0 // see oneByOne
 	c.startNodes(3)
@@ -286,7 +289,7 @@ func (c *realCluster) smallPins(member int) int {
 	if !c.embedded {
 		list, err := c.request(http.MethodPost, rpcURL(c.nodes[member], "pin/ls?type=recursive"), nil)
 		must(c.b, err)
-		return bytes.Count(list, []byte(`"bafk`)) + bytes.Count(list, []byte(`"bafyq`)) // the second are wrappers
+		return bytes.Count(list, []byte(`"bafk`)) + bytes.Count(list, []byte(`"bafyq`)) - c.inTrash[member] // the second are wrappers
 	}
 
 	match := pinnedMetric.FindSubmatch(c.askPeer(member, "/metrics"))
