@@ -173,6 +173,15 @@ func (c Caller) Listed(asked *string) (owner string, restricted bool, err error)
 	return "", false, nil
 }
 
+// OnlyOwner is like Listed, and returns nil for the pins of all owners.
+func (c Caller) OnlyOwner(asked *string) (*string, error) {
+	owner, only, err := c.Listed(asked)
+	if !only {
+		return nil, err
+	}
+	return &owner, err
+}
+
 // Changed returns the owner of the pins that the request changes. Only admins can choose
 // another owner than that of their token. asked is the parameter "owner", or nil.
 func (c Caller) Changed(asked *string) (owner string, err error) {

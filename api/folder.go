@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // FolderPage is a part of a folder, or of the results of a search in it.
@@ -32,3 +34,12 @@ type NewVersion struct {
 	WasNumber   int       `json:"was_number,omitempty"`   // the number that it had, if its content has returned
 	Renamed     []string  `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
 }
+
+// VersionRef names the pin of a version.
+type VersionRef struct {
+	CID   string `json:"cid"`
+	Owner string `json:"owner,omitempty"`
+}
+
+// RefOf returns the VersionRef of a pin.
+func RefOf(p pinset.Pin) VersionRef { return VersionRef{p.CID.String(), p.Owner} }

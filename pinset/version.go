@@ -185,3 +185,31 @@ func (c FileChanges) String() string {
 	}
 	return cmp.Or(strings.Join(parts, ", "), "the same files")
 }
+
+// SameCID reports whether two CIDs are defined, and differ at most in their CID version.
+func SameCID(a, b cid.Cid) bool { return a.Defined() && b.Defined() && V1(a) == V1(b) }
+
+// Find returns the position of the version with a CID, or -1.
+func (it Item) Find(k cid.Cid) int {
+	return slices.IndexFunc(it.Versions, func(v Pin) bool { return SameCID(v.CID, k) })
+}
+
+// NumberOf returns the number of the version with a CID, or 0.
+func (it Item) NumberOf(k cid.Cid) int {
+	if i := it.Find(k); i >= 0 {
+		return it.Versions[i].VersionNumber()
+	}
+	return 0
+}
+
+// Base returns the version from which version i was made. That is not always the one before it: compared with a
+// version that was made at the same time, version i would seem to have removed the files that the other one has
+// added. i must be at least 1.
+func (it Item) Base(i int) Pin {
+	for _, v := range slices.Backward(it.Versions[:i]) {
+		if it.Versions[i].Includes(v) {
+			return v
+		}
+	}
+	return it.Versions[i-1]
+}

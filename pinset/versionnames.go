@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/dustin/go-humanize/english"
 )
@@ -43,4 +44,21 @@ func HasOtherVersion(ctx context.Context, state PinFinder, key ItemKey, numbers 
 		}
 	}
 	return false
+}
+
+// MaxNamedPaths is the number of paths that a message names.
+const MaxNamedPaths = 10
+
+// NamePaths returns a text such as `"a.jpg", "b.jpg" and 3 more`, given at least the first of all paths.
+func NamePaths(first []string, all int) string {
+	var names []string
+	for _, path := range first[:min(len(first), MaxNamedPaths)] {
+		names = append(names, strconv.Quote(path))
+	}
+
+	text := strings.Join(names, ", ")
+	if more := all - len(names); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,7 +19,7 @@ func reportChanged(c *cli.Context, running *restclient.Client, root string, path
 	if len(paths) == 0 || c.Bool("only-hash") {
 		return nil
 	}
-	r := cluster.ChangedReport{CID: parseCID(root)}
+	r := folders.ChangedReport{CID: parseCID(root)}
 	for _, at := range paths {
 		r.Paths = append(r.Paths, []byte(at))
 	}
@@ -29,7 +29,7 @@ func reportChanged(c *cli.Context, running *restclient.Client, root string, path
 		r.Owner = &status.Pins[i].Owner
 	}
 	if err == nil {
-		_, err = restclient.Call(c.Context, running, cluster.ReportChanged, r)
+		_, err = restclient.Call(c.Context, running, folders.ReportChanged, r)
 	}
 	return pinset.Wrap(pinset.KindOf(err), err, "record that %q changed while it was read", path.Join(root, paths[0]))
 }
@@ -49,7 +49,7 @@ func checkSteady(c *cli.Context, running *restclient.Client, saved ...string) er
 
 	mixed := 0
 	for _, root := range roots {
-		changed, err := restclient.Call(c.Context, running, cluster.ListChanged, cluster.ChangedQuery{CID: root})
+		changed, err := restclient.Call(c.Context, running, folders.ListChanged, folders.ChangedQuery{CID: root})
 		if err != nil {
 			return fmt.Errorf("check that no file changed while it was stored: %w", err)
 		}
@@ -62,7 +62,7 @@ func checkSteady(c *cli.Context, running *restclient.Client, saved ...string) er
 }
 
 // printChanged warns of the changed files at or below the saved paths, and returns their number.
-func printChanged(c *cli.Context, changed cluster.ChangedFiles, saved []string) (n int) {
+func printChanged(c *cli.Context, changed folders.ChangedFiles, saved []string) (n int) {
 	for _, f := range changed.Files {
 		at := string(f.Path)
 		if !slices.ContainsFunc(saved, func(dir string) bool { return dir == "" || strings.HasPrefix(at+"/", dir+"/") }) {

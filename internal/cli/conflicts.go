@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -60,11 +60,11 @@ func conflictText(item pinset.Item, i int) string {
 // unmergedFiles names the files of a version that the newest one lacks, after an introduction. It
 // returns "" if none are known.
 func unmergedFiles(c *cli.Context, running *restclient.Client, v pinset.Pin, introduction string) string {
-	files, err := restclient.Call(c.Context, running, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: v.CID, Owner: &v.Owner, Unmerged: true})
+	files, err := restclient.Call(c.Context, running, items.ListOnlyFiles, items.OnlyQuery{CID: v.CID, Owner: &v.Owner, Unmerged: true})
 	if err != nil || files.Count == 0 {
 		return ""
 	}
-	return introduction + files.String()
+	return introduction + pinset.NamePaths(files.Paths, files.Count)
 }
 
 // warnOfReplacedConflicts says so if new data comes after versions that nobody has merged.
@@ -129,7 +129,7 @@ func confirmRemoval(c *cli.Context, running *restclient.Client, r pinset.Removal
 		return nil // the removal itself reports a missing pin, and a conflict
 	}
 
-	files, err := restclient.Call(c.Context, running, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: r.CID, Owner: &r.Owner})
+	files, err := restclient.Call(c.Context, running, items.ListOnlyFiles, items.OnlyQuery{CID: r.CID, Owner: &r.Owner})
 	warning := files.Warning()
 	if err != nil || warning == "" {
 		return err

@@ -9,8 +9,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
@@ -31,7 +31,7 @@ func deletedCommand() *cli.Command {
 }
 
 // findFileQuery returns the item and the path in it that the first argument stands for.
-func findFileQuery(c *cli.Context, running *restclient.Client) (q cluster.FileQuery, err error) {
+func findFileQuery(c *cli.Context, running *restclient.Client) (q items.FileQuery, err error) {
 	path, named, err := findVersions(c, running, c.Args().First())
 	if err != nil {
 		return q, err
@@ -49,19 +49,19 @@ func findFileQuery(c *cli.Context, running *restclient.Client) (q cluster.FileQu
 }
 
 // listFileVersions lists the versions of an item in which a file has changed.
-func listFileVersions(c *cli.Context, running *restclient.Client, q cluster.FileQuery) error {
-	versions, err := restclient.Call(c.Context, running, cluster.ListFileVersions, q)
+func listFileVersions(c *cli.Context, running *restclient.Client, q items.FileQuery) error {
+	versions, err := restclient.Call(c.Context, running, items.ListFileVersions, q)
 	if err != nil {
 		return err
 	}
 
-	versions = slices.DeleteFunc(versions, func(v cluster.FileVersion) bool { return v.Change == "absent" || v.Change == "same" })
+	versions = slices.DeleteFunc(versions, func(v items.FileVersion) bool { return v.Change == "absent" || v.Change == "same" })
 	if len(versions) == 0 {
 		item := strings.TrimSuffix(strings.TrimRight(c.Args().First(), "/"), "/"+q.Path)
 		return pinset.NotFound("no version has %q", q.Path).WithHint("list the deleted files: %s", pinset.DoPinDeleted.With(shell.Quote(item)))
 	}
 
-	return show(c, versions, func(c *cli.Context, versions []cluster.FileVersion) {
+	return show(c, versions, func(c *cli.Context, versions []items.FileVersion) {
 		last := 0
 		for _, v := range versions {
 			bytes := "-"
@@ -92,7 +92,7 @@ func listDeleted(c *cli.Context, running *restclient.Client) error {
 	warnOfConflicts(c, running, itemOf(versions))
 
 	options := saveOptionsOf(c, running)
-	found, err := restclient.Call(c.Context, running, cluster.ListDeleted, q)
+	found, err := restclient.Call(c.Context, running, items.ListDeleted, q)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func listDeleted(c *cli.Context, running *restclient.Client) error {
 	return err
 }
 
-func printDeleted(c *cli.Context, files []cluster.DeletedFile) {
+func printDeleted(c *cli.Context, files []items.DeletedFile) {
 	if len(files) == 0 {
 		fmt.Fprintln(c.App.ErrWriter, "no deleted files were found")
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
@@ -36,7 +36,7 @@ func diffVersions(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 
-	q := cluster.DiffQuery{FileQuery: at}
+	q := items.DiffQuery{FileQuery: at}
 	for i, arg := range c.Args().Tail() {
 		v, err := versionNamed(c, versions, arg)
 		switch {
@@ -50,11 +50,11 @@ func diffVersions(c *cli.Context, running *restclient.Client) error {
 		}
 	}
 
-	diff, err := restclient.Call(c.Context, running, cluster.DiffVersions, q)
+	diff, err := restclient.Call(c.Context, running, items.DiffVersions, q)
 	if err != nil {
 		return err
 	}
-	return show(c, diff.Files, func(c *cli.Context, files []cluster.FileChange) {
+	return show(c, diff.Files, func(c *cli.Context, files []items.FileChange) {
 		for _, f := range files {
 			name := cmp.Or(f.File.Name, c.Args().First()) // a file has no name if it is the whole version
 			if f.From != "" {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,7 +29,7 @@ func findFilesCommand() *cli.Command {
 }
 
 func findFiles(c *cli.Context, running *restclient.Client) error {
-	q := cluster.FindQuery{Pattern: c.Args().First(), AllVersions: c.Bool("all-versions"), Larger: c.String("larger")}
+	q := items.FindQuery{Pattern: c.Args().First(), AllVersions: c.Bool("all-versions"), Larger: c.String("larger")}
 	if c.IsSet("owner") {
 		q.Owner = new(c.String("owner"))
 	}
@@ -48,7 +48,7 @@ func findFiles(c *cli.Context, running *restclient.Client) error {
 	}
 
 	var files, unread int
-	_, err := forEach(restclient.Stream(c.Context, running, cluster.FindFiles, q), func(f cluster.Found) error {
+	_, err := forEach(restclient.Stream(c.Context, running, items.FindFiles, q), func(f items.Found) error {
 		if f.File == nil {
 			unread++
 			printProblem(c.App.ErrWriter, "warning", oneLine(fmt.Sprintf("cannot search all of %q, version %s: %s", f.Item, f.VersionRanges(), f.Unread)))
@@ -72,7 +72,7 @@ func findFiles(c *cli.Context, running *restclient.Client) error {
 	return nil
 }
 
-func printFound(c *cli.Context, f cluster.Found, isFirst bool) error {
+func printFound(c *cli.Context, f items.Found, isFirst bool) error {
 	if c.Bool("json") {
 		return printJSON(c, f)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
@@ -81,7 +82,7 @@ func checkOwnFolder(c *cli.Context, running *restclient.Client, at api.FolderCha
 	if err != nil || len(pinset.DefaultPins(status.Pins)) == 0 {
 		return err
 	}
-	return cluster.CheckChangeable(pinset.Pin{CID: at.CID, Owner: at.Owner}, "")
+	return folders.CheckChangeable(pinset.Pin{CID: at.CID, Owner: at.Owner}, "")
 }
 
 // statInFolder describes the entry that findInFolder has returned for arg.
@@ -326,7 +327,7 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, args []string
 	}
 
 	for i, at := range changes {
-		made, err := restclient.Call(c.Context, running, cluster.RemoveFromFolder, at)
+		made, err := restclient.Call(c.Context, running, folders.RemoveFromFolder, at)
 		if err != nil {
 			return err
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
@@ -44,13 +45,13 @@ func listVersions(c *cli.Context, running *restclient.Client) error {
 		return listFileVersions(c, running, at)
 	}
 
-	q := cluster.VersionQuery{CID: at.CID, Owner: at.Owner, Compare: c.Duration("compare")}
-	versions, err := restclient.Call(c.Context, running, cluster.ListVersions, q)
+	q := items.VersionQuery{CID: at.CID, Owner: at.Owner, Compare: c.Duration("compare")}
+	versions, err := restclient.Call(c.Context, running, items.ListVersions, q)
 	if err != nil {
 		return err
 	}
 
-	return show(c, versions, func(c *cli.Context, versions []cluster.Version) {
+	return show(c, versions, func(c *cli.Context, versions []items.Version) {
 		for i, v := range versions {
 			what := "changes unknown"
 			if i == 0 {
@@ -80,7 +81,7 @@ func itemOf(versions []pinset.Pin) pinset.Item {
 
 // allVersionsOf returns all versions of a pin's item, the oldest first.
 func allVersionsOf(c *cli.Context, running *restclient.Client, id cid.Cid, owner *string) (pins []pinset.Pin, err error) {
-	versions, err := restclient.Call(c.Context, running, cluster.ListVersions, cluster.VersionQuery{CID: id, Owner: owner})
+	versions, err := restclient.Call(c.Context, running, items.ListVersions, items.VersionQuery{CID: id, Owner: owner})
 	for _, v := range versions {
 		pins = append(pins, v.Pin)
 	}
@@ -111,7 +112,7 @@ func mergeVersions(c *cli.Context, running *restclient.Client) error {
 		return pinset.Invalid("%s: this command needs an item without a path", arg)
 	}
 
-	made, err := restclient.Call(c.Context, running, cluster.MergeVersion, cluster.MergeQuery{CID: at.CID, Owner: at.Owner})
+	made, err := restclient.Call(c.Context, running, folders.MergeVersion, folders.MergeQuery{CID: at.CID, Owner: at.Owner})
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -40,7 +40,7 @@ func withdraw(c *cli.Context, running *restclient.Client, arg string) error {
 	if err := w.findPath(); err != nil {
 		return err
 	}
-	found, err := restclient.Call(c.Context, w.running, cluster.GetWithdrawal, w.at)
+	found, err := restclient.Call(c.Context, w.running, folders.GetWithdrawal, w.at)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (w *withdrawal) findPath() error {
 	return err
 }
 
-func (w *withdrawal) question(found cluster.Withdrawal) string {
+func (w *withdrawal) question(found folders.Withdrawal) string {
 	text := fmt.Sprintf("This takes %q out of %s of %q, which get new CIDs.", w.at.Path, versionList(found.Having), w.newest.Title())
 	if w.newest.IsFollowedFolder() || w.isAddedFolder() {
 		text += " It stays on your disk, and is ignored from now on."
@@ -135,8 +135,8 @@ func (w *withdrawal) sharesOf(versions []pinset.Pin) (all []gateway.Share) {
 }
 
 // run repeats the request until the old versions are gone, or wait only for members that are offline.
-func (w *withdrawal) run() (left cluster.Withdrawal, err error) {
-	endpoint := cluster.Withdraw
+func (w *withdrawal) run() (left folders.Withdrawal, err error) {
+	endpoint := folders.Withdraw
 	if w.newest.Type().Purpose == pinset.PurposeSource {
 		endpoint = follow.Withdraw
 	}

@@ -8,9 +8,10 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -19,22 +20,22 @@ import (
 type remains struct {
 	Item    string             `json:"item"`
 	Path    string             `json:"path"`
-	Left    cluster.Withdrawal `json:"left"`
+	Left    folders.Withdrawal `json:"left"`
 	Removed []pinset.Pin       `json:"removed"`        // versions of the item in the trash
 	Others  []pinset.Pin       `json:"removed_others"` // those of other items
 	Holders []peer.ID          `json:"holders"`        // members that have Removed in their trash
 	Unasked bool               `json:"unasked"`        // whether a member that is offline can have a removed version
-	Traces  cluster.Traces     `json:"traces"`
+	Traces  items.Traces       `json:"traces"`
 }
 
-func (w *withdrawal) findRemains(left cluster.Withdrawal) (remains, error) {
+func (w *withdrawal) findRemains(left folders.Withdrawal) (remains, error) {
 	out := remains{Item: w.newest.Title(), Path: w.at.Path, Left: left}
 	all, err := w.removedPins()
 	if err != nil {
 		return out, err
 	}
 
-	q := cluster.TraceQuery{Path: w.at.Path}
+	q := items.TraceQuery{Path: w.at.Path}
 	for _, v := range left.Having {
 		q.Versions.Own = append(q.Versions.Own, v.CID)
 	}
@@ -48,7 +49,7 @@ func (w *withdrawal) findRemains(left cluster.Withdrawal) (remains, error) {
 			q.Versions.Other = append(q.Versions.Other, r.Pin.CID)
 		}
 	}
-	out.Traces, err = restclient.Call(w.c.Context, w.running, cluster.FindTraces, q)
+	out.Traces, err = restclient.Call(w.c.Context, w.running, items.FindTraces, q)
 
 	for _, r := range all {
 		switch {
@@ -83,7 +84,7 @@ func (w *withdrawal) isOwn(r history.Removed) bool { return r.Pin.ItemKey() == w
 func isStored(r history.Removed) bool { return len(r.Holders)+r.Garbage > 0 }
 
 // report says what still has the content, and whose turn it is. had are the versions that had the path at first.
-func (w *withdrawal) report(had []pinset.Pin, left cluster.Withdrawal) error {
+func (w *withdrawal) report(had []pinset.Pin, left folders.Withdrawal) error {
 	r, err := w.findRemains(left)
 	if err != nil {
 		return err
@@ -138,7 +139,7 @@ func (w *withdrawal) stepsToDelete(r remains) []string {
 	}
 }
 
-func (w *withdrawal) unfinished(left cluster.Withdrawal) error {
+func (w *withdrawal) unfinished(left folders.Withdrawal) error {
 	switch {
 	case len(left.Unread) > 0:
 		return pinset.Errorf(pinset.KindUnavailable, "%s could not be read, and may still have %q", count(len(left.Unread), "version"), w.at.Path).

@@ -39,7 +39,7 @@ func (c *Cluster) AddCARs(ctx context.Context, dir files.Directory, opts pinset.
 			}
 		}
 		if err != nil {
-			yield(pinset.Added{}, c.addError(err))
+			yield(pinset.Added{}, c.ExplainAddError(err))
 		}
 	}
 }

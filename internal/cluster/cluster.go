@@ -78,6 +78,7 @@ type Cluster struct {
 	splitter Splitter // nil in a peer that cannot split pins
 	paths    Paths    // can be nil
 	changing pinLocks
+	acting   pinLocks // by the IDs of items; see LockItems
 	removals removalGuard
 	salts    allocation.Balancer
 

@@ -22,7 +22,6 @@
 //   - An acknowledged pin is on this peer's disk.
 //   - Added data is protected from garbage collection before its CID is returned.
 //
-// A new version counts as including all that its author knows. So folder.go merges an item's conflicts
-// before it changes a file, and Unpin removes neither side of a conflict unless it is told to.
-// pinset/item.go alone says which pins form an item.
+// A new version counts as including all that its author knows. So Unpin removes neither side of a conflict
+// unless it is told to. pinset/item.go alone says which pins form an item.
 package cluster

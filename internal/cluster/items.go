@@ -202,3 +202,42 @@ func (c *Cluster) asImportedItem(p pinset.Pin, existing []pinset.Pin) pinset.Pin
 	p.Owner = p.Item.FurtherOwner()
 	return p
 }
+
+// CheckSameItem refuses a version whose CID its owner has pinned as another item.
+func CheckSameItem(p, old pinset.Pin) error {
+	if old.ItemKey() != p.ItemKey() {
+		return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
+			WithHint("remove one of the two items instead")
+	}
+	return nil
+}
+
+// ProtectVersion pins a new version on the IPFS node, which must have all its blocks, and returns the owner for its
+// pin. size is what counts towards the disk quota, in bytes. The caller must call settled after it has written the pin.
+func (c *Cluster) ProtectVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, settled func(), err error) {
+	existing, err := c.state.PinsOf(ctx, p.CID)
+	if err == nil && p.Type().Purpose != pinset.PurposeSource {
+		p.Owner, err = c.versionOwner(p, existing)
+	}
+	if old, exists := pinBy(existing, p.Owner); err == nil && exists {
+		err = CheckSameItem(p, old)
+	}
+
+	name := c.tracker.PinName(p.Name)
+	if err == nil {
+		err = c.node.PinAdded(ctx, p.CID, name, c.tracker.BaseOf(p.CID, p.PlacementKey))
+	}
+	if err != nil {
+		return "", nil, err
+	}
+
+	settled, err = c.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, PlacementKey: p.PlacementKey})
+	if err != nil {
+		return "", nil, err
+	}
+	if err := c.node.Sync(ctx); err != nil {
+		settled()
+		return "", nil, err
+	}
+	return p.Owner, settled, nil
+}

@@ -50,7 +50,7 @@ func TestAddingNeverChangesAnotherItem(t *testing.T) {
 				if got := alice.Allocate(it.Pin); !slices.Equal(got, alice.Allocate(first)) {
 					t.Errorf("%q is on %v, and the first item on %v", it.Pin.Name, got, alice.Allocate(first))
 				}
-				if versions := memberstest.Value(alice.Versions(t.Context(), k, &it.Pin.Owner, 0)); len(versions) != 1 {
+				if versions := alice.VersionsWith(k, &it.Pin.Owner); len(versions) != 1 {
 					t.Errorf("%q has the versions %v", it.Pin.Name, versions)
 				}
 			}
@@ -66,7 +66,7 @@ func TestUploadsWithOneNameStayApart(t *testing.T) {
 	alice := clustertest.New(t, 2).Peers[0]
 	for _, photo := range []string{"a", "b"} {
 		added := memberstest.Value(clustertest.AddFiles(t, alice, clustertest.Dir(photo), pinset.AddOptions{From: "web page", NoVersion: true}, pinset.Pin{Name: "IMG_0001.jpg"}))
-		if versions := memberstest.Value(alice.Versions(t.Context(), added[0].CID, nil, 0)); len(versions) != 1 {
+		if versions := alice.VersionsWith(added[0].CID, nil); len(versions) != 1 {
 			t.Errorf("photo %s has the versions %v", photo, versions)
 		}
 	}

@@ -95,9 +95,9 @@ func (c *Cluster) discountShared(ctx context.Context, items map[mirroredItem][]m
 			}
 		}
 
-		s := newSizer(ctx, c.fetcher, roots)
+		s := NewSizer(ctx, c.fetcher, roots)
 		for i := len(sorted) - 1; i > 0 && ctx.Err() == nil; i-- {
-			added, err := s.added(ctx, roots[i], roots[:i])
+			added, err := s.Added(ctx, roots[i], roots[:i])
 			if err != nil || added >= sorted[i].size {
 				continue
 			}

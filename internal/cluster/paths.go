@@ -68,7 +68,7 @@ func (c *Cluster) unpinAliases(ctx context.Context, target pinset.Pin, r pinset.
 		switch {
 		case err != nil:
 			return target, change, err
-		case !alias.IsAlias() || !sameCID(data, target.CID):
+		case !alias.IsAlias() || !pinset.SameCID(data, target.CID):
 		case alias.Name != target.Name && alias.Type().Purpose != pinset.PurposeList:
 			return target, change, pinset.Errorf(pinset.KindConflict, "nothing was removed: several items lead to %s", target.CID).
 				WithHint("use the address of the one you mean, as in: %s", pinset.DoPinRm.With(target.Address))

@@ -9,6 +9,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -82,7 +83,7 @@ func (c *Cluster) Stat(ctx context.Context, path string) (pinset.Link, error) {
 // because it holds the data or because the members do not.
 func (c *Cluster) RemoteReader(ctx context.Context, path string) ipld.DAGService {
 	root := rootOf(path)
-	if !root.Defined() || c.holds(ctx, root) || !c.isPinnedAddress(ctx, path) && !c.fetcher.OnMembers(ctx, root) {
+	if !root.Defined() || c.HasCopy(ctx, root) || !c.isPinnedAddress(ctx, path) && !c.fetcher.OnMembers(ctx, root) {
 		return nil
 	}
 	return c.fetcher.Reader(ctx, root)
@@ -116,7 +117,7 @@ func (c *Cluster) isPinnedAddress(ctx context.Context, path string) bool {
 // directory at an IPFS path, so that the node can read it. In the background, it keeps trying
 // until ctx ends, because all holders can be offline when a user starts to read.
 func (c *Cluster) ConnectForPath(ctx context.Context, path string) {
-	if root := rootOf(path); root.Defined() && !c.holds(ctx, root) {
+	if root := rootOf(path); root.Defined() && !c.HasCopy(ctx, root) {
 		c.fetcher.ConnectForReading(ctx, root)
 	}
 }
@@ -129,7 +130,8 @@ func (c *Cluster) Suspect(ctx context.Context, path string) {
 	}
 }
 
-func (c *Cluster) holds(ctx context.Context, root cid.Cid) bool {
+// HasCopy reports whether this peer holds all of a DAG.
+func (c *Cluster) HasCopy(ctx context.Context, root cid.Cid) bool {
 	l, err := c.tracker.Local(ctx, root)
 	return err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive
 }
@@ -138,4 +140,9 @@ func (c *Cluster) holds(ctx context.Context, root cid.Cid) bool {
 func rootOf(path string) cid.Cid {
 	at, _ := pinset.ParseExactAddress(path) // the root is cid.Undef after an error
 	return at.Root
+}
+
+// TreeOf returns the DAG below a root, which it reads as Open does.
+func (c *Cluster) TreeOf(ctx context.Context, root cid.Cid) dagwalk.Tree {
+	return dagwalk.Tree{DAG: c.fetcher.Reader(ctx, root), Root: root}
 }

@@ -250,7 +250,7 @@ func (c *Cluster) asRestored(ctx context.Context, p pinset.Pin) (pinset.Pin, err
 	}
 	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())
 	hasItsNumber := func(v pinset.Pin) bool {
-		return v.Number == p.Number && maps.Equal(v.Seen, p.Seen) && !sameCID(v.CID, p.CID) && !v.IsRewritten()
+		return v.Number == p.Number && maps.Equal(v.Seen, p.Seen) && !pinset.SameCID(v.CID, p.CID) && !v.IsRewritten()
 	}
 	if slices.ContainsFunc(item.Versions, hasItsNumber) {
 		p.Seen = maps.Clone(p.Seen)
@@ -304,7 +304,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
-		noteReplaced(ctx, c.finishReplacements(ctx))
+		noteReplaced(ctx, c.FinishReplacements(ctx))
 
 		pause = expiryInterval
 		now := c.members.CorrectedNow()

@@ -14,9 +14,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// sizer measures what some versions of an item add to others. It reads only where they differ, each block once,
+// Sizer measures what some versions of an item add to others. It reads only where they differ, each block once,
 // and takes the size of a leaf from its parent if it can. So it also works on a member without a copy.
-type sizer struct {
+type Sizer struct {
 	mu     sync.Mutex
 	blocks map[cid.Cid]sizedBlock
 }
@@ -27,9 +27,9 @@ type sizedBlock struct {
 	links  []pinset.Link
 }
 
-// newSizer returns a sizer for some versions, which works until ctx ends.
-func newSizer(ctx context.Context, fetcher *fetch.Fetcher, roots []cid.Cid) *sizer {
-	s := &sizer{blocks: map[cid.Cid]sizedBlock{}}
+// NewSizer returns a Sizer for some versions, which works until ctx ends.
+func NewSizer(ctx context.Context, fetcher *fetch.Fetcher, roots []cid.Cid) *Sizer {
+	s := &Sizer{blocks: map[cid.Cid]sizedBlock{}}
 	for _, root := range roots {
 		s.blocks[root] = sizedBlock{source: fetcher.Reader(browse.Mark(ctx, browse.Items), root)}
 	}
@@ -39,9 +39,9 @@ func newSizer(ctx context.Context, fetcher *fetch.Fetcher, roots []cid.Cid) *siz
 // allOthers stands for a folder that contains the versions with which one is compared.
 var allOthers = cid.NewCidV1(cid.DagProtobuf, []byte("\x00\x06others"))
 
-// added returns the size of the blocks that a version has, and the others lack. It is an upper bound, as
+// Added returns the size of the blocks that a version has, and the others lack. It is an upper bound, as
 // that of dagwalk.Added.
-func (s *sizer) added(ctx context.Context, root cid.Cid, others []cid.Cid) (uint64, error) {
+func (s *Sizer) Added(ctx context.Context, root cid.Cid, others []cid.Cid) (uint64, error) {
 	var links []pinset.Link
 	for _, k := range others {
 		links = append(links, pinset.Link{CID: k, Size: math.MaxInt64}) // so that all roots are read first
@@ -54,7 +54,7 @@ func (s *sizer) added(ctx context.Context, root cid.Cid, others []cid.Cid) (uint
 	})
 }
 
-func (s *sizer) read(ctx context.Context, k cid.Cid) ([]pinset.Link, uint64, error) {
+func (s *Sizer) read(ctx context.Context, k cid.Cid) ([]pinset.Link, uint64, error) {
 	s.mu.Lock()
 	b := s.blocks[k]
 	s.mu.Unlock()

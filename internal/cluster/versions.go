@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -10,67 +9,16 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/browse"
-	"github.com/pinfold/pinfold/internal/cluster/fetch"
-	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Version is one version of an item.
-type Version struct {
-	Pin     pinset.Pin          `json:"pin"`
-	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
-	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version that it was made from; missing for the first one, and if the data could not be read in time
-
-	// Alone is the size in bytes of the blocks that no other version has, which is what removing this version frees. It is
-	// an upper bound, because other items can have them, too. It is missing if the data could not be read in time.
-	Alone *uint64 `json:"alone,omitempty"`
-
-	// Conflict is true if a newer version was made at the same time, and so lacks the changes of this one.
-	Conflict bool `json:"conflict,omitempty"`
-}
-
-// Cost says in words what removing the version frees.
-func (v Version) Cost() string {
-	if v.Alone == nil {
-		return "size of its own data unknown"
-	}
-	return pinset.FormatAtMost(*v.Alone) + " only in this version"
-}
-
-// Versions returns all versions of the item that a pin belongs to, the oldest first. If owner is
-// nil, it uses the first pin of the CID. For at most the given time, it compares each version with
-// the one before, beginning with the newest, and then with all others.
-func (c *Cluster) Versions(ctx context.Context, k cid.Cid, owner *string, compare time.Duration) ([]Version, error) {
-	item, _, err := c.itemOfCID(ctx, k, owner)
-	if err != nil {
-		return nil, err
-	}
-
-	versions := make([]Version, len(item.Versions))
-	for i, p := range item.Versions {
-		size, err := c.state.Size(ctx, p.CID)
-		if err != nil {
-			return nil, err
-		}
-		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size), Conflict: slices.Contains(item.Conflicts, i)}
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, compare)
-	defer cancel()
-	compareVersions(ctx, c.fetcher, versions, compare)
-	measureVersions(ctx, c.fetcher, versions, compare)
-	return versions, nil
-}
-
-// itemOfCID returns an owner's pin of a CID, and its item. If owner is nil, it uses the first pin.
-func (c *Cluster) itemOfCID(ctx context.Context, k cid.Cid, owner *string) (item pinset.Item, p pinset.Pin, err error) {
+// FindVersion returns an owner's pin of a CID, and its item. If owner is nil, it uses the first pin.
+func (c *Cluster) FindVersion(ctx context.Context, k cid.Cid, owner *string) (item pinset.Item, p pinset.Pin, err error) {
 	pins, err := c.state.PinsOf(ctx, k)
 	if err != nil {
 		return item, p, err
@@ -81,15 +29,15 @@ func (c *Cluster) itemOfCID(ctx context.Context, k cid.Cid, owner *string) (item
 		return item, p, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	}
 
-	item, err = c.itemOf(ctx, pins[i])
+	item, err = c.ItemWith(ctx, pins[i])
 	return item, pins[i], err
 }
 
-// itemOf returns the item of which a pin is a version. A placeholder, a derived pin, and a pin whose
-// item has just been removed stand alone.
-func (c *Cluster) itemOf(ctx context.Context, p pinset.Pin) (pinset.Item, error) {
+// ItemWith returns the item of which a pin is a version. A placeholder, a derived pin, and a pin that
+// has just been removed stand alone.
+func (c *Cluster) ItemWith(ctx context.Context, p pinset.Pin) (pinset.Item, error) {
 	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())
-	if p.IsPlaceholder() || len(item.Versions) == 0 {
+	if item.Index(p) < 0 {
 		item = pinset.Item{Key: p.ItemKey(), Name: p.Name, Versions: []pinset.Pin{p}}
 	}
 	return item, err
@@ -98,63 +46,8 @@ func (c *Cluster) itemOf(ctx context.Context, p pinset.Pin) (pinset.Item, error)
 // NextVersion returns a pin of another CID with the options and the holders of an old pin, as the
 // newest version of its item. It does not store the pin.
 func (c *Cluster) NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
-	item, err := c.itemOf(ctx, old)
+	item, err := c.ItemWith(ctx, old)
 	return allocation.NextVersion(old.WithoutFormerMembers(c.members.IsMember), to, item.Versions, c.self, c.cfg.Clock.Now()), err
-}
-
-func sameCID(a, b cid.Cid) bool {
-	return a.Defined() && b.Defined() && pinset.V1(a).Equals(pinset.V1(b))
-}
-
-// baseOf returns the version from which version i was made. That is not always the one before it: compared with a
-// version that was made at the same time, version i would seem to have removed the files that the other one has
-// added. i must be at least 1.
-func baseOf(versions []Version, i int) Version {
-	for _, v := range slices.Backward(versions[:i]) {
-		if versions[i].Pin.Includes(v.Pin) {
-			return v
-		}
-	}
-	return versions[i-1]
-}
-
-// compareVersions sets the field Changes. One comparison gets at most half of the time, so that a
-// version whose data is missing leaves time for the others.
-func compareVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Version, limit time.Duration) {
-	for i := len(versions) - 1; i > 0 && ctx.Err() == nil; i-- {
-		ctx, cancel := context.WithTimeout(ctx, limit/2)
-		tree := func(v Version) dagwalk.Tree {
-			return dagwalk.Tree{DAG: fetcher.Reader(browse.Mark(ctx, browse.Items), v.Pin.CID), Root: v.Pin.CID}
-		}
-		if changes, err := dagwalk.Diff(ctx, tree(baseOf(versions, i)), tree(versions[i])); err == nil {
-			versions[i].Changes = &changes
-		}
-		cancel()
-	}
-}
-
-// measureVersions sets the field Alone. One version gets at most a quarter of the time.
-func measureVersions(ctx context.Context, fetcher *fetch.Fetcher, versions []Version, limit time.Duration) {
-	if ctx.Err() != nil || slices.ContainsFunc(versions, func(v Version) bool { return v.Pin.Mode == pinset.Direct }) {
-		return
-	}
-	if len(versions) == 1 && versions[0].Size > 0 {
-		versions[0].Alone = new(versions[0].Size)
-		return
-	}
-
-	var roots []cid.Cid
-	for _, v := range versions {
-		roots = append(roots, v.Pin.CID)
-	}
-	s := newSizer(ctx, fetcher, roots)
-	for i := 0; i < len(roots) && ctx.Err() == nil; i++ {
-		ctx, cancel := context.WithTimeout(ctx, limit/4)
-		if bytes, err := s.added(ctx, roots[i], slices.Concat(roots[:i], roots[i+1:])); err == nil {
-			versions[i].Alone = &bytes
-		}
-		cancel()
-	}
 }
 
 // namedItems are items with the same name.
@@ -312,7 +205,7 @@ func (a *adder) itemToContinue(name string) (item pinset.Item, found bool) {
 	}
 	return a.items[name].with(func(v pinset.Pin) bool {
 		if a.opts.VersionOf.Defined() {
-			return sameCID(v.CID, a.opts.VersionOf)
+			return pinset.SameCID(v.CID, a.opts.VersionOf)
 		}
 		return isFrom(&v, a.from)
 	})

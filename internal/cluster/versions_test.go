@@ -38,13 +38,13 @@ func TestVersionsStayOnTheSameMembers(t *testing.T) {
 	add(alice, "a", home, pinset.Pin{})
 
 	want := []pinset.Pin{second, third, first}
-	versions := memberstest.Value(bob.Versions(t.Context(), second.CID, nil, 0))
-	if !slices.EqualFunc(versions, want, func(v cluster.Version, p pinset.Pin) bool { return v.Pin.CID == p.CID }) {
+	versions := bob.VersionsWith(second.CID, nil)
+	if !slices.EqualFunc(versions, want, func(v, p pinset.Pin) bool { return v.CID == p.CID }) {
 		t.Fatalf("versions: %v, want %v", versions, want)
 	}
 
 	for i, v := range versions {
-		if got := alice.Allocate(v.Pin); len(got) != 2 || !slices.Equal(got, alice.Allocate(first)) {
+		if got := alice.Allocate(v); len(got) != 2 || !slices.Equal(got, alice.Allocate(first)) {
 			t.Errorf("version %d is on %v, and the first was on %v", i+1, got, alice.Allocate(first))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/daemon/config"
@@ -103,7 +104,7 @@ func (d *Daemon) checkCertificate() []health.Finding {
 // apiDaemon implements the functions of the REST API.
 type apiDaemon struct {
 	*cluster.Cluster
-	*cluster.Folders
+	*folders.Folders
 	status.LastKnown
 	*members.Members
 	d *Daemon

@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/paths"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
@@ -35,6 +36,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/plan"
@@ -189,11 +191,12 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	l.pinnedBlocks = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: l.gatewayState(), Node: l.node, Store: l.store, Public: l.servesStrangers, Log: l.log})
 
 	announce, announcer := l.openAnnouncer()
-	l.cluster = cluster.New(ms, cluster.Config{
+	core := cluster.Config{
 		Clock: l.clock, Log: l.clusterLog,
 		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers, MembersOnly: l.membersOnly,
 		Status: l.reporter.Status, Settings: l.node.Node, HasUpload: l.node.hasUpload, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
-	})
+	}
+	l.cluster = cluster.New(ms, core)
 	l.openSplitter(spool)
 	l.remnants = remnants.New(ms, remnants.Config{
 		Self: l.self, Log: l.clusterLog,
@@ -205,7 +208,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		State: l.timedState, Feed: l.state.Subscribe(), Pins: l.cluster, Status: l.reporter, Tracker: l.tracker,
 		Block: l.fetcher.Blocks().Get, LocalBlock: l.fetcher.Blocks().Local, RemovedSplit: l.splitter.Removed,
 	})
-	l.folders = cluster.NewFolders(l.cluster)
+	l.folders = folders.New(ms, l.cluster, core)
 	l.pinner = pinner.New(pinner.Config{Self: l.self, Cluster: l.cluster, Status: l.reporter, Tracker: l.tracker, Now: l.clock.Now})
 
 	l.late.bindCore(l)
@@ -242,7 +245,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "paths", run: l.paths.Run, health: l.paths.Health},
 		{name: "folders", run: func(ctx context.Context) error {
 			return l.folders.MergeAdditions(ctx, l.state.SubscribeBatches(batchPause))
-		}, routes: cluster.FolderRoutes(l.folders)},
+		}, routes: l.folders.Routes()},
 	}
 	return l, nil
 }
@@ -384,10 +387,14 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		return nil, err
 	}
 
+	versions := items.New(ms, items.Config{
+		Self: l.self, Clock: l.clock,
+		State: l.timedState, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher,
+	})
 	log, err := events.New(ctx, ms, events.Config{
 		HasItems: func() bool { return l.state.Summary().Count > 0 },
 		Self:     l.self, Clock: l.clock, Log: l.clusterLog,
-		Store: l.store, Pins: l.state, Pin: l.state.Pin, PinsOf: l.state.PinsOf, Changes: l.cluster.Changes, Totals: l.aggregator.Totals, Space: l.cluster.Space, Notify: l.settings.notify,
+		Store: l.store, Pins: l.state, Pin: l.state.Pin, PinsOf: l.state.PinsOf, Changes: versions.Changes, Totals: l.aggregator.Totals, Space: l.cluster.Space, Notify: l.settings.notify,
 		Problems: l.aggregator, Desktop: l.opts.Process.Desktop, Program: l.opts.Dir.Program,
 		Urgent: func() []health.Finding {
 			return slices.Concat(l.rights.Checker.Urgent(), replacer.Health(), l.late.lateChanges())
@@ -465,6 +472,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		{name: "old computers", run: replacer.Retire},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: l.history.Run, routes: history.Routes(l.history), health: l.history.Health},
+		{name: "items", routes: versions.Routes()},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), l.timedState, l.cluster, l.rights.Roles))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},

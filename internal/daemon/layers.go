@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/paths"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
@@ -116,7 +117,7 @@ type coreLayer struct {
 	splitter     *split.Splitter
 	remnants     *remnants.Controller
 	paths        *paths.Controller
-	folders      *cluster.Folders
+	folders      *folders.Folders
 	pinner       *pinner.Pinner
 	freesOnLeave atomic.Bool // see web.Config.FreeOnLeave
 }

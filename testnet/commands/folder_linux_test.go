@@ -24,7 +24,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cli"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -237,8 +237,8 @@ func TestGetNamesAFileThatChangedWhileItWasRead(t *testing.T) {
 	store("db", "steady")
 
 	// A real writer could be held up for a whole read.
-	report := cluster.ChangedReport{CID: cid.MustParse(store("db", "mixed")), Paths: [][]byte{[]byte("db")}}
-	if _, err := restclient.Call(t.Context(), restclient.New(datadir.Dir(p.Dir).Socket(), ""), cluster.ReportChanged, report); err != nil {
+	report := folders.ChangedReport{CID: cid.MustParse(store("db", "mixed")), Paths: [][]byte{[]byte("db")}}
+	if _, err := restclient.Call(t.Context(), restclient.New(datadir.Dir(p.Dir).Socket(), ""), folders.ReportChanged, report); err != nil {
 		t.Fatal(err)
 	}
 

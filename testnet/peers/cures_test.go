@@ -16,7 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cli"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
@@ -142,13 +142,13 @@ func TestAlarmEndsWhenTheVersionsAreMerged(t *testing.T) {
 		alice.Daemon.Network().Cut(bob.ID(t))
 		bob.Daemon.Network().Cut(alice.ID(t))
 		daemontest.Must(alice.AddToFolder(t.Context(), api.FolderChange{CID: album}, daemontest.NamedFiles("b")))
-		daemontest.Must(restclient.Call(t.Context(), bob, cluster.RemoveFromFolder, api.FolderChange{CID: album, Path: "a"}))
+		daemontest.Must(restclient.Call(t.Context(), bob, folders.RemoveFromFolder, api.FolderChange{CID: album, Path: "a"}))
 		alice.Daemon.Network().Heal()
 		bob.Daemon.Network().Heal()
 		alarm := healthtest.Await(t, "version-conflict", healthOf(t, alice.Client))
 
 		time.Sleep(time.Minute)
-		daemontest.Must(restclient.Call(t.Context(), alice, cluster.MergeVersion, cluster.MergeQuery{CID: album}))
+		daemontest.Must(restclient.Call(t.Context(), alice, folders.MergeVersion, folders.MergeQuery{CID: album}))
 		alarm.AwaitEnd(healthOf(t, alice.Client))
 	})
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // expectFound compares the results of a search with lines such as "Photos/a.jpg 1-2", in any order.
-func expectFound(t *testing.T, c restclient.Conn, q cluster.FindQuery, want ...string) {
+func expectFound(t *testing.T, c restclient.Conn, q items.FindQuery, want ...string) {
 	t.Helper()
 	lacking := map[string]bool{}
 	for _, line := range want {
 		lacking[line] = true
 	}
-	for f, err := range restclient.Stream(t.Context(), c, cluster.FindFiles, q) {
+	for f, err := range restclient.Stream(t.Context(), c, items.FindFiles, q) {
 		daemontest.NoError(t, err)
 		line := f.Path() + " " + f.VersionRanges()
 		if f.File == nil {
@@ -52,17 +52,17 @@ func TestFindAndDiffWithoutACopyWhileAFriendIsOff(t *testing.T) {
 		awaitVersions(t, asker, first, 2)
 		awaitVersions(t, asker, other, 1)
 		time.Sleep(time.Minute)
-		expectFound(t, asker, cluster.FindQuery{Pattern: "JPG"}, "Photos/1.jpg 2", "Photos/2.jpg 2", "Photos/3.jpg 2", "Letters/4.jpg 1")
+		expectFound(t, asker, items.FindQuery{Pattern: "JPG"}, "Photos/1.jpg 2", "Photos/2.jpg 2", "Photos/3.jpg 2", "Letters/4.jpg 1")
 
 		r.End(friend)
 		time.Sleep(time.Minute)
 		began := time.Now()
-		expectFound(t, asker, cluster.FindQuery{Pattern: "[134].*", AllVersions: true}, "Photos/1.jpg 1-2", "Photos/3.jpg 2", "Letters 1 unread")
+		expectFound(t, asker, items.FindQuery{Pattern: "[134].*", AllVersions: true}, "Photos/1.jpg 1-2", "Photos/3.jpg 2", "Letters 1 unread")
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("the search has waited for %v", took)
 		}
 
-		diff := daemontest.Must(restclient.Call(t.Context(), asker, cluster.DiffVersions, cluster.DiffQuery{FileQuery: cluster.FileQuery{CID: second}}))
+		diff := daemontest.Must(restclient.Call(t.Context(), asker, items.DiffVersions, items.DiffQuery{FileQuery: items.FileQuery{CID: second}}))
 		if diff.Counts != (pinset.FileChanges{Added: 1}) || diff.Files[0].File.Name != "3.jpg" {
 			t.Errorf("diff = %+v, want that 3.jpg was added", diff)
 		}
@@ -86,9 +86,9 @@ func TestBoundTokenFindsOnlyItsOwnersFiles(t *testing.T) {
 	// The socket would give full access, whatever the token.
 	base, _, _ := strings.Cut(daemontest.Must(p.LoginLinks(t.Context()))[0], "/web/")
 	app := restclient.New(base, daemontest.Must(p.AddToken(t.Context(), api.Token{Note: "app", Scopes: []string{"read"}, Owner: "app"}, "")).Text)
-	expectFound(t, app, cluster.FindQuery{Pattern: "txt", AllVersions: true}, "site/index.txt 1")
-	for _, q := range []cluster.FindQuery{{Pattern: "txt", Item: private.String()}, {Pattern: "txt", Owner: new("")}} {
-		for f, err := range restclient.Stream(t.Context(), app, cluster.FindFiles, q) {
+	expectFound(t, app, items.FindQuery{Pattern: "txt", AllVersions: true}, "site/index.txt 1")
+	for _, q := range []items.FindQuery{{Pattern: "txt", Item: private.String()}, {Pattern: "txt", Owner: new("")}} {
+		for f, err := range restclient.Stream(t.Context(), app, items.FindFiles, q) {
 			if err == nil {
 				t.Errorf("%+v finds %s", q, f.Path())
 			}
@@ -96,7 +96,7 @@ func TestBoundTokenFindsOnlyItsOwnersFiles(t *testing.T) {
 	}
 
 	for _, to := range []cid.Cid{newer, own} {
-		_, err := restclient.Call(t.Context(), app, cluster.DiffVersions, cluster.DiffQuery{FileQuery: cluster.FileQuery{CID: to}, From: private.String()})
+		_, err := restclient.Call(t.Context(), app, items.DiffVersions, items.DiffQuery{FileQuery: items.FileQuery{CID: to}, From: private.String()})
 		if pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(err.Error(), " is no") {
 			t.Errorf("comparing with the item of another owner: %v", err)
 		}

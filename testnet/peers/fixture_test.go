@@ -18,12 +18,12 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/audit"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -130,7 +130,7 @@ func checkFixturePins(t *testing.T, p *daemontest.Peer) {
 		}
 
 		got[pin.Name] = nil
-		for _, v := range daemontest.Must(restclient.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID})) {
+		for _, v := range daemontest.Must(restclient.Call(ctx, p, items.ListVersions, items.VersionQuery{CID: pin.CID})) {
 			body, _, err := p.Read(ctx, v.Pin.CID.String())
 			daemontest.NoError(t, err)
 			got[pin.Name] = append(got[pin.Name], string(daemontest.Must(io.ReadAll(body))))

@@ -21,9 +21,10 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -43,7 +44,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		second := addTo(t, other, first, "d", "c.jpg")
 		awaitCopy(t, other, second) // the only copy so far
 		awaitCopy(t, holder, second)
-		third, err := restclient.Call(t.Context(), holder, cluster.RemoveFromFolder, api.FolderChange{CID: first, Path: "d/b.jpg"})
+		third, err := restclient.Call(t.Context(), holder, folders.RemoveFromFolder, api.FolderChange{CID: first, Path: "d/b.jpg"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,17 +63,17 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 			return cid.MustParse(made.CID)
 		}
 
-		fourth := change(cluster.RestoreFile, first, "d/b.jpg")
+		fourth := change(folders.RestoreFile, first, "d/b.jpg")
 		expectFiles(t, other, fourth, "d/"+own+" d/b.jpg d/c.jpg") // the file that was added later stays
-		change(cluster.RemoveFromFolder, fourth, "d/c.jpg")
-		change(cluster.RestoreFile, fourth, "d/c.jpg")
-		if slices.ContainsFunc(awaitVersions(t, other, first, 3), func(v cluster.Version) bool { return v.Conflict }) {
+		change(folders.RemoveFromFolder, fourth, "d/c.jpg")
+		change(folders.RestoreFile, fourth, "d/c.jpg")
+		if slices.ContainsFunc(awaitVersions(t, other, first, 3), func(v items.Version) bool { return v.Conflict }) {
 			t.Error("returning to the same files twice looks like concurrent changes")
 		}
 
 		addTo(t, other, fourth, "", own)
-		change(cluster.RemoveFromFolder, fourth, "d")
-		expectFiles(t, other, change(cluster.RestoreFile, first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
+		change(folders.RemoveFromFolder, fourth, "d")
+		expectFiles(t, other, change(folders.RestoreFile, first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
 	}
 }
 
@@ -87,25 +88,25 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 		own := fmt.Sprint("a.", i)
 		first := addAlbum(t, own, files.NewMapDirectory(map[string]files.Node{"d": daemontest.NamedFiles(own, "b.jpg")}), holder)
 		awaitVersions(t, other, first, 1)
-		move := func(q cluster.MoveQuery) (api.NewVersion, error) {
+		move := func(q folders.MoveQuery) (api.NewVersion, error) {
 			q.CID = first
-			return restclient.Call(t.Context(), other, cluster.MoveInFolder, q)
+			return restclient.Call(t.Context(), other, folders.MoveInFolder, q)
 		}
-		daemontest.Must(restclient.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}))
-		daemontest.Must(move(cluster.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
-		last := cid.MustParse(daemontest.Must(move(cluster.MoveQuery{Path: "d", Into: new("e")})).CID)
+		daemontest.Must(restclient.Call(t.Context(), other, folders.MakeFolder, folders.NewFolderQuery{CID: first, Name: "e"}))
+		daemontest.Must(move(folders.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
+		last := cid.MustParse(daemontest.Must(move(folders.MoveQuery{Path: "d", Into: new("e")})).CID)
 		awaitVersions(t, holder, first, 4)
 		awaitCopy(t, holder, last)
 		expectFiles(t, holder, last, "c #1?.jpg e/d/"+own)
 		expectFiles(t, holder, first, "d/"+own+" d/b.jpg")
 
-		for _, q := range []cluster.MoveQuery{{}, {Path: "d/.."}, {Path: "d", Into: new("..")}, {Path: "d", Into: new("d")}, {Path: "d", Name: new("")}, {Path: "d", Name: new("e/f")}} {
+		for _, q := range []folders.MoveQuery{{}, {Path: "d/.."}, {Path: "d", Into: new("..")}, {Path: "d", Into: new("d")}, {Path: "d", Name: new("")}, {Path: "d", Name: new("e/f")}} {
 			if _, err := move(q); pinset.KindOf(err) != pinset.KindInvalid {
 				t.Errorf("move %+v: %v", q, err)
 			}
 		}
 
-		if _, err := restclient.Call(t.Context(), other, cluster.MakeFolder, cluster.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
+		if _, err := restclient.Call(t.Context(), other, folders.MakeFolder, folders.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a folder in place of another one: %v", err)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -109,8 +110,8 @@ func TestEmptyingTheTrashFreesWhatItSaid(t *testing.T) {
 
 			random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 			for _, root := range order {
-				versions := daemontest.Must(restclient.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: root, Compare: time.Minute}))
-				alone := versions[slices.IndexFunc(versions, func(v cluster.Version) bool { return v.Pin.CID == root })].Alone
+				versions := daemontest.Must(restclient.Call(ctx, p, items.ListVersions, items.VersionQuery{CID: root, Compare: time.Minute}))
+				alone := versions[slices.IndexFunc(versions, func(v items.Version) bool { return v.Pin.CID == root })].Alone
 				daemontest.Must(p.Unpin(ctx, pinset.Removal{CID: root, Force: true}))
 				delete(living, root)
 
@@ -173,7 +174,7 @@ func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 			}
 		}
 
-		versions := daemontest.Must(restclient.Call(ctx, asker, cluster.ListVersions, cluster.VersionQuery{CID: first, Compare: time.Minute}))
+		versions := daemontest.Must(restclient.Call(ctx, asker, items.ListVersions, items.VersionQuery{CID: first, Compare: time.Minute}))
 		for i, seed := range []byte{1, 4, 5} {
 			if versions[i].Alone == nil {
 				t.Fatalf("the size of version %d alone is unknown", i+1)
@@ -187,7 +188,7 @@ func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 
 		r.End(holder)
 		time.Sleep(5 * time.Minute)
-		for _, v := range daemontest.Must(restclient.Call(ctx, asker, cluster.ListVersions, cluster.VersionQuery{CID: first, Compare: time.Minute})) {
+		for _, v := range daemontest.Must(restclient.Call(ctx, asker, items.ListVersions, items.VersionQuery{CID: first, Compare: time.Minute})) {
 			l, _ := asker.Daemon.Tracker().Local(ctx, v.Pin.CID) // by now, it stands in for the holders of some versions
 			if hasCopy := l.Status == pinset.StatusPinned; hasCopy != (v.Alone != nil) {
 				t.Errorf("a version says %q; a copy is online: %t", v.Cost(), hasCopy)

@@ -24,11 +24,12 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cli"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -188,7 +189,7 @@ func versionsNamed(t *testing.T, p *daemontest.Peer, name string) (pins []pinset
 		if pin.Name != name {
 			continue
 		}
-		for _, v := range daemontest.Must(restclient.Call(t.Context(), p, cluster.ListVersions, cluster.VersionQuery{CID: pin.CID, Owner: &pin.Owner})) {
+		for _, v := range daemontest.Must(restclient.Call(t.Context(), p, items.ListVersions, items.VersionQuery{CID: pin.CID, Owner: &pin.Owner})) {
 			pins = append(pins, v.Pin)
 		}
 		return pins
@@ -301,7 +302,7 @@ func checkReleasedFolder(t *testing.T, p *daemontest.Peer, docs string) {
 		wantSame(t, "copies of a version", v.Replication.String(), "3")
 		wantSame(t, "metadata of a version", v.Metadata["from"], "fixture")
 		files := map[string]string{}
-		for _, e := range daemontest.Must(restclient.Call(t.Context(), p, cluster.ListFolder, cluster.FolderQuery{CID: v.CID})).Entries {
+		for _, e := range daemontest.Must(restclient.Call(t.Context(), p, folders.ListFolder, folders.FolderQuery{CID: v.CID})).Entries {
 			files[e.Name] = textAt(t, p, v.CID.String()+"/"+e.Name)
 		}
 		got = append(got, files)

@@ -19,7 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cli"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -187,7 +187,7 @@ func TestOldVersionStaysUntilItsReplacementHasItsCopies(t *testing.T) {
 		time.Sleep(time.Hour)
 		left := func() []pinset.Pin {
 			versions := versionsNamed(t, alice, "Archive")
-			return daemontest.Must(restclient.Call(t.Context(), alice, cluster.GetWithdrawal, api.FolderChange{CID: versions[0].CID, Path: "tax"})).Having
+			return daemontest.Must(restclient.Call(t.Context(), alice, folders.GetWithdrawal, api.FolderChange{CID: versions[0].CID, Path: "tax"})).Having
 		}
 		if len(left()) != 1 {
 			t.Fatal("the old version has gone while its replacement had one copy")

@@ -18,11 +18,11 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -230,7 +230,7 @@ func (f *family) checkItem(p *daemontest.Peer, name string) {
 	}
 
 	want := newest["pin ls"][0]
-	versions := daemontest.Must(restclient.Call(ctx, p, cluster.ListVersions, cluster.VersionQuery{CID: want}))
+	versions := daemontest.Must(restclient.Call(ctx, p, items.ListVersions, items.VersionQuery{CID: want}))
 	newest["pin versions"] = []cid.Cid{versions[len(versions)-1].Pin.CID}
 	newest["page"] = nil
 	for _, it := range daemontest.Must(restclient.Call(ctx, p, overview.ListItems, overview.ItemQuery{Search: name, Limit: 100})).Items {

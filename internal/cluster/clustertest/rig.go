@@ -317,3 +317,10 @@ func (p *Peer) RestartedAgo(d time.Duration) *Peer {
 	next.Clock = time.Now
 	return next
 }
+
+// VersionsWith returns the versions of the item that has a CID; see cluster.Cluster.FindVersion.
+func (p *Peer) VersionsWith(k cid.Cid, owner *string) []pinset.Pin {
+	p.Rig().T.Helper()
+	item, _, err := p.FindVersion(context.Background(), k, owner)
+	return memberstest.Must(p.Rig().T, item.Versions, err)
+}

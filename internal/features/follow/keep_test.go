@@ -435,8 +435,8 @@ func TestAddAndFollowMakeOneItem(t *testing.T) {
 			newest = memberstest.Value(clustertest.AddFiles(t, m.peer, clustertest.Dir(fmt.Sprint("file", i)), opts, pinset.Pin{Name: "Photos"}))[0].CID
 		}
 
-		versions := memberstest.Value(m.peer.Cluster.Versions(t.Context(), newest, nil, 0))
-		if last := versions[len(versions)-1].Pin; len(versions) != len(steps) || last.CID != newest || last.Owner != "" {
+		versions := m.peer.VersionsWith(newest, nil)
+		if last := versions[len(versions)-1]; len(versions) != len(steps) || last.CID != newest || last.Owner != "" {
 			t.Errorf("%s: versions = %+v, want %d, the last being %s without an owner", order, versions, len(steps), newest)
 		}
 	}
@@ -507,7 +507,7 @@ func TestRenamedItemKeepsOneHistory(t *testing.T) {
 	}
 	memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, "a"), []byte("edited"), 0o600))
 	m.sync("Photos")
-	if versions := memberstest.Value(m.peer.Cluster.Versions(t.Context(), first, nil, 0)); len(versions) != 2 {
+	if versions := m.peer.VersionsWith(first, nil); len(versions) != 2 {
 		t.Errorf("the item has %d versions, want 2", len(versions))
 	}
 }

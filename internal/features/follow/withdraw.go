@@ -10,7 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,19 +20,19 @@ import (
 
 // Folders changes the history of items; see package cluster.
 type Folders interface {
-	WithdrawalOf(ctx context.Context, at api.FolderChange) (cluster.Withdrawal, error)
+	WithdrawalOf(ctx context.Context, at api.FolderChange) (folders.Withdrawal, error)
 	ReplaceVersions(ctx context.Context, key pinset.ItemKey, path string) (map[cid.Cid]pinset.Pin, error)
-	FinishWithdrawal(ctx context.Context, key pinset.ItemKey, path string) (cluster.Withdrawal, error)
+	FinishWithdrawal(ctx context.Context, key pinset.ItemKey, path string) (folders.Withdrawal, error)
 }
 
 // WithdrawRoute returns the endpoint Withdraw with its handler.
 func (f *Follower) WithdrawRoute() api.Route { return api.Handle(Withdraw, f.withdrawPath) }
 
-// withdrawPath takes a path out of all versions of a source; see cluster.Folders.Withdraw. A folder ignores it from then on.
-func (f *Follower) withdrawPath(ctx context.Context, at api.FolderChange) (cluster.Withdrawal, error) {
+// withdrawPath takes a path out of all versions of a source; see folders.Folders.Withdraw. A folder ignores it from then on.
+func (f *Follower) withdrawPath(ctx context.Context, at api.FolderChange) (folders.Withdrawal, error) {
 	name, isSource := pinset.PurposeSource.NameOf(at.Owner)
 	if !isSource {
-		return cluster.Withdrawal{}, pinset.Invalid("owner: want that of a source")
+		return folders.Withdrawal{}, pinset.Invalid("owner: want that of a source")
 	}
 	found, err := f.cfg.Folders.WithdrawalOf(ctx, at)
 	version, pinErr := f.cfg.State.Pin(ctx, at.CID, at.Owner)

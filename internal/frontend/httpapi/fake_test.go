@@ -27,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
@@ -38,6 +39,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/plan"
@@ -741,7 +743,7 @@ func (f *fake) routes() []api.Route {
 		}
 	}
 
-	unread := slices.Concat(cluster.FolderRoutes(new(cluster.Folders)), rules.Routes(new(rules.Rules)), publish.Routes(new(publish.Publisher)),
+	unread := slices.Concat(new(folders.Folders).Routes(), new(items.Service).Routes(), rules.Routes(new(rules.Rules)), publish.Routes(new(publish.Publisher)),
 		split.Routes(new(split.Splitter)), unlisted.Routes(new(unlisted.Finder)), lists.Routes(new(lists.Service)), remnants.Routes(new(remnants.Controller)),
 		takeover.Taker{}.Routes(), volunteer.RegistryRoutes(nil), gateway.NodeRoutes(nil), cluster.WatchRoutes(nil, nil))
 	for _, r := range unread {
@@ -756,8 +758,7 @@ var unreadEndpoints = []api.Spec{
 	api.Spec(rights.GetSteward), api.Spec(rights.ListNewcomers), api.Spec(rights.Vouch), api.Spec(rights.ChangeRights),
 	api.Spec(rights.RotateSecret), api.Spec(rights.ListInvites), api.Spec(rights.CloseInvite),
 	api.Spec(overview.Mute), api.Spec(overview.Unmute), api.Spec(events.TestWebhook),
-	api.Spec(cluster.ListVersions), api.Spec(cluster.ListFileVersions), api.Spec(cluster.ListDeleted),
-	api.Spec(cluster.ListOnlyFiles), api.Spec(cluster.FindNameConflicts), api.Spec(history.ListMassRemovals),
+	api.Spec(cluster.FindNameConflicts), api.Spec(history.ListMassRemovals),
 }
 
 // nilCore has the methods that the routes ask for, and that no test calls.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -67,7 +67,7 @@ func TestWriterRenamesItself(t *testing.T) {
 func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 	a := harbourStreet()
 	a.removed, a.items = a.items[:massRemoval], a.items[massRemoval:]
-	a.versions = []cluster.Version{{Pin: a.items[0].Pin}, {Pin: a.items[1].Pin}}
+	a.versions = []items.Version{{Pin: a.items[0].Pin}, {Pin: a.items[1].Pin}}
 	a.sources = []follow.Source{{Name: "docs", Kind: "name", State: "safe"}}
 	a.rules = []rules.Listed{{ID: "news"}}
 	b := open(t, a, "/", desktop)

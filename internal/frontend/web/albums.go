@@ -8,7 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -60,7 +60,7 @@ func mayBeAlbum(it *overview.Item) bool {
 	if it.List != nil {
 		return false
 	}
-	if it.Older || it.Pin.IsPlaceholder() || cluster.CheckChangeable(it.Pin, "") != nil {
+	if it.Older || it.Pin.IsPlaceholder() || folders.CheckChangeable(it.Pin, "") != nil {
 		return false
 	}
 	return it.Pin.CID.Type() == cid.DagProtobuf && fileview.MediaType(it.Pin.Name) == ""

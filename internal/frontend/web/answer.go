@@ -302,8 +302,8 @@ func oneCopy(a answer, items int) answer {
 	return a
 }
 
-// items returns a number of items with the right form of the verb, as in "12 items are".
-func items(n int, one, many string) string {
+// itemsAre returns a number of items with the right form of the verb, as in "12 items are".
+func itemsAre(n int, one, many string) string {
 	if n == 1 {
 		return "1 item " + one
 	}

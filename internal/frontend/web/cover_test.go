@@ -14,8 +14,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -130,7 +130,7 @@ func TestPagesAskOnlyForCoversThatCanArrive(t *testing.T) {
 func TestDeletedPhotosHaveThumbnails(t *testing.T) {
 	a, root := withAlbum(1)
 	for _, name := range []string{"2019/July/IMG_0001.jpg", "read me.txt"} {
-		a.deleted.Files = append(a.deleted.Files, cluster.DeletedFile{File: api.Link{Name: name}, Pin: cluster.VersionRef{CID: root}})
+		a.deleted.Files = append(a.deleted.Files, items.DeletedFile{File: api.Link{Name: name}, Pin: api.VersionRef{CID: root}})
 	}
 
 	get := getter(t, a)

@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
@@ -36,7 +37,7 @@ type deletedRow struct {
 
 // deletedFiles returns the newest version of the item in a request, and those of its deleted files
 // whose path contains the parameter q.
-func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster.DeletedFiles, err error) {
+func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found items.DeletedFiles, err error) {
 	it, err := s.shownItem(r)
 	if err != nil {
 		return newest, found, err
@@ -52,8 +53,8 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster
 		newest = versions[len(versions)-1].Pin
 	}
 
-	all, err := s.deleted.get(fmt.Sprint(newest.Key(), len(versions)), time.Minute, func() (cluster.DeletedFiles, error) {
-		return restclient.Call(r.Context(), s.API, cluster.ListDeleted, cluster.FileQuery{CID: newest.CID, Owner: &newest.Owner})
+	all, err := s.deleted.get(fmt.Sprint(newest.Key(), len(versions)), time.Minute, func() (items.DeletedFiles, error) {
+		return restclient.Call(r.Context(), s.API, items.ListDeleted, items.FileQuery{CID: newest.CID, Owner: &newest.Owner})
 	})
 	found.Unread = all.Unread
 	search := zipfile.FoldName(r.URL.Query().Get("q"))
@@ -65,9 +66,9 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found cluster
 	return newest, found, err
 }
 
-func exactPath(f cluster.DeletedFile) string { return cmp.Or(string(f.File.RawName), f.File.Name) }
+func exactPath(f items.DeletedFile) string { return cmp.Or(string(f.File.RawName), f.File.Name) }
 
-func newDeletedRow(f cluster.DeletedFile, now time.Time) deletedRow {
+func newDeletedRow(f items.DeletedFile, now time.Time) deletedRow {
 	file := exactPath(f)
 	version := refText(f.Pin.CID, f.Pin.Owner)
 	row := deletedRow{Path: file, Size: size(f.File.Size), Gone: since(f.Gone, now), Version: version, Address: fileAddress(version, file), Icon: fileview.FileIcon(file)}
@@ -86,7 +87,7 @@ func (s *Server) deletedPage(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 	d := &deletedData{Name: nameOf(&newest), Ref: refOf(&newest), Search: r.URL.Query().Get("q"), Total: len(found.Files), Unread: len(found.Unread),
-		CanRestore: cluster.CheckChangeable(newest, "") == nil, IsFollowed: newest.Type().Purpose == pinset.PurposeSource}
+		CanRestore: folders.CheckChangeable(newest, "") == nil, IsFollowed: newest.Type().Purpose == pinset.PurposeSource}
 	for _, f := range found.Files[:min(len(found.Files), maxDeletedRows)] {
 		d.Rows = append(d.Rows, newDeletedRow(f, v.Now))
 	}
@@ -110,7 +111,7 @@ func (s *Server) downloadDeleted(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func writeDeleted(z *zipfile.Writer, top string, found cluster.DeletedFiles) error {
+func writeDeleted(z *zipfile.Writer, top string, found items.DeletedFiles) error {
 	top = z.FreeName(top)
 	for _, n := range found.Unread {
 		z.NoteMissing(fmt.Sprintf("%s/: the deleted files of version %d", top, n))

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 )
 
@@ -22,9 +22,9 @@ func (emptyFiles) ReadFrom(context.Context, string, int64) (io.ReadCloser, error
 }
 
 func TestDeletedFilesAndFoldersKeepDistinctNames(t *testing.T) {
-	var found cluster.DeletedFiles
+	var found items.DeletedFiles
 	for _, name := range []string{"d/x", "d./x", "d/y", "e", "e./y", "f./y", "f"} {
-		found.Files = append(found.Files, cluster.DeletedFile{File: api.Link{Name: name}})
+		found.Files = append(found.Files, items.DeletedFile{File: api.Link{Name: name}})
 	}
 
 	var out bytes.Buffer

@@ -33,6 +33,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/rules"
@@ -73,15 +74,15 @@ type archive struct {
 	overview  overview.Overview
 	items     []overview.Item
 	removed   []overview.Item
-	rows      []lists.Row          // further rows of the list "art"
-	versions  []cluster.Version    // versions of every item
-	onlyFiles cluster.OnlyFiles    // of every version
-	deleted   cluster.DeletedFiles // of every item
-	found     []cluster.Found      // by every search
-	diff      cluster.VersionDiff  // of every version
-	files     map[string]string    // content of each file by its path in the form CID/name
-	reads     int                  // number of reads that count for the rules on demand
-	blocks    int                  // number of blocks whose links were read
+	rows      []lists.Row        // further rows of the list "art"
+	versions  []items.Version    // versions of every item
+	onlyFiles items.OnlyFiles    // of every version
+	deleted   items.DeletedFiles // of every item
+	found     []items.Found      // by every search
+	diff      items.VersionDiff  // of every version
+	files     map[string]string  // content of each file by its path in the form CID/name
+	reads     int                // number of reads that count for the rules on demand
+	blocks    int                // number of blocks whose links were read
 	sources   []follow.Source
 	rules     []rules.Listed
 	shares    []gateway.Share
@@ -598,7 +599,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		} else if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/diff") {
 			lines = append(lines, a.diff)
 		} else if strings.HasPrefix(path, "GET /versions/") {
-			versions := append([]cluster.Version{}, a.versions...)
+			versions := append([]items.Version{}, a.versions...)
 			for i := range versions {
 				versions[i].Pin.Number = uint64(i)
 			}

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/events"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
@@ -101,8 +101,8 @@ func (a *archive) answerFolder(w http.ResponseWriter, r *http.Request) bool {
 		}
 		answer = made
 	case strings.HasPrefix(r.URL.Path, "/versions/") && r.Method == http.MethodPost:
-		i := slices.IndexFunc(a.versions, func(v cluster.Version) bool { return strings.Contains(r.URL.Path, v.Pin.CID.String()) })
-		chosen := cluster.Version{Pin: a.versions[i].Pin}
+		i := slices.IndexFunc(a.versions, func(v items.Version) bool { return strings.Contains(r.URL.Path, v.Pin.CID.String()) })
+		chosen := items.Version{Pin: a.versions[i].Pin}
 		a.versions = append(slices.Delete(a.versions, i, i+1), chosen)
 		answer = api.NewVersion{CID: chosen.Pin.CID.String()}
 	default:
@@ -144,11 +144,11 @@ func (a *archive) newVersion(root, without string) api.NewVersion {
 	for _, it := range a.items {
 		if it.Pin.CID.String() == root {
 			if len(a.versions) == 0 {
-				a.versions = []cluster.Version{{Pin: it.Pin}}
+				a.versions = []items.Version{{Pin: it.Pin}}
 			}
 			it.Pin.CID = testCID(root + without)
 			a.items = append(a.items, it)
-			a.versions = append(a.versions, cluster.Version{Pin: it.Pin})
+			a.versions = append(a.versions, items.Version{Pin: it.Pin})
 		}
 	}
 

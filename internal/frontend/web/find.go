@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/restclient"
 )
@@ -27,7 +27,7 @@ type fileListData struct {
 	AllVersions bool
 
 	Name, Ref string // of the compared item
-	Diff      cluster.VersionDiff
+	Diff      items.VersionDiff
 }
 
 type fileListRow struct {
@@ -50,7 +50,7 @@ func (s *Server) findPage(r *http.Request, v *view) (string, error) {
 
 	ctx, cancel := context.WithTimeout(r.Context(), findTime)
 	defer cancel()
-	for f, err := range restclient.Stream(ctx, s.API, cluster.FindFiles, cluster.FindQuery{Pattern: d.Search, AllVersions: d.AllVersions}) {
+	for f, err := range restclient.Stream(ctx, s.API, items.FindFiles, items.FindQuery{Pattern: d.Search, AllVersions: d.AllVersions}) {
 		switch {
 		case err != nil && ctx.Err() == nil:
 			return "", err
@@ -66,7 +66,7 @@ func (s *Server) findPage(r *http.Request, v *view) (string, error) {
 	return "find", nil
 }
 
-func newFoundRow(f cluster.Found, now time.Time) fileListRow {
+func newFoundRow(f items.Found, now time.Time) fileListRow {
 	row := fileListRow{Path: f.Path(), Icon: fileview.FileIcon(f.Path()), Address: "/web/items/" + refText(f.Pin.CID, f.Pin.Owner)}
 	if f.File.Name != "" {
 		row.Address = fileAddress(refText(f.Pin.CID, f.Pin.Owner), cmp.Or(string(f.File.RawName), f.File.Name))
@@ -96,8 +96,8 @@ func (s *Server) changesPage(r *http.Request, v *view) (string, error) {
 		return "diff", nil
 	}
 
-	q := cluster.DiffQuery{FileQuery: cluster.FileQuery{CID: it.Pin.CID, Owner: &it.Pin.Owner}}
-	if d.Diff, err = restclient.Call(r.Context(), s.API, cluster.DiffVersions, q); err != nil {
+	q := items.DiffQuery{FileQuery: items.FileQuery{CID: it.Pin.CID, Owner: &it.Pin.Owner}}
+	if d.Diff, err = restclient.Call(r.Context(), s.API, items.DiffVersions, q); err != nil {
 		return "", err
 	}
 

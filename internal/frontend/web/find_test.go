@@ -5,18 +5,18 @@ import (
 	"testing"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestPagesListFoundAndChangedFiles(t *testing.T) {
 	a, root := withAlbum(1)
 	file := api.Link{Name: "2019/<b>.txt", Size: 5}
-	a.found = []cluster.Found{
-		{Item: "Papers", File: &file, Versions: []int{1, 2, 3, 7}, Pin: cluster.VersionRef{CID: root}},
+	a.found = []items.Found{
+		{Item: "Papers", File: &file, Versions: []int{1, 2, 3, 7}, Pin: api.VersionRef{CID: root}},
 		{Item: "Letters", Unread: "no copy is online", Versions: []int{1}},
 	}
-	a.diff = cluster.VersionDiff{From: 2, To: 4, Counts: pinset.FileChanges{Moved: 1}, Files: []cluster.FileChange{{Change: "moved", File: file, From: "<i>.txt"}}}
+	a.diff = items.VersionDiff{From: 2, To: 4, Counts: pinset.FileChanges{Moved: 1}, Files: []items.FileChange{{Change: "moved", File: file, From: "<i>.txt"}}}
 
 	get := getter(t, a)
 	for address, texts := range map[string][]string{

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -54,7 +54,7 @@ type viewerData struct {
 
 // listing is the folder or search that a request selects.
 type listing struct {
-	cluster.FolderQuery
+	folders.FolderQuery
 	ref string // see itemRef
 }
 
@@ -80,7 +80,7 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 	defer cancel()
 	query := r.URL.Query()
 	file := cleanPath(query.Get("file"))
-	l := listing{cluster.FolderQuery{CID: p.CID, Path: file, Limit: fileview.PageSize, Search: strings.TrimSpace(query.Get("q")), SearchTime: searchTime}, refOf(p)}
+	l := listing{folders.FolderQuery{CID: p.CID, Path: file, Limit: fileview.PageSize, Search: strings.TrimSpace(query.Get("q")), SearchTime: searchTime}, refOf(p)}
 	if offset, err := strconv.ParseUint(query.Get("offset"), 10, 31); err == nil {
 		l.Offset = int(offset)
 	}
@@ -92,7 +92,7 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 		l.At = strings.TrimPrefix(file, l.Path+"/")
 	}
 
-	page, err := restclient.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+	page, err := restclient.Call(ctx, s.API, folders.ListFolder, l.FolderQuery)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 	if f.Last < f.Total {
 		f.Next = l.pageAddress(f.Last)
 	}
-	if err := cluster.CheckChangeable(*p, ""); err != nil {
+	if err := folders.CheckChangeable(*p, ""); err != nil {
 		f.Fixed = new(view).errorText(err)
 	}
 
@@ -139,7 +139,7 @@ func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, 
 	e, found := fileview.Neighbour(page, i, step, func(offset int) (api.FolderPage, error) {
 		l.At = ""
 		l.Offset = offset
-		return restclient.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+		return restclient.Call(ctx, s.API, folders.ListFolder, l.FolderQuery)
 	})
 	if !found {
 		return ""
@@ -154,7 +154,7 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := restclient.Call(r.Context(), s.API, cluster.RemoveFromFolder, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
+	made, err := restclient.Call(r.Context(), s.API, folders.RemoveFromFolder, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +171,7 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 	}
 
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := restclient.Call(r.Context(), s.API, cluster.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
+	made, err := restclient.Call(r.Context(), s.API, folders.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 func (s *Server) restoreVersion(r *http.Request) (*notice, error) {
 	ref, err := parseRef(r.PathValue("cid"))
 	if err == nil {
-		_, err = restclient.Call(r.Context(), s.API, cluster.RestoreVersion, cluster.RestoreQuery{CID: ref.CID, Owner: ref.Owner, Over: r.PostForm.Get("over")})
+		_, err = restclient.Call(r.Context(), s.API, folders.RestoreVersion, folders.RestoreQuery{CID: ref.CID, Owner: ref.Owner, Over: r.PostForm.Get("over")})
 	}
 	r.PostForm.Set("then", fileAddress(ref.String(), ""))
 	return &notice{Text: "This is the newest version again"}, err
@@ -202,7 +202,7 @@ func (s *Server) mergeVersion(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	made, err := restclient.Call(r.Context(), s.API, cluster.MergeVersion, cluster.MergeQuery{CID: ref.CID, Owner: ref.Owner})
+	made, err := restclient.Call(r.Context(), s.API, folders.MergeVersion, folders.MergeQuery{CID: ref.CID, Owner: ref.Owner})
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), ""))
 	return &notice{Text: "The newest version now has the files of both"}, err
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
@@ -48,7 +48,7 @@ type formTab struct {
 func openForForm(t *testing.T, use formUse) formTab {
 	a, old := withAlbum(1)
 	newest := a.newVersion(old, old+"/read me.txt").CID
-	a.deleted.Files = []cluster.DeletedFile{{File: api.Link{Name: "read me.txt"}, Pin: cluster.VersionRef{CID: old}}}
+	a.deleted.Files = []items.DeletedFile{{File: api.Link{Name: "read me.txt"}, Pin: api.VersionRef{CID: old}}}
 	a.clusters = twoClusters().clusters[:1]
 	a.steward = rights.Steward{ID: a.members[1].ID, Name: a.members[1].Name}
 	if use.Given != nil {

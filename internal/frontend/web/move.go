@@ -11,12 +11,13 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // moveEntries is the number of entries among which one page looks for folders. Most folders come
-// first; see cluster.ListFolder.
+// first; see folders.ListFolder.
 const moveEntries = 200
 
 // moveData is the page on which the user renames a file or folder, or chooses its new place.
@@ -39,7 +40,7 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := cluster.CheckChangeable(it.Pin, ""); err != nil {
+	if err := folders.CheckChangeable(it.Pin, ""); err != nil {
 		return "", err
 	}
 
@@ -66,11 +67,11 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	}
 
 	offset, _ := strconv.ParseUint(r.URL.Query().Get("offset"), 10, 31) // the first page is the default
-	l := listing{FolderQuery: cluster.FolderQuery{CID: it.Pin.CID, Path: into, Offset: int(offset), Limit: moveEntries}}
+	l := listing{FolderQuery: folders.FolderQuery{CID: it.Pin.CID, Path: into, Offset: int(offset), Limit: moveEntries}}
 	ctx, cancel := context.WithTimeout(r.Context(), folderTime)
 	defer cancel()
 
-	page, err := restclient.Call(ctx, s.API, cluster.ListFolder, l.FolderQuery)
+	page, err := restclient.Call(ctx, s.API, folders.ListFolder, l.FolderQuery)
 	if err != nil {
 		return "", err
 	}
@@ -107,7 +108,7 @@ func (s *Server) moveFile(r *http.Request) (*notice, error) {
 	}
 
 	file, into := movePaths(r)
-	q := cluster.MoveQuery{CID: ref.CID, Owner: ref.Owner, Path: file}
+	q := folders.MoveQuery{CID: ref.CID, Owner: ref.Owner, Path: file}
 	text := fmt.Sprintf("Moved %.200s to this folder.", path.Base(file))
 	if r.PostForm.Has("name") {
 		q.Name = new(strings.TrimSpace(r.PostForm.Get("name")))
@@ -117,7 +118,7 @@ func (s *Server) moveFile(r *http.Request) (*notice, error) {
 		q.Into = &into
 	}
 
-	made, err := restclient.Call(r.Context(), s.API, cluster.MoveInFolder, q)
+	made, err := restclient.Call(r.Context(), s.API, folders.MoveInFolder, q)
 	if err != nil {
 		return nil, err
 	}
@@ -130,8 +131,8 @@ func (s *Server) makeFolder(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := cluster.NewFolderQuery{CID: ref.CID, Owner: ref.Owner, Path: cleanPath(r.URL.Query().Get("file")), Name: strings.TrimSpace(r.PostForm.Get("name"))}
-	made, err := restclient.Call(r.Context(), s.API, cluster.MakeFolder, q)
+	q := folders.NewFolderQuery{CID: ref.CID, Owner: ref.Owner, Path: cleanPath(r.URL.Query().Get("file")), Name: strings.TrimSpace(r.PostForm.Get("name"))}
+	made, err := restclient.Call(r.Context(), s.API, folders.MakeFolder, q)
 	if err != nil {
 		return nil, err
 	}

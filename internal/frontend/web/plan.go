@@ -108,7 +108,7 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	case p.Lost > 0:
 		a.Tone = toneLost
 		a.Icon = "octagon-x"
-		a.Title = items(int(p.Lost), "could be lost", "could be lost")
+		a.Title = itemsAre(int(p.Lost), "could be lost", "could be lost")
 		a.Text = p.Loss + ". Let " + name + " hand over their copies before they leave."
 	case p.Loss != "":
 		a.Tone = toneUnknown
@@ -123,7 +123,7 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	case short > int(p.Short.Before):
 		a.Tone = toneShort
 		a.Icon = "triangle-alert"
-		a.Title = items(short, "would", "would") + " have too few copies"
+		a.Title = itemsAre(short, "would", "would") + " have too few copies"
 		a.Text = "Nothing would be lost, but the cluster needs more members for this number of copies."
 	case lacking > 0:
 		a.Tone = toneShort
@@ -133,7 +133,7 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	case risk > 0:
 		a.Tone = toneBusy
 		a.Icon = "circle-arrow-down"
-		a.Title = items(risk, "would", "would") + " get a new copy"
+		a.Title = itemsAre(risk, "would", "would") + " get a new copy"
 		a.Text = "Nothing would be lost, and the other members have room for all copies. " + a.Text
 	case v.Answer.Tone != toneSafe:
 		a.Tone = toneUnknown

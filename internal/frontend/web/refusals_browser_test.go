@@ -16,7 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
@@ -188,7 +188,7 @@ func TestLinkOfASharedFileIsInView(t *testing.T) {
 	a := harbourStreet()
 	id := a.items[0].Pin.CID.String()
 	a.files = map[string]string{id: "Dear all"}
-	a.versions = slices.Repeat([]cluster.Version{{Pin: a.items[0].Pin}}, 3)
+	a.versions = slices.Repeat([]items.Version{{Pin: a.items[0].Pin}}, 3)
 	b := open(t, a, "/web/items/"+id, laptop)
 	b.press("Share")
 	b.press("Make link")

@@ -76,7 +76,7 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 	}
 
 	added, err := restclient.Call(ctx, s.API, rules.Set, rules.Change{ByID: rules.ByID{ID: form.Get("id")}, Rule: rule})
-	text := items(int(added.Pins), "gets", "get") + " more copies"
+	text := itemsAre(int(added.Pins), "gets", "get") + " more copies"
 	if change := added.Change(); change != "" {
 		text += ". Changed: " + isolate(change)
 	}

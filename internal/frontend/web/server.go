@@ -17,7 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cache"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
@@ -72,8 +72,8 @@ type Server struct {
 	davToken     atomic.Pointer[api.MadeToken] // the same for WebDAV
 	network      resultCache[pinset.Connectivity]
 	plans        resultCache[plan.Plan]
-	deleted      resultCache[cluster.DeletedFiles]
-	compared     resultCache[[]cluster.Version]
+	deleted      resultCache[items.DeletedFiles]
+	compared     resultCache[[]items.Version]
 	mayLeave     resultCache[bool]
 	thumbnails   *thumbnail.Maker
 	isFolder     cache.LRU[cid.Cid, bool] // see icons

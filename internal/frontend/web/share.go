@@ -12,7 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -52,7 +52,7 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 }
 
 // sharesOf returns the links into all versions of an item.
-func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []cluster.Version, now time.Time) (*sharesData, error) {
+func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []items.Version, now time.Time) (*sharesData, error) {
 	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
 	d := &sharesData{Open: open, TooOld: list.TooOld, reachData: s.newReachData(r, list.Reach)}
 	isVersion := map[cid.Cid]bool{pinset.V1(item.CID): true}

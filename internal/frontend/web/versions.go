@@ -9,7 +9,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -17,21 +18,21 @@ import (
 
 type versionRow struct {
 	CID, Owner, Added, Size, Changes string
-	Cost                             string // see cluster.Version.Cost
+	Cost                             string // see items.Version.Cost
 	Ref                              string // see itemRef
 	Number                           int
 	Shown                            bool // whether the page is about this version
-	Conflict                         bool // see cluster.Version
+	Conflict                         bool // see items.Version
 }
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
-func (s *Server) versionsOf(r *http.Request, p *pinset.Pin, compare time.Duration) ([]cluster.Version, error) {
-	return restclient.Call(r.Context(), s.API, cluster.ListVersions, cluster.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
+func (s *Server) versionsOf(r *http.Request, p *pinset.Pin, compare time.Duration) ([]items.Version, error) {
+	return restclient.Call(r.Context(), s.API, items.ListVersions, items.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
 }
 
 // comparedVersions is like versionsOf, and also says which files have changed. It remembers that,
 // because the page is loaded again for each picture. folder is the open one, or nil.
-func (s *Server) comparedVersions(r *http.Request, p *pinset.Pin, folder *folderData) ([]cluster.Version, error) {
+func (s *Server) comparedVersions(r *http.Request, p *pinset.Pin, folder *folderData) ([]items.Version, error) {
 	versions, err := s.versionsOf(r, p, 0)
 	if err != nil || len(versions) < 2 {
 		return versions, err
@@ -47,7 +48,7 @@ func (s *Server) comparedVersions(r *http.Request, p *pinset.Pin, folder *folder
 		limit /= 4
 	}
 
-	compared, err := s.compared.get(key.String(), time.Minute, func() ([]cluster.Version, error) { return s.versionsOf(r, p, limit) })
+	compared, err := s.compared.get(key.String(), time.Minute, func() ([]items.Version, error) { return s.versionsOf(r, p, limit) })
 	if len(compared) == len(versions) {
 		for i := range versions {
 			versions[i].Changes = compared[i].Changes
@@ -58,7 +59,7 @@ func (s *Server) comparedVersions(r *http.Request, p *pinset.Pin, folder *folder
 }
 
 // addVersions lists the versions of an item that has several, the newest first.
-func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, now time.Time) {
+func (d *itemData) addVersions(shown *pinset.Pin, versions []items.Version, now time.Time) {
 	if len(versions) < 2 {
 		return
 	}
@@ -74,7 +75,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []cluster.Version, no
 		d.Versions = append(d.Versions, row)
 	}
 	d.IsOlder = !d.Versions[0].Shown
-	d.CanRestore = cluster.CheckChangeable(versions[len(versions)-1].Pin, "") == nil
+	d.CanRestore = folders.CheckChangeable(versions[len(versions)-1].Pin, "") == nil
 }
 
 // withOlderVersions returns a pin, and all older versions if it is the newest one.
@@ -124,7 +125,7 @@ func (s *Server) removeVersion(r *http.Request) (*notice, error) {
 	}
 
 	if !r.PostForm.Has("anyway") {
-		files, err := restclient.Call(r.Context(), s.API, cluster.ListOnlyFiles, cluster.OnlyQuery{CID: id, Owner: &owner})
+		files, err := restclient.Call(r.Context(), s.API, items.ListOnlyFiles, items.OnlyQuery{CID: id, Owner: &owner})
 		if err != nil {
 			return nil, err
 		}

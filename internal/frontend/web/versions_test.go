@@ -9,14 +9,14 @@ import (
 
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestVersionsOfAnItem(t *testing.T) {
 	a := harbourStreet()
-	a.versions = []cluster.Version{{Pin: a.items[11].Pin, Size: gb}, {Pin: a.items[10].Pin, Size: gb, Changes: &pinset.FileChanges{Added: 2, Removed: 1}}}
+	a.versions = []items.Version{{Pin: a.items[11].Pin, Size: gb}, {Pin: a.items[10].Pin, Size: gb, Changes: &pinset.FileChanges{Added: 2, Removed: 1}}}
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.sees("2 files added, 1 removed")
 	b.accessible()
@@ -44,7 +44,7 @@ func TestUploadAsksAboutAName(t *testing.T) {
 func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 	a := harbourStreet()
 	a.items[10].Pin.Created = time.Now()
-	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	a.versions = []items.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
 	b.do(keytest.Type(kb.Enter))
@@ -53,8 +53,8 @@ func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 
 func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
 	a := harbourStreet()
-	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
-	a.onlyFiles = cluster.OnlyFiles{Paths: []string{"dog.jpg"}, Count: 1}
+	a.versions = []items.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	a.onlyFiles = items.OnlyFiles{Paths: []string{"dog.jpg"}, Count: 1}
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
 	b.do(keytest.Type(kb.Enter))
@@ -83,7 +83,7 @@ func TestRemovedVersionsReturnTogether(t *testing.T) {
 func TestRemovedOlderVersionIsNotCalledItsItem(t *testing.T) {
 	a := harbourStreet()
 	a.items[11].Pin.Name = "Summer"
-	a.versions = []cluster.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
+	a.versions = []items.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
 	b := open(t, a, "/web/items/"+a.items[11].Pin.CID.String(), desktop)
 	b.await(`(document.querySelector('[data-form=item-remove]').requestSubmit(), true)`)
 	b.sees("Removed version 1 of Summer")

@@ -110,7 +110,7 @@ var functions = template.FuncMap{
 	"static": func(name string) string { return "/web/static/" + name + "?" + staticVersion },
 	"online": pinset.OnlineNote,
 	"size":   size, "plural": plural, "left": left, "when": when, "since": since, "until": pinset.FormatUntil, "percent": percent, "name": func(p pinset.Pin) string { return nameOf(&p) },
-	"join": strings.Join, "dict": dict, "items": items, "sentence": sentence, "upper": strings.ToUpper, "qr": qrCode,
+	"join": strings.Join, "dict": dict, "items": itemsAre, "sentence": sentence, "upper": strings.ToUpper, "qr": qrCode,
 }
 
 // dict lets a template pass several values to another template.

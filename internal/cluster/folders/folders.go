@@ -1,13 +1,13 @@
-package cluster
+// Package folders lists and changes the files inside items. Each change makes a new version.
+//
+// A new version counts as including all that its author knows. So a change first merges the item's conflicts.
+package folders
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	gopath "path"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -19,6 +19,8 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -27,20 +29,22 @@ import (
 // Folders lists, previews and changes the files inside the items of a cluster. It is safe for
 // concurrent use.
 type Folders struct {
-	cluster *Cluster
+	cfg     cluster.Config
+	cluster *cluster.Cluster
+	members *members.Members
 	browser *unixfs.Browser
-	editing [64]sync.Mutex // one of them, chosen by the item's ID, is held while a folder is changed
 }
 
-// NewFolders returns the folders of a cluster. Call it once for each cluster, so that changes of the
-// same item wait for each other.
-func NewFolders(c *Cluster) *Folders { return &Folders{cluster: c, browser: unixfs.NewBrowser()} }
+// New returns the folders of a cluster. cfg is that from which the cluster was made.
+func New(ms *members.Members, c *cluster.Cluster, cfg cluster.Config) *Folders {
+	return &Folders{cfg: cfg, cluster: c, members: ms, browser: unixfs.NewBrowser()}
+}
 
 // ListFolder returns one page of a folder, or of a search in it. It reads as Cluster.Open does.
 func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error) {
 	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Files))
 	defer cancel()
-	page, err := f.browser.Page(ctx, f.cluster.fetcher.Reader(ctx, q.CID), q.CID.String()+"/"+cleanPath(q.Path),
+	page, err := f.browser.Page(ctx, f.cfg.Fetcher.Reader(ctx, q.CID), q.CID.String()+"/"+unixfs.CleanPath(q.Path),
 		unixfs.PageQuery{Offset: q.Offset, Limit: cmp.Or(q.Limit, 100), At: q.At, Search: q.Search, SearchTime: cmp.Or(q.SearchTime, 5*time.Second)})
 	out := api.FolderPage{Entries: []api.Link{}, Offset: page.Offset, Total: page.Total, Incomplete: page.Incomplete}
 	for _, l := range page.Entries {
@@ -52,7 +56,8 @@ func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage
 // Preview is like Cluster.Open, but does not count as a read for the rules that add copies of popular
 // items.
 func (f *Folders) Preview(ctx context.Context, path string) (files.Node, error) {
-	return unixfs.Open(ctx, f.cluster.fetcher.Reader(ctx, rootOf(path)), path)
+	at, _ := pinset.ParseExactAddress(path) // Open reports the error
+	return unixfs.Open(ctx, f.cfg.Fetcher.Reader(ctx, at.Root), path)
 }
 
 // A change to a folder makes a new version of its item, and the older ones stay pinned. The change
@@ -99,7 +104,7 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 	var added cid.Cid
 	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (_ cid.Cid, err error) {
 		if !added.Defined() {
-			if added, err = storeFiles(ctx, e.uploads, f.cluster.node, dir, int(at.CID.Version())); err != nil {
+			if added, err = storeFiles(ctx, e.uploads, f.cfg.Node, dir, int(at.CID.Version())); err != nil {
 				return cid.Undef, err
 			}
 		}
@@ -184,7 +189,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 	defer unlock()
 
 	last := item.Newest()
-	if !sameCID(last.CID, over) {
+	if !pinset.SameCID(last.CID, over) {
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
 			WithHint("look at that version, and try again")
 	}
@@ -194,7 +199,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 	}
 
 	owner := by.Owner
-	if i := slices.IndexFunc(item.Versions, func(v pinset.Pin) bool { return sameCID(v.CID, k) }); i >= 0 {
+	if i := item.Find(k); i >= 0 {
 		owner = item.Versions[i].Owner
 	}
 
@@ -202,17 +207,17 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		if !exists {
 			return old, pinset.NotFound("this version was removed in the meantime")
 		}
-		p := old.After(item.Versions, f.cluster.self, f.cluster.cfg.Clock.Now())
+		p := old.After(item.Versions, f.cfg.Key.ID(), f.cfg.Clock.Now())
 		p.PlacementKey = allocation.PlacementKeyOf(last)
 		p.ExpireAt = last.ExpireAt
 		if !p.Split { // the copies of a split pin are those of its parts
 			p.Replication = last.Replication
 			p.Tags = last.Tags
-			p.Include = last.WithoutFormerMembers(f.cluster.members.IsMember).Include
+			p.Include = last.WithoutFormerMembers(f.members.IsMember).Include
 		}
 		return overOlder(p, old), nil
 	})
-	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner, Number: last.VersionNumber() + 1, WasNumber: numberOf(item, k)}, err
+	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner, Number: last.VersionNumber() + 1, WasNumber: item.NumberOf(k)}, err
 }
 
 // overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
@@ -227,35 +232,28 @@ func overOlder(p, older pinset.Pin) pinset.Pin {
 // lockItem returns the item that a client wants to change. Other
 // changes of the item on this peer wait until unlock is called.
 func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item pinset.Item, unlock func(), err error) {
-	pins, err := f.cluster.state.PinsOf(ctx, k)
+	pins, err := f.cfg.State.PinsOf(ctx, k)
 	if err != nil {
 		return item, nil, err
 	}
 
 	pins = by.VisiblePins(pins)
-	p, own := pinBy(pins, by.Owner)
-	if len(pins) == 0 || !own && pinset.IsFurtherOwner(by.Owner) {
+	own := slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return p.Owner != by.Owner })
+	if len(pins) == 0 || len(own) == 0 && pinset.IsFurtherOwner(by.Owner) {
 		return item, nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	}
-	if !own {
-		p = append(pinset.DefaultPins(pins), pins...)[0]
-	}
-	if err := cmp.Or(by.CheckName(p.Name), f.cluster.members.CheckWriter()); err != nil {
+	p := slices.Concat(own, pinset.DefaultPins(pins), pins)[0]
+	if err := cmp.Or(by.CheckName(p.Name), f.members.CheckWriter()); err != nil {
 		return item, nil, err
 	}
 
-	lock := f.lockOf(p.ID())
-	lock.Lock()
+	unlock = f.cluster.LockItems(p)
 	item, err = f.changeableItem(ctx, p, by.Owner)
 	if err != nil {
-		lock.Unlock()
+		unlock()
 		return item, nil, err
 	}
-	return item, lock.Unlock, nil
-}
-
-func (f *Folders) lockOf(id pinset.ItemID) *sync.Mutex {
-	return &f.editing[uint64(id)%uint64(len(f.editing))]
+	return item, unlock, nil
 }
 
 // changeableItem returns a pin's item, if an owner can change the newest version.
@@ -263,7 +261,7 @@ func (f *Folders) changeableItem(ctx context.Context, p pinset.Pin, owner string
 	if p.IsPlaceholder() || p.IsDerived() {
 		return pinset.Item{}, CheckChangeable(p, "")
 	}
-	item, err := pinset.FindItem(ctx, f.cluster.state, p.ItemKey())
+	item, err := pinset.FindItem(ctx, f.cfg.State, p.ItemKey())
 	if err != nil {
 		return item, err
 	}
@@ -321,7 +319,7 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 
 		made, size, err := f.applyEdit(ctx, uploads, item, step)
 		if err != nil && !errors.Is(err, errOvertaken) {
-			return api.NewVersion{}, f.cluster.addError(err)
+			return api.NewVersion{}, f.cluster.ExplainAddError(err)
 		}
 
 		pinned += size
@@ -341,7 +339,7 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 // size of the new version in bytes. The error is errOvertaken if the item has changed meanwhile.
 func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
 	last := item.Newest()
-	e := folderEditor{unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, last.CID)), uploads}
+	e := folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, last.CID)), uploads}
 	root, err := edit(ctx, e, item)
 	if err != nil {
 		return api.NewVersion{}, 0, err
@@ -352,8 +350,8 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 		return result, 0, nil
 	}
 
-	model := last.WithoutFormerMembers(f.cluster.members.IsMember)
-	next := allocation.NextVersion(model, root, item.Versions, f.cluster.self, f.cluster.cfg.Clock.Now()).WithUploaded(true)
+	model := last.WithoutFormerMembers(f.members.IsMember)
+	next := allocation.NextVersion(model, root, item.Versions, f.cfg.Key.ID(), f.cfg.Clock.Now()).WithUploaded(true)
 	size, err := f.storeVersion(ctx, e, next, item)
 	if err != nil {
 		return api.NewVersion{}, 0, err
@@ -361,11 +359,11 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 	next.Size = size.LikelySize()
 	next = next.WithChanged(f.stillChanged(ctx, item, root))
 
-	now, err := pinset.FindItem(ctx, f.cluster.state, item.Key)
+	now, err := pinset.FindItem(ctx, f.cfg.State, item.Key)
 	if err != nil {
 		return api.NewVersion{}, 0, err
 	}
-	if !sameCID(now.Newest().CID, last.CID) || len(now.Conflicts) != len(item.Conflicts) {
+	if !pinset.SameCID(now.Newest().CID, last.CID) || len(now.Conflicts) != len(item.Conflicts) {
 		return api.NewVersion{}, 0, errOvertaken
 	}
 
@@ -374,13 +372,13 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 	}
 	result.Number = next.VersionNumber()
 	if !root.Equals(last.CID) {
-		result.WasNumber = numberOf(item, root)
+		result.WasNumber = item.NumberOf(root)
 	}
 	return result, next.Size, nil
 }
 
 // storeFiles puts a folder on the IPFS node without pinning it, and returns its CID.
-func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
+func storeFiles(ctx context.Context, uploads *pinset.PendingUploads, node cluster.Node, dir files.Directory, cidVersion int) (cid.Cid, error) {
 	layout := pinset.Layout{KeepMode: true, KeepMtime: true, RawContent: true}
 	im, err := unixfs.NewImporter(pinset.AddOptions{CIDVersion: cidVersion, AnyOrder: true, Layout: layout}, func(pinset.Added) error { return nil })
 	if err != nil {
@@ -408,7 +406,7 @@ func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.
 		}
 		return nil
 	}
-	if err := f.cluster.node.ImportBlocks(ctx, source, ipfsclient.ImportOptions{Pending: e.uploads}); err != nil {
+	if err := f.cfg.Node.ImportBlocks(ctx, source, ipfsclient.ImportOptions{Pending: e.uploads}); err != nil {
 		return pinset.Added{}, err
 	}
 
@@ -424,10 +422,10 @@ func (f *Folders) storeVersion(ctx context.Context, e folderEditor, next pinset.
 
 // fetchRest copies the blocks of a new version that only the holders of the older ones have.
 func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads, next pinset.Pin, item pinset.Item) error {
-	opts := pinset.PinOptions{Base: f.cluster.tracker.BaseOf(next.CID, next.PlacementKey)}
+	opts := pinset.PinOptions{Base: f.cfg.Tracker.BaseOf(next.CID, next.PlacementKey)}
 	last := item.Newest()
 	room := f.cluster.Room(false)
-	published, err := f.cluster.state.Size(ctx, last.CID)
+	published, err := f.cfg.State.Size(ctx, last.CID)
 	if err != nil {
 		return err
 	}
@@ -436,7 +434,7 @@ func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads,
 	noRoom := pinset.Errorf(pinset.KindRefused, "to change %q, this computer must fetch all of it (%s), but it has only %s left of the space that it lends",
 		last.Name, pinset.FormatSize(last.Size), pinset.FormatSize(room)).
 		WithHint("make the change on a member that has the item, or lend more disk space: %s", pinset.DoConfigSetGive.With("SIZE"))
-	isHere := func(v pinset.Pin) bool { return f.cluster.holds(ctx, v.CID) }
+	isHere := func(v pinset.Pin) bool { return f.cluster.HasCopy(ctx, v.CID) }
 	if last.Size > room && !slices.ContainsFunc(item.Versions, isHere) {
 		return noRoom
 	}
@@ -444,7 +442,7 @@ func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads,
 	var from []peer.ID
 	for _, v := range item.Versions {
 		if item.IsInConflict(v) || v.Key() == last.Key() {
-			members, _ := f.cluster.fetcher.CopySources(ctx, v.CID, opts, f.cluster.Allocate(v))
+			members, _ := f.cfg.Fetcher.CopySources(ctx, v.CID, opts, f.cluster.Allocate(v))
 			from = append(from, members...)
 		}
 	}
@@ -453,7 +451,7 @@ func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads,
 	slices.Sort(from)
 	if len(from) > 0 {
 		opts.Reserve = func(bytes uint64) bool { return bytes <= room }
-		err = f.cluster.fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true, Pending: uploads})
+		err = f.cfg.Fetcher.Copy(ctx, next.CID, slices.Compact(from), pinset.CopyOptions{PinOptions: opts, OnlyNew: true, Pending: uploads})
 	}
 
 	switch {
@@ -471,7 +469,7 @@ func (f *Folders) fetchRest(ctx context.Context, uploads *pinset.PendingUploads,
 // pinVersion protects and pins a new version whose blocks are all on the IPFS node. It returns
 // the owner of the pin. size is what counts towards the disk quota, in bytes.
 func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, err error) {
-	owner, settled, err := f.protectVersion(ctx, p, size)
+	owner, settled, err := f.cluster.ProtectVersion(ctx, p, size)
 	if err != nil {
 		return "", err
 	}
@@ -482,51 +480,11 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 		if !exists {
 			return p, nil
 		}
-		return overOlder(p, old), checkSameItem(p, old)
+		return overOlder(p, old), cluster.CheckSameItem(p, old)
 	})
 	if err != nil {
 		return "", err
 	}
-	f.cluster.announce(p.CID)
+	f.cluster.Announce(p.CID)
 	return p.Owner, nil
 }
-
-// checkSameItem refuses a version whose CID its owner has pinned as another item.
-func checkSameItem(p, old pinset.Pin) error {
-	if old.ItemKey() != p.ItemKey() {
-		return pinset.Errorf(pinset.KindConflict, "after this change, the folder would be the same as the item %q", old.Name).
-			WithHint("remove one of the two items instead")
-	}
-	return nil
-}
-
-// protectVersion is the part of pinVersion before the pin is written. The caller must call settled after that.
-func (f *Folders) protectVersion(ctx context.Context, p pinset.Pin, size uint64) (owner string, settled func(), err error) {
-	existing, err := f.cluster.state.PinsOf(ctx, p.CID)
-	if err == nil && p.Type().Purpose != pinset.PurposeSource {
-		p.Owner, err = f.cluster.versionOwner(p, existing)
-	}
-	if old, exists := pinBy(existing, p.Owner); err == nil && exists {
-		err = checkSameItem(p, old)
-	}
-
-	name := f.cluster.tracker.PinName(p.Name)
-	if err == nil {
-		err = f.cluster.node.PinAdded(ctx, p.CID, name, f.cluster.tracker.BaseOf(p.CID, p.PlacementKey))
-	}
-	if err != nil {
-		return "", nil, err
-	}
-
-	settled, err = f.cluster.tracker.Protect(ctx, pinset.ImportedDAG{CID: p.CID, Name: name, Size: size, PlacementKey: p.PlacementKey})
-	if err != nil {
-		return "", nil, err
-	}
-	if err := f.cluster.node.Sync(ctx); err != nil {
-		settled()
-		return "", nil, err
-	}
-	return p.Owner, settled, nil
-}
-
-func cleanPath(path string) string { return strings.Trim(gopath.Clean("/"+path), "/") }

@@ -1,4 +1,4 @@
-package cluster
+package folders
 
 import (
 	"context"
@@ -20,9 +20,9 @@ type ChangedFiles struct {
 
 // ChangedFile is one of ChangedFiles.
 type ChangedFile struct {
-	Path    []byte     `json:"path"`                     // in base64; empty if the version is this file
-	Version int        `json:"steady_version,omitempty"` // number of the last version in which the file was steady; missing if none is known
-	Pin     VersionRef `json:"steady_pin,omitzero"`      // the pin of that version
+	Path    []byte         `json:"path"`                     // in base64; empty if the version is this file
+	Version int            `json:"steady_version,omitempty"` // number of the last version in which the file was steady; missing if none is known
+	Pin     api.VersionRef `json:"steady_pin,omitzero"`      // the pin of that version
 }
 
 // ChangedReport contains the parameters of ReportChanged.
@@ -35,7 +35,7 @@ type ChangedReport struct {
 // ChangedFiles returns the files of a version that changed while they were read. If owner is nil, all
 // pins of the CID count, because they have the same bytes.
 func (f *Folders) ChangedFiles(ctx context.Context, k cid.Cid, owner *string) (ChangedFiles, error) {
-	pins, err := f.cluster.state.PinsOf(ctx, k)
+	pins, err := f.cfg.State.PinsOf(ctx, k)
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool {
 		return (owner == nil || p.Owner == *owner) && !p.ChangedFiles().Equal(pinset.Changed{})
 	})
@@ -44,7 +44,7 @@ func (f *Folders) ChangedFiles(ctx context.Context, k cid.Cid, owner *string) (C
 	}
 
 	p := pins[i]
-	item, err := f.cluster.itemOf(ctx, p)
+	item, err := f.cluster.ItemWith(ctx, p)
 	out := ChangedFiles{Item: p.Name, Unnamed: p.ChangedFiles().Unnamed}
 	for _, path := range p.ChangedFiles().Paths {
 		out.Files = append(out.Files, f.lastSteady(ctx, item, p, path))
@@ -61,7 +61,7 @@ func (f *Folders) lastSteady(ctx context.Context, item pinset.Item, p pinset.Pin
 			continue
 		}
 		if _, err := f.entryOf(ctx, v.CID, path); err == nil {
-			return ChangedFile{[]byte(path), v.VersionNumber(), refOf(v)}
+			return ChangedFile{[]byte(path), v.VersionNumber(), api.RefOf(v)}
 		}
 	}
 	return ChangedFile{Path: []byte(path)}

@@ -1,4 +1,4 @@
-package cluster
+package items
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
@@ -46,19 +47,19 @@ type Trace struct {
 }
 
 // FindTraces searches all items for the files that some versions have at a path, whatever their names and dates.
-func (f *Folders) FindTraces(ctx context.Context, q TraceQuery) (Traces, error) {
+func (s *Service) FindTraces(ctx context.Context, q TraceQuery) (Traces, error) {
 	ctx, cancel := context.WithTimeout(pinset.MembersOnly(browse.Mark(ctx, browse.Items)), traceTime)
 	defer cancel()
-	t := tracer{cluster: f.cluster, contents: map[string]bool{}, Traces: Traces{Versions: []cid.Cid{}, Files: []Trace{}}}
+	t := tracer{cluster: s.cluster, contents: map[string]bool{}, Traces: Traces{Versions: []cid.Cid{}, Files: []Trace{}}}
 
 	var withdrawn []dagwalk.Tree
 	for _, k := range q.Versions.Own {
-		switch entry, err := f.entryIn(ctx, pinset.Pin{CID: k}, cleanPath(q.Path)); {
+		switch entry, err := s.cfg.Folders.EntryIn(ctx, pinset.Pin{CID: k}, unixfs.CleanPath(q.Path)); {
 		case err != nil:
 			t.Unsearched++
 		case entry.Defined():
 			t.Versions = append(t.Versions, k)
-			withdrawn = append(withdrawn, dagwalk.Tree{DAG: f.cluster.fetcher.Reader(ctx, k), Root: entry, Size: 1}) // a raw root counts as not empty
+			withdrawn = append(withdrawn, dagwalk.Tree{DAG: s.cfg.Fetcher.Reader(ctx, k), Root: entry, Size: 1}) // a raw root counts as not empty
 		}
 	}
 	t.eachFile(ctx, withdrawn, func(e *unixfs.Entry) { t.contents[e.Content] = e.Size > 0 })
@@ -67,7 +68,7 @@ func (f *Folders) FindTraces(ctx context.Context, q TraceQuery) (Traces, error) 
 	}
 
 	t.searchRemoved(ctx, slices.Concat(q.Versions.Own, q.Versions.Other))
-	for item, err := range pinset.Items(f.cluster.state.QueryPins(context.WithoutCancel(ctx), pinset.PinQuery{})) {
+	for item, err := range pinset.Items(s.cfg.State.QueryPins(context.WithoutCancel(ctx), pinset.PinQuery{})) {
 		if err != nil {
 			return t.Traces, err
 		}
@@ -77,7 +78,7 @@ func (f *Folders) FindTraces(ctx context.Context, q TraceQuery) (Traces, error) 
 }
 
 type tracer struct {
-	cluster  *Cluster
+	cluster  *cluster.Cluster
 	contents map[string]bool // see unixfs.ContentOf; an empty file is no trace
 	Traces
 }
@@ -98,7 +99,7 @@ func (t *tracer) eachFile(ctx context.Context, trees []dagwalk.Tree, visit func(
 func (t *tracer) searchRemoved(ctx context.Context, versions []cid.Cid) {
 	var trees []dagwalk.Tree
 	for _, k := range versions {
-		trees = append(trees, t.cluster.tree(ctx, pinset.Pin{CID: k}))
+		trees = append(trees, t.cluster.TreeOf(ctx, k))
 	}
 	t.eachFile(ctx, trees, func(e *unixfs.Entry) {
 		for i, k := range versions {
@@ -114,7 +115,7 @@ func (t *tracer) searchItem(ctx context.Context, item pinset.Item) {
 	versions := slices.DeleteFunc(FindQuery{AllVersions: true}.versionsOf(item), func(v pinset.Pin) bool { return v.ReplacedBy() != "" || v.IsAlias() })
 	var trees []dagwalk.Tree
 	for _, v := range versions {
-		trees = append(trees, t.cluster.tree(ctx, v))
+		trees = append(trees, t.cluster.TreeOf(ctx, v.CID))
 	}
 
 	t.eachFile(ctx, trees, func(e *unixfs.Entry) {

@@ -1,4 +1,4 @@
-package cluster
+package items
 
 import (
 	"cmp"
@@ -29,12 +29,12 @@ type FindQuery struct {
 
 // Found is a file or folder that a search has found, or an item that it could not search in full.
 type Found struct {
-	Item     string     `json:"item"`             // name of the item, or its CID if it has none
-	File     *api.Link  `json:"file,omitempty"`   // its name is its path in the item, and empty if the item is this file
-	Unread   string     `json:"unread,omitempty"` // in place of a file: why the versions could not be searched in full
-	Versions []int      `json:"versions"`         // numbers of the searched versions that have exactly this file, the oldest first
-	Pin      VersionRef `json:"pin"`              // the last of these versions
-	Created  time.Time  `json:"created"`          // time of the first of these versions
+	Item     string         `json:"item"`             // name of the item, or its CID if it has none
+	File     *api.Link      `json:"file,omitempty"`   // its name is its path in the item, and empty if the item is this file
+	Unread   string         `json:"unread,omitempty"` // in place of a file: why the versions could not be searched in full
+	Versions []int          `json:"versions"`         // numbers of the searched versions that have exactly this file, the oldest first
+	Pin      api.VersionRef `json:"pin"`              // the last of these versions
+	Created  time.Time      `json:"created"`          // time of the first of these versions
 }
 
 // Path returns the name of the item, and the path in it.
@@ -70,20 +70,23 @@ var errStopped = errors.New("the caller has stopped the search")
 
 // FindFiles searches inside items, and yields what it finds at once. It keeps no index. It reads
 // from the members what this peer lacks, and does not wait for data without a copy online.
-func (f *Folders) FindFiles(ctx context.Context, q FindQuery) iter.Seq2[Found, error] {
+func (s *Service) FindFiles(ctx context.Context, q FindQuery) iter.Seq2[Found, error] {
 	var search dagwalk.Search
 	var err error
 	if search.Matches, err = folder.SearchPattern(q.Pattern); err == nil && q.Larger != "" {
 		search.Larger, err = pinset.ParseTypedSize(q.Larger)
+	}
+	if err == nil {
+		q.Owner, err = api.CallerOf(ctx).OnlyOwner(q.Owner)
 	}
 	if err != nil {
 		return api.Failed[Found](err)
 	}
 
 	return func(yield func(Found, error) bool) {
-		for versions, err := range f.cluster.versionsToSearch(ctx, q) {
+		for versions, err := range s.versionsToSearch(ctx, q) {
 			if err == nil {
-				err = f.cluster.findInItem(ctx, versions, search, func(found Found) bool { return yield(found, nil) })
+				err = s.findInItem(ctx, versions, search, func(found Found) bool { return yield(found, nil) })
 			}
 			if err != nil {
 				if !errors.Is(err, errStopped) {
@@ -96,7 +99,7 @@ func (f *Folders) FindFiles(ctx context.Context, q FindQuery) iter.Seq2[Found, e
 }
 
 // versionsToSearch yields the versions that a query selects, item by item.
-func (c *Cluster) versionsToSearch(ctx context.Context, q FindQuery) iter.Seq2[[]pinset.Pin, error] {
+func (s *Service) versionsToSearch(ctx context.Context, q FindQuery) iter.Seq2[[]pinset.Pin, error] {
 	return func(yield func([]pinset.Pin, error) bool) {
 		if q.Item != "" {
 			k, err := pinset.ParseRoot(q.Item)
@@ -104,16 +107,16 @@ func (c *Cluster) versionsToSearch(ctx context.Context, q FindQuery) iter.Seq2[[
 				yield(nil, pinset.Wrap(pinset.KindInvalid, err, "item"))
 				return
 			}
-			item, p, err := c.itemOfCID(ctx, k, q.Owner)
-			if !q.AllVersions && p.Key() != item.Newest().Key() {
-				item = pinset.Item{Versions: []pinset.Pin{p}}
+			item, i, err := s.itemOf(ctx, k, q.Owner)
+			if !q.AllVersions && i < len(item.Versions)-1 {
+				item = pinset.Item{Versions: item.Versions[i : i+1]}
 			}
 			yield(q.versionsOf(item), err)
 			return
 		}
 
 		all := pinset.PinQuery{Owned: q.Owner != nil, Owner: *cmp.Or(q.Owner, new(""))}
-		for item, err := range pinset.Items(c.state.QueryPins(ctx, all)) {
+		for item, err := range pinset.Items(s.cfg.State.QueryPins(ctx, all)) {
 			if !yield(q.versionsOf(item), err) {
 				return
 			}
@@ -135,13 +138,13 @@ func (q FindQuery) versionsOf(item pinset.Item) (versions []pinset.Pin) {
 }
 
 // findInItem searches some versions of one item. The error is errStopped if yield returns false.
-func (c *Cluster) findInItem(ctx context.Context, versions []pinset.Pin, search dagwalk.Search, yield func(Found) bool) error {
+func (s *Service) findInItem(ctx context.Context, versions []pinset.Pin, search dagwalk.Search, yield func(Found) bool) error {
 	if len(versions) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Items))
 	defer cancel()
-	trees, err := c.trees(ctx, versions)
+	trees, err := s.trees(ctx, versions)
 	if err != nil {
 		return err
 	}
@@ -153,7 +156,7 @@ func (c *Cluster) findInItem(ctx context.Context, versions []pinset.Pin, search 
 		for i, v := range versions {
 			if isIn(i) {
 				found.Versions = append(found.Versions, v.VersionNumber())
-				found.Pin = refOf(v)
+				found.Pin = api.RefOf(v)
 				found.Created = cmp.Or(found.Created, v.Created)
 			}
 		}
@@ -178,16 +181,16 @@ func (c *Cluster) findInItem(ctx context.Context, versions []pinset.Pin, search 
 }
 
 // trees returns the data of some versions. An alias stands for its target, if it has one.
-func (c *Cluster) trees(ctx context.Context, versions []pinset.Pin) (trees []dagwalk.Tree, err error) {
+func (s *Service) trees(ctx context.Context, versions []pinset.Pin) (trees []dagwalk.Tree, err error) {
 	for _, v := range versions {
-		if v.CID, err = pinset.DataOf(ctx, c.state, v.CID); err != nil {
+		if v.CID, err = pinset.DataOf(ctx, s.cfg.State, v.CID); err != nil {
 			return nil, err
 		}
-		size, err := c.state.Size(ctx, v.CID)
+		size, err := s.cfg.State.Size(ctx, v.CID)
 		if err != nil {
 			return nil, err
 		}
-		t := c.tree(ctx, v)
+		t := s.cluster.TreeOf(ctx, v.CID)
 		t.Size = cmp.Or(size, v.Size)
 		trees = append(trees, t)
 	}

@@ -1,4 +1,4 @@
-package cluster
+package items
 
 import (
 	"cmp"
@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,40 +23,28 @@ type DeletedFiles struct {
 
 // DeletedFile is a file as it was in the last version that had it.
 type DeletedFile struct {
-	File    api.Link   `json:"file"`    // its name is its path in the item
-	Version int        `json:"version"` // number of that version
-	Pin     VersionRef `json:"pin"`
-	Gone    time.Time  `json:"gone"` // time of the next version that was made from that one
-}
-
-// VersionRef names the pin of a version.
-type VersionRef struct {
-	CID   string `json:"cid"`
-	Owner string `json:"owner,omitempty"`
+	File    api.Link       `json:"file"`    // its name is its path in the item
+	Version int            `json:"version"` // number of that version
+	Pin     api.VersionRef `json:"pin"`
+	Gone    time.Time      `json:"gone"` // time of the next version that was made from that one
 }
 
 // FileVersion says what one version of an item has at a path.
 type FileVersion struct {
-	Version int        `json:"version"` // number of the item's version
-	Pin     VersionRef `json:"pin"`
-	Created time.Time  `json:"created"`
-	Change  string     `json:"change"`         // added, changed, same, removed, absent, or unknown if the data could not be read; a new time or mode alone is no change
-	File    *api.Link  `json:"file,omitempty"` // missing if the version does not have the path
-}
-
-func refOf(p pinset.Pin) VersionRef { return VersionRef{p.CID.String(), p.Owner} }
-
-func (c *Cluster) tree(ctx context.Context, p pinset.Pin) dagwalk.Tree {
-	return dagwalk.Tree{DAG: c.fetcher.Reader(ctx, p.CID), Root: p.CID}
+	Version int            `json:"version"` // number of the item's version
+	Pin     api.VersionRef `json:"pin"`
+	Created time.Time      `json:"created"`
+	Change  string         `json:"change"`         // added, changed, same, removed, absent, or unknown if the data could not be read; a new time or mode alone is no change
+	File    *api.Link      `json:"file,omitempty"` // missing if the version does not have the path
 }
 
 // DeletedFiles returns the deleted files at or below a path, for the item that Versions finds.
 // A file that was moved or has come back does not count. Neither does one of a version that waits
 // for a merge, because nobody has deleted it.
-func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, path string) (DeletedFiles, error) {
+func (s *Service) DeletedFiles(ctx context.Context, q FileQuery) (DeletedFiles, error) {
 	ctx = browse.Mark(ctx, browse.Items)
-	versions, err := c.Versions(ctx, k, owner, 0)
-	if err != nil || len(versions) == 0 {
+	item, _, err := s.itemOf(ctx, q.CID, q.Owner)
+	if err != nil {
 		return DeletedFiles{Files: []DeletedFile{}}, err
 	}
 
@@ -65,27 +52,27 @@ func (c *Cluster) DeletedFiles(ctx context.Context, k cid.Cid, owner *string, pa
 	defer cancel()
 	out := DeletedFiles{Files: []DeletedFile{}}
 	later := laterFiles{map[string]bool{}, dagwalk.Contents{}}
-	newest := versions[len(versions)-1].Pin
-	path = cleanPath(path)
+	versions, newest := item.Versions, item.Newest()
+	path := unixfs.CleanPath(q.Path)
 	newer := newest
 	for i, v := range slices.Backward(versions[:len(versions)-1]) {
-		if !newest.Includes(v.Pin) {
+		if !newest.Includes(v) {
 			continue
 		}
-		d, err := dagwalk.Compare(ctx, c.tree(ctx, v.Pin), c.tree(ctx, newer))
+		d, err := dagwalk.Compare(ctx, s.cluster.TreeOf(ctx, v.CID), s.cluster.TreeOf(ctx, newer.CID))
 		if err != nil {
-			out.Unread = append(out.Unread, v.Pin.VersionNumber())
+			out.Unread = append(out.Unread, v.VersionNumber())
 			continue
 		}
 
-		next := slices.IndexFunc(versions[i+1:], func(o Version) bool { return o.Pin.Includes(v.Pin) })
-		gone := versions[i+1+next].Pin.Created
+		next := slices.IndexFunc(versions[i+1:], func(o pinset.Pin) bool { return o.Includes(v) })
+		gone := versions[i+1+next].Created
 		for _, f := range later.deleted(d) {
 			if path == "" || strings.HasPrefix(f.Name+"/", path+"/") {
-				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), v.Pin.VersionNumber(), refOf(v.Pin), gone})
+				out.Files = append(out.Files, DeletedFile{api.NewLink(f.Link), v.VersionNumber(), api.RefOf(v), gone})
 			}
 		}
-		newer = v.Pin
+		newer = v
 	}
 	return out, ctx.Err()
 }
@@ -111,45 +98,43 @@ func (l laterFiles) deleted(d dagwalk.Difference) []dagwalk.File {
 
 // FileVersions says what each version has at a path, for the item that Versions finds. It compares
 // a version with the one from which it was made.
-func (c *Cluster) FileVersions(ctx context.Context, k cid.Cid, owner *string, path string) ([]FileVersion, error) {
-	versions, err := c.Versions(ctx, k, owner, 0)
+func (s *Service) FileVersions(ctx context.Context, q FileQuery) ([]FileVersion, error) {
+	item, _, err := s.itemOf(ctx, q.CID, q.Owner)
 	if err != nil {
 		return nil, err
 	}
 
 	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Items))
 	defer cancel()
-	var trees []dagwalk.Tree
-	for _, v := range versions {
-		t := c.tree(ctx, v.Pin)
-		t.Size = v.Size
-		trees = append(trees, t)
+	trees, err := s.trees(ctx, item.Versions)
+	if err != nil {
+		return nil, err
 	}
-	found, unread, err := dagwalk.FindPath(ctx, trees, cleanPath(path))
+	found, unread, err := dagwalk.FindPath(ctx, trees, unixfs.CleanPath(q.Path))
 	if err != nil {
 		return nil, err
 	}
 
 	out := []FileVersion{}
 	contents := map[string]string{} // by the key of the version
-	for i, v := range versions {
-		row := FileVersion{Version: v.Pin.VersionNumber(), Pin: refOf(v.Pin), Created: v.Pin.Created, Change: "unknown"}
+	for i, v := range item.Versions {
+		row := FileVersion{Version: v.VersionNumber(), Pin: api.RefOf(v), Created: v.Created, Change: "unknown"}
 		content := ""
 		if f := found[i]; f != nil {
 			link := f.Link
-			link.Name = gopath.Base(v.Pin.CID.String() + "/" + f.Name)
+			link.Name = gopath.Base(v.CID.String() + "/" + f.Name)
 			row.File = new(api.NewLink(link))
 			content = f.Content
 		}
 
 		before := ""
 		if i > 0 {
-			before = contents[baseOf(versions, i).Pin.Key()]
+			before = contents[item.Base(i).Key()]
 		}
-		contents[v.Pin.Key()] = before // an unreadable version counts as unchanged for the next one
+		contents[v.Key()] = before // an unreadable version counts as unchanged for the next one
 		if unread[i] == nil {
 			row.Change = changeOf(before, content)
-			contents[v.Pin.Key()] = content
+			contents[v.Key()] = content
 		}
 		out = append(out, row)
 	}
@@ -169,18 +154,4 @@ func changeOf(before, after string) string {
 		return "same"
 	}
 	return "changed"
-}
-
-// Changes counts the files in which a version differs from the one before. It returns false for
-// the oldest version, and if the data could not be read.
-func (c *Cluster) Changes(ctx context.Context, p pinset.Pin) (pinset.FileChanges, bool) {
-	versions, err := c.Versions(ctx, p.CID, &p.Owner, 0)
-	i := slices.IndexFunc(versions, func(v Version) bool { return sameCID(v.Pin.CID, p.CID) })
-	if err != nil || i < 1 {
-		return pinset.FileChanges{}, false
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	changes, err := dagwalk.Diff(ctx, c.tree(ctx, baseOf(versions, i).Pin), c.tree(ctx, p))
-	return changes, err == nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package folders
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -31,7 +32,7 @@ type Withdrawal struct {
 
 // WithdrawalOf looks for a path in the versions of the item that a pin belongs to. The error says so if it cannot be withdrawn.
 func (f *Folders) WithdrawalOf(ctx context.Context, at api.FolderChange) (Withdrawal, error) {
-	item, _, err := f.cluster.itemOfCID(ctx, at.CID, &at.Owner)
+	item, _, err := f.cluster.FindVersion(ctx, at.CID, &at.Owner)
 	if err != nil {
 		return Withdrawal{}, err
 	}
@@ -62,7 +63,7 @@ func checkWithdrawal(item pinset.Item, path string) (clean string, err error) {
 func (f *Folders) findInVersions(ctx context.Context, item pinset.Item, path string) Withdrawal {
 	w := Withdrawal{Newest: item.Newest(), Having: []pinset.Pin{}}
 	for _, v := range item.Versions {
-		entry, err := f.entryIn(ctx, v, path)
+		entry, err := f.EntryIn(ctx, v, path)
 		if err != nil {
 			w.Unread = append(w.Unread, v.VersionNumber())
 		}
@@ -79,8 +80,8 @@ func (f *Folders) findInVersions(ctx context.Context, item pinset.Item, path str
 	return w
 }
 
-// entryIn returns the CID at a path of a version, or cid.Undef if it certainly has none.
-func (f *Folders) entryIn(ctx context.Context, v pinset.Pin, path string) (cid.Cid, error) {
+// EntryIn returns the CID at a path of a version, or cid.Undef if it certainly has none.
+func (f *Folders) EntryIn(ctx context.Context, v pinset.Pin, path string) (cid.Cid, error) {
 	if v.Mode == pinset.Direct {
 		return cid.Undef, nil
 	}
@@ -92,7 +93,7 @@ func (f *Folders) entryIn(ctx context.Context, v pinset.Pin, path string) (cid.C
 }
 
 func (f *Folders) lackersOf(ctx context.Context, k cid.Cid) (ids []peer.ID) {
-	s, _ := f.cluster.cfg.Status(ctx, k, false) // after an error, nobody is named
+	s, _ := f.cfg.Status(ctx, k, false) // after an error, nobody is named
 	for _, h := range s.Holdings {
 		if h.Assigned && h.Status != pinset.StatusPinned {
 			ids = append(ids, h.Peer)
@@ -114,7 +115,7 @@ func (f *Folders) Withdraw(ctx context.Context, by api.Caller, at api.FolderChan
 	}
 
 	_, err = f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
-		entry, err := f.entryIn(ctx, item.Newest(), path)
+		entry, err := f.EntryIn(ctx, item.Newest(), path)
 		if err != nil || !entry.Defined() {
 			return item.Newest().CID, err
 		}
@@ -131,20 +132,18 @@ func (f *Folders) Withdraw(ctx context.Context, by api.Caller, at api.FolderChan
 
 // FinishWithdrawal removes the old versions whose replacements have their copies, and returns what is left.
 func (f *Folders) FinishWithdrawal(ctx context.Context, key pinset.ItemKey, path string) (Withdrawal, error) {
-	if err := f.cluster.finishReplacements(ctx); err != nil {
+	if err := f.cluster.FinishReplacements(ctx); err != nil {
 		return Withdrawal{}, err
 	}
-	item, err := pinset.FindItem(ctx, f.cluster.state, key)
-	return f.findInVersions(ctx, item, cleanPath(path)), cmp.Or(err, ctx.Err())
+	item, err := pinset.FindItem(ctx, f.cfg.State, key)
+	return f.findInVersions(ctx, item, unixfs.CleanPath(path)), cmp.Or(err, ctx.Err())
 }
 
 // ReplaceVersions gives a replacement to each older version that has a path, and can be read. The newest version must
 // lack it. The result maps the CIDs of the old versions to their replacements, also after an error.
 func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path string) (map[cid.Cid]pinset.Pin, error) {
-	lock := f.lockOf(key.ID)
-	lock.Lock()
-	defer lock.Unlock()
-	item, err := pinset.FindItem(ctx, f.cluster.state, key)
+	defer f.cluster.LockItems(pinset.Pin{Item: key.ID})()
+	item, err := pinset.FindItem(ctx, f.cfg.State, key)
 	if err == nil {
 		path, err = checkWithdrawal(item, path)
 	}
@@ -154,12 +153,12 @@ func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path 
 
 	replaced := map[cid.Cid]pinset.Pin{}
 	for i, v := range slices.Backward(item.Versions) {
-		entry, err := f.entryIn(ctx, v, path)
+		entry, err := f.EntryIn(ctx, v, path)
 		switch {
 		case i == len(item.Versions)-1 && (err != nil || entry.Defined()):
 			return nil, cmp.Or[error](err, pinset.Errorf(pinset.KindConflict, "the newest version of %q still has %q", item.Name, path).
 				WithHint("remove it at the source, and scan that. Then run this again"))
-		case !entry.Defined() || v.ReplacedBy() != "" || v.Expired(f.cluster.cfg.Clock.Now()):
+		case !entry.Defined() || v.ReplacedBy() != "" || v.Expired(f.cfg.Clock.Now()):
 			continue
 		}
 
@@ -168,7 +167,7 @@ func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path 
 		}
 		next, err := f.replaceVersion(ctx, v, path, entry)
 		if err != nil {
-			return replaced, pinset.Wrap(pinset.KindOf(f.cluster.addError(err)), f.cluster.addError(err), "replace version %d", v.VersionNumber())
+			return replaced, pinset.Wrap(pinset.KindOf(f.cluster.ExplainAddError(err)), f.cluster.ExplainAddError(err), "replace version %d", v.VersionNumber())
 		}
 		replaced[v.CID] = next
 	}
@@ -186,7 +185,7 @@ func (f *Folders) noteWithdrawn(ctx context.Context, newest pinset.Pin, path str
 func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, path string, entry cid.Cid) (next pinset.Pin, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	e := folderEditor{unixfs.NewEditor(f.cluster.fetcher.Reader(ctx, old.CID)), new(pinset.PendingUploads)}
+	e := folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, old.CID)), new(pinset.PendingUploads)}
 	var pinned uint64
 	defer func() { e.uploads.Done(pinned) }()
 
@@ -198,40 +197,35 @@ func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, path strin
 	if err != nil {
 		return next, err
 	}
-	owner, settled, err := f.protectVersion(ctx, replacementOf(old, root, path), size.Distinct)
+	owner, settled, err := f.cluster.ProtectVersion(ctx, replacementOf(old, root, path), size.Distinct)
 	if err != nil {
 		return next, err
 	}
 	defer settled()
 
-	_, err = f.cluster.changePins(ctx, []pinset.Pin{old, {CID: root, Owner: owner}}, func(i int, existing []pinset.Pin) (op pinset.Op, err error) {
+	err = f.cluster.ChangeTogether(ctx, []pinset.Pin{old, {CID: root, Owner: owner}}, func(i int, now pinset.Pin, exists bool) (_ pinset.Pin, err error) {
 		if i == 0 {
-			now, exists := pinBy(existing, old.Owner)
 			if !exists || now.Number != old.Number {
-				return op, errOvertaken
+				return now, errOvertaken
 			}
 			old = now
-			op, _, err = f.cluster.pinOp(old.WithNotes(func(n *pinset.Notes) { n.ReplacedBy = root.String() }), existing)
-			return op, err
+			return old.WithNotes(func(n *pinset.Notes) { n.ReplacedBy = root.String() }), nil
 		}
 
-		next = replacementOf(old, root, path).WithoutFormerMembers(f.cluster.members.IsMember)
+		next = replacementOf(old, root, path)
 		next.Owner = owner
 		next.Size = size.LikelySize()
-		if equal, exists := pinBy(existing, owner); exists {
-			if next, err = merged(next, equal); err != nil {
-				return op, err
-			}
+		if exists {
+			next, err = merged(next, now)
 		}
-		op, next, err = f.cluster.pinOp(next, existing)
-		return op, err
+		return next, err
 	})
 	if err != nil {
 		return next, err
 	}
 
 	pinned = size.LikelySize()
-	f.cluster.announce(root)
+	f.cluster.Announce(root)
 	return next, nil
 }
 
@@ -251,7 +245,7 @@ func replacementOf(old pinset.Pin, root cid.Cid, path string) pinset.Pin {
 
 // merged returns the one pin for two versions that have become equal. It stays for as long as either would have.
 func merged(a, b pinset.Pin) (pinset.Pin, error) {
-	if err := checkSameItem(a, b); err != nil {
+	if err := cluster.CheckSameItem(a, b); err != nil {
 		return a, err
 	}
 	older, newer := a, b

@@ -1,4 +1,4 @@
-package cluster
+package folders
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/pinset"
@@ -27,10 +28,10 @@ const (
 var errNeedsPerson = errors.New("the versions have not only added files")
 
 // MergeAdditions merges concurrent additions to folders until ctx ends. It leaves all other conflicts alone.
-func (f *Folders) MergeAdditions(ctx context.Context, feed Feed) error {
+func (f *Folders) MergeAdditions(ctx context.Context, feed cluster.Feed) error {
 	defer feed.Close()
 	m := merger{folders: f, watched: map[pinset.ItemKey]string{}}
-	report := logs.Retrying(f.cluster.log, "merge the files that members have added at the same time")
+	report := logs.Retrying(f.cfg.Log, "merge the files that members have added at the same time")
 
 	for changes := (pinset.Changes{Rescan: true}); ctx.Err() == nil; {
 		readErr := m.watch(ctx, changes)
@@ -63,7 +64,7 @@ type merger struct {
 
 // watch notes the items that have got a version.
 func (m merger) watch(ctx context.Context, changes pinset.Changes) error {
-	state := m.folders.cluster.state
+	state := m.folders.cfg.State
 	note := func(p pinset.Pin) {
 		if len(p.Seen) > 0 && m.watched[p.ItemKey()] == "" {
 			m.watched[p.ItemKey()] = ""
@@ -93,7 +94,7 @@ func (m merger) watch(ctx context.Context, changes pinset.Changes) error {
 // mergeWatched merges what it can. waits is true if another attempt may merge more.
 func (m merger) mergeWatched(ctx context.Context) (waits bool, failed error) {
 	for key, refused := range m.watched {
-		item, err := pinset.FindItem(ctx, m.folders.cluster.state, key)
+		item, err := pinset.FindItem(ctx, m.folders.cfg.State, key)
 		if err != nil {
 			return true, err
 		}
@@ -123,8 +124,8 @@ func (f *Folders) mergeIfHeld(ctx context.Context, seen pinset.Item) error {
 	if !last.IsUploaded() || CheckChangeable(last, last.Owner) != nil {
 		return errNeedsPerson
 	}
-	isElsewhere := func(v pinset.Pin) bool { return !f.cluster.holds(ctx, v.CID) }
-	if f.cluster.members.CheckWriter() != nil || slices.ContainsFunc(seen.Sides(), isElsewhere) {
+	isElsewhere := func(v pinset.Pin) bool { return !f.cluster.HasCopy(ctx, v.CID) }
+	if f.members.CheckWriter() != nil || slices.ContainsFunc(seen.Sides(), isElsewhere) {
 		return nil
 	}
 
@@ -159,7 +160,7 @@ func (f *Folders) mergeOnlyAdditions(ctx context.Context, e folderEditor, item p
 			}
 
 			for _, base := range bases {
-				d, err := dagwalk.Compare(ctx, f.cluster.tree(ctx, base), f.cluster.tree(ctx, side))
+				d, err := dagwalk.Compare(ctx, f.cluster.TreeOf(ctx, base.CID), f.cluster.TreeOf(ctx, side.CID))
 				if pinset.KindOf(err) == pinset.KindInvalid || len(d.Removed)+len(d.Changed)+d.RemovedFolders > 0 {
 					return cid.Undef, errNeedsPerson
 				}

@@ -1,4 +1,4 @@
-package cluster
+package folders
 
 import (
 	"context"
@@ -78,5 +78,5 @@ func pathToChange(path string) (string, error) {
 			return "", pinset.Invalid("a path inside an item cannot contain %q", name)
 		}
 	}
-	return cleanPath(path), nil
+	return unixfs.CleanPath(path), nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package items
 
 import (
 	"cmp"
@@ -6,11 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -36,34 +35,28 @@ type FileChange struct {
 }
 
 // DiffVersions compares two versions of the item that Versions finds.
-func (f *Folders) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, error) {
-	versions, err := f.cluster.Versions(ctx, q.CID, q.Owner, 0)
+func (s *Service) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, error) {
+	item, to, err := s.itemOf(ctx, q.CID, q.Owner)
 	if err != nil {
 		return VersionDiff{}, err
-	}
-	indexOf := func(k cid.Cid) int {
-		return slices.IndexFunc(versions, func(v Version) bool { return sameCID(v.Pin.CID, k) })
 	}
 
 	var before pinset.Pin
 	from, _ := pinset.ParseRoot(q.From) // no version has an invalid CID
-	to := indexOf(q.CID)
 	switch {
-	case to < 0:
-		return VersionDiff{}, pinset.NotFound("%s is no version of an item", q.CID)
-	case indexOf(from) >= 0:
-		before = versions[indexOf(from)].Pin
+	case item.Find(from) >= 0:
+		before = item.Versions[item.Find(from)]
 	case q.From != "":
 		return VersionDiff{}, pinset.NotFound("%q is no version of this item", q.From).WithHint("%s", pinset.DoPinVersions.With(q.CID))
 	case to == 0:
 		return VersionDiff{}, pinset.NotFound("there is no older version to compare with").WithHint("%s", pinset.DoPinVersions.With(q.CID))
 	default:
-		before = baseOf(versions, to).Pin
+		before = item.Base(to)
 	}
 
 	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Items))
 	defer cancel()
-	trees, err := f.cluster.trees(ctx, []pinset.Pin{before, versions[to].Pin})
+	trees, err := s.trees(ctx, []pinset.Pin{before, item.Versions[to]})
 	if err != nil {
 		return VersionDiff{}, err
 	}
@@ -72,7 +65,7 @@ func (f *Folders) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, e
 		return VersionDiff{}, err
 	}
 
-	path := cleanPath(q.Path)
+	path := unixfs.CleanPath(q.Path)
 	isAsked := func(name string) bool { return path == "" || strings.HasPrefix(name+"/", path+"/") }
 	changes := slices.DeleteFunc(d.Changes(), func(c dagwalk.Change) bool { return !isAsked(c.Name) && !isAsked(c.From) })
 	if len(changes) == 0 && path != "" {
@@ -82,7 +75,7 @@ func (f *Folders) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, e
 		}
 	}
 
-	out := VersionDiff{From: before.VersionNumber(), To: versions[to].Pin.VersionNumber(), Counts: dagwalk.Count(changes), Files: []FileChange{}}
+	out := VersionDiff{From: before.VersionNumber(), To: item.Versions[to].VersionNumber(), Counts: dagwalk.Count(changes), Files: []FileChange{}}
 	for _, c := range changes {
 		out.Files = append(out.Files, FileChange{Change: string(c.Kind), File: api.NewLink(c.Link), From: c.From})
 	}

@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const warningTime = 10 * time.Second // for comparing the versions; somebody waits for the answer
+
+// warningFor names the files that other members have added to an item, and that its new version lacks.
+// It also says if an older version gets a new number. It returns "" if there is nothing to say.
+func (a *adder) warningFor(ctx context.Context, root pinset.Added) string {
+	item, found := a.itemToContinue(a.newPin(root).Name)
+	if !found || pinset.SameCID(item.Newest().CID, root.CID) {
+		return ""
+	}
+	warnings := []string{a.foreignFilesWarning(ctx, item, root)}
+	if was := item.NumberOf(root.CID); was > 0 {
+		warnings = append(warnings, Renumbered(was, item.Newest().VersionNumber()+1))
+	}
+	return strings.Trim(strings.Join(warnings, ". "), ". ")
+}
+
+// Renumbered says that the content of an older version has returned.
+func Renumbered(was, is int) string {
+	return fmt.Sprintf("this is the content of version %d, which is version %d from now on", was, is)
+}
+
+func (a *adder) foreignFilesWarning(ctx context.Context, item pinset.Item, root pinset.Added) string {
+	if !slices.ContainsFunc(item.Versions, a.c.isForeign) {
+		return ""
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, warningTime)
+	defer cancel()
+	paths, err := a.c.foreignPathsMissingIn(ctx, root.CID, item)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the new version of %q could not be compared with the older ones, and may lack files that other members have added", item.Name)
+	case len(paths) == 0:
+		return ""
+	}
+	return fmt.Sprintf("the new version of %q lacks files that other members have added: %s. They stay in the older versions", item.Name, pinset.NamePaths(paths, len(paths)))
+}
+
+func (c *Cluster) isForeign(version pinset.Pin) bool {
+	return !version.IsMadeBy(c.self, c.members.AsAdder())
+}
+
+// foreignPathsMissingIn returns the sorted paths of the files that other members have added to an item,
+// that it still has, and that next lacks.
+func (c *Cluster) foreignPathsMissingIn(ctx context.Context, next cid.Cid, item pinset.Item) (paths []string, err error) {
+	missing := map[string]bool{}
+	for _, i := range append(slices.Clone(item.Conflicts), len(item.Versions)-1) {
+		found, _, err := dagwalk.OnlyIn(ctx, c.TreeOf(ctx, item.Versions[i].CID), c.TreeOf(ctx, next))
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range found {
+			missing[path] = true
+		}
+	}
+
+	for i, v := range slices.Backward(item.Versions) {
+		if len(missing) == 0 || !c.isForeign(v) {
+			continue
+		}
+		// A version without a base has added all its files. Only those that next lacks matter, and a comparison
+		// with next lists them as added.
+		base := next
+		for _, older := range item.Versions[:i] {
+			if v.Includes(older) {
+				base = older.CID
+			}
+		}
+
+		d, err := dagwalk.Compare(ctx, c.TreeOf(ctx, base), c.TreeOf(ctx, v.CID))
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range d.Added {
+			if missing[f.Name] {
+				delete(missing, f.Name)
+				paths = append(paths, f.Name)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return paths, nil
+}

@@ -1,0 +1,58 @@
+package items
+
+import (
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of this package.
+var (
+	ListVersions = api.Endpoint[VersionQuery, []Version]{Method: "GET", Path: "/versions/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List all versions of the item that an item belongs to, the oldest first."}
+	ListFileVersions = api.Endpoint[FileQuery, []FileVersion]{Method: "GET", Path: "/versions/{cid}/file", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Say what each version of an item has at a path, the oldest first."}
+	ListDeleted = api.Endpoint[FileQuery, DeletedFiles]{Method: "GET", Path: "/versions/{cid}/deleted", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List the files that older versions of an item have and the newest one lacks, without those that were moved."}
+	ListOnlyFiles = api.Endpoint[OnlyQuery, OnlyFiles]{Method: "GET", Path: "/versions/{cid}/only", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Name the files of a version that no other version has, neither at the same path nor with the same content."}
+	FindFiles = api.Stream[FindQuery, Found]{Method: "GET", Path: "/find", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Search inside items for files and folders, and name the items that could not be searched. This reads from other members what this one lacks."}
+	DiffVersions = api.Endpoint[DiffQuery, VersionDiff]{Method: "GET", Path: "/versions/{cid}/diff", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "List the files that a version has added, changed, moved and removed, compared with another version of its item."}
+	FindTraces = api.Endpoint[TraceQuery, Traces]{Method: "POST", Path: "/traces", Scope: pinset.ScopeRead,
+		Doc: "Search all items, for up to 30 seconds, for the content that some versions have at a path. This changes nothing."}
+)
+
+// VersionQuery contains the parameters of ListVersions.
+type VersionQuery struct {
+	CID     cid.Cid       `path:"cid"`      // CID of any version
+	Owner   *string       `query:"owner"`   // owner of the pin; by default, the first one who has pinned the CID
+	Compare time.Duration `query:"compare"` // maximum time for finding out which files have changed and what each version alone costs, such as 10s; by default, the versions are not compared
+}
+
+// FileQuery contains the parameters of ListFileVersions and ListDeleted.
+type FileQuery struct {
+	CID   cid.Cid `path:"cid"`    // CID of any version
+	Owner *string `query:"owner"` // owner of the pin; by default, the first one who has pinned the CID
+	Path  string  `query:"path"`  // path of a file or folder inside the item; by default, the whole item
+}
+
+// OnlyQuery contains the parameters of ListOnlyFiles.
+type OnlyQuery struct {
+	CID      cid.Cid `path:"cid"`       // CID of the version
+	Owner    *string `query:"owner"`    // owner of the pin; by default, the first one who has pinned the CID
+	Unmerged bool    `query:"unmerged"` // instead, name the files that the version has added or changed, and that the newest one lacks
+}
+
+// Routes returns the endpoints of this package with their handlers.
+func (s *Service) Routes() []api.Route {
+	return []api.Route{
+		api.Handle(ListVersions, s.Versions), api.Handle(ListFileVersions, s.FileVersions), api.Handle(ListDeleted, s.DeletedFiles),
+		api.Handle(ListOnlyFiles, s.OnlyFiles), api.HandleStream(FindFiles, s.FindFiles), api.Handle(DiffVersions, s.DiffVersions),
+		api.Handle(FindTraces, s.FindTraces),
+	}
+}

@@ -1,0 +1,51 @@
+// Package items does what a person does with an item: it resolves names, lists, compares and searches
+// versions, and removes, restores and renames.
+package items
+
+import (
+	"context"
+
+	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Config contains the components that a Service uses.
+type Config struct {
+	Self  peer.ID
+	Clock wait.Clock
+
+	State   cluster.State
+	Cluster *cluster.Cluster
+	Folders *folders.Folders
+	Fetcher *fetch.Fetcher
+}
+
+// Service is safe for concurrent use.
+type Service struct {
+	cfg     Config
+	cluster *cluster.Cluster
+	members *members.Members
+}
+
+// New returns a Service.
+func New(ms *members.Members, cfg Config) *Service {
+	return &Service{cfg: cfg, cluster: cfg.Cluster, members: ms}
+}
+
+// itemOf returns the item of an owner's pin, if the caller may see it, and the position of that pin. If owner
+// is nil, it uses the first pin of the CID.
+func (s *Service) itemOf(ctx context.Context, k cid.Cid, owner *string) (item pinset.Item, i int, err error) {
+	if owner, err = api.CallerOf(ctx).OnlyOwner(owner); err != nil {
+		return item, 0, err
+	}
+	item, p, err := s.cluster.FindVersion(ctx, k, owner)
+	return item, item.Index(p), err
+}
