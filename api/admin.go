@@ -8,37 +8,37 @@ import (
 
 // The endpoints that manage the peer itself.
 var (
-	GetState = Endpoint[None, pinset.StateInfo]{Method: "GET", Path: "/state", Scope: pinset.ScopeRead, ForOwners: true,
+	GetState = Endpoint[None, pinset.StateInfo]{Method: "GET", Path: "/state", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Describe this computer's replicated state."}
-	Compact = Endpoint[None, None]{Method: "POST", Path: "/state/compact", Scope: pinset.ScopeAdmin,
+	Compact = Endpoint[None, None]{Method: "POST", Path: "/state/compact", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Propose a new epoch, in which a snapshot replaces the older history. The response does not wait for it."}
-	JoinCluster = Endpoint[Body[Join], Joined]{Method: "POST", Path: "/cluster/join", Scope: pinset.ScopeAdmin,
+	JoinCluster = Endpoint[Body[Join], Joined]{Method: "POST", Path: "/cluster/join", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Join a cluster. It replaces the current one if that has no items and no other members, and pinfold then restarts. Otherwise the program runs it next to the others."}
-	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
+	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Leave the cluster. pinfold then exits."}
-	GetWork = Endpoint[None, []pinset.Work]{Method: "GET", Path: "/progress", Scope: pinset.ScopeRead,
+	GetWork = Endpoint[None, []pinset.Work]{Method: "GET", Path: "/progress", Scope: pinset.ScopeRead, BeforePinset: true,
 		Doc: "Show how far the running scans, verifications and garbage collections of this computer are, and for whom its downloads wait."}
-	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,
+	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "List what this computer is fetching, and what it will fetch next."}
-	Pause = Endpoint[PauseQuery, None]{Method: "POST", Path: "/pause", Scope: pinset.ScopeAdmin,
+	Pause = Endpoint[PauseQuery, None]{Method: "POST", Path: "/pause", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Stop new fetches on this computer."}
-	Resume = Endpoint[None, None]{Method: "POST", Path: "/resume", Scope: pinset.ScopeAdmin,
+	Resume = Endpoint[None, None]{Method: "POST", Path: "/resume", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Allow new fetches again."}
-	GetConfig = Endpoint[None, []Setting]{Method: "GET", Path: "/config", Scope: pinset.ScopeAdmin,
+	GetConfig = Endpoint[None, []Setting]{Method: "GET", Path: "/config", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "List the computer's effective settings."}
-	SetConfig = Endpoint[Body[map[string]string], SettingsChanged]{Method: "POST", Path: "/config", Scope: pinset.ScopeAdmin,
+	SetConfig = Endpoint[Body[map[string]string], SettingsChanged]{Method: "POST", Path: "/config", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Change settings that need no restart. If one of them is invalid, nothing changes."}
-	ChangeConfig = Endpoint[Body[ConfigChange], ConfigChanged]{Method: "POST", Path: "/config/change", Scope: pinset.ScopeAdmin,
+	ChangeConfig = Endpoint[Body[ConfigChange], ConfigChanged]{Method: "POST", Path: "/config/change", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Set or unset settings, and restart pinfold if one of them needs that. Settings that run a program, name a file, open a port or protect data change only through the unix socket."}
-	LastChange = Endpoint[None, ConfigChanged]{Method: "GET", Path: "/config/change", Scope: pinset.ScopeAdmin,
+	LastChange = Endpoint[None, ConfigChanged]{Method: "GET", Path: "/config/change", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Show whether the restart after a change is over. The status is 409 if pinfold could not start with the change, and has its old settings again."}
-	LoginLinks = Endpoint[None, []string]{Method: "POST", Path: "/login-links", Scope: pinset.ScopeAdmin,
+	LoginLinks = Endpoint[None, []string]{Method: "POST", Path: "/login-links", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Create login links for the web page, one for each address of this computer. Each one lets one browser log in."}
-	ListTokens = Endpoint[None, []Token]{Method: "GET", Path: "/tokens", Scope: pinset.ScopeAdmin,
+	ListTokens = Endpoint[None, []Token]{Method: "GET", Path: "/tokens", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "List the API tokens, the oldest first."}
-	AddToken = Endpoint[Body[NewToken], MadeToken]{Method: "POST", Path: "/tokens", Scope: pinset.ScopeAdmin,
+	AddToken = Endpoint[Body[NewToken], MadeToken]{Method: "POST", Path: "/tokens", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Create an API token. Its text cannot be read again later."}
-	RevokeToken = Endpoint[ByToken, None]{Method: "DELETE", Path: "/tokens/{id}", Scope: pinset.ScopeAdmin,
+	RevokeToken = Endpoint[ByToken, None]{Method: "DELETE", Path: "/tokens/{id}", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Revoke an API token."}
 )
 

@@ -5,17 +5,17 @@ import "github.com/pinfold/pinfold/pinset"
 // The endpoints for the clusters that run in one program. They all need the scope admin,
 // because a token belongs to one cluster, and only the owner of the computer may see the others.
 var (
-	ListClusters = Endpoint[None, []Cluster]{Method: "GET", Path: "/clusters", Scope: pinset.ScopeAdmin,
+	ListClusters = Endpoint[None, []Cluster]{Method: "GET", Path: "/clusters", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "List the clusters of this computer."}
-	StartClusters = Endpoint[None, []Cluster]{Method: "POST", Path: "/clusters/start", Scope: pinset.ScopeAdmin,
+	StartClusters = Endpoint[None, []Cluster]{Method: "POST", Path: "/clusters/start", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Start the clusters of this computer that do not run, and list all clusters."}
-	CreateCluster = Endpoint[Body[NewCluster], Joined]{Method: "POST", Path: "/clusters", Scope: pinset.ScopeAdmin,
+	CreateCluster = Endpoint[Body[NewCluster], Joined]{Method: "POST", Path: "/clusters", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Create a cluster. At the first start it replaces the current one, and pinfold then restarts. Otherwise the program runs it next to the others."}
-	RenameCluster = Endpoint[Rename, None]{Method: "POST", Path: "/clusters/rename", Scope: pinset.ScopeAdmin,
+	RenameCluster = Endpoint[Rename, None]{Method: "POST", Path: "/clusters/rename", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Change the name that a cluster has on this computer."}
-	DefaultCluster = Endpoint[ByCluster, None]{Method: "POST", Path: "/clusters/default", Scope: pinset.ScopeAdmin,
+	DefaultCluster = Endpoint[ByCluster, None]{Method: "POST", Path: "/clusters/default", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Choose the cluster that commands use without --cluster."}
-	ClusterLogin = Endpoint[ByCluster, []string]{Method: "POST", Path: "/clusters/login", Scope: pinset.ScopeAdmin,
+	ClusterLogin = Endpoint[ByCluster, []string]{Method: "POST", Path: "/clusters/login", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Create login links with which one browser can open the web page of a cluster of this computer."}
 )
 

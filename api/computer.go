@@ -5,15 +5,15 @@ import "github.com/pinfold/pinfold/pinset"
 // The endpoints that change how the program runs on its computer. Those that open a port or
 // install a service work only through the unix socket, which the web page also uses.
 var (
-	GetPhoneAccess = Endpoint[None, PhoneAccess]{Method: "GET", Path: "/computer/phone", Scope: pinset.ScopeAdmin,
+	GetPhoneAccess = Endpoint[None, PhoneAccess]{Method: "GET", Path: "/computer/phone", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Show whether other devices can open the web page."}
-	SetPhoneAccess = Endpoint[Switch, None]{Method: "POST", Path: "/computer/phone", Scope: pinset.ScopeAdmin,
+	SetPhoneAccess = Endpoint[Switch, None]{Method: "POST", Path: "/computer/phone", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Let other devices open the web pages of all clusters of this computer, or stop that and log them out. It sets web.listen. Only the unix socket can switch it on."}
-	GetAutostart = Endpoint[None, Autostart]{Method: "GET", Path: "/computer/autostart", Scope: pinset.ScopeAdmin,
+	GetAutostart = Endpoint[None, Autostart]{Method: "GET", Path: "/computer/autostart", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Show whether the system starts the program after a restart of the computer."}
-	EnableAutostart = Endpoint[None, None]{Method: "POST", Path: "/computer/autostart", Scope: pinset.ScopeAdmin,
+	EnableAutostart = Endpoint[None, None]{Method: "POST", Path: "/computer/autostart", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Install a service that starts the program after a restart of the computer. Only through the unix socket."}
-	StopProgram = Endpoint[None, None]{Method: "POST", Path: "/computer/stop", Scope: pinset.ScopeAdmin,
+	StopProgram = Endpoint[None, None]{Method: "POST", Path: "/computer/stop", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Stop all clusters of this computer. Only through the unix socket."}
 )
 

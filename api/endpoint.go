@@ -33,6 +33,10 @@ type Spec struct {
 	// ForOwners admits tokens that are bound to an owner. Set it only if the response shows
 	// no pins, or if the handler leaves out those of other owners; see Caller.Bound.
 	ForOwners bool
+
+	// BeforePinset admits requests while this peer has not got the pinset. Set it only if the response
+	// cannot call a pin absent.
+	BeforePinset bool
 }
 
 // None stands for no parameters, or for a response without a body.
@@ -119,6 +123,7 @@ func Parameters(in reflect.Type) (out []Parameter) {
 type Caller struct {
 	Name       string // name of the token in messages
 	Admin      bool
+	CannotRead bool   // whether the token lacks the scope read, and so must learn no names of items or files
 	Local      bool   // whether the request came through the unix socket, and so from the user who runs the peer
 	Owner      string // owner of the pins that the token makes; "" for the default owner
 	NamePrefix string // the token may change only pins whose names begin with this text

@@ -213,3 +213,23 @@ func (it Item) Base(i int) Pin {
 	}
 	return it.Versions[i-1]
 }
+
+// ExpiresBefore reports whether a change from old to p shortens the life of a pin.
+func (p Pin) ExpiresBefore(old Pin) bool {
+	return !p.ExpireAt.IsZero() && (old.ExpireAt.IsZero() || p.ExpireAt.Before(old.ExpireAt))
+}
+
+// acts contains the records of MarkAct. Only their keys have a meaning.
+const acts RecordKind[bool] = "act"
+
+// MarkAct returns the change with which a member says that a delta has all of a removal: it removes no
+// further versions of these items along with it. isWhole says that the items have none left.
+func MarkAct(by peer.ID, isWhole bool) Op {
+	op, _ := acts.Set(fmt.Sprint(by, " ", isWhole), true) // cannot fail for a bool
+	return op
+}
+
+// HasMark reports whether a delta has the change of MarkAct.
+func (e LogEntry) HasMark(isWhole bool) bool {
+	return slices.Contains(e.Written, MarkAct(e.Author, isWhole).Key)
+}

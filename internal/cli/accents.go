@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"slices"
 	"strings"
 
@@ -17,30 +16,8 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The peer compares names as bytes. The functions here turn what a person has typed into the stored
+// The peer compares the names of files and sources as bytes. The functions here turn what a person has typed into the stored
 // spelling; see spelling.Names. After an error they change nothing, and the command's own request reports it.
-
-// storedName respells the name of the pin with which an argument begins. named yields the pins
-// whose names match a pattern.
-func storedName[T any](arg string, named func(pattern string) iter.Seq2[T, error], pinOf func(T) pinset.Pin) string {
-	if !spelling.CanVary(arg) {
-		return arg
-	}
-	names := spelling.Names{}
-	for found, err := range named(spelling.FixedPrefix(unescape(arg)) + "*") {
-		if err != nil {
-			return arg
-		}
-		names.Add(pinOf(found).Title())
-	}
-
-	for name := arg; name != ""; name = name[:max(strings.LastIndexByte(name, '/'), 0)] {
-		if stored := names.Find(name); stored != name {
-			return stored + arg[len(name):]
-		}
-	}
-	return arg
-}
 
 // storedSourceName respells the name of a followed source.
 func storedSourceName(c *cli.Context, running *restclient.Client, name string) string {

@@ -14,8 +14,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// An item has a conflict if two of its versions were made at the same time. No command hides that,
-// and none removes the only version of a file without a question.
+// An item has a conflict if two of its versions were made at the same time. No command hides that.
 
 // itemOfPin returns the item of a version that can be in conflict. For other pins it is zero, and
 // also if the peer fails, which the command's own request reports.
@@ -116,26 +115,4 @@ func itemsInConflict(c *cli.Context, running *restclient.Client) (items []pinset
 	}
 	slices.SortFunc(items, func(a, b pinset.Item) int { return strings.Compare(a.Name, b.Name) })
 	return items, nil
-}
-
-// confirmRemoval asks before one version goes that has files which no other version has. Without a
-// terminal, it returns an error instead.
-func confirmRemoval(c *cli.Context, running *restclient.Client, r pinset.Removal) error {
-	if r.Force || r.AllVersions {
-		return nil
-	}
-	versions, err := allVersionsOf(c, running, r.CID, &r.Owner)
-	if err != nil || len(versions) < 2 || itemOf(versions).IsInConflict(pinset.Pin{CID: r.CID, Owner: r.Owner}) {
-		return nil // the removal itself reports a missing pin, and a conflict
-	}
-
-	files, err := restclient.Call(c.Context, running, items.ListOnlyFiles, items.OnlyQuery{CID: r.CID, Owner: &r.Owner})
-	warning := files.Warning()
-	if err != nil || warning == "" {
-		return err
-	}
-	if agrees(c, fmt.Sprintf("%s: %s. Remove this version?", r.CID, warning)) {
-		return nil
-	}
-	return pinset.Errorf(pinset.KindConflict, "%s stays: %s", r.CID, warning).WithHint("to remove it anyway, add --force")
 }

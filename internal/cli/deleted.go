@@ -30,16 +30,15 @@ func deletedCommand() *cli.Command {
 	}
 }
 
-// findFileQuery returns the item and the path in it that the first argument stands for.
-func findFileQuery(c *cli.Context, running *restclient.Client) (q items.FileQuery, err error) {
-	path, named, err := findVersions(c, running, c.Args().First())
+// findFileQuery returns the item and the path in it that an argument stands for.
+func findFileQuery(c *cli.Context, running *restclient.Client, s selection, arg string) (q items.FileQuery, err error) {
+	path, named, err := findVersions(c, running, s.toRead(arg))
 	if err != nil {
 		return q, err
 	}
+	q.Owner = s.owner
 	if len(named) > 0 {
 		q.Owner = &named[len(named)-1].Owner
-	} else if c.IsSet("owner") {
-		q.Owner = new(c.String("owner"))
 	}
 
 	root, below, _ := strings.Cut(storedPath(c, running, path, named...), "/")
@@ -83,7 +82,7 @@ func listFileVersions(c *cli.Context, running *restclient.Client, q items.FileQu
 }
 
 func listDeleted(c *cli.Context, running *restclient.Client) error {
-	q, err := findFileQuery(c, running)
+	q, err := findFileQuery(c, running, selectionOf(c), c.Args().First())
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func findFiles(c *cli.Context, running *restclient.Client) error {
 		q.Owner = new(c.String("owner"))
 	}
 	if c.IsSet("item") {
-		path, named, err := findVersions(c, running, c.String("item"))
+		path, named, err := findVersions(c, running, selectionOf(c).toRead(c.String("item")))
 		if err != nil {
 			return err
 		}

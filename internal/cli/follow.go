@@ -474,6 +474,9 @@ func printSources(c *cli.Context, sources []follow.Source) {
 			saved = ago(s.Saved)
 		}
 
+		if s.Item != "" {
+			notes = append(notes, oneLine(fmt.Sprintf("%s: its item has the name %q", s.Name, s.Item)))
+		}
 		t.Row(s.Name, source, versions, changed, saved, string(s.State))
 		notes = append(notes, sourceNotes(c.App, s)...)
 		if c.Bool("wide") && len(s.Options) > 0 {

@@ -28,8 +28,8 @@ import (
 
 // findInFolder returns the file or folder that an argument of the form NAME[/PATH] stands for. It
 // says so if a change will first merge a conflict.
-func findInFolder(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, error) {
-	at, item, err := findFolder(c, running, arg)
+func findInFolder(c *cli.Context, running *restclient.Client, s selection, arg string) (api.FolderChange, error) {
+	at, item, err := findFolder(c, running, s, arg)
 	for _, i := range item.Conflicts {
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a change of %q also brings in the files of version %d, which was made at the same time as the newest", item.Name, item.Versions[i].VersionNumber()))
 	}
@@ -37,8 +37,8 @@ func findInFolder(c *cli.Context, running *restclient.Client, arg string) (api.F
 }
 
 // findFolder is like findInFolder, but prints nothing. It returns the item if arg has its name.
-func findFolder(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, pinset.Item, error) {
-	at, item, err := findFolderAsTyped(c, running, arg)
+func findFolder(c *cli.Context, running *restclient.Client, s selection, arg string) (api.FolderChange, pinset.Item, error) {
+	at, item, err := findFolderAsTyped(c, running, s, arg)
 	if err == nil {
 		_, at.Path, _ = strings.Cut(storedPath(c, running, at.CID.String()+"/"+at.Path), "/")
 	}
@@ -46,29 +46,23 @@ func findFolder(c *cli.Context, running *restclient.Client, arg string) (api.Fol
 }
 
 // findFolderAsTyped is findFolder, but leaves the accents of the path alone.
-func findFolderAsTyped(c *cli.Context, running *restclient.Client, arg string) (api.FolderChange, pinset.Item, error) {
-	path, versions, err := findVersions(c, running, arg)
+func findFolderAsTyped(c *cli.Context, running *restclient.Client, s selection, arg string) (api.FolderChange, pinset.Item, error) {
+	path, versions, err := findVersions(c, running, s.toChange(arg))
 	if err != nil {
 		return api.FolderChange{}, pinset.Item{}, err
 	}
 
 	root, below, _ := strings.Cut(path, "/")
 	at := api.FolderChange{CID: cid.MustParse(root), Path: below}
-	var item pinset.Pin
-	if len(versions) > 0 {
-		item = versions[len(versions)-1]
-		err = checkOnlyItem(c, running, item)
-	} else {
-		item, err = findItemToChange(c, running, root)
-	}
-	if err != nil {
-		return at, pinset.Item{}, err
+	item := pinset.Item{Versions: versions}.Newest()
+	if len(versions) == 0 {
+		if item, err = findItemToChange(c, running, s, root); err != nil {
+			return at, pinset.Item{}, err
+		}
+		item.Owner = *cmp.Or(s.owner, &item.Owner)
 	}
 
 	at.Owner = item.Owner
-	if c.IsSet("owner") && len(versions) == 0 {
-		at.Owner = c.String("owner")
-	}
 	return at, itemOf(versions), checkOwnFolder(c, running, at)
 }
 
@@ -106,7 +100,7 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 		return err
 	}
 	target := c.String("to")
-	at, err := findInFolder(c, running, target)
+	at, err := findInFolder(c, running, selectionOf(c), target)
 	if err != nil {
 		return err
 	}
@@ -237,10 +231,10 @@ func printVersion(c *cli.Context, made api.NewVersion, text string) error {
 
 // removesFiles reports whether the arguments of `pinfold pin rm` are paths inside items, and not
 // whole items. It returns an error if that is not clear.
-func removesFiles(c *cli.Context, running *restclient.Client, args []string) (bool, error) {
+func removesFiles(c *cli.Context, running *restclient.Client, s selection, args []string) (bool, error) {
 	paths := 0
 	for _, arg := range args {
-		isPath, err := isPathInItem(c, running, arg)
+		isPath, err := isPathInItem(c, running, s, arg)
 		if err != nil {
 			return false, err
 		}
@@ -256,7 +250,7 @@ func removesFiles(c *cli.Context, running *restclient.Client, args []string) (bo
 	return paths > 0, nil
 }
 
-func isPathInItem(c *cli.Context, running *restclient.Client, arg string) (bool, error) {
+func isPathInItem(c *cli.Context, running *restclient.Client, s selection, arg string) (bool, error) {
 	name := strings.TrimLeft(strings.TrimPrefix(arg, "/ipfs/"), "/")
 	if parseCID(arg).Defined() && !strings.HasSuffix(arg, "/") {
 		return false, nil
@@ -271,7 +265,7 @@ func isPathInItem(c *cli.Context, running *restclient.Client, arg string) (bool,
 		return false, err
 	}
 
-	path, _, err := findVersions(c, running, arg)
+	path, _, err := findVersions(c, running, s.toRead(arg))
 	if err != nil || strings.Contains(path, "/") {
 		return true, err
 	}
@@ -279,13 +273,13 @@ func isPathInItem(c *cli.Context, running *restclient.Client, arg string) (bool,
 		return false, pinset.Invalid("nothing was removed: %s lacks a path after the slash", arg).
 			WithHint("to remove the whole item, leave out the slash")
 	}
-	return false, checkIsNoFile(c, running, name, path)
+	return false, checkIsNoFile(c, running, s, name, path)
 }
 
 // checkIsNoFile returns an error if the name of an item is also the path of a file in another item.
-func checkIsNoFile(c *cli.Context, running *restclient.Client, name, id string) error {
+func checkIsNoFile(c *cli.Context, running *restclient.Client, s selection, name, id string) error {
 	at := strings.LastIndexByte(name, '/')
-	above, err := findPath(c, running, name[:at])
+	above, _, err := findVersions(c, running, s.toRead(name[:at]))
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		return nil
 	}
@@ -293,7 +287,7 @@ func checkIsNoFile(c *cli.Context, running *restclient.Client, name, id string) 
 		return err
 	}
 
-	file := above + name[at:]
+	file := storedPath(c, running, above) + name[at:]
 	if _, err := running.Stat(c.Context, file); errors.Is(err, pinset.ErrNoSuchPath) {
 		return nil
 	}
@@ -303,20 +297,20 @@ func checkIsNoFile(c *cli.Context, running *restclient.Client, name, id string) 
 }
 
 // removeFromFolders is `pinfold pin rm NAME/PATH`. It checks all paths before it removes the first.
-func removeFromFolders(c *cli.Context, running *restclient.Client, args []string) error {
+func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptions, args []string) error {
 	switch {
-	case c.IsSet("version"):
+	case o.version != "":
 		return pinset.Invalid("a file cannot be removed from a single older version").
 			WithHint("leave out --version to make a new version without it, or use --all-versions")
-	case c.Bool("all-versions") && len(args) > 1:
+	case o.allVersions && len(args) > 1:
 		return pinset.Invalid("--all-versions takes one path at a time")
-	case c.Bool("all-versions"):
-		return withdraw(c, running, args[0])
+	case o.allVersions:
+		return withdraw(c, running, o.selection, args[0])
 	}
 
 	var changes []api.FolderChange
 	for _, arg := range args {
-		at, err := findInFolder(c, running, arg)
+		at, err := findInFolder(c, running, o.selection, arg)
 		if err != nil {
 			return err
 		}

@@ -1,10 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/ipfs/go-cid"
@@ -16,11 +16,6 @@ import (
 
 // Several items can have the same CID. Commands that read can use any of them. Commands that change
 // or remove one must know which.
-
-// isOwnPin reports whether a pin belongs to the owner in the option --owner, or to the default owner.
-func isOwnPin(c *cli.Context, p pinset.Pin) bool {
-	return pinset.UserOf(p.Owner) == pinset.UserOf(c.String("owner"))
-}
 
 // itemsOf returns the default owner's pins of a CID, or else that of a source. It returns none if
 // the user has chosen an owner, or if the peer does not answer.
@@ -39,44 +34,13 @@ func itemsOf(c *cli.Context, running *restclient.Client, id cid.Cid) []pinset.Pi
 	return items
 }
 
-// checkOnlyItem returns an error if several items have the name and the CID of a pin.
-func checkOnlyItem(c *cli.Context, running *restclient.Client, p pinset.Pin) error {
-	items := slices.DeleteFunc(itemsOf(c, running, p.CID), func(o pinset.Pin) bool { return o.Name != p.Name })
-	if len(items) > 1 {
-		return severalItems(items)
+// findItemToChange returns the pin that a name or a CID stands for. It is zero if a CID has none that the user can see.
+func findItemToChange(c *cli.Context, running *restclient.Client, s selection, arg string) (pinset.Pin, error) {
+	versions, err := findItem(c, running, s.toChange(arg))
+	if kind := pinset.KindOf(err); parseCID(arg).Defined() && (kind == pinset.KindNotFound || kind == pinset.KindForbidden) {
+		err = nil // the change itself reports that
 	}
-	return nil
-}
-
-func severalItems(items []pinset.Pin) error {
-	var lines strings.Builder
-	for _, p := range items {
-		how := "pinned by its CID or by a program"
-		if p.IsPersonal() {
-			how = "added from files"
-		}
-		fmt.Fprintf(&lines, "\n  %s, %s on %s: --owner %q", pinName(p), how, p.Created.Local().Format("2006-01-02 15:04"), p.Owner)
-	}
-	return pinset.Errorf(pinset.KindConflict, "nothing was changed: %d items have the same data:%s", len(items), lines.String()).
-		WithHint("run the command again with the --owner of the one you mean, or with its name if that differs")
-}
-
-// findItemToChange returns the pin that a name or a CID stands for. It is zero if the default owner
-// has no pin of the CID.
-func findItemToChange(c *cli.Context, running *restclient.Client, arg string) (pinset.Pin, error) {
-	id, versions, err := findPinned(c, running, arg)
-	if err != nil {
-		return pinset.Pin{}, err
-	}
-	if n := len(versions); n > 0 {
-		return versions[n-1], checkOnlyItem(c, running, versions[n-1])
-	}
-
-	items := itemsOf(c, running, id)
-	if len(items) > 1 {
-		return pinset.Pin{}, severalItems(items)
-	}
-	return append(items, pinset.Pin{})[0], nil
+	return pinset.Item{Versions: versions}.Newest(), err
 }
 
 // pinTarget is an argument of `pinfold pin add`.
@@ -85,8 +49,9 @@ type pinTarget struct {
 	versions []pinset.Pin // the item that the user has named, and so wants to change; nil for a CID
 }
 
-func findPinTarget(c *cli.Context, running *restclient.Client, arg string) (pinTarget, error) {
-	path, versions, err := findVersions(c, running, arg)
+// findPinTarget resolves an argument. onlyRenames says that the command has no other option of a pin than --name.
+func findPinTarget(c *cli.Context, running *restclient.Client, s selection, arg string, onlyRenames bool) (pinTarget, error) {
+	path, versions, err := findVersions(c, running, s.toChange(arg))
 	if at, _ := pinset.ParseExactAddress(arg); at.IsURL {
 		path = at.InRequest()
 	}
@@ -96,14 +61,19 @@ func findPinTarget(c *cli.Context, running *restclient.Client, arg string) (pinT
 
 	path = storedPath(c, running, path)
 	newest := versions[len(versions)-1]
-	if newest.Type().Purpose == pinset.PurposeSource && !c.IsSet("owner") {
+	isFollowed := newest.Type().Purpose == pinset.PurposeSource && s.owner == nil
+	isWhole := !strings.Contains(path, "/")
+	if isFollowed && isWhole && onlyRenames && s.version == "" {
+		return pinTarget{path, versions}, nil
+	}
+	if isFollowed {
 		fmt.Fprintf(c.App.ErrWriter, "pinfold: warning: %q follows a source, so this makes a separate item that gets no new versions\n", newest.Name)
 		fmt.Fprintln(c.App.ErrWriter, inCluster(c.App, "pinfold: hint: to change the options of a source, add it again: pinfold follow add"))
 	}
-	if strings.Contains(path, "/") || !isOwnPin(c, newest) {
+	if !isWhole || pinset.UserOf(newest.Owner) != pinset.UserOf(*cmp.Or(s.owner, new(""))) {
 		return pinTarget{path: path}, nil
 	}
-	return pinTarget{path, versions}, checkOnlyItem(c, running, newest)
+	return pinTarget{path, versions}, nil
 }
 
 // options adds the parameters that say which pin of the CID the request is about.

@@ -51,21 +51,8 @@ func pinCommand() *cli.Command {
 			Flags: append(pinFlags(), &cli.BoolFlag{Name: "keep", Usage: "keep OLD pinned, too, and do not wait for copies of NEW"},
 				durationFlag("wait-timeout", time.Hour, "wait at most this `TIME` for copies of NEW, as in 12h")),
 			Action: withPeer(pinUpdate),
-		}, {
-			Name: "rm", Usage: "unpin CIDs, or remove files from a folder", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
-			Description: "To protect you from mistakes, this fails if a large part of all items would\n" +
-				"be removed within ten minutes. The limit is mass_removal in `pinfold policy\n" +
-				"show`. For some time, `pinfold pin restore` brings removed items back.\n" +
-				"A name stands for all versions, and the command asks before it removes several.\n\n" +
-				"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
-				"without that file or folder. An address that was pinned stands for its item.\n" +
-				"With --all-versions, the older versions lose that file or folder, too.\n\n" +
-				"With -, each line of standard input is an argument, and a question counts as no.\n\n" +
-				"Example: pinfold pin rm CID",
-			Flags: []cli.Flag{ownerFlag(), versionFlag(), allVersionsFlag("remove all versions without asking, or a path from all versions"), yesToRemovalFlag(),
-				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has"}},
-			Action: withPeer(pinRemove),
 		},
+			removeCommand(),
 			versionsCommand(), mergeCommand(),
 			diffCommand(),
 			deletedCommand(),
@@ -75,7 +62,7 @@ func pinCommand() *cli.Command {
 	}
 }
 
-func ownerFlag() cli.Flag {
+func ownerFlag() emptiable {
 	return emptiable{&cli.StringFlag{Name: "owner", Usage: "`OWNER` of the item; each owner's items are independent"}}
 }
 
@@ -202,7 +189,7 @@ func pinAdd(c *cli.Context, running *restclient.Client) error {
 		}
 	}
 
-	b := pinBatch{c: c, running: running, options: options}
+	b := pinBatch{c: c, running: running, options: options, selection: selectionOf(c)}
 	return b.pinAll()
 }
 
@@ -262,7 +249,7 @@ func pinUpdate(c *cli.Context, running *restclient.Client) error {
 	}
 
 	options.Set("merge", "true")
-	old, err := findItemToChange(c, running, c.Args().First())
+	old, err := findItemToChange(c, running, selectionOf(c), c.Args().First())
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -23,9 +24,10 @@ import (
 
 // pinBatch pins the arguments of pin add. One that is bad, dead or slow does not stop the others.
 type pinBatch struct {
-	c       *cli.Context
-	running *restclient.Client
-	options url.Values
+	c         *cli.Context
+	running   *restclient.Client
+	options   url.Values
+	selection selection
 
 	named  map[string]bool // what the tasks so far pin
 	pinned []string        // the addresses that were printed
@@ -52,7 +54,7 @@ func (b *pinBatch) pinAll() error {
 	var cars []string
 	firstCAR := 0
 	for _, arg := range args {
-		to, err := findPinTarget(b.c, b.running, arg)
+		to, err := findPinTarget(b.c, b.running, b.selection, arg, b.onlyRenames())
 		if err == nil {
 			tasks = append(tasks, b.task(pinRequest{pinTarget: to, arg: arg}))
 			continue
@@ -182,7 +184,39 @@ func (b *pinBatch) send(r pinRequest) (api.Pin, error) {
 	if r.otherBlocks > 0 {
 		options.Set("name", r.arg)
 	}
-	return b.running.PinWith(b.c.Context, r.path, options)
+	if len(r.versions) == 0 || !options.Has("name") {
+		return b.running.PinWith(b.c.Context, r.path, options)
+	}
+	return b.rename(r, options)
+}
+
+// rename gives all versions of an item their new name in one request, and the newest one the other options.
+func (b *pinBatch) rename(r pinRequest, options url.Values) (p api.Pin, err error) {
+	act := items.Act{Action: items.Rename, Items: []items.Ref{b.selection.ref(r.arg)}, Name: options.Get("name")}
+	plan, err := restclient.Call(b.c.Context, b.running, items.PlanAct, api.BodyOf(act))
+	if err != nil {
+		return p, err
+	}
+	if !b.onlyRenames() {
+		options.Del("name")
+		if p, err = b.running.PinWith(b.c.Context, r.path, options); err != nil {
+			return p, err
+		}
+	}
+
+	act.Answer = plan.Answer
+	changed := p.Changed
+	_, err = forEach(restclient.Stream(b.c.Context, b.running, items.DoAct, api.BodyOf(act)), func(d items.Done) error {
+		p.Pin = d.Pin.Pin
+		p.Changed = slices.Concat(d.Pin.Changed, changed)
+		return nil
+	})
+	return p, err
+}
+
+// onlyRenames reports whether --name is the only option, besides those that each request has.
+func (b *pinBatch) onlyRenames() bool {
+	return b.options.Has("name") && len(b.options) == 3 && b.options.Get("mode") == pinset.Recursive.String()
 }
 
 func (b *pinBatch) print(r pinRequest, p api.Pin) error {
@@ -197,11 +231,5 @@ func (b *pinBatch) print(r pinRequest, p api.Pin) error {
 	}
 
 	b.pinned = append(b.pinned, shownAddress(p.Pin))
-	if err := printPinned(b.c, p); err != nil {
-		return err
-	}
-	if n := len(r.versions); n > 1 && b.c.IsSet("name") { // older versions get the new name together with the newest
-		return rename(b.c, b.running, r.versions[:n-1])
-	}
-	return nil
+	return printPinned(b.c, p)
 }

@@ -19,9 +19,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -49,18 +47,8 @@ func pinListCommand() *cli.Command {
 	}
 }
 
-// removedFlags returns the flags that select removed pins. Each one sets the API's query
-// parameter of the same name.
-func removedFlags() []cli.Flag {
-	return []cli.Flag{
-		ownerFlag(),
-		&cli.StringFlag{Name: "name", Usage: "only items with this `NAME`; NAME* matches the beginning"},
-		&cli.StringFlag{Name: "since", Usage: "only items made (or removed) after `TIME`, as in 2h (two hours ago) or 2027-01-31T12:00:00Z"},
-	}
-}
-
 func filterFlags() []cli.Flag {
-	return append(removedFlags(),
+	return append(new(removedOptions).pinFlags(),
 		&cli.StringFlag{Name: "prefix", Usage: "only items whose name begins with `TEXT`"},
 		&cli.StringFlag{Name: "tags", Usage: "only items that have all these `TAGS`"},
 		stateFilterFlag(),
@@ -229,174 +217,9 @@ func pinsOf(c *cli.Context, running *restclient.Client, cids []cid.Cid) iter.Seq
 	}
 }
 
-func restoreCommand() *cli.Command {
-	return &cli.Command{
-		Name: "restore", Usage: "bring removed items back", ArgsUsage: "[CID …]",
-		Description: "Restores items by CID, by name, by the time of their removal, or all. A member\n" +
-			"knows the items that were removed since it joined, for the retention time in\n" +
-			"`pinfold policy show`. The data stays for 7 days: see `pinfold trash`.\n\n" +
-			"Example: pinfold pin restore --since 2h",
-		Flags:  append(removalFlags(), &cli.BoolFlag{Name: "all", Usage: "restore every removed item"}),
-		Action: withPeer(restore),
-	}
-}
-
-func restore(c *cli.Context, running *restclient.Client) error {
-	if some := c.Args().Present() || c.String("name") != "" || c.String("since") != "" || c.String("by") != ""; some == c.Bool("all") {
-		return pinset.Invalid("pin restore: give CIDs, --name, --since, --by or --all").WithHint("list removed items with: pinfold pin ls --removed")
-	}
-	filter, err := removedFilter(c, running)
-	if err != nil {
-		return err
-	}
-
-	missing := 0
-	n, err := forEach(restclient.Stream(c.Context, running, history.Restore, history.RestoreQuery{All: c.Bool("all"), Query: filter}), func(r history.Restored) error {
-		if r.Missing {
-			missing++
-		}
-		defer warnOfShares(c, running, gateway.RemovedData{CID: r.Pin.Pin.CID})
-		return printRestored(c, r)
-	})
-	if err == nil && missing > 0 {
-		return pinset.NotFound("the data of %s is missing", count(missing, "item")).
-			WithHint("pinfold fetches it if a member returns with it, or if another IPFS node has it. Otherwise add the files again. To watch: pinfold status --filter short")
-	}
-	if err == nil && n == 0 {
-		return pinset.NotFound("this computer knows no removed item that matches").WithHint("list them, here or on another member: pinfold pin ls --removed")
-	}
-	return err
-}
-
-func printRestored(c *cli.Context, r history.Restored) (err error) {
-	p := r.Pin.Pin
-	name := pinName(p)
-	if r.ItemStayed {
-		name = pinset.NameVersions(name, p.VersionNumber())
-	}
-
-	switch {
-	case c.Bool("json"):
-		err = printJSON(c, p)
-	case r.Warning == "":
-		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n", name, shownAddress(p))
-	case !r.Missing:
-		_, err = fmt.Fprintf(c.App.Writer, "restored %s\n  %s\n  %s\n", name, shownAddress(p), wrap(r.Warning, 2))
-	default:
-		_, err = fmt.Fprintf(c.App.Writer, "pinned %s again\n  %s\n  %s\n", name, shownAddress(p), wrap(r.Warning, 2))
-	}
-	return err
-}
-
-func removedFilter(c *cli.Context, running *restclient.Client) (q history.Query, err error) {
-	for _, arg := range c.Args().Slice() {
-		if id := parseCID(arg); id.Defined() {
-			q.CIDs = append(q.CIDs, id)
-			continue
-		}
-
-		keys, err := removedAt(c, running, arg)
-		if err != nil {
-			return q, err
-		}
-		if len(keys) > 0 {
-			q.Keys = append(q.Keys, keys...)
-			continue
-		}
-
-		named := func(pattern string) iter.Seq2[history.Removed, error] {
-			return restclient.Stream(c.Context, running, history.ListRemoved, history.Query{Name: pattern})
-		}
-		arg = storedName(arg, named, func(r history.Removed) pinset.Pin { return r.Pin })
-		versions, err := findName(c, arg, func(yield func(pinset.Pin, error) bool) {
-			removed := named(arg)
-			if c.Command.Name == "restore" && !c.IsSet("since") && !c.IsSet("by") {
-				removed = removedLast(removed)
-			}
-			for r, err := range removed {
-				if !yield(r.Pin, err) {
-					return
-				}
-			}
-		})
-		if pinset.KindOf(err) == pinset.KindNotFound {
-			err = unknownRemovedName(c, running, arg)
-		}
-		if err != nil {
-			return q, err
-		}
-
-		for _, p := range versions {
-			q.Keys = append(q.Keys, p.Key())
-		}
-	}
-
-	if name := c.String("by"); name != "" {
-		if q.By, err = memberOrFormer(c, running, name); err != nil {
-			return q, err
-		}
-	}
-
-	q.Name = c.String("name")
-	if c.IsSet("owner") {
-		q.Owner = new(c.String("owner"))
-	}
-	if text := c.String("since"); text != "" {
-		q.Since, err = api.ParsePast(text, time.Now())
-	}
-	return q, pinset.Wrap(pinset.KindInvalid, err, "--since")
-}
-
-// unknownRemovedName is like unknownName for removed pins.
-func unknownRemovedName(c *cli.Context, running *restclient.Client, name string) error {
-	hint := pinset.Advise("list removed items with: pinfold pin ls --removed")
-	if item, _, isPath := strings.Cut(name, "/"); isPath {
-		if _, versions, _ := findVersions(c, running, item); len(versions) > 1 { // an error only costs the better hint
-			hint = pinset.Advise("to save the files that were deleted from %q: %s", item, pinset.DoPinDeleted.With(pinset.Name(item), "--restore", "FOLDER"))
-		}
-	}
-
-	list, _ := pinset.PurposeList.NameOf(name)
-	owner := pinset.ListOwner + list
-	for _, err := range restclient.Stream(c.Context, running, history.ListRemoved, history.Query{Owner: &owner}) {
-		if err == nil {
-			hint = pinset.Advise("it is a list. To bring back all its removed rows: %s", pinset.DoPinRestore.With("--all", "--owner", shell.Quote(owner)))
-			break
-		}
-	}
-	return pinset.NotFound("no removed item has the name %q", name).WithHint("%s", hint)
-}
-
-// removedAt is like pinsAt, but returns the keys of removed pins.
-func removedAt(c *cli.Context, running *restclient.Client, arg string) (keys []string, err error) {
-	at, err := pinset.ParseExactAddress(arg)
-	if err != nil {
-		return nil, nil
-	}
-	_, err = forEach(restclient.Stream(c.Context, running, history.ListRemoved, history.Query{}), func(r history.Removed) error {
-		if r.Pin.WasAskedAs(at.String()) {
-			keys = append(keys, r.Pin.Key())
-		}
-		return nil
-	})
-	return keys, err
-}
-
-// removedLast leaves out the versions that somebody had removed before the rest of their item, and
-// so on purpose. The latest removal must come first.
-func removedLast(all iter.Seq2[history.Removed, error]) iter.Seq2[history.Removed, error] {
-	latest := map[pinset.ItemKey]history.Removed{}
-	return api.Filter(all, func(r *history.Removed) bool {
-		last, known := latest[r.Pin.ItemKey()]
-		if !known {
-			latest[r.Pin.ItemKey()] = *r
-		}
-		return !known || r.Together(&last)
-	})
-}
-
 func listRemoved(c *cli.Context, running *restclient.Client) error {
-	filter, err := removedFilter(c, running)
+	o := removedOptions{selection: selectionOf(c), name: c.String("name"), since: c.String("since")}
+	filter, err := o.query(c, running, c.Args().Slice())
 	if err != nil {
 		return err
 	}

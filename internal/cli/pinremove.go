@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -9,151 +10,141 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-func pinRemove(c *cli.Context, running *restclient.Client) error {
+// removeOptions are the options of `pinfold pin rm`.
+type removeOptions struct {
+	selection
+	allVersions, force, yes bool
+}
+
+func removeCommand() *cli.Command {
+	var o removeOptions
+	return &cli.Command{
+		Name: "rm", Usage: "unpin CIDs, or remove files from a folder", ArgsUsage: "CID[/PATH] [CID[/PATH] …]",
+		Description: "To protect you from mistakes, this fails if a large part of all items would\n" +
+			"be removed within ten minutes. The limit is mass_removal in `pinfold policy\n" +
+			"show`. For some time, `pinfold pin restore` brings removed items back.\n" +
+			"A name stands for all versions, and the command asks before it removes several.\n" +
+			"Only the member who follows a folder, or an admin, can remove its versions.\n\n" +
+			"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
+			"without that file or folder. An address that was pinned stands for its item.\n" +
+			"With --all-versions, the older versions lose that file or folder, too.\n\n" +
+			"With -, each line of standard input is an argument, and nothing is asked.\n\n" +
+			"Example: pinfold pin rm CID",
+		Flags: []cli.Flag{o.ownerFlag(), o.versionFlag(),
+			&cli.BoolFlag{Name: "all-versions", Usage: "remove all versions, or a path from all versions", Destination: &o.allVersions},
+			&cli.BoolFlag{Name: "yes", Usage: "do not ask what a script need not answer, or before a path leaves all versions", Destination: &o.yes},
+			&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has", Destination: &o.force}},
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error { return pinRemove(c, running, o) }),
+	}
+}
+
+func pinRemove(c *cli.Context, running *restclient.Client, o removeOptions) error {
 	args, err := allArguments(c)
-	if err != nil {
+	if err != nil || len(args) == 0 {
 		return err
 	}
-	onlyFiles, err := removesFiles(c, running, args)
+	onlyFiles, err := removesFiles(c, running, o.selection, args)
 	if err != nil {
 		return err
 	}
 	if onlyFiles {
-		return removeFromFolders(c, running, args)
+		return removeFromFolders(c, running, o, args)
 	}
 
-	u := unpinner{c: c, running: running}
-	tasks, err := u.plan(args)
-	if err != nil || len(tasks) == 0 {
-		return err
+	act := items.Act{Action: items.Remove, Force: o.force}
+	if o.force {
+		act.Yes = []pinset.QuestionCode{items.OwnFiles, items.OwnEdits}
 	}
-
-	note := trashNote
-	if slices.ContainsFunc(u.removals, func(r removal) bool { return r.pin.IsNewRescue(time.Now()) }) {
-		note = pinset.UndoNote
-		if err := confirmRescueRemoval(c, running); err != nil {
-			return err
+	spelled := map[cid.Cid]string{}
+	for _, arg := range args {
+		act.Items = append(act.Items, items.Ref{Name: arg, Version: o.version, Owner: o.owner, AllVersions: o.allVersions})
+		if id := parseCID(arg); id.Defined() {
+			spelled[pinset.V1(id)] = id.String()
 		}
 	}
 
-	// The peer compares the total with its limit at the first removal. If that fails, nothing is removed.
-	switch err := tasks[0].send(); {
-	case err == nil:
-	case len(tasks) == 1 || c.Context.Err() != nil:
+	plan, err := planAct(c, running, &act, o.yes)
+	if err != nil {
 		return err
-	case pinset.KindOf(err) == pinset.KindNotFound:
-		return pinset.NotFound("nothing was removed: %s", pinset.Message(err)).
-			WithHint("if an earlier command was interrupted, leave out what it has removed. To list what is left: %s", pinset.DoPinLs)
-	default:
-		return pinset.Wrap(pinset.KindOf(err), err, "nothing was removed")
 	}
-	tasks[0].send = func() error { return nil }
-	err = runTasks(c, running, "removing", tasks)
+	if slices.Contains(plan.Missing, args[0]) {
+		return notPinned(args[0], len(args) > 1)
+	}
+
+	note, last := trashNote, ""
+	var gone []gateway.RemovedData
+	_, err = forEach(restclient.Stream(c.Context, running, items.DoAct, api.BodyOf(act)), func(d items.Done) (err error) {
+		p := d.Pin.Pin
+		if p.IsNewRescue(time.Now()) {
+			note = pinset.UndoNote
+		}
+		gone = append(gone, gateway.RemovedData{CID: p.CID})
+		if last = shownAddress(p); !p.IsAlias() {
+			last = cmp.Or(spelled[pinset.V1(p.CID)], last)
+		}
+
+		if c.Bool("json") {
+			return printJSON(c, d.Pin)
+		}
+		_, err = fmt.Fprintf(c.App.Writer, "unpinned %s\n", last)
+		return err
+	})
 
 	switch {
-	case len(tasks) == 1:
-		mentionTrashWith(c, note, u.last)
+	case len(gone) == 0:
+	case len(gone) == 1:
+		mentionTrashWith(c, note, last)
 	case len(args) == 1:
 		mentionTrashWith(c, note, args[0])
 	default:
 		mentionTrashWith(c, note, "")
 	}
-	warnOfShares(c, running, u.gone...)
+	warnOfShares(c, running, gone...)
+	if err == nil && len(plan.Missing) > 0 {
+		return pinset.NotFound("the others were removed, but these are not pinned: %s", pinset.NamePaths(plan.Missing, len(plan.Missing)))
+	}
 	return err
 }
 
-// unpinner removes the items that the arguments of pin rm name.
-type unpinner struct {
-	c        *cli.Context
-	running  *restclient.Client
-	removals []removal
-
-	gone []gateway.RemovedData
-	last string // address of the last pin that was removed
+func notPinned(arg string, isFirstOfMany bool) error {
+	if !isFirstOfMany {
+		return pinset.NotFound("%s is not pinned", arg).WithHint("%s", pinset.DoPinLs)
+	}
+	return pinset.NotFound("nothing was removed: %s is not pinned", arg).
+		WithHint("if an earlier command was interrupted, leave out what it has removed. To list what is left: %s", pinset.DoPinLs)
 }
 
-type removal struct {
-	pinset.Removal
-	arg      string
-	pin      pinset.Pin // zero if there is none, which the removal itself reports
-	versions int        // number of versions of its item
-}
-
-// plan resolves all arguments, and removes nothing yet.
-func (u *unpinner) plan(args []string) (tasks []task, err error) {
-	bar := newProgressBar(u.c, "checking", -1)
-	defer bar.Clear()
-	for i, arg := range args {
-		if !parseCID(arg).Defined() { // a name can lead to a question or a warning
-			bar.Clear()
-		}
-		found, err := findRemovals(u.c, u.running, arg)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range found {
-			u.removals = append(u.removals, u.describe(arg, r))
-		}
-		if len(args) > 1 {
-			bar.countItems(i+1, len(args))
-		}
+// planAct gets the plan of an act, and the user's answers to its questions. With yes, the user passes those that a script may.
+func planAct(c *cli.Context, running *restclient.Client, act *items.Act, yes bool) (items.Plan, error) {
+	plan, err := restclient.Call(c.Context, running, items.PlanAct, api.BodyOf(*act))
+	if err != nil {
+		return plan, err
+	}
+	for _, w := range plan.Warnings {
+		printProblem(c.App.ErrWriter, "warning", w)
 	}
 
-	named := map[cid.Cid]bool{}
-	for i, r := range u.removals {
-		r.Force = u.c.Bool("force")
-		if i == 0 {
-			r.Batch = uint64(len(u.removals))
+	act.Answer = plan.Answer
+	for _, q := range plan.Questions {
+		switch passes := q.ScriptMayPass && (yes || asker(c) == nil); {
+		case passes && !c.Bool("json"):
+			printProblem(c.App.ErrWriter, "warning", q.Text)
+		case passes, agrees(c, "Mind that "+oneLine(q.Text)+". Go on?"):
+		case q.Code == items.SeveralVersions:
+			return plan, pinset.Errorf(pinset.KindConflict, "nothing was removed: %s", q.Text).
+				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(pinset.Name(act.Items[0].Name)))
+		case q.Code == items.OwnFiles:
+			return plan, pinset.Errorf(pinset.KindConflict, "nothing was removed: %s", q.Text).WithHint("to remove it anyway, add --force")
+		default:
+			return plan, pinset.Errorf(pinset.KindRefused, "nothing has changed, because you did not type yes")
 		}
-
-		// Whether a version has files of its own depends on which others are left.
-		t := u.task(r)
-		if r.versions > 1 || named[pinset.V1(r.CID)] {
-			t.pace = inTurn
-		}
-		named[pinset.V1(r.CID)] = true
-		tasks = append(tasks, t)
+		act.Yes = append(act.Yes, q.Code)
 	}
-	return tasks, nil
-}
-
-func (u *unpinner) describe(arg string, r pinset.Removal) removal {
-	versions, _ := allVersionsOf(u.c, u.running, r.CID, &r.Owner) // the removal itself reports a missing pin
-	out := removal{Removal: r, arg: arg, versions: len(versions)}
-	if i := slices.IndexFunc(versions, func(p pinset.Pin) bool { return pinset.V1(p.CID) == pinset.V1(r.CID) }); i >= 0 {
-		out.pin = versions[i]
-	}
-	return out
-}
-
-func (u *unpinner) task(r removal) task {
-	var removed api.Pin
-	send := func() (err error) {
-		if r.versions > 1 {
-			err = confirmRemoval(u.c, u.running, r.Removal)
-		}
-		if err == nil {
-			removed, err = u.running.Unpin(u.c.Context, r.Removal)
-		}
-		return err
-	}
-
-	print := func() error {
-		u.gone = append(u.gone, gateway.RemovedData{CID: r.CID})
-		u.last = r.CID.String() // as the user has spelled it
-		if removed.IsAlias() {
-			u.last = shownAddress(removed.Pin)
-		}
-		if u.c.Bool("json") {
-			return printJSON(u.c, removed)
-		}
-		_, err := fmt.Fprintf(u.c.App.Writer, "unpinned %s\n", u.last)
-		return err
-	}
-	return task{arg: r.arg, send: send, print: print}
+	return plan, nil
 }

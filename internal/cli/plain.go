@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/pinfold/pinfold/internal/spelling"
 )
 
 // plain replaces control characters, so that names cannot control the user's terminal. Both
@@ -72,40 +72,16 @@ func escapeBidi(text string) string {
 
 func isBidi(r rune) bool { return unicode.Is(unicode.Bidi_Control, r) }
 
-var escapedRune = regexp.MustCompile(`\\u[0-9a-f]{4}`)
-
-// unescape undoes escapeBidi. Hints also escape the joiners in emoji and in Persian.
-func unescape(text string) string {
-	return escapedRune.ReplaceAllStringFunc(text, func(escape string) string {
-		r, _, _, _ := strconv.UnquoteChar(escape, 0) // 0 after an error
-		if !isEscaped(r) {
-			return escape
-		}
-		return string(r)
-	})
-}
-
-func isEscaped(r rune) bool { return unicode.In(r, unicode.Bidi_Control, unicode.Join_Control) }
-
 // unescapeArgs lets people paste the names that pinfold has printed. The name of an existing file stays as it is.
 func unescapeArgs(args []string) []string {
 	args = slices.Clone(args)
 	for i, arg := range args {
-		if unescape(arg) == arg {
+		if spelling.Unescape(arg) == arg {
 			continue
 		}
 		if _, err := os.Lstat(arg); err != nil {
-			args[i] = unescape(arg)
+			args[i] = spelling.Unescape(arg)
 		}
 	}
 	return args
-}
-
-// namePattern returns a filter for the API that finds all names that are printed like this one.
-func namePattern(name string) string {
-	name = unescape(name)
-	if i := strings.IndexFunc(name, isEscaped); i >= 0 {
-		return name[:i] + "*"
-	}
-	return name
 }

@@ -61,7 +61,7 @@ func addShare(c *cli.Context, running *restclient.Client) error {
 		return pinset.Invalid("give either --latest or --version")
 	}
 
-	path, versions, err := findVersions(c, running, c.Args().First())
+	path, versions, err := findVersions(c, running, selectionOf(c).toRead(c.Args().First()))
 	if err != nil {
 		return err
 	}

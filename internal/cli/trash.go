@@ -12,14 +12,18 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func trashCommand() *cli.Command {
-	list := &cli.Command{Name: "ls", Usage: "list removed items whose data is still there", ArgsUsage: "[NAME or CID …]", Flags: removalFlags(), Action: withPeer(listTrash)}
+	var o removedOptions
+	var yes bool
+	listAction := func(c *cli.Context, running *restclient.Client) error {
+		return listTrash(c, running, o, c.Args().Slice())
+	}
+	list := &cli.Command{Name: "ls", Usage: "list removed items whose data is still there", ArgsUsage: "[NAME or CID …]", Flags: o.flags(), Action: withPeer(listAction)}
 	return &cli.Command{
 		Name: "trash", Usage: "list or delete the data of removed items",
 		Description: "When an item is removed, the members keep its data for 7 days (`trash` in\n" +
@@ -33,13 +37,15 @@ func trashCommand() *cli.Command {
 			if c.Args().Present() {
 				return commandMissing(c)
 			}
-			return listTrash(c, running)
+			return listAction(c, running)
 		}),
 		Subcommands: []*cli.Command{list, {
 			Name: "empty", Usage: "delete the data here, and ask the others to (admins only)", ArgsUsage: "[NAME or CID …]",
 			Description: "Without arguments, this deletes everything in the trash. The other members\ndelete their copies when their owners type `pinfold trash accept`.\n\nExample: pinfold trash empty holiday",
-			Flags:       append(removalFlags(), &cli.BoolFlag{Name: "yes", Aliases: []string{"y", "force"}, Usage: "do not ask; a script needs this"}),
-			Action:      withPeer(emptyTrash),
+			Flags:       append(o.flags(), &cli.BoolFlag{Name: "yes", Aliases: []string{"y", "force"}, Usage: "do not ask; a script needs this", Destination: &yes}),
+			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
+				return emptyTrash(c, running, o, yes, c.Args().Slice())
+			}),
 		}, {
 			Name: "accept", Usage: "delete the data here that an admin has asked to delete",
 			Description: "An admin's `pinfold trash empty` does not delete anything on your computer\n" +
@@ -49,18 +55,13 @@ func trashCommand() *cli.Command {
 	}
 }
 
-// removalFlags returns the flags that select removed pins.
-func removalFlags() []cli.Flag {
-	return append(removedFlags(), &cli.StringFlag{Name: "by", Usage: "only items that the member `NAME` has removed"})
-}
-
 // trashed yields the removed pins of which a member still has the data.
 func trashed(c *cli.Context, running *restclient.Client, q history.Query) iter.Seq2[history.Removed, error] {
 	return api.Filter(restclient.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return r.InTrash(time.Now()) })
 }
 
-func listTrash(c *cli.Context, running *restclient.Client) error {
-	q, err := removedFilter(c, running)
+func listTrash(c *cli.Context, running *restclient.Client, o removedOptions, args []string) error {
+	q, err := o.query(c, running, args)
 	if err != nil {
 		return err
 	}
@@ -111,17 +112,16 @@ func printLoweredPolicy(c *cli.Context, running *restclient.Client) bool {
 	return i >= 0
 }
 
-func emptyTrash(c *cli.Context, running *restclient.Client) error {
-	q, err := removedFilter(c, running)
+func emptyTrash(c *cli.Context, running *restclient.Client, o removedOptions, yes bool, args []string) error {
+	q, err := o.query(c, running, args)
 	if err != nil {
 		return err
 	}
-	hasSelector := c.Args().Present() || slices.ContainsFunc([]string{"name", "since", "by"}, c.IsSet)
-	if c.IsSet("owner") && c.String("owner") == "" && !hasSelector {
+	if o.owner != nil && *o.owner == "" && !o.selects(args) {
 		return pinset.Invalid("the value of --owner is empty").WithHint("for items of the default owner, also give their names")
 	}
 
-	if !c.Bool("yes") {
+	if !yes {
 		var all []history.Removed
 		n, err := forEach(trashed(c, running, q), func(r history.Removed) error {
 			all = append(all, r)
@@ -203,25 +203,4 @@ func mentionTrashWith(c *cli.Context, note, name string) {
 	fmt.Fprintln(c.App.ErrWriter, note)
 	fmt.Fprintln(c.App.ErrWriter, advise(c, "  to bring it back: %s", pinset.DoPinRestore.With(pinset.Name(name))))
 	fmt.Fprintln(c.App.ErrWriter, advise(c, "  an admin can delete it: %s", pinset.DoTrashEmpty.With(name)))
-}
-
-// confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.
-// At a terminal, it asks whether to go on.
-func confirmRescueRemoval(c *cli.Context, running *restclient.Client) error {
-	o, err := restclient.Get(c.Context, running, overview.Get)
-	isFull := func(o overview.Obstacle) bool { return o.Reason.NeedsLentSpace() || o.Reason == pinset.ReasonDiskFull }
-	if err != nil || !slices.ContainsFunc(o.Obstacles, isFull) {
-		return nil // a token may be allowed to remove pins, but not to read the overview
-	}
-
-	const warning = "items are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
-	if asker(c) == nil && !readsArguments(c) || c.Bool("yes") {
-		fmt.Fprintln(c.App.ErrWriter, "warning:", warning)
-		return nil
-	}
-	return insist(c, "Other "+warning+". Remove it?")
-}
-
-func yesToRemovalFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "yes", Usage: "do not ask if other items are waiting for the space, or before a path leaves all versions"}
 }

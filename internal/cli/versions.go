@@ -3,8 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"net/url"
-	"slices"
 	"strconv"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -30,14 +27,14 @@ func versionsCommand() *cli.Command {
 	}
 }
 
-func versionFlag() cli.Flag {
+func versionFlag() *cli.IntFlag {
 	return &cli.IntFlag{Name: "version", Usage: "use version `N` of the name, as `pinfold pin versions` lists it", DefaultText: "none"}
 }
 
 func allVersionsFlag(usage string) cli.Flag { return &cli.BoolFlag{Name: "all-versions", Usage: usage} }
 
 func listVersions(c *cli.Context, running *restclient.Client) error {
-	at, err := findFileQuery(c, running)
+	at, err := findFileQuery(c, running, selectionOf(c), c.Args().First())
 	if err != nil {
 		return err
 	}
@@ -104,7 +101,7 @@ func mergeCommand() *cli.Command {
 
 func mergeVersions(c *cli.Context, running *restclient.Client) error {
 	arg := c.Args().First()
-	at, _, err := findFolder(c, running, arg)
+	at, _, err := findFolder(c, running, selectionOf(c), arg)
 	if err != nil {
 		return err
 	}
@@ -119,100 +116,6 @@ func mergeVersions(c *cli.Context, running *restclient.Client) error {
 
 	printRenamed(c, made)
 	return printVersion(c, made, fmt.Sprintf("merged %s; the new version is %s", arg, made.CID))
-}
-
-// chosenVersion returns only the version in the option --version, or all without this option.
-func chosenVersion(c *cli.Context, versions []pinset.Pin) ([]pinset.Pin, error) {
-	if !c.IsSet("version") {
-		return versions, nil
-	}
-	n := c.Int("version")
-	name := versions[0].Name
-	chosen := slices.DeleteFunc(slices.Clone(versions), func(v pinset.Pin) bool { return v.VersionNumber() != n })
-	hint := pinset.DoPinVersions.With(shell.Quote(name))
-	switch len(chosen) {
-	case 0:
-		return nil, pinset.NotFound("%q has no version %d", name, n).WithHint("%s", hint)
-	case 1:
-		return chosen, nil
-	}
-	return nil, pinset.Errorf(pinset.KindConflict, "%q has %d versions with the number %d", name, len(chosen), n).WithHint("name one by its CID. To list them: %s", hint)
-}
-
-// rename gives pins the name in the option --name.
-func rename(c *cli.Context, running *restclient.Client, pins []pinset.Pin) error {
-	for _, p := range pins {
-		options := url.Values{"merge": {"true"}, "name": {c.String("name")}, "owner": {p.Owner}}
-		if p.Owner == "" && !c.IsSet("owner") {
-			options.Del("owner")
-		}
-		if _, err := running.PinWith(c.Context, p.CID.String(), options); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// findRemovals returns the pins that an argument of `pinfold pin rm` stands for. It asks before it
-// returns several versions.
-func findRemovals(c *cli.Context, running *restclient.Client, arg string) ([]pinset.Removal, error) {
-	id, versions, err := findPinned(c, running, arg)
-	if err != nil {
-		return nil, err
-	}
-
-	owner := c.String("owner")
-	if len(versions) == 0 {
-		if versions, err = pinsToRemove(c, running, id); err != nil {
-			return nil, err
-		}
-	} else if err := checkOnlyItem(c, running, versions[len(versions)-1]); err != nil {
-		return nil, err
-	}
-	if len(versions) > 1 && !c.Bool("all-versions") {
-		name := versions[0].Name
-		if !agrees(c, fmt.Sprintf("Remove all %d versions of %q?", len(versions), name)) {
-			return nil, pinset.Errorf(pinset.KindConflict, "nothing was removed: %q has %d versions", name, len(versions)).
-				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(shell.Quote(name)))
-		}
-	}
-
-	var removals []pinset.Removal
-	for _, p := range versions {
-		r := pinset.Removal{CID: p.CID, Owner: owner, AllVersions: len(versions) > 1}
-		ofSourceOrList := p.Type().Purpose == pinset.PurposeSource || p.Type().Purpose == pinset.PurposeList
-		if isOwnPin(c, p) || !c.IsSet("owner") && ofSourceOrList {
-			r.Owner = p.Owner
-		}
-		removals = append(removals, r)
-	}
-	return removals, nil
-}
-
-// pinsToRemove returns the pins that a CID stands for in `pinfold pin rm`: all versions with
-// --all-versions, and otherwise one pin. That is a source's or a list's pin if nobody else has one.
-func pinsToRemove(c *cli.Context, running *restclient.Client, id cid.Cid) (pins []pinset.Pin, err error) {
-	var owner *string
-	if c.IsSet("owner") {
-		owner = new(c.String("owner"))
-	} else if s, err := running.Status(c.Context, id, true); err == nil && len(s.Pins) > 0 {
-		items := pinset.DefaultPins(s.Pins)
-		if len(items) > 1 {
-			return nil, severalItems(items)
-		}
-		if first := append(items, s.Pins...)[0]; pinset.IsReservedOwner(first.Owner) {
-			owner = &first.Owner
-		}
-	}
-	if !c.Bool("all-versions") {
-		return []pinset.Pin{{CID: id, Owner: *cmp.Or(owner, new(""))}}, nil
-	}
-
-	pins, err = allVersionsOf(c, running, id, owner)
-	if err == nil && len(pins) == 0 {
-		err = pinset.NotFound("%s is not pinned", id)
-	}
-	return pins, err
 }
 
 // newestOnly returns the value of the API's query parameter newest.

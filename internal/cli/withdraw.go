@@ -31,8 +31,8 @@ type withdrawal struct {
 	newest  pinset.Pin
 }
 
-func withdraw(c *cli.Context, running *restclient.Client, arg string) error {
-	at, _, err := findFolderAsTyped(c, running, arg)
+func withdraw(c *cli.Context, running *restclient.Client, s selection, arg string) error {
+	at, _, err := findFolderAsTyped(c, running, s, arg)
 	if err != nil {
 		return err
 	}

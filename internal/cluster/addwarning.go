@@ -24,7 +24,7 @@ func (a *adder) warningFor(ctx context.Context, root pinset.Added) string {
 	}
 	warnings := []string{a.foreignFilesWarning(ctx, item, root)}
 	if was := item.NumberOf(root.CID); was > 0 {
-		warnings = append(warnings, Renumbered(was, item.Newest().VersionNumber()+1))
+		warnings = append(warnings, Renumbered(was, a.asVersion(a.newPin(root)).VersionNumber()))
 	}
 	return strings.Trim(strings.Join(warnings, ". "), ". ")
 }

@@ -74,9 +74,12 @@ type Cluster struct {
 	tracker Tracker
 	fetcher *fetch.Fetcher
 
-	onRead   atomic.Pointer[func(root cid.Cid, path string)]
-	splitter Splitter // nil in a peer that cannot split pins
-	paths    Paths    // can be nil
+	onRead         atomic.Pointer[func(root cid.Cid, path string)]
+	splitter       Splitter                                               // nil in a peer that cannot split pins
+	paths          Paths                                                  // can be nil
+	sources        func(ctx context.Context, name string) (Source, error) // can be nil
+	highestRemoved func(context.Context, pinset.ItemKey) (uint64, bool)   // can be nil
+
 	changing pinLocks
 	acting   pinLocks // by the IDs of items; see LockItems
 	removals removalGuard

@@ -9,11 +9,11 @@ import (
 
 // The endpoints of this package.
 var (
-	GetNetwork = api.Endpoint[api.None, pinset.Connectivity]{Method: "GET", Path: "/network", Scope: pinset.ScopeRead, ForOwners: true,
+	GetNetwork = api.Endpoint[api.None, pinset.Connectivity]{Method: "GET", Path: "/network", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Describe how this computer is connected to the Internet and to the other members."}
-	GetCapacity = api.Endpoint[api.None, pinset.Capacity]{Method: "GET", Path: "/capacity", Scope: pinset.ScopeRead, ForOwners: true,
+	GetCapacity = api.Endpoint[api.None, pinset.Capacity]{Method: "GET", Path: "/capacity", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Return the disk space of all members together."}
-	GetDisk = api.Endpoint[api.None, pinset.RepoStat]{Method: "GET", Path: "/disk", Scope: pinset.ScopeRead, ForOwners: true,
+	GetDisk = api.Endpoint[api.None, pinset.RepoStat]{Method: "GET", Path: "/disk", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Return the disk usage of this computer's IPFS node."}
 	ListMirrors = api.Endpoint[api.None, []pinset.Mirror]{Method: "GET", Path: "/mirrors", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the members that hold extra copies of all items of another member."}

@@ -52,33 +52,41 @@ func (c *Cluster) PinOrTarget(ctx context.Context, k cid.Cid, owner string) (pin
 	return p, err
 }
 
-// unpinAliases removes the aliases that lead to a target, because they would bring it back. Outside lists, aliases
-// with another name are other items, so it refuses these. It also refuses a folder pin.
-func (c *Cluster) unpinAliases(ctx context.Context, target pinset.Pin, r pinset.Removal) (_ pinset.Pin, change pinset.ChangeID, err error) {
-	if target.Type().Purpose == pinset.PurposeFolder {
-		return target, change, pinset.Errorf(pinset.KindConflict, "%s is %s, and goes with the last such path", target.CID, pinset.FolderName)
+// PinsToRemove returns the pins that go in place of p. For a target, these are the aliases that lead to it, because they
+// would bring it back. Outside lists, aliases with another name are other items, so it refuses these. It also refuses a folder pin.
+func (c *Cluster) PinsToRemove(ctx context.Context, p pinset.Pin) (aliases []pinset.Pin, err error) {
+	if !pinset.PathPins.Includes(&p) {
+		return []pinset.Pin{p}, nil
+	}
+	if p.Type().Purpose == pinset.PurposeFolder {
+		return nil, pinset.Errorf(pinset.KindConflict, "%s is %s, and goes with the last such path", p.CID, pinset.FolderName)
 	}
 
-	var aliases []pinset.Pin
-	for alias, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.AddressPins, Family: pinset.FamilyOf(target.Owner)}) {
+	for alias, err := range c.state.QueryPins(ctx, pinset.PinQuery{Kind: pinset.AddressPins, Family: pinset.FamilyOf(p.Owner)}) {
 		var data cid.Cid
 		if err == nil {
 			data, err = pinset.DataOf(ctx, c.state, alias.CID)
 		}
 		switch {
 		case err != nil:
-			return target, change, err
-		case !alias.IsAlias() || !pinset.SameCID(data, target.CID):
-		case alias.Name != target.Name && alias.Type().Purpose != pinset.PurposeList:
-			return target, change, pinset.Errorf(pinset.KindConflict, "nothing was removed: several items lead to %s", target.CID).
-				WithHint("use the address of the one you mean, as in: %s", pinset.DoPinRm.With(target.Address))
+			return nil, err
+		case !alias.IsAlias() || !pinset.SameCID(data, p.CID):
+		case alias.Name != p.Name && alias.Type().Purpose != pinset.PurposeList:
+			return nil, pinset.Errorf(pinset.KindConflict, "nothing was removed: several items lead to %s", p.CID).
+				WithHint("use the address of the one you mean, as in: %s", pinset.DoPinRm.With(p.Address))
 		default:
 			aliases = append(aliases, alias)
 		}
 	}
 
-	removed := target
-	err = pinset.NotFound("%s is not pinned", target.CID).WithCause(pinset.ErrNotPinned)
+	if len(aliases) == 0 {
+		return nil, pinset.NotFound("%s is not pinned", p.CID).WithCause(pinset.ErrNotPinned)
+	}
+	return aliases, nil
+}
+
+func (c *Cluster) unpinAliases(ctx context.Context, target pinset.Pin, r pinset.Removal) (removed pinset.Pin, change pinset.ChangeID, err error) {
+	aliases, err := c.PinsToRemove(ctx, target)
 	for _, alias := range aliases {
 		r.CID = alias.CID
 		r.Owner = alias.Owner

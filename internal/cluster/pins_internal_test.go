@@ -35,11 +35,11 @@ func TestRemovingMuchOfThePinsetIsRefused(t *testing.T) {
 		var g removalGuard
 		for i, r := range tc.removals {
 			for n := range r.times {
-				if err := g.allow(start.Add(r.at), r.pins-uint64(n), 0, r.percent); err != nil {
+				if err := g.allow(start.Add(r.at), r.pins-uint64(n), 1, 1, r.percent); err != nil {
 					t.Fatalf("%s, step %d, removal %d: %v", tc.name, i+1, n+1, err)
 				}
 			}
-			if err := g.allow(start.Add(r.at), r.pins-uint64(r.times), r.planned, r.percent); (err != nil) != r.refused {
+			if err := g.allow(start.Add(r.at), r.pins-uint64(r.times), max(r.planned, 1), 1, r.percent); (err != nil) != r.refused {
 				t.Errorf("%s, step %d: %v, want refused %v", tc.name, i+1, err, r.refused)
 			}
 		}

@@ -47,7 +47,41 @@ func (c *Cluster) ItemWith(ctx context.Context, p pinset.Pin) (pinset.Item, erro
 // newest version of its item. It does not store the pin.
 func (c *Cluster) NextVersion(ctx context.Context, old pinset.Pin, to cid.Cid) (pinset.Pin, error) {
 	item, err := c.ItemWith(ctx, old)
-	return allocation.NextVersion(old.WithoutFormerMembers(c.members.IsMember), to, item.Versions, c.self, c.cfg.Clock.Now()), err
+	return allocation.NextVersion(old.WithoutFormerMembers(c.members.IsMember), to, c.WithRemoved(ctx, item.Key, item.Versions), c.self, c.cfg.Clock.Now()), err
+}
+
+// SetHistory gives the cluster the highest Number among the removed versions of an item that this peer remembers.
+// It must be called before the first change of a pin.
+func (c *Cluster) SetHistory(highestRemoved func(context.Context, pinset.ItemKey) (n uint64, exists bool)) {
+	c.highestRemoved = highestRemoved
+}
+
+// WithRemoved returns the argument of pinset.Pin.After for an item's versions. If a removed version has a
+// higher number, the last element stands for it. The next version then gets no number that a restore can
+// bring back, but does not count as including that version.
+func (c *Cluster) WithRemoved(ctx context.Context, key pinset.ItemKey, versions []pinset.Pin) []pinset.Pin {
+	if c.highestRemoved == nil {
+		return versions
+	}
+	n, exists := c.highestRemoved(ctx, key)
+	if !exists || len(versions) > 0 && versions[len(versions)-1].Number >= n {
+		return versions
+	}
+	return append(slices.Clone(versions), pinset.Pin{Item: key.ID, Number: n})
+}
+
+// Rename gives a name to some versions of an item, in one commit. It returns them as they are then.
+func (c *Cluster) Rename(ctx context.Context, versions []pinset.Pin, name string) (renamed []pinset.Pin, err error) {
+	versions = slices.DeleteFunc(slices.Clone(versions), func(v pinset.Pin) bool { return v.Expired(c.cfg.Clock.Now()) })
+	err = c.ChangeTogether(ctx, versions, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, error) {
+		if !exists {
+			return p, pinset.Errorf(pinset.KindConflict, "nothing was renamed, because a version was removed in the meantime").WithHint("try again")
+		}
+		p.Name = name
+		renamed = append(renamed, p)
+		return p.AddedBy(c.members.AsAdder()), nil
+	})
+	return renamed, err
 }
 
 // namedItems are items with the same name.
@@ -182,6 +216,7 @@ func (a *adder) findVersions(ctx context.Context, name string) (err error) {
 			return err
 		}
 		a.items = map[string]namedItems{}
+		a.before = map[pinset.ItemKey][]pinset.Pin{}
 	}
 
 	items, err := itemsNamed(ctx, a.c.state, a.template.Owner, name)
@@ -195,6 +230,9 @@ func (a *adder) findVersions(ctx context.Context, name string) (err error) {
 	a.items[name] = slices.DeleteFunc(items, func(it pinset.Item) bool {
 		return a.template.Name == "" && !slices.ContainsFunc(it.Versions, isFromHere)
 	})
+	for _, item := range a.items[name] {
+		a.before[item.Key] = a.c.WithRemoved(ctx, item.Key, item.Versions)
+	}
 	return nil
 }
 
@@ -219,7 +257,8 @@ func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) 
 		return p, nil
 	}
 	now, err := pinset.FindItem(ctx, a.c.state, known.Key)
-	if err != nil || now.Newest().Number <= known.Newest().Number {
+	now.Versions = a.c.WithRemoved(ctx, known.Key, now.Versions)
+	if before := a.before[known.Key]; err != nil || now.Newest().Number <= before[len(before)-1].Number {
 		return p, err
 	}
 
@@ -253,7 +292,7 @@ func (a *adder) asVersion(p pinset.Pin) pinset.Pin {
 	}
 
 	// With the same placement key, the same members hold both versions, and store their common blocks once.
-	next = next.After(item.Versions, a.c.self, a.c.cfg.Clock.Now())
+	next = next.After(a.before[item.Key], a.c.self, a.c.cfg.Clock.Now())
 	next.PlacementKey = allocation.PlacementKeyOf(last)
 	return withFrom(next, a.from, last.AddedFrom())
 }

@@ -387,14 +387,10 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		return nil, err
 	}
 
-	versions := items.New(ms, items.Config{
-		Self: l.self, Clock: l.clock,
-		State: l.timedState, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher,
-	})
 	log, err := events.New(ctx, ms, events.Config{
 		HasItems: func() bool { return l.state.Summary().Count > 0 },
 		Self:     l.self, Clock: l.clock, Log: l.clusterLog,
-		Store: l.store, Pins: l.state, Pin: l.state.Pin, PinsOf: l.state.PinsOf, Changes: versions.Changes, Totals: l.aggregator.Totals, Space: l.cluster.Space, Notify: l.settings.notify,
+		Store: l.store, Pins: l.state, Pin: l.state.Pin, PinsOf: l.state.PinsOf, Changes: l.late.changes, Totals: l.aggregator.Totals, Space: l.cluster.Space, Notify: l.settings.notify,
 		Problems: l.aggregator, Desktop: l.opts.Process.Desktop, Program: l.opts.Dir.Program,
 		Urgent: func() []health.Finding {
 			return slices.Concat(l.rights.Checker.Urgent(), replacer.Health(), l.late.lateChanges())
@@ -412,6 +408,11 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
 	l.late.history = l.history
+	l.cluster.SetHistory(l.history.HighestRemoved)
+	l.late.items = items.New(ms, items.Config{
+		Self: l.self, Clock: l.clock,
+		State: l.timedState, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher, History: l.history, Overview: l.aggregator.Overview, LinksNeeding: l.late.linksNeeding,
+	})
 
 	auditor := audit.New(ms, audit.Config{
 		Clock: l.clock, Log: l.clusterLog,
@@ -448,6 +449,8 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		return nil, err
 	}
 
+	l.cluster.SetSources(l.follower.Keeper)
+
 	clusterNode, err := l.openClusterNode()
 	if err != nil {
 		return nil, err
@@ -472,7 +475,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		{name: "old computers", run: replacer.Retire},
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: l.history.Run, routes: history.Routes(l.history), health: l.history.Health},
-		{name: "items", routes: versions.Routes()},
+		{name: "items", routes: l.late.items.Routes()},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), l.timedState, l.cluster, l.rights.Roles))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},

@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/tracker"
@@ -37,6 +38,7 @@ type lateBindings struct {
 	reporter struct{ *status.Reporter }
 	secret   *rights.SharedSecret
 	history  *history.History
+	items    *items.Service
 	gateway  *gateway.Gateway
 	metrics  *metrics.Metrics
 }
@@ -215,12 +217,22 @@ func (lb *lateBindings) trashKeepers(ctx context.Context, k cid.Cid) []peer.ID {
 
 func (lb *lateBindings) lateChanges() []health.Finding { return lb.history.LateHealth() }
 
-// The follower and the replacer end and renew share links, which the gateway keeps. The gateway asks the
+// The events ask package items what a version has changed. That package needs the history, too.
+
+func (lb *lateBindings) changes(ctx context.Context, p pinset.Pin) (pinset.FileChanges, bool) {
+	return lb.items.Changes(ctx, p)
+}
+
+// The follower, the replacer and the acts end, renew and name share links, which the gateway keeps. The gateway asks the
 // follower for the newest version of a source. The follower reads the history, which writes events, and
 // those include the problems of the replacer.
 
 func (lb *lateBindings) endStaleLinks(ctx context.Context, key pinset.ItemKey) error {
 	return lb.gateway.EndStaleLinks(ctx, key)
+}
+
+func (lb *lateBindings) linksNeeding(ctx context.Context, pins []pinset.Pin) ([]string, error) {
+	return lb.gateway.LinksNeeding(ctx, pins)
 }
 
 func (lb *lateBindings) adoptLinks(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error) {

@@ -203,11 +203,12 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		owner = item.Versions[i].Owner
 	}
 
-	_, _, err = f.cluster.ChangePin(ctx, k, owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+	before := f.cluster.WithRemoved(ctx, item.Key, item.Versions)
+	made, _, err := f.cluster.ChangePin(ctx, k, owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
 			return old, pinset.NotFound("this version was removed in the meantime")
 		}
-		p := old.After(item.Versions, f.cfg.Key.ID(), f.cfg.Clock.Now())
+		p := old.After(before, f.cfg.Key.ID(), f.cfg.Clock.Now())
 		p.PlacementKey = allocation.PlacementKeyOf(last)
 		p.ExpireAt = last.ExpireAt
 		if !p.Split { // the copies of a split pin are those of its parts
@@ -217,7 +218,7 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 		}
 		return overOlder(p, old), nil
 	})
-	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner, Number: last.VersionNumber() + 1, WasNumber: item.NumberOf(k)}, err
+	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner, Number: made.VersionNumber(), WasNumber: item.NumberOf(k)}, err
 }
 
 // overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
@@ -351,7 +352,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 	}
 
 	model := last.WithoutFormerMembers(f.members.IsMember)
-	next := allocation.NextVersion(model, root, item.Versions, f.cfg.Key.ID(), f.cfg.Clock.Now()).WithUploaded(true)
+	next := allocation.NextVersion(model, root, f.cluster.WithRemoved(ctx, item.Key, item.Versions), f.cfg.Key.ID(), f.cfg.Clock.Now()).WithUploaded(true)
 	size, err := f.storeVersion(ctx, e, next, item)
 	if err != nil {
 		return api.NewVersion{}, 0, err

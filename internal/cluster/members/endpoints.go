@@ -9,7 +9,7 @@ import (
 
 // The endpoints of this package.
 var (
-	GetAgreement = api.Endpoint[api.None, pinset.Agreement]{Method: "GET", Path: "/agreement", Scope: pinset.ScopeRead, ForOwners: true,
+	GetAgreement = api.Endpoint[api.None, pinset.Agreement]{Method: "GET", Path: "/agreement", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Show whether the members have the same items."}
 	AddMirror = api.Endpoint[Mirrored, api.None]{Method: "POST", Path: "/mirrors/{of...}", Scope: pinset.ScopeAdmin,
 		Doc: "Make this computer hold copies of all items of another member."}

@@ -21,7 +21,7 @@ import (
 // So each change is first computed, and is made only if the user has answered for these effects.
 
 // ChangeRights is the endpoint for all changes of rights.
-var ChangeRights = api.Endpoint[api.Body[Change], Outcome]{Method: "POST", Path: "/rights", Scope: pinset.ScopeAdmin,
+var ChangeRights = api.Endpoint[api.Body[Change], Outcome]{Method: "POST", Path: "/rights", Scope: pinset.ScopeAdmin, BeforePinset: true,
 	Doc: "Evict or confirm a member, or change a role, the policy or the steward. With dry_run, only show what would change."}
 
 // Action is a kind of Change.

@@ -12,23 +12,23 @@ import (
 
 // The endpoints of this package.
 var (
-	Drain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/drain", Scope: pinset.ScopeAdmin,
+	Drain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/drain", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Make a member hand over its copies to other members and take no new ones."}
-	Undrain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/undrain", Scope: pinset.ScopeAdmin,
+	Undrain = api.Endpoint[ByID, api.None]{Method: "POST", Path: "/peers/{id}/undrain", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Give a draining member its share of the items again."}
-	SetRole = api.Endpoint[RoleChange, api.None]{Method: "POST", Path: "/peers/{id}/role", Scope: pinset.ScopeAdmin,
+	SetRole = api.Endpoint[RoleChange, api.None]{Method: "POST", Path: "/peers/{id}/role", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Change the role of a member. This computer must be an admin."}
-	RotateSecret = api.Endpoint[api.None, Rotated]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin,
+	RotateSecret = api.Endpoint[api.None, Rotated]{Method: "POST", Path: "/cluster/secret/rotate", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Give the cluster a new rendezvous key, and close the invites without limits. If this computer's shared secret is new, open it. This computer must be an admin."}
-	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true,
+	GetPolicy = api.Endpoint[api.None, []pinset.Rule]{Method: "GET", Path: "/policy", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Return the cluster's policy."}
-	SetPolicy = api.Endpoint[api.Body[map[string]string], []pinset.Rule]{Method: "POST", Path: "/policy", Scope: pinset.ScopeAdmin,
+	SetPolicy = api.Endpoint[api.Body[map[string]string], []pinset.Rule]{Method: "POST", Path: "/policy", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Change keys of the cluster's policy. If one of the values is invalid, nothing changes."}
-	Invite = api.Endpoint[InviteOptions, pinset.Invite]{Method: "POST", Path: "/cluster/invite", Scope: pinset.ScopeAdmin,
+	Invite = api.Endpoint[InviteOptions, pinset.Invite]{Method: "POST", Path: "/cluster/invite", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Create an invite. Its text is secret."}
-	ListInvites = api.Endpoint[api.None, InviteList]{Method: "GET", Path: "/invites", Scope: pinset.ScopeRead,
+	ListInvites = api.Endpoint[api.None, InviteList]{Method: "GET", Path: "/invites", Scope: pinset.ScopeRead, BeforePinset: true,
 		Doc: "List all invites with their limits, and who has joined with them."}
-	CloseInvite = api.Endpoint[ByInvite, api.None]{Method: "DELETE", Path: "/invites/{id}", Scope: pinset.ScopeAdmin,
+	CloseInvite = api.Endpoint[ByInvite, api.None]{Method: "DELETE", Path: "/invites/{id}", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Close an invite. This computer must be its maker or an admin."}
 )
 

@@ -20,9 +20,9 @@ import (
 
 // The endpoints with which the person at this computer vouches for newcomers.
 var (
-	ListNewcomers = api.Endpoint[api.None, []NewMember]{Method: "GET", Path: "/newcomers", Scope: pinset.ScopeRead,
+	ListNewcomers = api.Endpoint[api.None, []NewMember]{Method: "GET", Path: "/newcomers", Scope: pinset.ScopeRead, BeforePinset: true,
 		Doc: "List the new members on whose word alone this computer does not give up an older copy yet."}
-	Vouch = api.Endpoint[api.Body[[]peer.ID], api.None]{Method: "POST", Path: "/newcomers/vouch", Scope: pinset.ScopeAdmin,
+	Vouch = api.Endpoint[api.Body[[]peer.ID], api.None]{Method: "POST", Path: "/newcomers/vouch", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Make this computer rely on these new members from now on. This works only through the unix socket."}
 )
 

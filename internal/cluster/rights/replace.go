@@ -20,13 +20,13 @@ import (
 
 // The endpoints of Replacer.
 var (
-	ListNewComputers = api.Endpoint[api.None, []NewComputer]{Method: "GET", Path: "/new-computers", Scope: pinset.ScopeRead,
+	ListNewComputers = api.Endpoint[api.None, []NewComputer]{Method: "GET", Path: "/new-computers", Scope: pinset.ScopeRead, BeforePinset: true,
 		Doc: "List the members that ask for the place of another one."}
-	PlanReplacement = api.Endpoint[ReplacementQuery, ReplacementPlan]{Method: "GET", Path: "/replacement", Scope: pinset.ScopeAdmin,
+	PlanReplacement = api.Endpoint[ReplacementQuery, ReplacementPlan]{Method: "GET", Path: "/replacement", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Show what replacing a member would do. Without a new member, show what an invite for its new computer would do."}
-	Replace = api.Endpoint[Replacement, ReplacementPlan]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin,
+	Replace = api.Endpoint[Replacement, ReplacementPlan]{Method: "POST", Path: "/peers/{id}/replace", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Give the place of this member to its new computer, and evict or drain the old one. A member that has another name, and has not asked for the place, gets only the copies."}
-	InviteReplacement = api.Endpoint[ReplacementInvite, pinset.Invite]{Method: "POST", Path: "/peers/{id}/invite", Scope: pinset.ScopeAdmin,
+	InviteReplacement = api.Endpoint[ReplacementInvite, pinset.Invite]{Method: "POST", Path: "/peers/{id}/invite", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Create an invite for the new computer of this member. It is this computer's yes to whoever uses it. Its text is secret."}
 )
 

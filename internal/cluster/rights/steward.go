@@ -17,7 +17,7 @@ import (
 )
 
 // GetSteward is the endpoint that describes the steward.
-var GetSteward = api.Endpoint[api.None, Steward]{Method: "GET", Path: "/steward", Scope: pinset.ScopeRead,
+var GetSteward = api.Endpoint[api.None, Steward]{Method: "GET", Path: "/steward", Scope: pinset.ScopeRead, BeforePinset: true,
 	Doc: "Show who appoints the admins, when it was last seen, and who has accepted a claim to that role."}
 
 // Steward describes the admin who appoints and removes the other admins, as this peer sees it.

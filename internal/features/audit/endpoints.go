@@ -22,7 +22,7 @@ var (
 		Doc: "Ask all members, and return a signed audit report: who holds what, when they last read it, what was repaired, and how many members may be lost."}
 	GetReportPage = api.Endpoint[ReportQuery, ReportPage]{Method: "GET", Path: "/audit/report/page", Scope: pinset.ScopeRead,
 		Doc: "Return an audit report as a web page for printing."}
-	VerifyReceipt = api.Endpoint[VerifyQuery, ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true,
+	VerifyReceipt = api.Endpoint[VerifyQuery, ReceiptCheck]{Method: "POST", Path: "/receipts/verify", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Check a receipt or an audit report, and whether the steward has signed its list of members. Without that signature, compare the list with the one that this computer knows."}
 )
 

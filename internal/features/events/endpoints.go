@@ -11,11 +11,11 @@ import (
 
 // The endpoints of this package.
 var (
-	List = api.Stream[Query, health.Event]{Method: "GET", Path: "/events", Scope: pinset.ScopeRead, ForOwners: true,
+	List = api.Stream[Query, health.Event]{Method: "GET", Path: "/events", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "List what has happened, the oldest event first."}
-	GetSamples = api.Endpoint[api.None, []Sample]{Method: "GET", Path: "/history", Scope: pinset.ScopeRead, ForOwners: true,
+	GetSamples = api.Endpoint[api.None, []Sample]{Method: "GET", Path: "/history", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Return the size and the safety of all items for each hour of the last weeks, the oldest first. The last element describes the present."}
-	TestWebhook = api.Endpoint[api.None, WebhookTest]{Method: "POST", Path: "/events/test", Scope: pinset.ScopeAdmin,
+	TestWebhook = api.Endpoint[api.None, WebhookTest]{Method: "POST", Path: "/events/test", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Send a test message to notify.webhook, and return its HTTP status."}
 )
 

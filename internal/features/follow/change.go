@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"reflect"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/wait"
@@ -46,6 +44,9 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	}
 
 	s, added, err := s.prepare(ctx, r)
+	if err == nil && !r.Once {
+		added.Changes, err = s.rename(ctx, r.Name, added.Changes)
+	}
 	force := r.Force && !s.at.Fetched.Root.Defined() // nobody has seen yet which files differ
 	freed := s.watchFreed(ctx, force && err == nil)
 	switch {
@@ -57,7 +58,13 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 		s.forgetUnlessFollowed(ctx)
 		unlock()
 	default:
-		err = s.ask(ctx, unlock, func(ctx context.Context) error { return s.start(ctx, force) })
+		err = s.ask(ctx, unlock, func(ctx context.Context) error {
+			if err := s.start(ctx, force); err != nil {
+				return err
+			}
+			_, err := s.rename(ctx, r.Name, nil) // the pass can have made the first version
+			return err
+		})
 	}
 	if err != nil {
 		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
@@ -73,14 +80,17 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 
 // chooseName returns the name of the source that a request means.
 func (s source) chooseName(ctx context.Context, r SourceRequest) (string, error) {
-	if name, err := s.knownName(ctx); err != nil || name != "" && r.Name == "" {
-		return name, err
+	known, isRenamed, err := s.knownName(ctx)
+	if err != nil || known != "" && r.Name == "" {
+		return known, err
 	}
 
 	old, err := s.findEarlier(ctx, r)
 	switch {
 	case old != nil:
 		return old.name, err
+	case isRenamed && !r.Once:
+		return known, err
 	case err == nil && r.Name == "" && s.def.Peer != "" && s.def.hasVersions():
 		s, err = s.withFreeName(ctx)
 	}
@@ -309,7 +319,7 @@ func errUnknown(name string) error {
 // SyncSource makes a pass now.
 func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) {
 	defs, err := f.definitions(ctx)
-	q.Name = f.resolveName(defs, q.Name)
+	q.Name = f.sourceNamed(ctx, defs, q.Name)
 	def, exists := defs[q.Name]
 	if !exists {
 		return Source{}, cmp.Or(err, errUnknown(q.Name))
@@ -378,7 +388,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 		return err
 	}
 
-	q.Name = f.resolveName(defs, q.Name)
+	q.Name = f.sourceNamed(ctx, defs, q.Name)
 	def, exists := defs[q.Name]
 	if at := f.local.get(q.Name); at.Kind != "" && def.Peer != f.cfg.Self { // see orphans
 		defer f.source(q.Name, def).endPasses()
@@ -398,10 +408,16 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	if !exists && !q.Unpin {
 		return errUnknown(q.Name)
 	}
-	if q.Unpin {
-		// The first removal fails if all of them are too many, or if the newest version is in
-		// conflict. Then nothing has changed.
-		if _, _, err := f.cfg.Pins.Unpin(ctx, pinset.Removal{CID: pins[len(pins)-1].CID, Owner: s.owner(), Batch: uint64(len(pins)), Force: q.Force}); err != nil {
+	if q.Unpin && !q.Force { // a refusal must leave the source running
+		removals, err := f.cfg.Pins.RemovalsOf(ctx, pins)
+		if err == nil {
+			err = f.cfg.Pins.CheckMassRemoval(removals)
+		}
+		for _, r := range removals {
+			r.Gone = r.Gone[len(r.Gone)-1:] // the other side of a conflict can be another member's
+			err = cmp.Or(err, r.CheckNoConflict())
+		}
+		if err != nil {
 			return pinset.Errorf(pinset.KindOf(err), "%v", err).WithHint("to remove them anyway, add --force")
 		}
 	}
@@ -433,17 +449,5 @@ func (s source) unpinAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(256) // removals at the same time share one write to the disk
-	for _, p := range append(pins, unfinished...) {
-		g.Go(func() error {
-			_, _, err := s.cfg.Pins.Unpin(ctx, pinset.Removal{CID: p.CID, Owner: p.Owner, Force: true})
-			if pinset.KindOf(err) == pinset.KindNotFound {
-				return nil
-			}
-			return err
-		})
-	}
-	return g.Wait()
+	return s.cfg.Pins.UnpinAll(ctx, append(pins, unfinished...), true)
 }

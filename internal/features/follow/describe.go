@@ -80,6 +80,9 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	d.OnRequest = s.def.Every == Never
 	d.ReadsAll = s.observed().readsAll
 	if s.def.hasVersions() {
+		if name := s.itemName(pins); name != s.name {
+			d.Item = name
+		}
 		d.Keep = s.def.retention().last
 		d.Keeps = s.def.retention().String()
 		good := slices.IndexFunc(pins, isLastGood)
@@ -421,7 +424,7 @@ func (f *Follower) Health() (out []health.Finding) {
 		out = append(out, s.findings(context.Background())...)
 		out = append(out, s.leftOut()...)
 		if old := s.observed().old; old.bytes > 0 && s.isWatchedHere() {
-			out = append(out, old.finding(s.name))
+			out = append(out, old.finding(s.title(context.Background())))
 		}
 	}
 	return append(out, f.orphans(context.Background())...)

@@ -52,7 +52,7 @@ type Earlier struct {
 
 // Continues reports whether a request for a folder goes on with a source of an earlier computer.
 func (r SourceRequest) Continues(s Source) bool {
-	return s.Earlier != nil && r.names(s.Name, s.Earlier.Folder)
+	return s.Earlier != nil && (r.names(s.Name, s.Earlier.Folder) || r.names(s.Item, ""))
 }
 
 // LikelyName returns the beginning of the name that the source gets.
@@ -136,7 +136,7 @@ func (f *Follower) findEarlier(ctx context.Context, r SourceRequest) (*source, e
 
 	for _, name := range slices.Sorted(maps.Keys(defs)) {
 		s := f.source(name, defs[name])
-		if is, waits := s.isEarlier(); is && r.names(name, s.folderName()) {
+		if is, waits := s.isEarlier(); is && (r.names(name, s.folderName()) || r.names(s.title(ctx), "")) {
 			return &s, waits
 		}
 	}

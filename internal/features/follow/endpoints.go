@@ -30,7 +30,7 @@ var (
 // SourceRequest describes a source to follow. An option that it does not name stays as it is, or has its default.
 type SourceRequest struct {
 	Source  string            `json:"source"`                  // /ipns/NAME, the full path of a folder, mfs:/PATH, node, node:ADDRESS, or list:/ipns/NAME
-	Name    string            `json:"name,omitempty"`          // name of the source and of its versions
+	Name    string            `json:"name,omitempty"`          // name of the source and of its versions; for a source that exists under another name, the new name of its item
 	Keep    uint32            `json:"keep,omitempty"`          // number of newest versions that do not expire
 	Hold    uint32            `json:"hold_seconds,omitempty"`  // how long a pin stays after the source no longer needs it
 	Every   uint32            `json:"every_seconds,omitempty"` // time between two passes; 4294967295 means that only requests start one
@@ -70,6 +70,7 @@ type RemoveQuery struct {
 // Source describes a followed source and its pins.
 type Source struct {
 	Name     string          `json:"name"`
+	Item     string          `json:"item,omitempty"` // name of its item, if somebody has renamed that
 	Kind     string          `json:"kind"`           // name, folder, mfs, node or list
 	Source   string          `json:"source"`         // what is followed, for people
 	Path     string          `json:"path,omitempty"` // path of a folder or in the MFS; only on the unix socket of the peer that watches it

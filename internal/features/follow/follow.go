@@ -36,6 +36,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
@@ -123,7 +124,11 @@ type Pins interface {
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	Measure(ctx context.Context, root cid.Cid, placementKey pinset.PlacementKey) (pinset.Added, error)
-	Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pinset.ChangeID, error)
+	RemovalsOf(ctx context.Context, pins []pinset.Pin) ([]cluster.ItemRemoval, error)
+	CheckMassRemoval(all []cluster.ItemRemoval) error
+	UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) error
+	Rename(ctx context.Context, versions []pinset.Pin, name string) ([]pinset.Pin, error)
+	WithRemoved(ctx context.Context, key pinset.ItemKey, versions []pinset.Pin) []pinset.Pin
 	Allocate(p pinset.Pin) []peer.ID
 	AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error)
 	Disks() []pinset.Peer

@@ -15,7 +15,7 @@ import (
 // The patterns of a withdrawal wait there by their item, because a pin does not tell from which path it was added.
 
 // Patterns is the endpoint with which `pinfold add` shares the patterns of a folder with later commands.
-var Patterns = api.Endpoint[api.Body[PatternChange], []string]{Method: "POST", Path: "/ignore-patterns", Scope: pinset.ScopeAdmin,
+var Patterns = api.Endpoint[api.Body[PatternChange], []string]{Method: "POST", Path: "/ignore-patterns", Scope: pinset.ScopeAdmin, BeforePinset: true,
 	Doc: "Change the patterns for files that a folder on this computer leaves out, and return all of them. This needs the unix socket."}
 
 // PatternChange is the body of Patterns.

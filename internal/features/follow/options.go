@@ -265,7 +265,8 @@ func (s source) checkHasPatterns(r SourceRequest) error {
 }
 
 // knownName returns the name under which the user follows the same thing already, or "".
-func (s source) knownName(ctx context.Context) (string, error) {
+// isRenamed says that s has a free name instead, which then is a new one for the item.
+func (s source) knownName(ctx context.Context) (name string, isRenamed bool, err error) {
 	defs, err := s.definitions(ctx)
 	locations := s.local.all()
 	isSame := func(name string) bool {
@@ -278,7 +279,8 @@ func (s source) knownName(ctx context.Context) (string, error) {
 
 	names := slices.Concat([]string{s.name}, slices.Sorted(maps.Keys(locations)), slices.Sorted(maps.Keys(defs)))
 	if i := slices.IndexFunc(names, isSame); i >= 0 {
-		return names[i], err
+		_, isTaken := defs[s.name]
+		return names[i], i > 0 && !isTaken && s.def.hasVersions(), err
 	}
-	return "", err
+	return "", false, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
@@ -114,6 +115,13 @@ func (s source) checkMayStop() error {
 	}
 	return pinset.Forbidden("source %q belongs to %s, and only that member or an admin can stop it", s.name, s.members.NameOf(cmp.Or(s.waitsFor(), s.def.Peer))).
 		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(shell.Quote(s.name)).Elsewhere())
+}
+
+// Keeper says who looks after the versions of a source; see cluster.Cluster.SetSources.
+func (f *Follower) Keeper(ctx context.Context, name string) (cluster.Source, error) {
+	entries, err := f.cfg.State.Records(ctx, Records.Key(name))
+	s := source{Follower: f, name: name, def: Records.Decode(entries)[name], at: f.local.get(name)}
+	return cluster.Source{Name: name, Follower: cmp.Or(s.waitsFor(), s.def.Peer), IsRunning: s.abandoned() == "", MayChange: s.checkMayStop() == nil}, err
 }
 
 // stop ends a source. That of another member keeps its record, so that its owner learns of it.

@@ -49,7 +49,7 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	if err != nil {
 		return err
 	}
-	if versions, err = s.pins(ctx); err != nil { // reading can take long, and can adopt a version
+	if versions, err = s.keepRenaming(ctx, versions); err != nil { // reading can take long, and can adopt a version
 		return err
 	}
 
@@ -99,7 +99,7 @@ func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pins
 
 	// All writers watch a name, and see the same changes. It has no Peer, so it never conflicts.
 	item, err := pinset.FindItem(ctx, s.cfg.State, p.ItemKey())
-	return p.After(s.versionsToReplace(item, versions), s.def.Peer, s.cfg.Clock.Now()), err
+	return p.After(s.cfg.Pins.WithRemoved(ctx, item.Key, s.versionsToReplace(item, versions)), s.def.Peer, s.cfg.Clock.Now()), err
 }
 
 // versionsToReplace returns the versions of an item that the next one of the source counts as

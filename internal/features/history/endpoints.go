@@ -34,24 +34,24 @@ var (
 
 // Query selects removed pins. The zero value selects all that the client may see.
 type Query struct {
-	CIDs  []cid.Cid `query:"cids"`  // only these CIDs, separated by commas
-	Keys  []string  `query:"keys"`  // like cids, but with the keys of single pins, because several items can have the same CID
-	Name  string    `query:"name"`  // name of the pins, or its beginning followed by an asterisk
-	Since time.Time `query:"since"` // only pins that were removed since this time, such as 2027-01-31T12:00:00Z, or 2h for the last two hours
-	By    peer.ID   `query:"by"`    // only pins that the member with this peer ID has removed
-	Owner *string   `query:"owner"` // owner of the pins; empty for the default owner
+	CIDs  []cid.Cid `query:"cids" json:"cids,omitempty"`   // only these CIDs, separated by commas
+	Keys  []string  `query:"keys" json:"keys,omitempty"`   // like cids, but with the keys of single pins, because several items can have the same CID
+	Name  string    `query:"name" json:"name,omitempty"`   // name of the pins, or its beginning followed by an asterisk
+	Since time.Time `query:"since" json:"since,omitzero"`  // only pins that were removed since this time, such as 2027-01-31T12:00:00Z, or 2h for the last two hours
+	By    peer.ID   `query:"by" json:"by,omitempty"`       // only pins that the member with this peer ID has removed
+	Owner *string   `query:"owner" json:"owner,omitempty"` // owner of the pins; empty for the default owner
 }
 
 // RestoreQuery contains the parameters of Restore.
 type RestoreQuery struct {
-	All bool `query:"all"` // restore all removed pins; required if no other parameter selects pins
+	All bool `query:"all" json:"all,omitempty"` // restore all removed pins; required if no other parameter selects pins
 	Query
 }
 
 // EmptyQuery contains the parameters of EmptyTrash.
 type EmptyQuery struct {
-	All bool `query:"all"` // empty the whole trash; required if no other parameter selects pins
-	Ask bool `query:"ask"` // only ask this peer, like the others; for a request with a token, this is always so
+	All bool `query:"all" json:"all,omitempty"` // empty the whole trash; required if no other parameter selects pins
+	Ask bool `query:"ask"`                      // only ask this peer, like the others; for a request with a token, this is always so
 	Query
 }
 
@@ -124,10 +124,17 @@ func (h handlers) accept(ctx context.Context) (Accepted, error) {
 	return h.AcceptEmptying(ctx)
 }
 
-// restore restores removed pins. The request needs a filter or all=true, so that nobody
-// restores all of them by accident.
 func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[Restored, error] {
-	c := api.CallerOf(ctx)
+	f, err := q.Filter(api.CallerOf(ctx))
+	if err != nil {
+		return api.Failed[Restored](err)
+	}
+	return h.Restore(ctx, f)
+}
+
+// Filter returns what a caller may restore of the selected pins. The request needs a selector or all=true, so that
+// nobody restores all of them by accident.
+func (q RestoreQuery) Filter(c api.Caller) (RemovedFilter, error) {
 	f, err := q.filter(c)
 	if err == nil && !q.All && !q.selects() {
 		err = pinset.Invalid("the request does not say which items to restore").WithHint("select them with the parameter cids, name or since, or all of them with all=true")
@@ -135,13 +142,10 @@ func (h handlers) restore(ctx context.Context, q RestoreQuery) iter.Seq2[Restore
 	if err == nil {
 		_, err = c.Changed(q.Owner) // fails if the client may not change pins of this owner
 	}
-	if err != nil {
-		return api.Failed[Restored](err)
-	}
 	if !f.Owned && !c.Admin { // the token may see all pins, but it may restore only those of its own owner
 		f.User = &c.Owner
 	}
-	return h.Restore(ctx, f)
+	return f, err
 }
 
 func (h handlers) merges(ctx context.Context) ([]Merge, error) {

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
@@ -85,6 +86,7 @@ type Feed interface {
 // Pins adds removed pins again; see package cluster.
 type Pins interface {
 	Repin(ctx context.Context, removed []pinset.Pin) ([]pinset.Pin, error)
+	SourceOf(ctx context.Context, versions ...pinset.Pin) (cluster.Source, pinset.Pin, error)
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 }
 
@@ -320,7 +322,7 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 
 	records := []removalRecord{{Author: []byte(e.Author), Pins: cut, Kind: OneCopy}, {Author: []byte(e.Author), Pins: expiring, Kind: EarlierExpiry}}
 	for _, by := range slices.Sorted(maps.Keys(removals)) {
-		records = append(records, removalRecord{Author: []byte(by), Pins: removals[by]})
+		records = append(records, removalRecord{Author: []byte(by), Pins: removals[by], IsAct: e.HasMark(true) || e.HasMark(false)})
 	}
 
 	for i, r := range records {
@@ -329,7 +331,7 @@ func (h *History) recordRemovals(ctx context.Context, e pinset.LogEntry, now tim
 		if err := h.removed.add(ctx, fmt.Sprintf("%08x-%016x-%x", e.Next.Epoch, e.Block, i), r); err != nil {
 			return err
 		}
-		taken, err := h.takenPins(ctx, r, bySource)
+		taken, err := h.takenPins(ctx, r, bySource, e.HasMark(true) && !e.HasMark(false))
 		if err != nil {
 			return err
 		}

@@ -21,8 +21,8 @@ import (
 )
 
 // A member's removals within the time of the trash add up. They are a mass removal if they take more items
-// or more bytes than the policy mass_removal allows. Sources drop items all the time, and have a guard of
-// their own, so what they drop adds up only while it comes without a pause.
+// or more bytes than the policy mass_removal allows, or for the member who makes a backup, any version of that.
+// Sources drop items all the time, and have a guard of their own, so what they drop adds up only while it comes without a pause.
 
 const (
 	fewestRemoved = 3                // fewer items are no mass removal, unless they are all, or large
@@ -65,6 +65,7 @@ type removalRun struct {
 	Times map[string]int64         `json:"times,omitempty"` // in Unix seconds
 
 	Confirmed map[string]bool `json:"confirmed,omitempty"` // the removals that the person at this computer has confirmed
+	Backups   map[string]bool `json:"backups,omitempty"`   // the versions of this member's backups
 
 	LeftBytes  uint64 `json:"left_bytes,omitempty"` // size of the items in Left
 	IsMeasured bool   `json:"measured,omitempty"`
@@ -78,7 +79,10 @@ type takenPin struct {
 	bytes    uint64
 	bySource bool // whether its source has let it expire
 
-	isReplaced  bool // whether its item has a later version, and no source holds this one
+	isReplaced  bool // whether a later version, or a replacement, makes its removal no loss
+	mayEndItem  bool // whether it is replaced, but the rest of its item may follow in further deltas
+	endsItem    bool // whether its item has no version left
+	isOwnBackup bool // whether another member has taken it from a backup of this one
 	isConfirmed bool
 }
 
@@ -92,7 +96,17 @@ type massRemovals struct {
 	recent map[uint64]recentChange // by the hash of the key of a pin, or of an item that has lost a version
 	seed   maphash.Seed
 
+	// Members with an older version remove an item version by version, so the older ones count only afterwards.
+	older map[pinset.ItemKey]olderVersions
+
 	hasCleared bool // whether recent has lost entries
+}
+
+// olderVersions are replaced versions that a member has just removed without a mark.
+type olderVersions struct {
+	by    peer.ID
+	at    time.Time
+	taken []takenPin
 }
 
 // recentChange says how a pin was set since this peer started.
@@ -105,7 +119,7 @@ type recentChange struct {
 func massKey() ds.Key { return ds.NewKey("/history/mass") }
 
 func openMassRemovals(ctx context.Context, store ds.Datastore) (*massRemovals, error) {
-	m := &massRemovals{stored: stored.JSON[[]*removalRun](store, massKey()), recent: map[uint64]recentChange{}, seed: maphash.MakeSeed()}
+	m := &massRemovals{stored: stored.JSON[[]*removalRun](store, massKey()), recent: map[uint64]recentChange{}, older: map[pinset.ItemKey]olderVersions{}, seed: maphash.MakeSeed()}
 	var err error
 	m.runs, err = m.stored.Load(ctx) // if the record is damaged, the removed pins can still be restored
 	return m, err
@@ -141,7 +155,7 @@ func (m *massRemovals) noteAdded(e pinset.LogEntry, now time.Time) {
 func (m *massRemovals) noteRemoved(by peer.ID, kind Change, taken []takenPin, pins uint64, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, p := range taken {
+	for _, p := range m.withOlder(by, taken, now) {
 		// A member must not get rid of an old item by first giving it a version of today.
 		item := maphash.Comparable(m.seed, p.ItemKey())
 		counts := m.counts(p, by, now)
@@ -164,6 +178,28 @@ func (m *massRemovals) noteRemoved(by peer.ID, kind Change, taken []takenPin, pi
 		run.IsMeasured = false
 		m.dirty = true
 	}
+}
+
+// withOlder adds the versions that a member has removed just before the last one of their item.
+func (m *massRemovals) withOlder(by peer.ID, taken []takenPin, now time.Time) []takenPin {
+	maps.DeleteFunc(m.older, func(_ pinset.ItemKey, o olderVersions) bool { return now.Sub(o.at) > actTime })
+	for _, p := range taken {
+		older := m.older[p.ItemKey()]
+		if older.by != by {
+			older = olderVersions{by: by, at: now}
+		}
+
+		switch {
+		case p.endsItem:
+			taken = append(taken, older.taken...)
+			delete(m.older, p.ItemKey())
+		case p.mayEndItem:
+			p.isReplaced = false
+			older.taken = append(older.taken, p)
+			m.older[p.ItemKey()] = older
+		}
+	}
+	return taken
 }
 
 // counts reports whether a removal can be part of a mass removal. Pins that have expired as
@@ -297,6 +333,9 @@ func (r *removalRun) add(p takenPin, kind Change, now time.Time) {
 	if p.isConfirmed {
 		set(&r.Confirmed, key, true)
 	}
+	if p.isOwnBackup {
+		set(&r.Backups, key, true)
+	}
 	r.Last = now.Unix()
 }
 
@@ -314,6 +353,7 @@ func (r *removalRun) remove(key string) {
 	delete(r.Sizes, key)
 	delete(r.Times, key)
 	delete(r.Confirmed, key)
+	delete(r.Backups, key)
 }
 
 // forgetBefore takes the older removals out of a run, and reports whether there were any.
@@ -363,7 +403,7 @@ func (r *removalRun) isMass(percent uint64) bool {
 		return items >= fewestDropped && hasManyItems
 	}
 	hasManyBytes := m.OfBytes > 0 && float64(min(m.Bytes, m.OfBytes))*100 > float64(m.OfBytes)*float64(percent)
-	return hasManyBytes || hasManyItems && items >= min(fewestRemoved, m.Of)
+	return len(r.Backups) > 0 || hasManyBytes || hasManyItems && items >= min(fewestRemoved, m.Of)
 }
 
 // isConfirmed reports whether a run is a mass removal only through what the person at this computer has confirmed.
@@ -415,39 +455,40 @@ func (m *massRemovals) save(ctx context.Context, now time.Time, percent uint64, 
 	return err
 }
 
-// takenPins describes the pins of a record. bySource has the keys of those that
-// their source has let expire.
-func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map[string]bool) (taken []takenPin, err error) {
-	newest := map[pinset.ItemKey]uint64{} // the number of each item's newest version
-	isOwn := peer.ID(rec.Author) == h.self
+// takenPins describes the pins of a record. bySource has the keys of those that their source has let expire.
+// isWhole says that their items had no version left, although they may have new ones by now.
+func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map[string]bool, isWhole bool) (taken []takenPin, err error) {
+	items := map[pinset.ItemKey]pinset.Item{}
+	by := peer.ID(rec.Author)
 	for _, r := range rec.Pins {
 		p, err := pinset.Check(r.Key, r.Value)
-		if err != nil || isOwn && bySource[r.Key] { // here, the source's guard has judged that
+		if err != nil || by == h.self && bySource[r.Key] { // here, the source's guard has judged that
 			continue
 		}
 
-		number, isKnown := newest[p.ItemKey()]
+		item, isKnown := items[p.ItemKey()]
 		if !isKnown {
-			item, err := pinset.FindItem(ctx, h.state, p.ItemKey())
-			if err != nil {
+			if item, err = pinset.FindItem(ctx, h.state, p.ItemKey()); err != nil {
 				return nil, err
 			}
-			number = item.Newest().Number
-			newest[p.ItemKey()] = number
+			items[p.ItemKey()] = item
 		}
-		if number > p.Number && p.Noted().Locked == "" {
-			taken = append(taken, takenPin{Pin: p, setBy: peer.ID(r.SetBy), isReplaced: true})
-			continue
-		}
-
-		size, err := h.state.Size(ctx, p.CID)
-		if err != nil {
+		source, _, err := h.pins.SourceOf(ctx, append(slices.Clip(item.Versions), p)...)
+		size, sizeErr := h.state.Size(ctx, p.CID)
+		if err := cmp.Or(err, sizeErr); err != nil {
 			return nil, err
 		}
-		taken = append(taken, takenPin{
-			Pin: p, setBy: peer.ID(r.SetBy), bytes: cmp.Or(size, p.Size), bySource: bySource[r.Key],
-			isConfirmed: isOwn && h.members.Confirmations().Take(r.Key),
-		})
+
+		t := takenPin{
+			Pin: p, setBy: peer.ID(r.SetBy), bytes: cmp.Or(size, p.Size), bySource: bySource[r.Key], endsItem: isWhole || len(item.Versions) == 0,
+			isConfirmed: by == h.self && h.members.Confirmations().Take(r.Key),
+		}
+		isByOther := source.Follower != "" && !t.bySource && !h.members.AreOneMember(pinset.AddersOf(by, source.Follower))
+		isOlder := item.Newest().Number > p.Number && p.Noted().Locked == ""
+		t.isReplaced = p.ReplacedBy() != "" || isOlder && !t.endsItem && !isByOther
+		t.mayEndItem = t.isReplaced && p.ReplacedBy() == "" && !rec.IsAct && rec.Kind == "" && !t.bySource
+		t.isOwnBackup = isByOther && source.Follower == h.self && rec.Kind != OneCopy
+		taken = append(taken, t)
 	}
 	return taken, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"time"
@@ -14,9 +15,7 @@ import (
 	"github.com/ipfs/go-datastore/query"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cbor"
-	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,6 +33,10 @@ type removedPins struct {
 	mu    sync.Mutex
 	index []removal // sorted by key, so the oldest removal comes first
 	count int       // number of pins in all records
+
+	numbering sync.Mutex
+	highest   map[pinset.ItemKey]uint64 // see HighestRemoved; guarded by numbering
+	numbered  string                    // key of the last record that highest has
 }
 
 type removal struct {
@@ -48,10 +51,11 @@ type removalRecord struct {
 	At     int64               `cbor:"at"`
 	Pins   []pinset.RemovedKey `cbor:"pins"`
 	Kind   Change              `cbor:"kind,omitempty"` // if set, the pins were only changed, and the values are the old ones
+	IsAct  bool                `cbor:"act,omitempty"`  // whether the delta has a mark; see pinset.MarkAct
 }
 
 func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, error) {
-	p := &removedPins{store: store}
+	p := &removedPins{store: store, highest: map[pinset.ItemKey]uint64{}}
 	rows, err := store.Query(ctx, query.Query{Prefix: removedPrefix})
 	if err != nil {
 		return nil, err
@@ -140,6 +144,13 @@ func (p *removedPins) latest(limit int) []removal {
 	return slices.Clone(p.index[max(0, len(p.index)-limit):])
 }
 
+// after returns the removals that are newer than the one with a key.
+func (p *removedPins) after(key string) []removal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.index[sort.Search(len(p.index), func(i int) bool { return p.index[i].key > key }):])
+}
+
 // contains reports whether a pin was removed after the given time. It searches only the
 // latest 50 removals.
 func (p *removedPins) contains(ctx context.Context, key string, since time.Time) bool {
@@ -191,6 +202,9 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 				seen[g.Key] = true
 				r := Removed{By: peer.ID(rec.Author), At: time.Unix(rec.At, 0).UTC(), Change: rec.Kind}
 				r.RestorableUntil = r.At.Add(retention)
+				if rec.IsAct {
+					r.Act = strings.TrimPrefix(row.key, removedPrefix)
+				}
 				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
 					continue
 				}
@@ -204,6 +218,30 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 			}
 		}
 	}
+}
+
+// HighestRemoved returns the highest Number among the removed versions of an item that this peer remembers.
+func (h *History) HighestRemoved(ctx context.Context, item pinset.ItemKey) (n uint64, exists bool) {
+	_ = h.readLog(ctx) // as in Removed
+	p := h.removed
+	p.numbering.Lock()
+	defer p.numbering.Unlock()
+
+	// Each record is read once, and only when somebody makes a version.
+	for _, row := range p.after(p.numbered) {
+		rec, err := p.read(ctx, row.key)
+		if err != nil && !errors.Is(err, ds.ErrNotFound) { // the next call tries again
+			break
+		}
+		for _, g := range rec.Pins {
+			if v, err := pinset.Check(g.Key, g.Value); err == nil && v.MayFollowAnother() && !v.IsPlaceholder() {
+				p.highest[v.ItemKey()] = max(p.highest[v.ItemKey()], v.Number)
+			}
+		}
+		p.numbered = row.key
+	}
+	n, exists = p.highest[item]
+	return n, exists
 }
 
 // FormerPins yields each recorded value of a removed pin, even if its CID is pinned again.
@@ -238,7 +276,7 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
 	case r.WasRemoved():
 	case i < 0:
 		return false
-	case expiresEarlier(r.Pin, pins[i]):
+	case pins[i].ExpiresBefore(r.Pin):
 		r.Change = EarlierExpiry
 		r.DataUntil = pins[i].ExpireAt
 		return true
@@ -248,103 +286,4 @@ func (h *History) isStillRemoved(ctx context.Context, r *Removed) bool {
 		return isCut(h.reports.View(), r.Pin, pins[i])
 	}
 	return i < 0
-}
-
-// Restore adds removed pins again, with the same options, and gives changed pins their old
-// holders back. A pin that has expired as announced returns without its expiry, and only if the
-// filter names it. A version with a withdrawn file needs its CID there. Restore yields each pin once it is on this peer's disk.
-func (h *History) Restore(ctx context.Context, f RemovedFilter) iter.Seq2[Restored, error] {
-	return func(yield func(Restored, error) bool) {
-		var removed []Removed
-		for r, err := range h.Removed(ctx, f) {
-			if err != nil {
-				yield(Restored{}, err)
-				return
-			}
-			if named := len(f.CIDs)+len(f.Keys) > 0 || f.Name != ""; r.Pin.Expired(r.At) && !named {
-				continue
-			}
-			if len(f.CIDs)+len(f.Keys) == 0 && h.wasWithdrawn(ctx, r.Pin) {
-				continue
-			}
-			if r.Pin.Expired(h.cfg.Clock.Now()) {
-				r.Pin.ExpireAt = time.Time{}
-			}
-			removed = append(removed, r)
-		}
-
-		for group := range slices.Chunk(removed, ask.BatchStatuses) {
-			restored, err := h.restoreGroup(ctx, group)
-			if err != nil {
-				yield(Restored{}, err)
-				return
-			}
-			for _, r := range restored {
-				if !yield(r, nil) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// wasWithdrawn reports whether a version has gone because it has a file that was taken out of its item.
-func (h *History) wasWithdrawn(ctx context.Context, p pinset.Pin) bool {
-	if p.ReplacedBy() == "" {
-		return false
-	}
-	item, _ := pinset.FindItem(ctx, h.state, p.ItemKey()) // after an error, restoring fails too
-	return slices.ContainsFunc(item.Versions, func(v pinset.Pin) bool { return len(v.Withdrawn()) > 0 })
-}
-
-// restoreGroup restores some pins together, and says for each one whether its data is there.
-func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Restored, err error) {
-	h.findAllData(ctx, group) // afterwards, the members would no longer say what is in their trash
-	var gone, cut []pinset.Pin
-	byKey := map[string]*Removed{}
-	for i, r := range group {
-		byKey[r.Pin.Key()] = &group[i]
-		if r.WasRemoved() {
-			gone = append(gone, r.Pin)
-		} else {
-			cut = append(cut, r.Pin)
-		}
-	}
-
-	restored, err := h.pins.Repin(ctx, gone)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, p := range restored {
-		r := byKey[p.Key()].restored(p)
-		if r.Missing && h.wasNeverFound(ctx, p) {
-			r.Warning = "no member has ever had all of the data; the members keep searching"
-			r.Missing = false
-		}
-		out = append(out, r)
-	}
-	err = h.pins.ChangePins(ctx, cut, func(i int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
-		old := cut[i]
-		p.Replication = old.Replication
-		p.Include = old.Include
-		p.Tags = old.Tags
-		p.ExpireAt = old.ExpireAt
-		if exists {
-			out = append(out, Restored{Pin: api.Pin{Pin: p}})
-		}
-		return p, exists
-	})
-	return out, err
-}
-
-// wasNeverFound reports whether a pin is a lookup, or a hole or an address in a list that no member has ever had.
-func (h *History) wasNeverFound(ctx context.Context, p pinset.Pin) bool {
-	mayBeDead := p.Type().Purpose == pinset.PurposeList || p.IsHole() || p.IsAlias()
-	if !mayBeDead {
-		return false
-	}
-	p = h.dataPin(ctx, p)
-	had, err := pinset.EverHad(ctx, h.state, p.CID, p)
-	return err == nil && !had
 }

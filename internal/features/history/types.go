@@ -20,7 +20,8 @@ type Removed struct {
 	RestorableUntil time.Time  `json:"until"`            // time until which the pin is remembered; its data usually goes earlier
 	Change          Change     `json:"change,omitempty"` // if set, the pin is still there, and Pin has the options from before this change
 
-	ItemStays bool `json:"item_stays,omitempty"` // whether only this version was removed, and its item still has others
+	Act       string `json:"act,omitempty"`        // the same for versions that one act has removed; missing if only the time can tell that
+	ItemStays bool   `json:"item_stays,omitempty"` // whether only this version was removed, and its item still has others
 
 	// The list of removed pins also says whether the data is still there.
 	Holders   []peer.ID `json:"holders,omitempty"`   // members that still have the data
@@ -42,12 +43,17 @@ const (
 	EarlierExpiry Change = "earlier-expiry" // the pin expires earlier than before
 )
 
+// actTime is how long a removal without a mark can take.
+const actTime = time.Minute
+
 // WasRemoved reports whether the pin is gone. Otherwise, it is still there after a Change.
 func (r *Removed) WasRemoved() bool { return r.Change == "" }
 
-// Together reports whether two versions of an item were removed in one go.
+// Together reports whether one act has removed two versions of an item. Removals without a mark come version by
+// version, so they belong together if they are close in time.
 func (r *Removed) Together(other *Removed) bool {
-	return r.By == other.By && r.At.Sub(other.At).Abs() <= time.Minute
+	isClose := r.By == other.By && r.At.Sub(other.At).Abs() <= actTime
+	return r.Act == other.Act && (r.Act != "" || isClose)
 }
 
 // GroupRemoved puts the versions of an item together that a member has removed in one go, the newest
@@ -102,6 +108,11 @@ func CountRemoved(all []Removed) string {
 // InTrash reports whether members keep data that a restore would save.
 func (r *Removed) InTrash(now time.Time) bool {
 	return len(r.Holders) > 0 || !r.WasRemoved() && now.Before(r.DataUntil)
+}
+
+// IsGone reports whether all members have said that they no longer have the data.
+func (r *Removed) IsGone(now time.Time) bool {
+	return !r.InTrash(now) && r.NotAsked+r.Garbage == 0 && !r.Unknown
 }
 
 // Done says what has happened to the pin, such as "removed".

@@ -50,10 +50,6 @@ func isCut(view *allocation.View, old, p pinset.Pin) bool {
 	return fewer || moved || leftPolicy || !hasOneHolder(view, old)
 }
 
-func expiresEarlier(old, p pinset.Pin) bool {
-	return !p.ExpireAt.IsZero() && (old.ExpireAt.IsZero() || p.ExpireAt.Before(old.ExpireAt))
-}
-
 // isRoutine reports whether a change is a source letting one of its own versions expire.
 func isRoutine(p pinset.Pin, r pinset.ReplacedKey, author peer.ID) bool {
 	bySource := p.Type().Purpose == pinset.PurposeSource || p.Type().Purpose == pinset.PurposeState
@@ -105,17 +101,17 @@ func (h *History) noteReplaced(ctx context.Context, e pinset.LogEntry) (cut, exp
 		if err != nil {
 			return nil, nil, err
 		}
-		if !isCut(view, old, p) && !expiresEarlier(old, p) {
+		if !isCut(view, old, p) && !p.ExpiresBefore(old) {
 			err = h.forgetIfUndone(ctx, w, p)
 		} else {
 			w.BySource = (w.Value == nil || w.BySource) && isRoutine(p, r, e.Author)
-			w, err = h.putWeakened(ctx, w, r, e.Author, expiresEarlier(old, p))
+			w, err = h.putWeakened(ctx, w, r, e.Author, p.ExpiresBefore(old))
 		}
 
 		switch before := (pinset.RemovedKey{Key: r.Key, Value: w.Value}); {
 		case err != nil:
 			return nil, nil, fmt.Errorf("write the record of removed and changed items: %w", err)
-		case expiresEarlier(old, p) && !isRoutine(p, r, e.Author):
+		case p.ExpiresBefore(old) && !isRoutine(p, r, e.Author):
 			expiring = append(expiring, before)
 		case isCut(view, old, p):
 			cut = append(cut, before)
@@ -141,7 +137,7 @@ func (h *History) forgetIfUndone(ctx context.Context, w weakened, p pinset.Pin) 
 		return nil
 	}
 	first, err := pinset.Check(p.Key(), w.Value)
-	if err == nil && (isCut(h.reports.View(), first, p) || expiresEarlier(first, p)) {
+	if err == nil && (isCut(h.reports.View(), first, p) || p.ExpiresBefore(first)) {
 		return nil
 	}
 	h.mass.forget(p.Key())

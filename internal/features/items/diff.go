@@ -16,7 +16,8 @@ import (
 // DiffQuery contains the parameters of DiffVersions.
 type DiffQuery struct {
 	FileQuery
-	From string `query:"from"` // CID of the version with which that in the path is compared; by default, the one from which it was made
+	From string `query:"from"` // number or CID of the version before the changes; by default, the one from which the other was made
+	To   string `query:"to"`   // the same for the version after them; by default, that in the path
 }
 
 // VersionDiff lists the files in which two versions of an item differ.
@@ -41,13 +42,18 @@ func (s *Service) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, e
 		return VersionDiff{}, err
 	}
 
-	var before pinset.Pin
-	from, _ := pinset.ParseRoot(q.From) // no version has an invalid CID
+	from, fromErr := chosenVersion(item.Versions, q.From)
+	chosen, toErr := chosenVersion(item.Versions, q.To)
+	if err := cmp.Or(fromErr, toErr); err != nil {
+		return VersionDiff{}, err
+	}
+	if q.To != "" {
+		to = item.Index(chosen[0])
+	}
+
+	before := from[0]
 	switch {
-	case item.Find(from) >= 0:
-		before = item.Versions[item.Find(from)]
 	case q.From != "":
-		return VersionDiff{}, pinset.NotFound("%q is no version of this item", q.From).WithHint("%s", pinset.DoPinVersions.With(q.CID))
 	case to == 0:
 		return VersionDiff{}, pinset.NotFound("there is no older version to compare with").WithHint("%s", pinset.DoPinVersions.With(q.CID))
 	default:

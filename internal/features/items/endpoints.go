@@ -1,6 +1,8 @@
 package items
 
 import (
+	"context"
+	"iter"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -11,6 +13,12 @@ import (
 
 // The endpoints of this package.
 var (
+	Resolve = api.Endpoint[ResolveQuery, Resolved]{Method: "GET", Path: "/resolve", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Find the versions of an item, and the path in it, that a name stands for."}
+	PlanAct = api.Endpoint[api.Body[Act], Plan]{Method: "POST", Path: "/acts/plan", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "List the pins that a removal, a restore or a new name would change, and the questions that it raises. This changes nothing, and fails as the act would."}
+	DoAct = api.Stream[api.Body[Act], Done]{Method: "POST", Path: "/acts", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Carry out a plan, and list the pins that have changed. The error is 409 if an item has gained a version since the plan, or a question is open."}
 	ListVersions = api.Endpoint[VersionQuery, []Version]{Method: "GET", Path: "/versions/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List all versions of the item that an item belongs to, the oldest first."}
 	ListFileVersions = api.Endpoint[FileQuery, []FileVersion]{Method: "GET", Path: "/versions/{cid}/file", Scope: pinset.ScopeRead, ForOwners: true,
@@ -53,6 +61,8 @@ func (s *Service) Routes() []api.Route {
 	return []api.Route{
 		api.Handle(ListVersions, s.Versions), api.Handle(ListFileVersions, s.FileVersions), api.Handle(ListDeleted, s.DeletedFiles),
 		api.Handle(ListOnlyFiles, s.OnlyFiles), api.HandleStream(FindFiles, s.FindFiles), api.Handle(DiffVersions, s.DiffVersions),
-		api.Handle(FindTraces, s.FindTraces),
+		api.Handle(FindTraces, s.FindTraces), api.Handle(Resolve, s.Resolve),
+		api.Handle(PlanAct, func(ctx context.Context, in api.Body[Act]) (Plan, error) { return s.Plan(ctx, in.Value) }),
+		api.HandleStream(DoAct, func(ctx context.Context, in api.Body[Act]) iter.Seq2[Done, error] { return s.Do(ctx, in.Value) }),
 	}
 }

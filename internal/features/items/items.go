@@ -1,5 +1,8 @@
 // Package items does what a person does with an item: it resolves names, lists, compares and searches
 // versions, and removes, restores and renames.
+//
+// An act is a plan, and then one request; see act.go. A client may word a question, but only this package
+// decides that one is due.
 package items
 
 import (
@@ -13,6 +16,8 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -26,6 +31,12 @@ type Config struct {
 	Cluster *cluster.Cluster
 	Folders *folders.Folders
 	Fetcher *fetch.Fetcher
+	History *history.History
+
+	// Overview says why copies are missing; see package overview.
+	Overview func(context.Context) (overview.Overview, error)
+	// LinksNeeding names the share links that work only with some pins; see package gateway.
+	LinksNeeding func(ctx context.Context, pins []pinset.Pin) ([]string, error)
 }
 
 // Service is safe for concurrent use.

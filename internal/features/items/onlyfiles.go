@@ -19,17 +19,6 @@ type OnlyFiles struct {
 	Unread bool     `json:"unread,omitempty"` // whether a version could not be read in time, so that the files are not known
 }
 
-// Warning says what goes if the version is removed, or returns "".
-func (o OnlyFiles) Warning() string {
-	switch {
-	case o.Unread:
-		return "the versions could not be compared, so this one may have files that no other has"
-	case o.Count > 0:
-		return "no other version has " + pinset.NamePaths(o.Paths, o.Count)
-	}
-	return ""
-}
-
 // OnlyFiles returns the files of a version that no other version has, neither at the same path nor
 // with the same content. An item with a single version has none.
 //

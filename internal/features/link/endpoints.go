@@ -9,13 +9,13 @@ import (
 
 // The endpoints of this package.
 var (
-	List = api.Endpoint[api.None, ClusterLinks]{Method: "GET", Path: "/links", Scope: pinset.ScopeRead, ForOwners: true,
+	List = api.Endpoint[api.None, ClusterLinks]{Method: "GET", Path: "/links", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "List the members of other clusters that may use this cluster as their IPFS node, and the cluster that this computer uses."}
-	GetTree = api.Endpoint[api.None, []pinset.TreeCluster]{Method: "GET", Path: "/tree", Scope: pinset.ScopeRead, ForOwners: true,
+	GetTree = api.Endpoint[api.None, []pinset.TreeCluster]{Method: "GET", Path: "/tree", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "List this cluster, and the clusters that its members use as their IPFS nodes."}
-	Invite = api.Endpoint[api.Body[LinkRequest], pinset.Invite]{Method: "POST", Path: "/links", Scope: pinset.ScopeAdmin,
+	Invite = api.Endpoint[api.Body[LinkRequest], pinset.Invite]{Method: "POST", Path: "/links", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Create a link, with which a member of another cluster can use this cluster as its IPFS node."}
-	Remove = api.Endpoint[ByName, api.None]{Method: "DELETE", Path: "/links/{name...}", Scope: pinset.ScopeAdmin,
+	Remove = api.Endpoint[ByName, api.None]{Method: "DELETE", Path: "/links/{name...}", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Remove a link. Its items stay."}
 )
 

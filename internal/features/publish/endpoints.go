@@ -13,15 +13,15 @@ import (
 
 // The endpoints of this package.
 var (
-	Start = api.Endpoint[api.None, Published]{Method: "POST", Path: "/state/published", Scope: pinset.ScopeAdmin,
+	Start = api.Endpoint[api.None, Published]{Method: "POST", Path: "/state/published", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Publish the pinset under this computer's IPNS name, now and after each change. The cluster must be public."}
-	Stop = api.Endpoint[api.None, api.None]{Method: "DELETE", Path: "/state/published", Scope: pinset.ScopeAdmin,
+	Stop = api.Endpoint[api.None, api.None]{Method: "DELETE", Path: "/state/published", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Stop publishing, and remove the versions that this computer has published."}
-	List = api.Endpoint[api.None, []Published]{Method: "GET", Path: "/state/published", Scope: pinset.ScopeRead,
+	List = api.Endpoint[api.None, []Published]{Method: "GET", Path: "/state/published", Scope: pinset.ScopeRead, BeforePinset: true,
 		Doc: "Return the newest list that each admin has published."}
-	Read = api.Stream[Source, json.RawMessage]{Method: "GET", Path: "/state/fetch", Scope: pinset.ScopeAdmin,
+	Read = api.Stream[Source, json.RawMessage]{Method: "GET", Path: "/state/fetch", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Fetch a published list, and return the lines of its export."}
-	GetAbout = api.Endpoint[api.None, exportdag.About]{Method: "GET", Path: "/state/about", Scope: pinset.ScopeRead,
+	GetAbout = api.Endpoint[api.None, exportdag.About]{Method: "GET", Path: "/state/about", Scope: pinset.ScopeRead, BeforePinset: true,
 		Doc: "Return the members and the inputs of the allocation, as an export to a CAR file contains them."}
 )
 

@@ -14,9 +14,9 @@ import (
 
 // The endpoints of a volunteer. To scan the list now, or to stop, use those of the sources.
 var (
-	GetShare = api.Endpoint[api.None, Share]{Method: "GET", Path: "/volunteer", Scope: pinset.ScopeRead,
+	GetShare = api.Endpoint[api.None, Share]{Method: "GET", Path: "/volunteer", Scope: pinset.ScopeRead, BeforePinset: true,
 		Doc: "Show what this computer keeps of another cluster as a volunteer."}
-	Change = api.Endpoint[api.Body[Settings], api.None]{Method: "POST", Path: "/volunteer", Scope: pinset.ScopeAdmin,
+	Change = api.Endpoint[api.Body[Settings], api.None]{Method: "POST", Path: "/volunteer", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Replace the settings of a volunteer, and keep its data. Only through the unix socket."}
 )
 

@@ -121,15 +121,6 @@ func (g *Gateway) chooseKey(ctx context.Context, r record, old string) (cid.Cid,
 	return r.keyWith(salt), nil
 }
 
-// newestOf returns the data of the newest finished version of a shared item, or cid.Undef.
-func (g *Gateway) newestOf(ctx context.Context, s madeShare) (cid.Cid, error) {
-	versions, err := g.versionsOf(ctx, s.Items)
-	if err != nil || len(versions) == 0 {
-		return cid.Undef, err
-	}
-	return g.dataOf(ctx, pinset.NewestCleared(versions))
-}
-
 // dataOf returns the root of a version's data, or cid.Undef if the version does not keep all of it.
 func (g *Gateway) dataOf(ctx context.Context, version pinset.Pin) (cid.Cid, error) {
 	root, err := pinset.DataOf(ctx, g.cfg.State, version.CID)

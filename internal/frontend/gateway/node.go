@@ -196,7 +196,7 @@ type NodeInfo struct {
 }
 
 // GetNode is the endpoint of Node.
-var GetNode = api.Endpoint[api.None, NodeInfo]{Method: "GET", Path: "/node", Scope: pinset.ScopeRead, ForOwners: true,
+var GetNode = api.Endpoint[api.None, NodeInfo]{Method: "GET", Path: "/node", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 	Doc: "Show the addresses at which IPFS nodes can connect to the cluster as one IPFS node."}
 
 // NodeRoutes returns GetNode with its handler.

@@ -73,6 +73,49 @@ func (g *Gateway) shows(ctx context.Context, s madeShare, q RemovedData, items [
 	return !errors.Is(err, pinset.ErrNoSuchPath)
 }
 
+// LinksNeeding returns the names of the links that work with some pins, and not without them. So they end if
+// these pins are removed, and open again if they are restored. It includes those for which it cannot tell quickly.
+func (g *Gateway) LinksNeeding(ctx context.Context, pins []pinset.Pin) (names []string, err error) {
+	shares, err := g.readShares(ctx, records.Prefix())
+	if err != nil || len(shares) == 0 || g.isolated() {
+		return nil, err
+	}
+	byItem, byRoot := map[sharedItem][]pinset.Pin{}, map[string][]pinset.Pin{}
+	for _, p := range pins {
+		item, root := sharedItem(p.ItemKey()), recordID(p.CID)
+		byItem[item] = append(byItem[item], p)
+		byRoot[root] = append(byRoot[root], p)
+	}
+
+	for _, s := range shares {
+		var changed pinset.Item
+		for _, item := range s.Items {
+			changed.Versions = append(changed.Versions, byItem[item]...)
+		}
+		if s.worksWithAnyPin() {
+			changed.Versions = append(changed.Versions, byRoot[s.Root]...)
+		}
+		if len(changed.Versions) == 0 {
+			continue
+		}
+
+		others, err := g.pinsBehind(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		others = slices.DeleteFunc(others, func(p pinset.Pin) bool { return changed.Index(p) >= 0 })
+		if without, _ := g.keptAmong(ctx, s, others, listTimeout); without.Defined() {
+			continue
+		}
+		slices.SortFunc(changed.Versions, pinset.CompareVersions)
+		if with, err := g.keptAmong(ctx, s, changed.Versions, listTimeout); with.Defined() || err != nil {
+			names = append(names, s.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
 // Overlap reports whether two paths are the same, or one is inside the other. "" contains all paths.
 func Overlap(a, b string) bool {
 	if a == "" || b == "" {

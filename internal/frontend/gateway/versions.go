@@ -67,31 +67,41 @@ func (g *Gateway) versionsOf(ctx context.Context, items []sharedItem) ([]pinset.
 // keptIn returns the CID of a pin that contains the data of a share, or cid.Undef. It searches for
 // at most the given time, and then returns errUnsure. The next call continues that search.
 func (g *Gateway) keptIn(ctx context.Context, s madeShare, timeout time.Duration) (cid.Cid, error) {
-	if s.Latest {
-		return g.newestOf(ctx, s)
-	}
-
-	root, err := cid.Decode(s.Root)
-	if err != nil {
-		return cid.Undef, nil // any writer can store any record
-	}
-
-	// A link with a key belongs to its items, so that it stays closed when somebody adds the same data again.
-	if s.prefix() == cidPrefix || len(s.Items) == 0 {
-		p, found, err := g.pinOf(ctx, root)
-		if err != nil {
-			return cid.Undef, err
-		}
-		if found && p.Mode == pinset.Recursive {
-			return root, nil
-		}
-	}
-
-	versions, err := g.versionsOf(ctx, s.Items)
+	pins, err := g.pinsBehind(ctx, s)
 	if err != nil {
 		return cid.Undef, err
 	}
-	for _, v := range versions {
+	return g.keptAmong(ctx, s, pins, timeout)
+}
+
+// worksWithAnyPin reports whether any pin of its root makes a link work. A link with a key belongs to its items
+// instead, so that it stays closed when somebody adds the same data again.
+func (s madeShare) worksWithAnyPin() bool {
+	return !s.Latest && (s.prefix() == cidPrefix || len(s.Items) == 0)
+}
+
+// pinsBehind returns the pins in which a link may find its data.
+func (g *Gateway) pinsBehind(ctx context.Context, s madeShare) ([]pinset.Pin, error) {
+	versions, err := g.versionsOf(ctx, s.Items)
+	root, invalid := cid.Decode(s.Root) // any writer can store any record
+	if err != nil || invalid != nil || !s.worksWithAnyPin() {
+		return versions, err
+	}
+	pins, err := g.cfg.State.PinsOf(ctx, root)
+	return append(slices.DeleteFunc(pins, func(p pinset.Pin) bool { return p.Expired(g.cfg.Clock.Now()) }), versions...), err
+}
+
+// keptAmong is keptIn for the result of pinsBehind.
+func (g *Gateway) keptAmong(ctx context.Context, s madeShare, pins []pinset.Pin, timeout time.Duration) (cid.Cid, error) {
+	root, invalid := cid.Decode(s.Root)
+	switch {
+	case len(pins) == 0, invalid != nil && !s.Latest:
+		return cid.Undef, nil
+	case s.Latest:
+		return g.dataOf(ctx, pinset.NewestCleared(pins))
+	}
+
+	for _, v := range pins {
 		if data, err := g.dataOf(ctx, v); err != nil || data == root {
 			return data, err
 		}
@@ -99,7 +109,7 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, timeout time.Duration
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return g.versions.find(ctx, versions, s.data(), s.Path)
+	return g.versions.find(ctx, pins, s.data(), s.Path)
 }
 
 // showsOlder reports whether the newest version of a shared item has other data at the shared path,

@@ -25,7 +25,7 @@ import (
 // api.Stream.
 func declared(r api.Route) route {
 	parameters := api.Parameters(r.In)
-	out := route{method: r.Method, path: r.Path, scope: r.Scope}
+	out := route{method: r.Method, path: r.Path, scope: r.Scope, beforePinset: r.BeforePinset}
 	for _, p := range parameters {
 		if p.In == "query" {
 			out.query = append(out.query, p.Name)

@@ -25,6 +25,7 @@ type route struct {
 	scope        pinset.Scope
 	query        []string
 	handle       func(*call) error
+	beforePinset bool // see api.Spec
 }
 
 // Query parameters that several endpoints have in common.
@@ -46,45 +47,35 @@ func (s *Server) routes() []route {
 	read := pinset.ScopeRead
 	pin := pinset.ScopePin
 	admin := pinset.ScopeAdmin
+	const needsPinset, beforePinset = false, true
 	return []route{
-		{"GET", "/health", "", []string{"ready", "strict"}, s.healthOf},
-		{"GET", "/version", "", nil, s.version},
-		{"GET", "/metrics", "", nil, s.metrics},
-		{"GET", "/id", read, nil, s.id},
-		{"GET", "/health/graph", read, nil, s.graph},
-		{"GET", "/health/bandwidth", read, nil, s.bandwidth},
-		{"GET", "/health/alerts", read, nil, s.alerts},
-		{"GET", "/monitor/metrics", read, nil, s.metricNames},
-		{"GET", "/monitor/metrics/{name}", read, nil, s.metricValues},
-		{"GET", "/peers", read, []string{"local"}, s.peers},
-		{"DELETE", "/peers/{id}", admin, nil, s.removePeer},
-		{"GET", "/pins", read, append([]string{"filter", "local", "cids", "newest"}, filterParams...), s.statuses},
-		{"GET", "/pins/{path...}", read, []string{"local", "owner", "wait", "wait-timeout"}, s.status},
-		{"POST", "/pins/{path...}", pin, changes(), s.pin},
-		{"DELETE", "/pins/{path...}", pin, unpinQuery, s.unpin},
-		{"POST", "/pins/{cid}/recover", pin, []string{"local"}, s.recover},
-		{"POST", "/pins/recover", pin, []string{"local"}, s.recoverAll},
-		{"GET", "/state/export", admin, nil, s.export},
-		{"POST", "/state/import", admin, []string{"dry-run", "replace", "gateway", "old-peers"}, s.importPins},
-		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations},
-		{"GET", "/allocations/{cid}", read, []string{"owner", "own", "sizes"}, s.allocation},
-		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add},
-		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse"}, s.data},
-		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner"}, s.addToFolder},
-		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc},
-		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify},
+		{"GET", "/health", "", []string{"ready", "strict"}, s.healthOf, beforePinset},
+		{"GET", "/version", "", nil, s.version, beforePinset},
+		{"GET", "/metrics", "", nil, s.metrics, beforePinset},
+		{"GET", "/id", read, nil, s.id, beforePinset},
+		{"GET", "/health/graph", read, nil, s.graph, beforePinset},
+		{"GET", "/health/bandwidth", read, nil, s.bandwidth, beforePinset},
+		{"GET", "/health/alerts", read, nil, s.alerts, beforePinset},
+		{"GET", "/monitor/metrics", read, nil, s.metricNames, beforePinset},
+		{"GET", "/monitor/metrics/{name}", read, nil, s.metricValues, beforePinset},
+		{"GET", "/peers", read, []string{"local"}, s.peers, beforePinset},
+		{"DELETE", "/peers/{id}", admin, nil, s.removePeer, beforePinset},
+		{"GET", "/pins", read, append([]string{"filter", "local", "cids", "newest"}, filterParams...), s.statuses, needsPinset},
+		{"GET", "/pins/{path...}", read, []string{"local", "owner", "wait", "wait-timeout"}, s.status, needsPinset},
+		{"POST", "/pins/{path...}", pin, changes(), s.pin, needsPinset},
+		{"DELETE", "/pins/{path...}", pin, unpinQuery, s.unpin, needsPinset},
+		{"POST", "/pins/{cid}/recover", pin, []string{"local"}, s.recover, needsPinset},
+		{"POST", "/pins/recover", pin, []string{"local"}, s.recoverAll, needsPinset},
+		{"GET", "/state/export", admin, nil, s.export, needsPinset},
+		{"POST", "/state/import", admin, []string{"dry-run", "replace", "gateway", "old-peers"}, s.importPins, needsPinset},
+		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations, needsPinset},
+		{"GET", "/allocations/{cid}", read, []string{"owner", "own", "sizes"}, s.allocation, needsPinset},
+		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add, beforePinset},
+		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse"}, s.data, beforePinset},
+		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner"}, s.addToFolder, needsPinset},
+		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc, beforePinset},
+		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify, beforePinset},
 	}
-}
-
-// pinsetPaths are the beginnings of the paths whose answers could call a pin absent. They are not
-// available until this peer has got the pinset.
-var pinsetPaths = strings.Fields(`
-	/allocations /audit /balance /deficit /find /folders /items /lists /merges /mirrors /name-conflicts /pins /plan
-	/remnants /removed /rules /shares /sources /split-pins /traces /trash /unlisted /versions /watch
-	/state/export /state/import /state/take-over`)
-
-func (r route) needsPinset() bool {
-	return slices.ContainsFunc(pinsetPaths, func(p string) bool { return strings.HasPrefix(r.path, p) })
 }
 
 type router struct {
@@ -241,7 +232,7 @@ func (c *call) serve() (err error) {
 	if err := c.readParams(); err != nil {
 		return err
 	}
-	if c.route.needsPinset() {
+	if !c.route.beforePinset {
 		if err := c.daemon.CheckPinset(); err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -27,7 +28,7 @@ type itemData struct {
 	Ready    bool        // whether a member has all data
 	IsHere   bool        // whether this computer has all data
 	Partial  bool        // whether the item is a folder of which the members have only a part
-	IsOwned  bool        // whether the pin belongs to a source, a list or a token, so that the page cannot change it
+	IsOwned  bool        // whether the pin belongs to a list, a token or a followed node, so that the page cannot change it
 	DataCID  string      // for an address with a path, the target; "" until that is known
 	Address  string      // address with a path under which the item was added, or ""
 	Lists    []string    // names of the lists that have the item
@@ -35,7 +36,7 @@ type itemData struct {
 	SameData []crumb     // other items with the same CID
 	Shares   *sharesData // nil in an isolated cluster
 	Members  []itemMember
-	Want     []copiesChoice // nil if an erasure code takes the place of copies
+	Want     []copiesChoice // nil if an erasure code takes the place of copies, or a source chooses them
 	File     *preview
 	IsInside bool // whether a file or folder in the item is open; actions on the whole item then appear only at its top
 
@@ -72,7 +73,8 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 
 	d := &itemData{itemRow: newItemRow(&it, v.Members, s.icons(r), v.Now), Ready: len(it.Holders) > 0,
 		Want: copiesChoices(it.Pin.Replication, v.Overview.Copies, len(v.Members))}
-	if it.IsCoded() {
+	isFollowed := it.Pin.Type().Purpose == pinset.PurposeSource && it.Pin.PlacementKey != 0 // a node's pins have none, and get their names from it
+	if it.IsCoded() || isFollowed {
 		d.Want = nil
 	}
 	d.State = stateLine(&it, d.Reason, v.Now)
@@ -114,7 +116,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 		d.addMembers(&it, v.Members, v.Now)
 	}
 
-	d.IsOwned = pinset.UserOf(it.Pin.Owner) != ""
+	d.IsOwned = pinset.UserOf(it.Pin.Owner) != "" && !isFollowed
 	d.Address = it.Pin.Address
 	d.DataCID = it.Pin.CID.String()
 	if it.Path != nil {
@@ -192,43 +194,51 @@ func copiesChoices(now pinset.Replication, usual, members int) []copiesChoice {
 	return out
 }
 
+// changeItem gives all versions of an item a new name, and the shown one other copies.
 func (s *Server) changeItem(r *http.Request) (*notice, error) {
 	it, err := s.shownItem(r)
 	if err != nil {
 		return nil, err
 	}
-	if pinset.UserOf(it.Pin.Owner) != "" {
+	form := changedFields(r.PostForm)
+	isFollowed := it.Pin.Type().Purpose == pinset.PurposeSource
+	if pinset.UserOf(it.Pin.Owner) != "" && (!isFollowed || form.Has("copies")) {
 		return nil, pinset.Errorf(pinset.KindRefused, "only %s can change %s", it.Pin.Owner, nameOf(&it.Pin))
 	}
 
-	form := changedFields(r.PostForm)
-	options := changeOptions(&it.Pin)
+	// The plan comes first, so that a refusal of either change leaves both undone.
+	var rename items.Act
 	if name := strings.TrimSpace(form.Get("name")); form.Has("name") && name != nameOf(&it.Pin) { // if the pin has no name, the form contains the CID
-		options.Set("name", name)
+		all := items.Ref{Name: it.Pin.CID.String(), Owner: &it.Pin.Owner, AllVersions: true}
+		if rename, err = s.answered(r, items.Act{Action: items.Rename, Items: []items.Ref{all}, Name: name}); err != nil {
+			return nil, err
+		}
 	}
-
-	copies, err := pinset.ParseReplication(cmp.Or(form.Get("copies"), "0"))
-	if err != nil {
-		return nil, err
+	if form.Has("copies") {
+		if err := s.changeCopies(r, &it.Pin, form.Get("copies")); err != nil {
+			return nil, err
+		}
 	}
-
-	switch {
-	case !form.Has("copies"): // unchanged, or the item has an erasure code
-	case copies.IsDefault():
-		options.Set("replication", "0")
-	default:
-		options.Set("replication-min", strconv.Itoa(copies.Min))
-		options.Set("replication-max", strconv.Itoa(copies.Max))
-	}
-
-	return &notice{Text: "Saved"}, s.changeVersions(r, &it.Pin, options)
+	_, _, err = s.do(r, rename)
+	return &notice{Text: "Saved"}, err
 }
 
-// changeOptions returns the parameters of a request that changes an existing pin.
-func changeOptions(p *pinset.Pin) url.Values {
+func (s *Server) changeCopies(r *http.Request, p *pinset.Pin, text string) error {
+	copies, err := pinset.ParseReplication(cmp.Or(text, "0"))
+	if err != nil {
+		return err
+	}
+
 	options := url.Values{"merge": {"true"}}
 	if pinset.IsFurtherOwner(p.Owner) {
 		options.Set("owner", p.Owner)
 	}
-	return options
+	if copies.IsDefault() {
+		options.Set("replication", "0")
+	} else {
+		options.Set("replication-min", strconv.Itoa(copies.Min))
+		options.Set("replication-max", strconv.Itoa(copies.Max))
+	}
+	_, err = s.API.PinWith(r.Context(), p.CID.String(), options)
+	return err
 }

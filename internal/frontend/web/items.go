@@ -14,8 +14,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
-	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -53,6 +51,7 @@ type itemRow struct {
 	Copies                       copiesBar
 	Reason                       *itemReason
 	Selected                     bool
+	IsOlderRow                   bool // whether the row is about one version, and not about its item
 }
 
 type removedRow struct {
@@ -226,7 +225,7 @@ func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, er
 		if err != nil {
 			return nil, err
 		}
-		if q.Finds(&it.Pin) {
+		if q.Finds(&it.Pin) && !it.IsGone(time.Now()) {
 			out = append(out, it)
 		}
 	}
@@ -310,6 +309,7 @@ func newItemRow(it *overview.Item, members []memberBar, icons *icons, now time.T
 
 	if it.Older {
 		row.Note = "older version"
+		row.IsOlderRow = true
 	} else if it.Versions > 1 {
 		row.Note = plural(it.Versions, "version")
 	}
@@ -324,167 +324,3 @@ func newItemRow(it *overview.Item, members []memberBar, icons *icons, now time.T
 
 // isReadable reports whether members who are online have all data of an item.
 func isReadable(it *overview.Item) bool { return it.Online > 0 }
-
-func (s *Server) removeItems(r *http.Request) (*notice, error) {
-	pins, err := s.selectedPins(r)
-	if err != nil {
-		return nil, err
-	}
-
-	var all []pinset.Pin
-	isWhole := map[pinset.ItemKey]bool{}
-	isOlder := map[string]bool{}
-	for _, p := range pins {
-		if err := s.checkNotFollowed(r, p); err != nil {
-			return nil, err
-		}
-		versions, err := s.withOlderVersions(r, p)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, versions...)
-		isWhole[p.ItemKey()] = isWhole[p.ItemKey()] || len(versions) > 1
-		if len(versions) == 1 {
-			others, _ := s.versionsOf(r, &p, 0) // the removal itself reports an error
-			isOlder[p.Key()] = len(others) > 1
-		}
-	}
-
-	names, removed, err := s.removeLists(r)
-	if err != nil {
-		return nil, err
-	}
-	if len(names)+len(all) == 0 {
-		return nil, pinset.NotFound("these items were removed already")
-	}
-
-	hasLists := len(names) > 0
-	var gone []gateway.RemovedData
-	for i, p := range all {
-		removal := pinset.Removal{CID: p.CID, Owner: p.Owner, AllVersions: isWhole[p.ItemKey()]}
-		if i == 0 {
-			removal.Batch = uint64(len(all)) // the peer compares this number with its limit for removals before it removes the first pin
-		}
-		_, err := s.API.Unpin(r.Context(), removal)
-		if err != nil && pinset.KindOf(err) != pinset.KindNotFound {
-			return nil, fmt.Errorf("remove %s: %w", nameOf(&p), err)
-		}
-		removed = append(removed, removedRef(&p))
-		gone = append(gone, gateway.RemovedData{CID: p.CID})
-	}
-
-	pins = slices.CompactFunc(pins, func(a, b pinset.Pin) bool { return refOf(&a) == refOf(&b) }) // an item can be in several lists
-	versions := 0
-	for _, p := range pins {
-		switch {
-		case !isOlder[p.Key()]:
-			names = append(names, nameOf(&p))
-		case !isWhole[p.ItemKey()]:
-			names = append(names, pinset.NameVersions(nameOf(&p), p.VersionNumber()))
-			versions++
-		}
-	}
-	text := "Removed " + pinset.CountItems(len(names)-versions, versions)
-	if len(names) == 1 {
-		text = "Removed " + names[0]
-	}
-	text += s.stillShared(r, gone...)
-	if hasLists || slices.ContainsFunc(all, func(p pinset.Pin) bool { return p.IsNewRescue(time.Now()) }) {
-		text += ". " + pinset.UndoNote
-	}
-	return &notice{Text: text, Undo: "/web/items/restore", With: map[string]string{"form": "restore", "cid": strings.Join(removed, " ")}}, nil
-}
-
-// selectedPins returns the pins of the items that the user wants to remove. That includes
-// their rows in lists. If another owner has pinned one of these items, too, it returns an error and no pins.
-func (s *Server) selectedPins(r *http.Request) (out []pinset.Pin, err error) {
-	for _, text := range r.PostForm["cid"] {
-		if _, isList := listfolder.ListOf(text); isList {
-			continue
-		}
-		ref, err := parseRef(text)
-		if err != nil {
-			return nil, err
-		}
-
-		status, err := s.API.Status(r.Context(), ref.CID, true)
-		if err != nil {
-			return nil, err
-		}
-
-		listed := slices.DeleteFunc(status.Pins, func(p pinset.Pin) bool { return !p.Type().Listed() })
-		for _, p := range listed {
-			isOnlyOfSource := len(listed) == 1 && p.Type().Purpose == pinset.PurposeSource
-			switch {
-			case p.Owner == ref.Owner || ref.Owner == "" && (isInList(&p) || isOnlyOfSource):
-				out = append(out, p)
-			case ref.Owner == "" && pinset.UserOf(p.Owner) != "":
-				return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(&p), p.Owner).
-					WithHint("to remove that item, too, type: %s", pinset.DoPinRm.With("--owner", p.Owner, ref.CID))
-			}
-		}
-	}
-	return out, nil
-}
-
-func (s *Server) restoreItems(r *http.Request) (*notice, error) {
-	var q history.Query
-	var queries []history.Query
-	selected := strings.Fields(strings.Join(r.PostForm["cid"], " "))
-	for _, text := range selected {
-		if list, ok := removedList(text); ok {
-			queries = append(queries, list)
-			continue
-		}
-
-		key, err := removedKey(text)
-		if err != nil {
-			return nil, err
-		}
-		q.Keys = append(q.Keys, key)
-	}
-	if len(q.Keys) > 0 || len(queries) == 0 {
-		queries = append(queries, q)
-	}
-
-	var texts []string
-	for _, q := range queries {
-		n, err := s.restore(r, q)
-		if err != nil {
-			return nil, err
-		}
-		texts = append(texts, n.Text)
-	}
-	return &notice{Text: strings.Join(texts, ". ")}, nil
-}
-
-func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
-	var restored []history.Removed
-	var worst history.Restored
-	for back, err := range restclient.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: q}) {
-		if err != nil {
-			return nil, err
-		}
-		restored = append(restored, history.Removed{Pin: back.Pin.Pin, ItemStays: back.ItemStayed})
-		if back.Warning != "" && !worst.Missing {
-			worst = back
-		}
-	}
-
-	text := "Restored " + history.CountRemoved(restored)
-	switch items := groupRemoved(restored); len(items) {
-	case 0:
-		return nil, pinset.NotFound("these items can no longer be restored")
-	case 1:
-		text = "Restored " + items[0].Name
-	}
-	if q.Owner != nil {
-		list, _ := pinset.PurposeList.NameOf(*q.Owner)
-		text = "Restored the list " + list + " with " + history.CountRemoved(restored)
-	}
-
-	if worst.Warning != "" {
-		text += ". " + nameOf(&worst.Pin.Pin) + ": " + worst.Warning
-	}
-	return &notice{Text: text}, nil
-}

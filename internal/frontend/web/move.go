@@ -158,23 +158,3 @@ func withUndo(made api.NewVersion, text string) *notice {
 	}
 	return &notice{Text: text, Undo: before + "/undo-change", With: map[string]string{"form": "older", "cid": made.CID, "owner": made.Owner}}
 }
-
-// undoChange removes the version that a change has made, unless it is no longer the newest.
-func (s *Server) undoChange(r *http.Request) (*notice, error) {
-	before, err := parseRef(r.PathValue("cid"))
-	if err != nil {
-		return nil, err
-	}
-	versions, err := s.versionsOf(r, &pinset.Pin{CID: before.CID, Owner: before.Owner}, 0)
-	if err != nil {
-		return nil, err
-	}
-
-	newest := versions[len(versions)-1].Pin
-	if len(versions) < 2 || newest.CID.String() != r.PostForm.Get("cid") || newest.Owner != r.PostForm.Get("owner") {
-		return nil, pinset.Errorf(pinset.KindConflict, "%q has changed again in the meantime, so nothing was undone", newest.Name)
-	}
-	_, err = s.API.Unpin(r.Context(), pinset.Removal{CID: newest.CID, Owner: newest.Owner})
-	r.PostForm.Set("then", fileAddress(before.String(), ""))
-	return &notice{Text: "This is the newest version again"}, err
-}

@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -67,27 +66,6 @@ func parseName(text string) string {
 		return u.Hostname() + u.Path
 	}
 	return strings.TrimPrefix(text, "/ipns/")
-}
-
-// checkNotFollowed returns an error if the next scan of a source would bring a removed pin back.
-func (s *Server) checkNotFollowed(r *http.Request, p pinset.Pin) error {
-	name, isOfSource := pinset.PurposeSource.NameOf(p.Owner)
-	if !isOfSource {
-		return nil
-	}
-
-	all, err := restclient.Get(r.Context(), s.API, follow.List)
-	for _, source := range all {
-		savesIt := source.Name == name
-		if len(source.Versions) > 0 {
-			savesIt = source.Versions[0].CID.Equals(p.CID)
-		}
-		if savesIt && isWatched(source) {
-			return pinset.Errorf(pinset.KindRefused, "%s would come back, because the cluster follows its source", nameOf(&p)).
-				WithHint("%s, and then remove it", pinset.DoFollowRm.With(shell.Quote(source.Name)))
-		}
-	}
-	return err
 }
 
 // isWatched reports whether some computer scans a source, or will when it is online again.

@@ -108,7 +108,7 @@ func trashRequest(findings []health.Finding) *health.Finding {
 	return new(findings[i])
 }
 
-// removedItem is the newest of the versions that were removed together.
+// removedItem is the newest of the versions that were removed together, with the holders of any of them.
 type removedItem struct {
 	history.Removed
 	Name string
@@ -120,6 +120,7 @@ func groupRemoved(all []history.Removed) (items []removedItem) {
 	for _, versions := range history.GroupRemoved(all) {
 		item := removedItem{Removed: versions[0], Name: history.NameRemoved(nameOf(&versions[0].Pin), versions)}
 		for _, r := range versions {
+			item.Holders = slices.Concat(item.Holders, slices.DeleteFunc(slices.Clone(r.Holders), func(id peer.ID) bool { return slices.Contains(item.Holders, id) }))
 			item.Refs = append(item.Refs, removedRef(&r.Pin))
 		}
 		items = append(items, item)

@@ -2,16 +2,12 @@ package web
 
 import (
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -76,70 +72,4 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []items.Version, now 
 	}
 	d.IsOlder = !d.Versions[0].Shown
 	d.CanRestore = folders.CheckChangeable(versions[len(versions)-1].Pin, "") == nil
-}
-
-// withOlderVersions returns a pin, and all older versions if it is the newest one.
-func (s *Server) withOlderVersions(r *http.Request, p pinset.Pin) (pins []pinset.Pin, err error) {
-	if p.Item == 0 { // this is the first version
-		return []pinset.Pin{p}, nil
-	}
-	versions, err := s.versionsOf(r, &p, 0)
-	if err != nil || len(versions) == 0 || versions[len(versions)-1].Pin.Key() != p.Key() {
-		return []pinset.Pin{p}, err
-	}
-	for _, v := range versions {
-		pins = append(pins, v.Pin)
-	}
-	return pins, nil
-}
-
-// changeVersions applies options to a pin, and gives a new name to all other versions too. The pin
-// comes first, so that a refusal changes nothing.
-func (s *Server) changeVersions(r *http.Request, p *pinset.Pin, options url.Values) error {
-	versions, err := s.versionsOf(r, p, 0)
-	if err == nil {
-		_, err = s.API.PinWith(r.Context(), p.CID.String(), options)
-	}
-
-	for _, v := range versions {
-		if err == nil && options.Has("name") && v.Pin.Key() != p.Key() {
-			renamed := changeOptions(&v.Pin)
-			renamed.Set("name", options.Get("name"))
-			_, err = s.API.PinWith(r.Context(), v.Pin.CID.String(), renamed)
-		}
-	}
-	return err
-}
-
-// removeVersion removes one version of an item, which can also be one of a source.
-func (s *Server) removeVersion(r *http.Request) (*notice, error) {
-	id, err := cid.Decode(r.PostForm.Get("cid"))
-	if err != nil {
-		return nil, pinset.Wrap(pinset.KindInvalid, err, "remove the version")
-	}
-
-	owner := r.PostForm.Get("owner")
-	if pinset.UserOf(owner) != "" && pinset.PurposeOf(owner) != pinset.PurposeSource {
-		return nil, pinset.Errorf(pinset.KindRefused, "this version stays, because %s keeps it", owner).
-			WithHint("to remove it all the same, type: %s", pinset.DoPinRm.With("--owner", owner, id))
-	}
-
-	if !r.PostForm.Has("anyway") {
-		files, err := restclient.Call(r.Context(), s.API, items.ListOnlyFiles, items.OnlyQuery{CID: id, Owner: &owner})
-		if err != nil {
-			return nil, err
-		}
-		if warning := files.Warning(); warning != "" {
-			return nil, pinset.Errorf(pinset.KindConflict, "this version stays: %s", warning).WithHint("to remove it, choose “Remove anyway”")
-		}
-	}
-
-	removed, err := s.API.Unpin(r.Context(), pinset.Removal{CID: id, Owner: owner})
-	if err != nil {
-		return nil, err
-	}
-
-	text := "Removed " + pinset.NameVersions(nameOf(&removed.Pin), removed.VersionNumber()) + s.stillShared(r, gateway.RemovedData{CID: id})
-	return &notice{Text: text, Undo: "/web/items/restore",
-		With: map[string]string{"form": "restore", "cid": removedRef(&pinset.Pin{CID: id, Owner: owner})}}, nil
 }

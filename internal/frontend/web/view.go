@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"embed"
+	"errors"
 	"html/template"
 	"net/http"
 	"net/url"
@@ -38,6 +39,7 @@ type view struct {
 	MayInvite bool    // whether the role and the policy let this peer invite
 	Notice    *notice // result of the user's last action, or nil
 	Problem   *problem
+	Question  *question
 	Form      url.Values // values of a rejected form, so that the user does not have to type them again
 	Now       time.Time
 	Data      any
@@ -171,6 +173,11 @@ func returnPath(r *http.Request) string {
 	if then := r.PostForm.Get("then"); strings.HasPrefix(then, "/web/") || then == "/" {
 		return path.Clean(then)
 	}
+	return formPath(r)
+}
+
+// formPath returns the page that contains the form of a request.
+func formPath(r *http.Request) string {
 	if from, err := url.Parse(r.Referer()); err == nil && from.Path != "" {
 		return strings.TrimPrefix(from.RequestURI(), prefixOf(r))
 	}
@@ -184,7 +191,7 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 	}
 
 	err := s.load(r, v)
-	if failed != nil {
+	if !errors.As(failed, &v.Question) && failed != nil {
 		v.Problem = v.problem(r.PostForm.Get("form"), failed)
 		v.Problem.IsRefusal = true
 	}

@@ -245,7 +245,7 @@ func (g Grant) Name() string { return cmp.Or(g.User, "this token") }
 
 // Caller describes the client to the core.
 func (g Grant) Caller() api.Caller {
-	return api.Caller{Name: g.Name(), Admin: g.Has(pinset.ScopeAdmin), Owner: g.Owner, NamePrefix: g.NamePrefix}
+	return api.Caller{Name: g.Name(), Admin: g.Has(pinset.ScopeAdmin), CannotRead: !g.Has(pinset.ScopeRead), Owner: g.Owner, NamePrefix: g.NamePrefix}
 }
 
 // ScopeList returns the scopes as text, such as "read, pin".

@@ -16,7 +16,7 @@ import (
 
 // The endpoints of this package.
 var (
-	Follow = api.Stream[Query, Overview]{Method: "GET", Path: "/overview", Scope: pinset.ScopeRead, ForOwners: true,
+	Follow = api.Stream[Query, Overview]{Method: "GET", Path: "/overview", Scope: pinset.ScopeRead, ForOwners: true, BeforePinset: true,
 		Doc: "Give the verdict: whether everything is all right, and what is missing if it is not."}
 	ListItems = api.Endpoint[ItemQuery, ItemPage]{Method: "GET", Path: "/items", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Return one page of the list of items. A list of addresses is one item. Its rows appear only in a search, and in a query about a member."}
@@ -24,9 +24,9 @@ var (
 		Doc: "Return the state of an item."}
 	ListDeficit = api.Stream[api.None, api.Status]{Method: "GET", Path: "/deficit", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the CIDs that have too few copies, according to the latest status reports of the members."}
-	Mute = api.Endpoint[MuteRequest, health.Finding]{Method: "POST", Path: "/health/mutes/{code}", Scope: pinset.ScopeAdmin,
+	Mute = api.Endpoint[MuteRequest, health.Finding]{Method: "POST", Path: "/health/mutes/{code}", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Accept a problem on this computer, until it ends or gets worse. This deletes nothing."}
-	Unmute = api.Endpoint[MuteRequest, health.Finding]{Method: "DELETE", Path: "/health/mutes/{code}", Scope: pinset.ScopeAdmin,
+	Unmute = api.Endpoint[MuteRequest, health.Finding]{Method: "DELETE", Path: "/health/mutes/{code}", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Make a muted problem an alarm again."}
 )
 

@@ -1,0 +1,72 @@
+package follow
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The name of a source is the owner of its pins, and the key of its records, so it never changes. That of its
+// item does, and then stands for the source, too.
+
+// rename gives the item of the source a name, and adds that to some changes. The source's own name changes
+// nothing, because advice repeats it.
+func (s source) rename(ctx context.Context, name string, changes []Change) ([]Change, error) {
+	versions, err := s.pins(ctx)
+	if err != nil || name == "" || name == s.name || len(versions) == 0 || name == s.itemName(versions) {
+		return changes, err
+	}
+	change := Change{Options{{"name", s.itemName(versions)}}.String(), Options{{"name", name}}.String()}
+	return append(changes, change), s.renameItem(ctx, versions[0], name)
+}
+
+func (s source) renameItem(ctx context.Context, version pinset.Pin, name string) error {
+	item, err := pinset.FindItem(ctx, s.cfg.State, version.ItemKey())
+	if err == nil {
+		_, err = s.cfg.Pins.Rename(ctx, item.Versions, name)
+	}
+	return err
+}
+
+// keepRenaming returns the versions after a scan. If somebody has renamed those from before it meanwhile,
+// the scan's own version gets that name, too.
+func (s source) keepRenaming(ctx context.Context, before []pinset.Pin) ([]pinset.Pin, error) {
+	versions, err := s.pins(ctx)
+	if err != nil || len(before) == 0 {
+		return versions, err
+	}
+	last := before[len(before)-1]
+	i := pinset.Item{Versions: versions}.Index(last)
+	if i < 0 || versions[i].Name == last.Name || versions[i].Name == s.itemName(versions) {
+		return versions, nil
+	}
+
+	if err := s.renameItem(ctx, last, versions[i].Name); err != nil {
+		return nil, err
+	}
+	return s.pins(ctx)
+}
+
+// title returns the name of the source's item.
+func (s source) title(ctx context.Context) string {
+	if !s.def.hasVersions() {
+		return s.name
+	}
+	versions, _ := s.pins(ctx) // after an error, it is that of the source
+	return s.itemName(versions)
+}
+
+// sourceNamed is like resolveName, and also takes the name of a source's item, unless several have it.
+func (f *Follower) sourceNamed(ctx context.Context, defs map[string]Definition, name string) string {
+	name = f.resolveName(defs, name)
+	if _, exists := defs[name]; exists || f.local.get(name).Kind != "" {
+		return name
+	}
+	found := slices.DeleteFunc(slices.Collect(maps.Keys(defs)), func(other string) bool { return f.source(other, defs[other]).title(ctx) != name })
+	if len(found) != 1 {
+		return name
+	}
+	return found[0]
+}

@@ -1,0 +1,157 @@
+package items
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+func (p *planner) planRemoval(ctx context.Context) error {
+	var pins []pinset.Pin
+	for _, ref := range p.act.Items {
+		found, err := p.findToRemove(ctx, ref)
+		if err != nil {
+			return err
+		}
+		pins = append(pins, found...)
+	}
+
+	removals, err := p.cluster.RemovalsOf(ctx, pins)
+	if err := cmp.Or(err, p.checkMayChange(pins), p.cluster.CheckBackup(ctx, removals...)); err != nil {
+		return err
+	}
+	if !p.act.Force {
+		err = p.cluster.CheckMassRemoval(removals)
+		for _, r := range removals {
+			err = cmp.Or(r.CheckNoConflict(), err)
+		}
+	}
+	if err != nil {
+		return err
+	}
+
+	for _, r := range removals {
+		p.note(r.Item, r.Gone)
+		p.askAboutContent(ctx, r)
+		p.askAboutAdders(r)
+	}
+	p.askAboutRescues(ctx)
+	p.commit = func() (done []Done, err error) {
+		err = p.cluster.UnpinItems(ctx, removals, p.act.Force, func(r cluster.ItemRemoval, change pinset.ChangeID) {
+			for _, v := range r.Gone {
+				done = append(done, Done{Pin: api.Pin{Pin: v, Change: api.NewChange(change)}, ItemStayed: !r.IsWhole()})
+			}
+		})
+		return done, err
+	}
+	return p.askAboutLinks(ctx, LinkEnds, "ends")
+}
+
+// findToRemove is like find, but takes the aliases of a target in its place.
+func (p *planner) findToRemove(ctx context.Context, ref Ref) (pins []pinset.Pin, err error) {
+	refs := []Ref{ref}
+	if k, noCID := pinset.ParseRoot(ref.Name); noCID == nil && p.act.Everywhere && *cmp.Or(ref.Owner, new("")) == "" {
+		if refs, err = p.everywhere(ctx, k, ref); err != nil {
+			return nil, err
+		}
+	}
+
+	for _, ref := range refs {
+		found, err := p.find(ctx, ref)
+		if len(found) == 1 {
+			found, err = p.cluster.PinsToRemove(ctx, found[0])
+		} else if len(found) > 1 && !ref.AllVersions {
+			p.ask(SeveralVersions, "%s has %d versions, and all of them go", nameOf(found[0]), len(found))
+		}
+		if err != nil {
+			return nil, err
+		}
+		pins = append(pins, found...)
+	}
+	return pins, nil
+}
+
+// everywhere returns a Ref for each pin that must go, so that the cluster no longer keeps a CID for the default owner.
+func (p *planner) everywhere(ctx context.Context, k cid.Cid, ref Ref) (refs []Ref, err error) {
+	pins, err := p.cluster.PinsOf(ctx, k)
+	pins = slices.DeleteFunc(p.by.VisiblePins(pins), func(v pinset.Pin) bool { return !v.Type().Listed() })
+	for _, v := range pins {
+		switch isOnlyOfSource := len(pins) == 1 && v.Type().Purpose == pinset.PurposeSource; {
+		case v.Owner == "" || v.Type().Purpose == pinset.PurposeList || isOnlyOfSource:
+			ref.Owner = &v.Owner
+			refs = append(refs, ref)
+		case pinset.UserOf(v.Owner) != "":
+			return nil, pinset.Errorf(pinset.KindRefused, "%s stays, because %s keeps it too", nameOf(v), v.Owner).
+				WithHint("to remove that item, too, type: %s", pinset.DoPinRm.With("--owner", v.Owner, k))
+		}
+	}
+	return refs, err
+}
+
+// askAboutContent asks about the versions that have content which none of those that stay has.
+func (p *planner) askAboutContent(ctx context.Context, r cluster.ItemRemoval) {
+	if r.IsWhole() || !p.isOpen(OwnFiles) && !p.isOpen(OwnEdits) {
+		return
+	}
+	staying := slices.DeleteFunc(slices.Clone(r.Item.Versions), r.Removes)
+	for _, v := range r.Gone {
+		limited, cancel := context.WithTimeout(ctx, onlyFilesTime)
+		added, edited, err := p.onlyIn(limited, v, staying)
+		cancel()
+
+		version := pinset.NameVersions(nameOf(v), v.VersionNumber())
+		switch {
+		case err != nil:
+			p.ask(OwnFiles, "%s could not be compared with the others, and may have files that no other version has", version)
+		case len(added) > 0:
+			p.ask(OwnFiles, "%s goes, and no other version has %s", version, pinset.NamePaths(added, len(added)))
+		}
+		if slices.Contains(edited, "") { // the version is a file
+			p.ask(OwnEdits, "%s goes, and no other version has the same content", version)
+		} else if len(edited) > 0 {
+			p.ask(OwnEdits, "%s goes, and no other version has its edits of %s", version, pinset.NamePaths(edited, len(edited)))
+		}
+	}
+}
+
+// askAboutAdders asks if other members have added or changed what goes.
+func (p *planner) askAboutAdders(r cluster.ItemRemoval) {
+	self := p.members.AsAdder()
+	var adders pinset.Adders
+	for _, v := range r.Gone {
+		if !v.IsMadeBy(p.cfg.Self, self) && !self.Includes(v.By) && !p.members.AreOneMember(v.By.With(self)) {
+			adders = adders.With(v.By)
+		}
+	}
+	if len(adders) == 0 {
+		return
+	}
+
+	var names []string
+	for _, id := range p.members.IDs() {
+		if id != p.cfg.Self && adders.Overlaps(pinset.AddersOf(id)) {
+			names = append(names, p.members.NameOf(id))
+		}
+	}
+	slices.Sort(names)
+	p.ask(OthersItem, "%s was added or changed by %s", nameOf(r.Item.Newest()), cmp.Or(english.WordSeries(names, "and"), "a former member"))
+}
+
+// askAboutRescues asks if a removed rescue would be deleted in an hour, because pins wait for space.
+func (p *planner) askAboutRescues(ctx context.Context) {
+	if !slices.ContainsFunc(p.changed, func(v pinset.Pin) bool { return v.IsNewRescue(p.cfg.Clock.Now()) }) || !p.isOpen(NewRescue) {
+		return
+	}
+	o, _ := p.cfg.Overview(ctx) // it fails only if ctx ends
+	if slices.ContainsFunc(o.Obstacles, func(o overview.Obstacle) bool { return o.Reason.NeedsLentSpace() || o.Reason == pinset.ReasonDiskFull }) {
+		p.ask(NewRescue, "items are waiting for space, so data that was pinned in the last day can be deleted for good in one hour")
+	}
+}
