@@ -3,6 +3,7 @@ package peers_test
 import (
 	"archive/zip"
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +11,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -22,6 +25,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/cluster"
@@ -41,10 +45,15 @@ import (
 // The test in this file reads what a released program has stored: see testdata/released/README.md.
 // If it fails, change the program, never the files.
 
-const (
-	releasedFixture = "testdata/released/9bdfa5e8"
-	recordedTop     = "/srv/fixture" // the folder in which the peers ran
-)
+const recordedTop = "/srv/fixture" // the folder in which the peers ran
+
+// release is the commit of a program that has recorded a fixture.
+type release string
+
+// firstRelease has neither packs nor wrappers nor withdrawals, and its fixture has no removed versions.
+const firstRelease release = "9bdfa5e8"
+
+func (r release) folder() string { return filepath.Join("testdata", "released", string(r)) }
 
 // releasedFacts is the content of facts.json.
 type releasedFacts struct {
@@ -52,24 +61,32 @@ type releasedFacts struct {
 	Token                 string
 	FixedLink, LatestLink string
 	Found, Missing        string // the addresses in the list
+	Dead                  string // a deleted block that is still in its pack
 }
 
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
-	t.Run("one member alone", func(t *testing.T) { daemontest.Simulated(t, checkReleasedMember) })
-	t.Run("shards of several members", checkReleasedShards)
-	t.Run("Kubo", checkReleasedKubo)
+	for _, from := range []release{firstRelease, "44f8375eb"} {
+		t.Run(string(from), func(t *testing.T) {
+			t.Parallel()
+			t.Run("one member alone", func(t *testing.T) {
+				daemontest.Simulated(t, func(t *testing.T) { checkReleasedMember(t, from) })
+			})
+			t.Run("shards of several members", func(t *testing.T) { checkReleasedShards(t, from) })
+			t.Run("Kubo", func(t *testing.T) { checkReleasedKubo(t, from) })
+		})
+	}
 }
 
 // checkReleasedMember runs only alice, so all bytes come from her blocks in ipfs.path.
-func checkReleasedMember(t *testing.T) {
+func checkReleasedMember(t *testing.T, from release) {
 	// The trash, the links and the token expire, so it is always the day after the recording.
-	facts := readJSON[releasedFacts](t, releasedFixture, "facts.json")
+	facts := readJSON[releasedFacts](t, from.folder(), "facts.json")
 	time.Sleep(time.Until(facts.Recorded.Add(24 * time.Hour)))
 
 	// With gateway.url, all readers are strangers, who get only what is shared.
 	r := &daemontest.Rig{T: t, Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
-	top := unpackReleased(t, "embedded.zip")
+	top := unpackReleased(t, from, "embedded.zip")
 	alice := releasedPeer(r, top, "alice", map[string]string{"proxy.listen": "", "gateway.listen": "127.0.0.1:0", "gateway.url": "http://files.example.org"})
 	alice.HasProxy = true
 	alice.HasGateway = true
@@ -85,14 +102,19 @@ func checkReleasedMember(t *testing.T) {
 	checkReleasedToken(t, alice, facts)
 	checkReleasedTrash(t, alice)
 	checkReleasedFolder(t, alice, filepath.Join(top, "docs"))
+	if from != firstRelease {
+		checkReleasedRemovals(t, alice)
+		checkReleasedWithdrawals(t, alice, top)
+		checkReleasedDeadBlock(t, alice, facts, filepath.Join(top, "disk"))
+	}
 }
 
 // checkReleasedShards runs in real time, because embedded nodes connect over real sockets. The item never expires.
-func checkReleasedShards(t *testing.T) {
+func checkReleasedShards(t *testing.T, from release) {
 	tiertest.Second(t, "waits for several real peers")
 	t.Parallel()
 	r := &daemontest.Rig{T: t, Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
-	top := unpackReleased(t, "embedded.zip")
+	top := unpackReleased(t, from, "embedded.zip")
 	aliceHost := runWithHost(r, releasedPeer(r, top, "alice", map[string]string{"proxy.listen": ""}))
 
 	// Another of the three shards is missing each time, so at least one reader needs the parity.
@@ -114,11 +136,11 @@ func checkReleasedShards(t *testing.T) {
 }
 
 // unpackReleased unpacks a fixture into a new folder, and makes the paths in its settings lead there.
-func unpackReleased(t *testing.T, name string) (top string) {
+func unpackReleased(t *testing.T, from release, name string) (top string) {
 	t.Helper()
 	top = daemontest.Must(os.MkdirTemp("", "pfr")) // paths of unix sockets must be short
 	t.Cleanup(func() { daemontest.NoError(t, os.RemoveAll(top)) })
-	packed := daemontest.Must(os.ReadFile(filepath.Join(releasedFixture, name)))
+	packed := daemontest.Must(os.ReadFile(filepath.Join(from.folder(), name)))
 	daemontest.NoError(t, os.CopyFS(top, daemontest.Must(zip.NewReader(bytes.NewReader(packed), int64(len(packed))))))
 
 	daemontest.NoError(t, filepath.WalkDir(top, func(path string, entry fs.DirEntry, err error) error {
@@ -128,6 +150,11 @@ func unpackReleased(t *testing.T, name string) (top string) {
 		if slices.Contains([]string{"config.toml", "node", "locations"}, entry.Name()) {
 			text := strings.ReplaceAll(string(daemontest.Must(os.ReadFile(path))), recordedTop, filepath.ToSlash(top))
 			daemontest.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		}
+		if entry.Name() == "former" { // it has the real path of each added folder, in JSON
+			scans := daemontest.Must(json.Marshal("\t" + filepath.Join(daemontest.Must(filepath.EvalSymlinks(top)), "scans")))
+			text := bytes.ReplaceAll(daemontest.Must(os.ReadFile(path)), []byte(`"\t`+recordedTop+`/scans"`), scans)
+			daemontest.NoError(t, os.WriteFile(path, text, 0o600))
 		}
 		return os.Chmod(path, 0o700)
 	}))
@@ -206,6 +233,19 @@ func textsOf(t *testing.T, p *daemontest.Peer, name string) (texts []string) {
 	return texts
 }
 
+// filesOfVersions returns the files in each version of a folder, with their content.
+func filesOfVersions(t *testing.T, p *daemontest.Peer, name string) (versions []map[string]string) {
+	t.Helper()
+	for _, v := range versionsNamed(t, p, name) {
+		files := map[string]string{}
+		for _, e := range daemontest.Must(restclient.Call(t.Context(), p, cluster.ListFolder, cluster.FolderQuery{CID: v.CID})).Entries {
+			files[e.Name] = textAt(t, p, v.CID.String()+"/"+e.Name)
+		}
+		versions = append(versions, files)
+	}
+	return versions
+}
+
 func checkReleasedItems(t *testing.T, p *daemontest.Peer) {
 	t.Helper()
 	wantSame(t, "letter", textsOf(t, p, "letter"), []string{"Dear Bob"})
@@ -280,10 +320,11 @@ func checkReleasedTrash(t *testing.T, p *daemontest.Peer) {
 func checkReleasedFolder(t *testing.T, p *daemontest.Peer, docs string) {
 	t.Helper()
 	sources := daemontest.Must(restclient.Get(t.Context(), p, follow.List))
-	if len(sources) != 1 {
+	i := slices.IndexFunc(sources, func(s follow.Source) bool { return s.Name == "docs" })
+	if i < 0 {
 		t.Fatalf("sources = %+v, want docs", sources)
 	}
-	wantSame(t, "state of the source", sources[0].State, follow.StateIncomplete)
+	wantSame(t, "state of the source", sources[i].State, follow.StateIncomplete)
 
 	// The next scan shows that the options on this computer still apply. The locked file has become readable.
 	onDisk := map[string]string{"plan": "third plan", ".settings": "hidden", "locked": "unreadable at first", "plan.bak": "ignored", "taxes/2026": "ignored"}
@@ -296,17 +337,11 @@ func checkReleasedFolder(t *testing.T, p *daemontest.Peer, docs string) {
 		t.Errorf("%s; want the reason that the folder has moved", source.ReadsAll)
 	}
 
-	var got []map[string]string
 	for _, v := range versionsNamed(t, p, "docs") {
 		wantSame(t, "copies of a version", v.Replication.String(), "3")
 		wantSame(t, "metadata of a version", v.Metadata["from"], "fixture")
-		files := map[string]string{}
-		for _, e := range daemontest.Must(restclient.Call(t.Context(), p, cluster.ListFolder, cluster.FolderQuery{CID: v.CID})).Entries {
-			files[e.Name] = textAt(t, p, v.CID.String()+"/"+e.Name)
-		}
-		got = append(got, files)
 	}
-	wantSame(t, "versions of the folder", got, []map[string]string{
+	wantSame(t, "versions of the folder", filesOfVersions(t, p, "docs"), []map[string]string{
 		{".settings": "hidden", "plan": "first plan"},
 		{".settings": "hidden", "plan": "second plan"},
 		{".settings": "hidden", "plan": "third plan", "locked": "unreadable at first"},
@@ -319,21 +354,112 @@ func checkReleasedFolder(t *testing.T, p *daemontest.Peer, docs string) {
 	wantSame(t, "--every", def.Every, uint32(follow.Never))
 }
 
+// checkReleasedRemovals restores what the program has removed version by version.
+func checkReleasedRemovals(t *testing.T, p *daemontest.Peer) {
+	t.Helper()
+	trash := runCommand(t, p, "trash")
+	rowsOf := func(name string) (rows []string) {
+		for line := range strings.Lines(trash) {
+			if isTitle := !strings.HasPrefix(line, " "); isTitle && strings.Contains(line, name) {
+				rows = append(rows, strings.TrimSpace(line))
+			}
+		}
+		return rows
+	}
+	wantSame(t, "rows of the removed item", rowsOf("thesis"), []string{"thesis, 3 versions"})
+	wantSame(t, "rows of the removed version", rowsOf("budget"), []string{"version 2 of budget"})
+
+	runCommand(t, p, "pin", "restore", "thesis")
+	wantSame(t, "thesis", textsOf(t, p, "thesis"), []string{"thesis 1", "thesis 2", "thesis 3"})
+	wantSame(t, "budget", textsOf(t, p, "budget"), []string{"budget 1", "budget 3"})
+
+	runCommand(t, p, "pin", "restore", "budget")
+	wantSame(t, "restored budget", textsOf(t, p, "budget"), []string{"budget 1", "budget 2", "budget 3"})
+}
+
+// checkReleasedWithdrawals expects that "passport" is in no version, although the folders on disk still have it.
+func checkReleasedWithdrawals(t *testing.T, p *daemontest.Peer, top string) {
+	t.Helper()
+	wantCovers := func(name string, covers ...string) {
+		t.Helper()
+		var want []map[string]string
+		for _, cover := range covers {
+			want = append(want, map[string]string{"cover": cover})
+		}
+		wantSame(t, "versions of "+name, filesOfVersions(t, p, name), want)
+	}
+	wantCovers("album", "album 1", "album 2")
+	wantCovers("scans", "scans 1", "scans 2", "scans 3")
+	wantCovers("mail", "mail 1", "mail 2")
+
+	for _, name := range []string{"scans", "mail"} {
+		daemontest.NoError(t, os.CopyFS(filepath.Join(top, name), fstest.MapFS{"cover": {Data: []byte("new")}, "passport": {Data: []byte("withdrawn from " + name)}}))
+	}
+	runCommand(t, p, "follow", "sync", "mail")
+	wantCovers("mail", "mail 1", "mail 2", "new")
+
+	// Only on the peer's computer does add ask what the folder leaves out. It needs --new-version, because the folder has moved.
+	runCommand(t, p, "--dir", string(p.Dir), "add", "-r", "--new-version", filepath.Join(top, "scans"))
+	wantCovers("scans", "scans 1", "scans 2", "scans 3", "new")
+
+	// Nobody has added album since. Only its recorded path leads to its item, so the test asks as add would there.
+	if runtime.GOOS != "windows" {
+		patterns := daemontest.Must(restclient.Call(t.Context(), p, follow.Patterns, api.BodyOf(follow.PatternChange{Name: "album", Path: recordedTop + "/album"})))
+		wantSame(t, "what the next add of album leaves out", patterns, []string{"/passport"})
+	}
+}
+
+// checkReleasedDeadBlock comes last, because it rewrites the packs.
+func checkReleasedDeadBlock(t *testing.T, p *daemontest.Peer, facts releasedFacts, disk string) {
+	t.Helper()
+	isInPack := func() bool {
+		packs := daemontest.Must(filepath.Glob(filepath.Join(disk, "*", "packs", "*.car")))
+		return slices.ContainsFunc(packs, func(pack string) bool {
+			return bytes.Contains(daemontest.Must(os.ReadFile(pack)), []byte("a dead block"))
+		})
+	}
+	isStored := func(k string) bool {
+		request := daemontest.Must(http.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/api/v0/block/stat?offline=true&arg="+k, nil))
+		request.Header.Set("Authorization", "Bearer "+facts.Token)
+		answer := daemontest.Must(p.Proxy().Do(request))
+		readAndClose(t, answer.Body)
+		return answer.StatusCode == http.StatusOK
+	}
+	wantSame(t, "a pack has the dead block", isInPack(), true)
+	wantSame(t, "the node has the dead block", isStored(facts.Dead), false)
+	wantSame(t, "the node has a living block", isStored(facts.Found), true)
+
+	runCommand(t, p, "gc")
+	wantSame(t, "a pack has the dead block after gc", isInPack(), false)
+	checkReleasedItems(t, p)
+}
+
 // runCommand returns what a command prints. The command must succeed.
 func runCommand(t *testing.T, p *daemontest.Peer, args ...string) string {
 	t.Helper()
+	out, succeeded := tryCommand(t, p, args...)
+	if !succeeded {
+		t.Fatalf("pinfold %q: %s", args, out)
+	}
+	return out
+}
+
+// tryCommand runs a command as on another computer, unless the arguments begin with --dir.
+func tryCommand(t *testing.T, p *daemontest.Peer, args ...string) (output string, succeeded bool) {
+	if args[0] != "--dir" {
+		args = append([]string{"--api", "peer"}, args...)
+	}
+
 	var out strings.Builder
 	streams := cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out}
-	if cli.Run(cli.WithClient(t.Context(), p.Client), append([]string{"pinfold", "--api", "peer"}, args...), streams) != 0 {
-		t.Fatalf("pinfold %q: %s", args, &out)
-	}
-	return out.String()
+	code := cli.Run(cli.WithClient(t.Context(), p.Client), append([]string{"pinfold"}, args...), streams)
+	return out.String(), code == 0
 }
 
 // checkReleasedKubo runs in real time, because Kubo does. Nothing in its fixture expires.
-func checkReleasedKubo(t *testing.T) {
+func checkReleasedKubo(t *testing.T, from release) {
 	t.Parallel()
-	top := unpackReleased(t, "kubo.zip")
+	top := unpackReleased(t, from, "kubo.zip")
 	kubo := kubotest.Start(t, kubotest.Set("Identity", readJSON[map[string]any](t, top, "kubo", "identity.json")))
 	recorded := strings.Split(strings.TrimSpace(string(daemontest.Must(os.ReadFile(filepath.Join(top, "kubo", "pins.txt"))))), "\n")
 	for _, line := range recorded {
@@ -346,7 +472,7 @@ func checkReleasedKubo(t *testing.T) {
 	}
 	before := kuboPins()
 
-	// Dave has never chosen Kubo himself, and keeps it all the same.
+	// The first release has taken Kubo without being told to, and dave keeps it all the same.
 	wantSame(t, "ipfs.node", daemontest.Must(datadir.Dir(filepath.Join(top, "dave")).LoadConfig(nil)).IPFS.Node, "kubo")
 	r := &daemontest.Rig{T: t}
 	dave := releasedPeer(r, top, "dave", map[string]string{"ipfs.api": kubo.API})
@@ -369,6 +495,9 @@ func checkReleasedKubo(t *testing.T) {
 		}
 		return nil
 	})
+	if from != firstRelease {
+		wantSame(t, "pins that were wrappers already", kuboPins(), before)
+	}
 	for name, c := range map[string]cid.Cid{"photo": photo, "report": report} {
 		l := daemontest.Must(dave.Daemon.Tracker().Local(t.Context(), c))
 		wantSame(t, "status of "+name, l.Status, pinset.StatusPinned)
