@@ -7,6 +7,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -63,6 +64,17 @@ type ExportHead struct {
 	pinset.Export
 	RecordLines int    `json:"record_lines,omitempty"` // number of following lines with the records, if these are too many for this line
 	Signature   []byte `json:"signature"`
+	Published   bool   `json:"published,omitempty"` // whether the lines were read from a published list; not signed
+}
+
+// IsPublic reports whether strangers know the CIDs of an export. A missing policy proves nothing: a published
+// list has none, but neither has the export of a private cluster in formats 1 to 3.
+func (h ExportHead) IsPublic() bool {
+	if h.Records[identity.PolicyKey] == nil {
+		return h.Published
+	}
+	policy, err := identity.DecodePolicy(h.Records[identity.PolicyKey])
+	return err == nil && policy.Public && !policy.Isolated
 }
 
 // ExportRecords is a line with some of the records of an export.

@@ -206,6 +206,8 @@ type ImportLine struct {
 	Err  error
 	// Foreign reports whether the pin comes from ipfs-cluster. Such a pin has no Salt yet.
 	Foreign bool
+	// Public reports whether strangers know the CID already: it comes from a published list, or from a public cluster.
+	Public bool
 	// OldHolders has the peers of ipfs-cluster to which such a pin was allocated.
 	OldHolders []peer.ID
 	// Records is set only for the lines of an export that come before its pins; see Export.Records.

@@ -14,15 +14,19 @@ const (
 )
 
 // IsRewritten reports whether a version has replaced one with its number, from which a path was withdrawn.
-func (p Pin) IsRewritten() bool {
-	var named []byte
-	return cbor.Unmarshal(p.extra[rewrittenField], &named) == nil && bytes.Equal(named, V1(p.CID).Bytes())
-}
+func (p Pin) IsRewritten() bool { return p.namesCIDIn(rewrittenField) }
 
 // AsRewritten returns a copy of p for which IsRewritten is true. Set the CID first.
-func (p Pin) AsRewritten() Pin {
+func (p Pin) AsRewritten() Pin { return p.withCIDIn(rewrittenField) }
+
+func (p Pin) namesCIDIn(field string) bool {
+	var named []byte
+	return cbor.Unmarshal(p.extra[field], &named) == nil && bytes.Equal(named, V1(p.CID).Bytes())
+}
+
+func (p Pin) withCIDIn(field string) Pin {
 	raw, _ := cbor.Marshal(V1(p.CID).Bytes()) // cannot fail for bytes
-	p.extra = withField(p.extra, rewrittenField, raw)
+	p.extra = withField(p.extra, field, raw)
 	return p
 }
 

@@ -14,7 +14,7 @@ func (p Pin) uploadRecord(isUploaded bool) string {
 }
 
 // IsUploaded reports whether a pin came with all its data. Strangers may never have heard of
-// its CID, so nobody asks them for it. A pin that does not say is judged by Notes.From.
+// its CID, so nobody asks them for it, unless IsPublic. A pin that does not say is judged by Notes.From.
 func (p Pin) IsUploaded() bool {
 	switch p.upload {
 	case "":
@@ -38,6 +38,15 @@ func (p Pin) WithUploaded(isUploaded bool) Pin {
 	}
 	return p
 }
+
+// publicField is newer than version 1 of the format, and names its CID, like omittedField.
+const publicField = "public"
+
+// IsPublic reports whether strangers know the pin's CID already, so that they may be asked even for an upload.
+func (p Pin) IsPublic() bool { return p.namesCIDIn(publicField) }
+
+// AsPublic returns a copy of p for which IsPublic is true. Set the CID first.
+func (p Pin) AsPublic() Pin { return p.withCIDIn(publicField) }
 
 // WithoutUnlisted returns p without the stored fields that its JSON object lacks.
 func (p Pin) WithoutUnlisted() Pin {

@@ -41,6 +41,31 @@ func TestWhichPinsCountAsUploaded(t *testing.T) {
 	}
 }
 
+func TestOnlyTheImportedCIDIsPublic(t *testing.T) {
+	plain := Pin{CID: cid.MustParse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn")}
+	public := plain.AsPublic()
+	next := cid.MustParse("bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy")
+
+	for name, row := range map[string]struct {
+		pin  Pin
+		want bool
+	}{
+		"a pin that does not say":       {plain, false},
+		"a pin from a public list":      {public, true},
+		"that pin with other options":   {plain.InPlaceOf(public), true},
+		"that pin in place of an older": {public.InPlaceOf(plain), true},
+		"its next version":              {public.ForCID(next), false},
+	} {
+		value, err := row.pin.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, err := Check(row.pin.Key(), value); err != nil || p.IsPublic() != row.want {
+			t.Errorf("%s: public = %t, %v; want %t", name, p.IsPublic(), err, row.want)
+		}
+	}
+}
+
 // Members of version 1 accept any value in the field, so this version must do that, too.
 func TestUploadFieldCanHaveAnyValue(t *testing.T) {
 	key := Key(cid.MustParse("bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy"), "")

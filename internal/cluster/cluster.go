@@ -154,6 +154,8 @@ type Tracker interface {
 	AwaitUnpins(ctx context.Context)
 	// KeepFetched pins what has arrived of the items that no member has.
 	KeepFetched(ctx context.Context) error
+	// RestartFetches begins all fetches again, so that they decide anew whom to ask.
+	RestartFetches(ctx context.Context) error
 	Usage() pinset.Usage
 	// RefusedAddHint tells the user how to make space for an upload.
 	RefusedAddHint() pinset.Todo

@@ -169,6 +169,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	var group []pinset.ImportLine
 	var records map[string][]byte
 	seen := map[string]bool{}
+	hasPublic := false
 	var moved *move // nil until a line comes from ipfs-cluster
 	for l, err := range lines {
 		if err != nil {
@@ -209,6 +210,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			clear(seen)
 		}
 
+		hasPublic = hasPublic || l.Public
 		seen[key] = true
 		group = append(group, l)
 	}
@@ -226,7 +228,11 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 	if exported := records[identity.PolicyKey]; exported != nil {
 		out.Policy = membership.ComparePolicy(exported, c.state.Authority().Policy())
 	}
+
 	err := importRecords(ctx, c.state, records, o, &out)
+	if err == nil && hasPublic && !o.DryRun { // fetches of the pins that were there before have asked only members
+		err = c.tracker.RestartFetches(ctx)
+	}
 	return out, err
 }
 
@@ -330,6 +336,11 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	}
 
 	old, exists := pinBy(pins, l.Pin.Owner)
+	if l.Public { // this is no option, so a pin that the import keeps gets it, too
+		l.Pin = l.Pin.AsPublic()
+		old = old.AsPublic()
+	}
+
 	// A pin that the import keeps is written again, which protects it from a concurrent removal; see pinOp.
 	unchanged := pinset.Op{Key: old.Key()}
 	if exists {

@@ -45,7 +45,7 @@ func TestLaterFieldsNeverMakeAChangeInvalid(t *testing.T) {
 				return err
 			}},
 	} {
-		names := []string{"unknown", "omitted", "sharekeys"}
+		names := []string{"unknown", "omitted", "public", "sharekeys"}
 		for f := range c.of.Fields() {
 			names = append(names, strings.Split(f.Tag.Get("cbor"), ",")[0])
 		}

@@ -120,7 +120,10 @@ func (f *Tracker) Protect(_ context.Context, dag pinset.ImportedDAG) (settled fu
 func (f *Tracker) PinName(name string) string        { return "mark " + name }
 func (f *Tracker) AwaitUnpins(context.Context)       {}
 func (f *Tracker) KeepFetched(context.Context) error { return nil }
-func (f *Tracker) Usage() pinset.Usage               { return pinset.Usage{Used: 42, Queued: 7, Trash: f.TrashBytes} }
+
+// RestartFetches does nothing.
+func (f *Tracker) RestartFetches(context.Context) error { return nil }
+func (f *Tracker) Usage() pinset.Usage                  { return pinset.Usage{Used: 42, Queued: 7, Trash: f.TrashBytes} }
 
 func (*Tracker) RefusedAddHint() pinset.Todo { return pinset.Advise("make room") }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // Whoever is asked for a block learns its CID. So unless the cluster is public, the embedded node asks
-// only members for private data: a CID of which a pin was uploaded, and all that belongs to it.
+// only members for private data: a CID of which a pin was uploaded, and all that belongs to it. A CID
+// that an import has found in a public list is no secret, and so is not private.
 
 const (
 	// maxReached is how many links of private blocks a peer remembers. They are for requests that do
@@ -45,7 +46,12 @@ func (ft *Fetcher) isPrivate(ctx context.Context, k cid.Cid, known []pinset.Pin,
 		return true
 	}
 
-	isPrivate := slices.ContainsFunc(append(pins, known...), func(p pinset.Pin) bool { return ft.isPrivatePin(ctx, p, steps) })
+	pins = append(pins, known...)
+	if slices.ContainsFunc(pins, pinset.Pin.IsPublic) {
+		return false
+	}
+
+	isPrivate := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return ft.isPrivatePin(ctx, p, steps) })
 	if root, ok := ft.reached.Get(pinset.V1(k)); ok && !isPrivate {
 		isPrivate = ft.isPrivate(ctx, root, nil, steps-1)
 	}

@@ -126,7 +126,8 @@ func (s *Splitter) start(ctx context.Context, jobs *errgroup.Group, p pinset.Pin
 	// limited, so that the repair of a finished pin never waits for it.
 	isRunning := s.jobs[p.Key()] != nil
 	waitsForTurn := p.Manifest == "" && len(s.jobs) >= maxJobs
-	hasJustFailed := time.Now().Before(s.failures[p.Key()].retry)
+	last := s.failures[p.Key()]
+	hasJustFailed := time.Now().Before(last.retry) && last.pin.IsPublic() == p.IsPublic() // an import can have allowed a search since
 	if isRunning || waitsForTurn || hasJustFailed {
 		return
 	}

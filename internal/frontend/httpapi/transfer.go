@@ -75,6 +75,7 @@ type importReader struct {
 	recordBytes int
 	digest      pinset.ExportDigest
 	broken      bool // whether an invalid line was skipped, so that the digest of the pins cannot match
+	isPublic    bool // see api.ExportHead.IsPublic; false after an invalid line, which can be the beginning of another file
 	signed      bool
 }
 
@@ -101,6 +102,7 @@ func (r *importReader) lines() iter.Seq2[pinset.ImportLine, error] {
 
 func (r *importReader) invalidLine(text []byte, err error) pinset.ImportLine {
 	r.broken = true
+	r.isPublic = false
 	return pinset.ImportLine{Line: r.line, Text: string(text[:min(len(text), 200)]), Err: err}
 }
 
@@ -133,6 +135,7 @@ func (r *importReader) afterHead(text []byte, err error) (_ pinset.ImportLine, h
 	isComplete := r.export.RecordLines == 0
 	if err == nil && isComplete {
 		err = r.export.Verify(r.export.Head(), r.export.Signature)
+		r.isPublic = r.export.IsPublic()
 	}
 	if err != nil {
 		return r.invalidLine(text, err), true
@@ -155,7 +158,7 @@ func (r *importReader) pin(text []byte) pinset.ImportLine {
 			return r.invalidLine(text, err)
 		}
 	}
-	return pinset.ImportLine{Line: r.line, Text: p.CID.String(), Pin: p.Pin, Foreign: !r.fromPinfold, OldHolders: p.Allocations}
+	return pinset.ImportLine{Line: r.line, Text: p.CID.String(), Pin: p.Pin, Foreign: !r.fromPinfold, Public: r.isPublic, OldHolders: p.Allocations}
 }
 
 func (r *importReader) head(text []byte) error {

@@ -253,6 +253,9 @@ func Fetch(get Getter, k cid.Cid) error {
 func Read(get Getter, k cid.Cid) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		root, chunks, err := Index(get, k)
+		if root.Steward != "" { // only the root shows that a list is published, and an import gets only the lines
+			root.Head = bytes.Replace(root.Head, []byte(`"pinfold_export":`), []byte(`"published":true,"pinfold_export":`), 1)
+		}
 		if !yield(root.Head, err) || err != nil {
 			return
 		}
