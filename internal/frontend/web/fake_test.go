@@ -76,7 +76,7 @@ type archive struct {
 	removed   []overview.Item
 	rows      []lists.Row        // further rows of the list "art"
 	versions  []items.Version    // versions of every item
-	onlyFiles items.OnlyFiles    // of every version
+	questions []pinset.Question  // of every act
 	deleted   items.DeletedFiles // of every item
 	found     []items.Found      // by every search
 	diff      items.VersionDiff  // of every version
@@ -449,15 +449,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			{Peer: a.members[0].ID, Name: "study-pc", Freed: pinset.Amount{Copies: 1, Bytes: 2 * gb}, Erasure: pinset.Erased},
 			{Peer: a.members[1].ID, Name: "attic", Error: "offline"},
 		}})
-	case "POST /removed/restore":
-		for r.URL.Query().Get("by") == a.members[1].ID.String() && len(a.removed) > 0 {
-			lines = append(lines, map[string]any{"pin": a.move(a.removed[0].Pin.CID.String(), &a.removed, &a.items)})
-		}
-		for key := range strings.SplitSeq(r.URL.Query().Get("keys"), ",") {
-			if i := slices.IndexFunc(a.removed, func(it overview.Item) bool { return it.Pin.Key() == key }); i >= 0 {
-				lines = append(lines, map[string]any{"pin": a.move(a.removed[i].Pin.CID.String(), &a.removed, &a.items)})
-			}
-		}
+	case "POST /acts/plan", "POST /acts":
+		lines = a.answerAct(r)
 	case "GET /new-computers":
 		lines = append(lines, []rights.NewComputer{{ID: testPeer("attic"), Ref: "attic", Old: testPeer("dead"), Name: "attic", InvitedBy: "bilal-nas", MayAnswer: true}})
 	case "GET /replacement":
@@ -592,9 +585,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.tokens = append(a.tokens, api.MadeToken{Token: ask.Token, Text: "secret-" + ask.ID})
 		lines = append(lines, a.tokens[len(a.tokens)-1])
 	default:
-		if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/only") {
-			lines = append(lines, a.onlyFiles)
-		} else if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/deleted") {
+		if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/deleted") {
 			lines = append(lines, a.deleted)
 		} else if strings.HasPrefix(path, "GET /versions/") && strings.HasSuffix(path, "/diff") {
 			lines = append(lines, a.diff)
@@ -627,13 +618,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if id, found := strings.CutPrefix(path, "POST /pins/"); found {
 			for i, it := range a.items {
 				if it.Pin.CID.String() == id {
-					a.items[i].Pin.Name = r.URL.Query().Get("name")
+					a.items[i].Pin.Name = cmp.Or(r.URL.Query().Get("name"), it.Pin.Name)
 					lines = append(lines, a.items[i].Pin)
 				}
 			}
-		}
-		if id, found := strings.CutPrefix(path, "DELETE /pins/"); found {
-			lines = append(lines, a.move(id, &a.items, &a.removed))
 		}
 		if strings.HasPrefix(path, "DELETE /shares/") || strings.HasPrefix(path, "POST /clusters/") {
 			lines = append(lines, struct{}{})

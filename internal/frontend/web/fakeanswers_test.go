@@ -19,6 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/plan"
@@ -329,4 +330,41 @@ func (a *archive) plan(r *http.Request) plan.Plan {
 		p.Members = append(p.Members, plan.PlannedMember{Name: "joiner 1", Note: "joins", Lent: plan.BeforeAfter{After: give}, In: p.Moved, After: p.Moved})
 	}
 	return p
+}
+
+// answerAct plans or carries out an act. The tests of whole peers check its rules.
+func (a *archive) answerAct(r *http.Request) (lines []any) {
+	var act items.Act
+	_ = json.NewDecoder(r.Body).Decode(&act)
+	from, to := &a.items, &a.removed
+	if act.Action == items.Restore {
+		from, to = to, from
+	}
+
+	var plan items.Plan
+	for _, it := range slices.Clone(*from) {
+		id := it.Pin.CID.String()
+		i := slices.IndexFunc(act.Items, func(ref items.Ref) bool { return ref.Name == id })
+		if i < 0 && !slices.Contains(act.Removed.Keys, it.Pin.Key()) && act.Removed.By != a.members[1].ID {
+			continue
+		}
+
+		switch {
+		case r.URL.Path == items.PlanAct.Path:
+			plan.Pins = append(plan.Pins, it.Pin.Key())
+			continue
+		case act.Action == items.Rename:
+			a.items[slices.IndexFunc(a.items, func(o overview.Item) bool { return o.Pin.CID == it.Pin.CID })].Pin.Name = act.Name
+		default:
+			a.move(id, from, to)
+		}
+		a.requests = append(a.requests, fmt.Sprint(act.Action, " ", id, " ", it.Pin.Owner))
+		lines = append(lines, items.Done{Pin: api.Pin{Pin: it.Pin}, ItemStayed: i >= 0 && !act.Items[i].AllVersions})
+	}
+
+	if r.URL.Path == items.PlanAct.Path {
+		plan.Yes, plan.Questions = act.Yes, pinset.Unanswered(a.questions, act.Yes)
+		return []any{plan}
+	}
+	return lines
 }

@@ -132,7 +132,7 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	b.picture("folder-changed")
 	b.press("Undo")
 	b.sees("This is the newest version again")
-	if got := a.lastRequest(); !strings.Contains(got, "DELETE /pins/"+a.versions[3].Pin.CID.String()) {
+	if got := a.lastRequest(); !strings.Contains(got, "remove "+a.versions[3].Pin.CID.String()) {
 		t.Errorf("Undo has sent %s", got)
 	}
 

@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
@@ -80,11 +81,11 @@ var formUses = map[string]formUse{
 
 	"version-restore": {Page: "/web/items/OLD", Sends: "POST /versions/OLD/restore"},
 	"version-merge":   {Given: withConflict, Page: "/web/items/ITEM", Sends: "POST /versions/OLD/merge"},
-	"version-remove":  {Page: "/web/items/ITEM", Sends: "DELETE /pins/ITEM"},
+	"version-remove":  {Given: withOwnFiles, Page: "/web/items/ITEM", Sends: "POST /acts/plan .*remove.*ITEM", Status: 422},
 	"share-end":       {After: "share", Sends: "DELETE /shares/"},
 	"share":           {Page: "/web/items/OLD", Fill: fields{"path": "2019", "shows": "Always"}, Sends: "POST /shares.*2019.*latest"},
-	"item-change":     {Page: "/web/items/ITEM", Fill: fields{"name": "Fair"}, Sends: "POST /pins/ITEM.*name=Fair"},
-	"item-remove":     {Page: "/web/items/ITEM", Sends: "DELETE /pins/ITEM"},
+	"item-change":     {Page: "/web/items/ITEM", Fill: fields{"name": "Fair"}, Sends: "POST /acts .*rename.*ITEM.*Fair"},
+	"item-remove":     {Page: "/web/items/ITEM", Sends: "POST /acts .*remove.*ITEM"},
 	"folder-new":      {Page: "/web/items/ITEM", Fill: fields{"name": "Boats"}, Sends: "POST /folders/ITEM.*Boats"},
 	"picture-close":   {Given: withPicture, Page: "/web/items/" + testCID("sun.jpg").String()},
 	"folder-remove":   {Page: "/web/items/ITEM?file=2019", Sends: "DELETE /folders/ITEM.*2019"},
@@ -95,12 +96,13 @@ var formUses = map[string]formUse{
 	"file-close":      {Page: "/web/items/ITEM?file=2019/July/diary.txt"},
 
 	"items-search":   {Page: "/web/items", Fill: fields{"search": "lake"}, Shows: "1 to 1 of 1"},
-	"items-remove":   {Page: "/web/items", Fill: fields{"cid": "ITEM"}, Sends: "DELETE /pins/ITEM"},
+	"items-remove":   {Page: "/web/items", Fill: fields{"cid": "ITEM"}, Sends: "POST /acts .*remove.*ITEM"},
+	"act-anyway":     {After: "version-remove", Sends: "POST /acts .*remove.*ITEM.*own-files"},
 	"items-download": {Given: asKeeper, Page: "/web/items", Fill: fields{"cid": "ITEM"}, Sends: "GET /web/download.cid=ITEM"},
-	"items-restore":  {Given: withRemoved, Page: "/web/items?state=removed", Sends: "POST /removed/restore"},
+	"items-restore":  {Given: withRemoved, Page: "/web/items?state=removed", Sends: "POST /acts .*restore"},
 	"trash-empty":    {Given: withRemoved, Page: "/web/items?state=removed", Sends: "POST /trash/empty"},
 
-	"undo": {After: "items-remove", Sends: "POST /removed/restore"},
+	"undo": {After: "items-remove", Sends: "POST /acts .*restore"},
 
 	"list-force":   {After: "list-actions", Sends: "DELETE /lists/art.force=true"},
 	"list-actions": {Given: refusing("DELETE /lists/art"), Page: "/web/lists", Press: "remove", Sends: "DELETE /lists/art", Status: 422},
@@ -124,7 +126,7 @@ var formUses = map[string]formUse{
 
 	"mute":            {Given: withFinding("disk-reserve"), Page: "/web/computer", Sends: "POST /health/mutes/disk-reserve"},
 	"policy-undo":     {Given: withFinding(history.MassRemovalCode), Page: "/", Sends: "POST /policy.*replication"},
-	"removal-undo":    {Given: withRemoved, Page: "/", Sends: "POST /removed/restore.*by="},
+	"removal-undo":    {Given: withRemoved, Page: "/", Sends: `POST /acts .*restore.*"by"`},
 	"trash-accept":    {Given: withFinding(pinset.TrashRequestCode), Page: "/", Sends: "POST /trash/accept"},
 	"unlisted-pin":    {Given: withFinding(unlisted.Code), Page: "/", Sends: "POST /unlisted/pin"},
 	"unlisted-delete": {Given: withFinding(unlisted.Code), Page: "/", Sends: "POST /unlisted/delete"},
@@ -165,6 +167,10 @@ func withSource(a *archive) {
 	a.sources = []follow.Source{{Name: "docs", Kind: "name", State: follow.StateSafe}}
 }
 func withRemoved(a *archive) { a.removed, a.items = a.items[:massRemoval], a.items[massRemoval:] }
+
+func withOwnFiles(a *archive) {
+	a.questions = []pinset.Question{{Code: items.OwnFiles, Text: `version 2 of "Summer" goes, and no other version has "dog.jpg"`}}
+}
 
 func withPicture(a *archive) {
 	a.files[a.add("sun.jpg", 1000, time.Now()).Pin.CID.String()] = landscape(1)

@@ -100,7 +100,7 @@ func TestListPage(t *testing.T) {
 	})
 	expect("/web/items/"+row, "In the list", "it leaves the list")
 	path = "/web/items/remove"
-	if status, answer := post("application/x-www-form-urlencoded", "cid="+row); status >= 400 || !strings.Contains(a.lastRequest(), "owner=list%3Aart") {
+	if status, answer := post("application/x-www-form-urlencoded", "cid="+row); status >= 400 || !strings.Contains(a.lastRequest(), "list:art") {
 		t.Errorf("removing a row: status %d after %s:\n%s", status, a.lastRequest(), answer)
 	}
 

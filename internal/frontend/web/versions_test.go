@@ -54,14 +54,15 @@ func TestNewVersionIsRemovedLikeAnyOther(t *testing.T) {
 func TestPageAsksBeforeTheOnlyVersionOfAFileGoes(t *testing.T) {
 	a := harbourStreet()
 	a.versions = []items.Version{{Pin: a.items[11].Pin}, {Pin: a.items[10].Pin}}
-	a.onlyFiles = items.OnlyFiles{Paths: []string{"dog.jpg"}, Count: 1}
+	withOwnFiles(a)
 	b := open(t, a, "/web/items/"+a.items[10].Pin.CID.String(), desktop)
 	b.focus(`document.querySelector('[aria-label="Remove version 2"]')`)
 	b.do(keytest.Type(kb.Enter))
 	b.sees("dog.jpg")
 	b.expectError("422")
-	b.focus(`document.querySelector('[aria-label="Remove anyway: version 2"]')`)
-	b.do(keytest.Type(kb.Enter))
+	b.accessible()
+	b.picture("question")
+	b.press("Remove anyway")
 	b.sees("Removed version ")
 }
 
