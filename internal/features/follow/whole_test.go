@@ -61,7 +61,9 @@ func TestStoredSourceKeepsItsFilesAndCIDs(t *testing.T) {
 		t.Errorf("a scan gives %v, and a new request %v, want %v", scanned.Versions, added.Versions, first.Versions)
 	}
 
-	second := memberstest.Value(m.AddSource(m.ctx, SourceRequest{Source: dir, Name: "Second"}))
+	moved := filepath.Join(t.TempDir(), "Second") // the same path with another name would rename the item
+	memberstest.Must(t, 0, os.Rename(dir, moved))
+	second := memberstest.Value(m.AddSource(m.ctx, SourceRequest{Source: moved}))
 	if !m.has(second, ".mail") || m.fileIn(second, "a") == m.fileIn(first, "a") {
 		t.Error("a new source lacks the hidden file, or has the old layout")
 	}

@@ -19,7 +19,7 @@ import (
 // A new endpoint must not show the pins of other owners because somebody forgot a filter.
 func TestOwnersNeedAnEndpointThatAdmitsThem(t *testing.T) {
 	for _, forOwners := range []bool{false, true} {
-		e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new", Scope: pinset.ScopeRead, ForOwners: forOwners}
+		e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new", BeforePinset: true, Scope: pinset.ScopeRead, ForOwners: forOwners}
 		s, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{api.Answer(e, func(context.Context) (string, error) { return "pins", nil })}})
 		if err != nil {
 			t.Fatal(err)
@@ -39,7 +39,7 @@ func TestOwnersNeedAnEndpointThatAdmitsThem(t *testing.T) {
 
 // A route without a scope needs no token, which must not happen by accident.
 func TestEndpointNeedsAScope(t *testing.T) {
-	e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new"}
+	e := api.Endpoint[api.None, string]{Method: "GET", Path: "/new", BeforePinset: true}
 	if _, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{api.Answer(e, func(context.Context) (string, error) { return "secret", nil })}}); err == nil {
 		t.Error("the server accepts an endpoint that everybody can use")
 	}
@@ -63,7 +63,7 @@ func TestNameInThePath(t *testing.T) {
 	type byName struct {
 		Name string `path:"name"`
 	}
-	e := api.Endpoint[byName, string]{Method: "GET", Path: "/new/{name...}", Scope: pinset.ScopeRead}
+	e := api.Endpoint[byName, string]{Method: "GET", Path: "/new/{name...}", BeforePinset: true, Scope: pinset.ScopeRead}
 	echo := api.Handle(e, func(_ context.Context, in byName) (string, error) { return in.Name, nil })
 	s, err := New(Config{}, Deps{Authorise: grants, Routes: []api.Route{echo}})
 	if err != nil {
@@ -98,7 +98,7 @@ func TestWatchersShareOneBudget(t *testing.T) {
 	}
 	s, err := New(Config{}, Deps{Daemon: newFake(), Routes: []api.Route{
 		api.HandleStream(api.Stream[api.None, string](api.Watch), func(ctx context.Context, _ api.None) iter.Seq2[string, error] { return stay(ctx, true) }),
-		api.HandleStream(api.Stream[query, string]{Method: "GET", Path: "/new", Scope: pinset.ScopeRead},
+		api.HandleStream(api.Stream[query, string]{Method: "GET", Path: "/new", BeforePinset: true, Scope: pinset.ScopeRead},
 			func(ctx context.Context, q query) iter.Seq2[string, error] { return stay(ctx, q.Follow) }),
 	}})
 	if err != nil {
