@@ -6,8 +6,8 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 )
 
-func loseFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "force", Usage: "go on even if those who lose their place have the only copy of an item"}
+func loseFlag(to *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "force", Usage: "go on even if those who lose their place have the only copy of an item", Destination: to}
 }
 
 // printCosts says what a change of the steward costs. It refuses nothing, because such a change

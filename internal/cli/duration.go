@@ -11,7 +11,7 @@ import (
 
 // durationFlag returns an option that accepts times such as 7d. cli.Context.Duration reads it.
 func durationFlag(name string, value time.Duration, usage string) *cli.GenericFlag {
-	return &cli.GenericFlag{Name: name, Value: &durationValue{value}, DefaultText: pinset.FormatDuration(value), Usage: usage}
+	return &cli.GenericFlag{Name: name, Value: &durationValue{&value}, DefaultText: pinset.FormatDuration(value), Usage: usage}
 }
 
 // optionalDurationFlag is like durationFlag for an option without a value of its own.
@@ -22,16 +22,16 @@ func optionalDurationFlag(name, otherwise, usage string) *cli.GenericFlag {
 	return f
 }
 
-type durationValue struct{ d time.Duration }
+type durationValue struct{ d *time.Duration }
 
 func (v *durationValue) Set(text string) (err error) {
-	if v.d, err = pinset.ParseDuration(text); err != nil {
+	if *v.d, err = pinset.ParseDuration(text); err != nil {
 		return pinset.Invalid("want a time such as 15m, 12h or 7d") // the caller adds the text
 	}
 	return nil
 }
 
-func (v *durationValue) Get() any { return v.d }
+func (v *durationValue) Get() any { return *v.d }
 
 func (v *durationValue) String() string {
 	return v.d.String() // in Go's format, because cli.Context.Duration parses it

@@ -15,6 +15,7 @@ import (
 )
 
 func evictCommand() *cli.Command {
+	change := rights.Change{Action: rights.Evict}
 	return &cli.Command{
 		Name: "evict", Usage: "remove a member from the cluster (admins only)", ArgsUsage: "NAME",
 		Description: "This is final. The member's key is banned, its invites and the one that it came\n" +
@@ -25,13 +26,16 @@ func evictCommand() *cli.Command {
 			"them by themselves, and let them return. To keep such a member out, or one\n" +
 			"that has left, evict it.\n\nExample: pinfold peers evict bob",
 		Flags: []cli.Flag{
-			loseFlag(), sinceFlag("the member"), guestsFlag(), yesFlag("do not ask; without a terminal, needed only to close a shared secret"),
+			loseFlag(&change.Force), sinceFlag(&change.Since, "the member"), guestsFlag(&change.Guests),
+			yesFlag("do not ask; without a terminal, needed only to close a shared secret"),
 		},
-		Action: onMember(evict),
+		Action: onMember(func(c *cli.Context, running *restclient.Client, id peer.ID) error {
+			return evict(c, running, id, change)
+		}),
 	}
 }
 
-func evict(c *cli.Context, running *restclient.Client, id peer.ID) error {
+func evict(c *cli.Context, running *restclient.Client, id peer.ID, change rights.Change) error {
 	name := c.Args().First()
 	if self, err := running.Self(c.Context); err == nil && self.ID == id {
 		return pinset.Invalid("evict %s: that is this computer", name).WithHint("pinfold leave")
@@ -43,7 +47,8 @@ func evict(c *cli.Context, running *restclient.Client, id peer.ID) error {
 	}
 
 	shares, _ := restclient.Get(c.Context, running, gateway.ListShares) // only for the message
-	done, err := changeRights(c, running, rights.Change{Action: rights.Evict, Member: id})
+	change.Member = id
+	done, err := changeRights(c, running, change)
 	if err != nil {
 		return err
 	}

@@ -272,6 +272,7 @@ func drainCommand() *cli.Command {
 }
 
 func roleCommand() *cli.Command {
+	change := rights.Change{Action: rights.GiveRole}
 	return &cli.Command{
 		Name: "role", Usage: "change what a member may do (admins only)", ArgsUsage: "NAME ROLE",
 		Description: "Roles:\n" +
@@ -283,14 +284,14 @@ func roleCommand() *cli.Command {
 			"             (writers=list)\n\n" +
 			"Only the steward can change who is an admin; see `pinfold steward`.\n\n" +
 			"Example: pinfold peers role bob writer",
-		Flags: []cli.Flag{sinceFlag("the member"), guestsFlag(), loseFlag(), yesFlag("agree that changes of a former admin count again")},
+		Flags: []cli.Flag{sinceFlag(&change.Since, "the member"), guestsFlag(&change.Guests), loseFlag(&change.Force), yesFlag("agree that changes of a former admin count again")},
 		Action: onMember(func(c *cli.Context, running *restclient.Client, id peer.ID) error {
-			name, role := c.Args().Get(0), c.Args().Get(1)
-			done, err := changeRights(c, running, rights.Change{Action: rights.GiveRole, Member: id, Role: role})
+			change.Member, change.Role = id, c.Args().Get(1)
+			done, err := changeRights(c, running, change)
 			if err != nil {
 				return err
 			}
-			return done.print(c, fmt.Sprintf("%s now has the role %s.", name, role))
+			return done.print(c, fmt.Sprintf("%s now has the role %s.", c.Args().First(), change.Role))
 		}),
 	}
 }

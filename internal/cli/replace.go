@@ -26,7 +26,7 @@ func replaceCommand() *cli.Command {
 			"copies, and becomes a confirmed member. The other members keep what they have\n" +
 			"if NEW lends as much disk space as NAME.\n\n" +
 			"Example: pinfold peers replace alice\nExample: pinfold peers replace old-nas new-nas",
-		Flags:  []cli.Flag{loseFlag(), yesFlag("do not ask")},
+		Flags:  []cli.Flag{loseFlag(nil), yesFlag("do not ask")},
 		Action: withPeer(replace),
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,25 +19,24 @@ func yesFlag(usage string) cli.Flag {
 	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: usage}
 }
 
-func guestsFlag() cli.Flag {
-	return &cli.StringFlag{Name: "guests", Usage: "`keep|drop` the guests who would lose their place", DefaultText: "ask"}
+func guestsFlag(to *string) cli.Flag {
+	return &cli.StringFlag{Name: "guests", Usage: "`keep|drop` the guests who would lose their place", DefaultText: "ask", Destination: to}
 }
 
-func sinceFlag(whose string) cli.Flag {
-	return optionalDurationFlag("since", "undo nothing", "undo the changes of rights and the removals by "+whose+" in this `TIME`, as in 2d")
+func sinceFlag(to *time.Duration, whose string) cli.Flag {
+	usage := "undo the changes of rights and the removals by " + whose + " in this `TIME`, as in 2d"
+	return &cli.GenericFlag{Name: "since", Value: &durationValue{to}, DefaultText: "undo nothing", Usage: usage}
 }
 
 // changed is a change of rights that has been made.
 type changed struct {
 	Done bool `json:"done"`
 	rights.Outcome
-	Restored uint64   `json:"restored,omitempty"` // number of pins that --since has brought back
-	Warnings []string `json:"warnings"`
 }
 
 // changeRights asks the questions that a change raises, says what it costs, and makes it.
 func changeRights(c *cli.Context, running *restclient.Client, change rights.Change) (changed, error) {
-	change = withAnswers(c, change)
+	change.Revive = c.Bool("yes")
 	plan, err := planWithGuests(c, running, &change)
 	if err != nil {
 		return changed{}, err
@@ -82,52 +80,14 @@ func planWithGuests(c *cli.Context, running *restclient.Client, change *rights.C
 	return dryRun(c, running, *change)
 }
 
-// withAnswers adds the options of the command to a change.
-func withAnswers(c *cli.Context, change rights.Change) rights.Change {
-	change.Since = c.Duration("since")
-	change.Guests = c.String("guests")
-	change.Revive = c.Bool("yes")
-	change.Force = c.Bool("force")
-	return change
-}
-
 func dryRun(c *cli.Context, running *restclient.Client, change rights.Change) (rights.Outcome, error) {
 	change.DryRun = true
 	return restclient.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
 }
 
-// commitChange makes a change, and brings back the pins that Change.Since covers.
 func commitChange(c *cli.Context, running *restclient.Client, change rights.Change) (changed, error) {
-	from := time.Now().Add(-change.Since).Truncate(time.Second)
 	outcome, err := restclient.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
-	if err != nil {
-		return changed{}, err
-	}
-	out := changed{Done: true, Outcome: outcome, Warnings: []string{}}
-	for _, id := range outcome.Undone {
-		out.restore(c, running, id, from)
-	}
-	return out, nil
-}
-
-// restore brings back the pins that a key has removed. The rights have changed even if that fails.
-func (r *changed) restore(c *cli.Context, running *restclient.Client, by peer.ID, from time.Time) {
-	query := history.RestoreQuery{Query: history.Query{By: by, Since: from}}
-	missing := 0
-	n, err := forEach(restclient.Stream(c.Context, running, history.Restore, query), func(pin history.Restored) error {
-		if pin.Missing {
-			missing++
-		}
-		return nil
-	})
-
-	r.Restored += uint64(n)
-	if missing > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: pinfold status --filter short", count(missing, "restored item")))
-	}
-	if err != nil {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot bring back the removed items: %v. Try again: %s", err, pinset.DoPinRestore.With("--by", by, "--since", from.UTC().Format(time.RFC3339))))
-	}
+	return changed{Done: err == nil, Outcome: outcome}, err
 }
 
 // print prints the result of a change after a text that says what the user has asked for.

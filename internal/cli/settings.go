@@ -97,6 +97,7 @@ func policyKeyError(key string) *pinset.Error {
 }
 
 func policyCommand() *cli.Command {
+	change := rights.Change{Action: rights.ChangePolicy}
 	return &cli.Command{
 		Name: "policy", Usage: "show or change the replication factor and other rules",
 		Subcommands: []*cli.Command{{
@@ -107,34 +108,34 @@ func policyCommand() *cli.Command {
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n" +
 				"KEY VALUE works like KEY=VALUE. For this computer, see `pinfold config set`.\n\n" +
 				"Example: pinfold policy set replication=2..3 grace=2d",
-			Flags:  []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag(), loseFlag()},
-			Action: setPolicy,
+			Flags:  []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag(&change.Guests), loseFlag(&change.Force)},
+			Action: func(c *cli.Context) error { return setPolicy(c, change) },
 		}},
 	}
 }
 
-func setPolicy(c *cli.Context) error {
+func setPolicy(c *cli.Context, change rights.Change) error {
 	given, err := parseAssignments(c.Args().Slice())
 	if err != nil {
 		return err
 	}
 
-	changes := map[string]string{}
+	change.Policy = map[string]string{}
 	for _, a := range given {
 		if config.CheckKey(a.key) == nil {
 			return pinset.Invalid("%s is a setting of this computer, and not part of the cluster's policy", a.key).WithHint("%s", pinset.DoConfigSet.With(a))
 		}
-		changes[a.key] = a.value
+		change.Policy[a.key] = a.value
 	}
 
 	running, err := connect(c)
 	if err != nil {
 		return err
 	}
-	if err := confirmPublic(c, running, changes); err != nil {
+	if err := confirmPublic(c, running, change.Policy); err != nil {
 		return err
 	}
-	if _, err := changeRights(c, running, rights.Change{Action: rights.ChangePolicy, Policy: changes}); err != nil {
+	if _, err := changeRights(c, running, change); err != nil {
 		return err
 	}
 
@@ -145,7 +146,7 @@ func setPolicy(c *cli.Context) error {
 	return show(c, rules, func(c *cli.Context, rules []pinset.Rule) {
 		text := "The policy is saved"
 		for _, r := range rules {
-			if _, changed := changes[r.Key]; changed {
+			if _, changed := change.Policy[r.Key]; changed {
 				text += fmt.Sprintf("; %s is %s", r.Key, readableValue(r.Value))
 			}
 		}

@@ -15,6 +15,7 @@ import (
 )
 
 func stewardCommand() *cli.Command {
+	claim := rights.Change{Action: rights.ClaimSteward}
 	return &cli.Command{
 		Name: "steward", Usage: "show or change who appoints the admins",
 		Description: "One admin, the steward, says who the other admins are. At first, that is the\n" +
@@ -37,10 +38,10 @@ func stewardCommand() *cli.Command {
 				"its computer gets no changes from yours. So talk to the others first.\n\n" +
 				"If the key was stolen, give a time that begins before the theft.\n\nExample: pinfold steward claim --since 2d",
 			Flags: []cli.Flag{
-				sinceFlag("the steward's key"), guestsFlag(), yesFlag("do not ask; without --old, evict the old steward"),
+				sinceFlag(&claim.Since, "the steward's key"), guestsFlag(&claim.Guests), yesFlag("do not ask; without --old, evict the old steward"),
 				&cli.StringFlag{Name: "old", Usage: "`evict|writer`: what becomes of the old steward", DefaultText: "ask"},
 			},
-			Action: withPeer(claimSteward),
+			Action: withPeer(func(c *cli.Context, running *restclient.Client) error { return claimSteward(c, running, claim) }),
 		}, {
 			Name: "accept", Usage: "obey a member who has claimed the role", ArgsUsage: "NAME",
 			Description: "The new steward can evict anybody. Accept only if you have heard of the claim\n" +
@@ -113,13 +114,13 @@ func giveSteward(c *cli.Context, running *restclient.Client, id peer.ID) error {
 	return done.print(c, "You have handed over to "+c.Args().First()+", and stay an admin.")
 }
 
-func claimSteward(c *cli.Context, running *restclient.Client) error {
+func claimSteward(c *cli.Context, running *restclient.Client, change rights.Change) error {
 	old, err := restclient.Get(c.Context, running, rights.GetSteward)
 	if err != nil {
 		return err
 	}
 
-	change := withAnswers(c, rights.Change{Action: rights.ClaimSteward, Alone: c.Bool("yes")})
+	change.Alone, change.Revive = c.Bool("yes"), c.Bool("yes")
 	if change.Role, err = roleOfOldSteward(c, old); err != nil {
 		return err
 	}

@@ -210,6 +210,8 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 
 	l.late.bindCore(l)
 
+	r := l.rights
+	jobs := rights.Handlers{Roles: restoringRoles{r.Roles, l}, Stewardship: r.Stewardship, Inviter: r.Inviter, Secret: r.Secret, Drainer: r.Drainer, Newcomers: r.Newcomers}
 	changes, duties := l.state.SubscribeRecords(), l.state.SubscribeRecords()
 	l.components = []component{
 		{name: "state", health: l.state.Health, isVital: true},
@@ -231,7 +233,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "return", run: func(ctx context.Context) error { return l.timedState.returning.Run(ctx, l.network) }, health: l.timedState.returning.Health},
 		{name: "member record", run: func(ctx context.Context) error { return l.record.Run(ctx, changes, l.network.Peers) }},
 		{name: "members", run: ms.Run, routes: members.Routes(ms), health: ms.Health, metrics: ms.Metrics()},
-		{name: "rights", run: func(ctx context.Context) error { return l.rights.Duties.Run(ctx, duties) }, routes: l.rights.Routes(), health: l.rights.Checker.Health},
+		{name: "rights", run: func(ctx context.Context) error { return l.rights.Duties.Run(ctx, duties) }, routes: jobs.Routes(), health: l.rights.Checker.Health},
 		{name: "fetch", run: l.fetcher.Run, health: l.fetcher.Health},
 		{name: "repair", run: l.repair.Run, health: l.repair.Health},
 		{name: "status", run: l.reporter.Run, health: l.reporter.Health, isVital: true},

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"sync/atomic"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
@@ -196,6 +198,47 @@ func (lb *lateBindings) secretInvite(asker peer.ID, own []ma.Multiaddr) (identit
 
 func (lb *lateBindings) onlyOn(ctx context.Context, leavers []peer.ID) (pinset.OnlyCopies, error) {
 	return lb.core.Load().reporter.OnlyOn(ctx, leavers)
+}
+
+// A change of rights can bring back removed pins. The history, which knows them, needs package rights.
+
+type restoringRoles struct {
+	*rights.Roles
+	core *coreLayer
+}
+
+func (r restoringRoles) Change(ctx context.Context, c rights.Change) (rights.Outcome, error) {
+	from := time.Now().Add(-c.Since).Truncate(time.Second)
+	out, err := r.Roles.Change(ctx, c)
+	if err != nil || c.DryRun {
+		return out, err
+	}
+
+	// The rights have changed, so a client that hangs up must not leave half of the pins removed.
+	ctx = context.WithoutCancel(ctx)
+	missing := 0
+	for _, by := range out.Undone {
+		failure := r.core.state.CheckPinset() // without the pinset, this peer misses removals
+		for pin, err := range r.core.late.history.Restore(ctx, history.RemovedFilter{By: by, Since: from}) {
+			if err != nil {
+				failure = err
+				break
+			}
+			out.Restored++
+			if pin.Missing {
+				missing++
+			}
+		}
+		if failure != nil {
+			again := pinset.DoPinRestore.With("--by", by, "--since", from.UTC().Format(time.RFC3339))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("cannot bring back the removed items: %v. Try again: %s", failure, again))
+		}
+	}
+	if missing > 0 {
+		items := english.Plural(missing, "restored item", "")
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the members that are online lack the data of %s. To see them: %s", items, pinset.DoStatusFilterShort.With()))
+	}
+	return out, nil
 }
 
 // The reporter, the volunteer and the events ask the history for removed pins and late changes. The history writes

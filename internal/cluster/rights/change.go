@@ -66,7 +66,7 @@ type Outcome struct {
 	Changes []string       `json:"changes"`           // one sentence for each difference, such as "bob is evicted"
 	Guests  []Guest        `json:"guests,omitempty"`  // guests who lose their entitlement, unless they are kept
 	Revived []string       `json:"revived,omitempty"` // a former admin's changes that count again, as commands
-	Undone  []peer.ID      `json:"undone,omitempty"`  // keys whose changes `since` undoes; the client should restore the pins that they have removed in that time
+	Undone  []peer.ID      `json:"undone,omitempty"`  // keys whose changes `since` undoes; the pins that they have removed in that time come back
 	Leaving []Leaver       `json:"leaving,omitempty"` // who loses its entitlement, with the guests only if they are dropped
 	Loss    string         `json:"loss,omitempty"`    // only in a dry run: which items can be lost with these members
 	Instead pinset.Todo    `json:"instead,omitzero"`  // what to do about Loss
@@ -77,6 +77,9 @@ type Outcome struct {
 	Unreached    []string `json:"unreached,omitempty"`     // for a claim: the other members, if this peer has reached none of them
 	NewComputer  string   `json:"new_computer,omitempty"`  // set if `since` hits a computer that has replaced another: what the client should ask first
 	ClosesSecret bool     `json:"closes_secret,omitempty"` // whether a shared secret is closed for good
+
+	Restored uint64   `json:"restored,omitempty"` // number of removed pins that `since` has brought back
+	Warnings []string `json:"warnings"`           // what has gone wrong with these pins; the rights have changed anyway
 }
 
 // Refusal returns the error with which a change that has a Loss is refused.

@@ -11,7 +11,9 @@ import (
 )
 
 func TestNoTokenCanVouch(t *testing.T) {
-	for _, r := range newRig(t, 1).Peers[0].Routes() {
+	p := newRig(t, 1).Peers[0]
+	jobs := rights.Handlers{Roles: p.Roles, Stewardship: p.Stewardship, Inviter: p.Inviter, Secret: p.Rights.Secret, Drainer: p.Drainer, Newcomers: p.Newcomers}
+	for _, r := range jobs.Routes() {
 		if r.Path != rights.Vouch.Path {
 			continue
 		}

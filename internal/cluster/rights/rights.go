@@ -10,7 +10,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -114,11 +113,6 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*Rights, error) 
 
 func storeError(err error) error {
 	return pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
-}
-
-// Routes returns the endpoints of the jobs with their handlers.
-func (r *Rights) Routes() []api.Route {
-	return Handlers{Roles: r.Roles, Stewardship: r.Stewardship, Inviter: r.Inviter, Secret: r.Secret, Drainer: r.Drainer, Newcomers: r.Newcomers}.Routes()
 }
 
 // State is the replicated state. Its errors have a pinset.Kind.

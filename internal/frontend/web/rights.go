@@ -4,13 +4,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -155,7 +153,6 @@ func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	from := time.Now().Add(-change.Since).Truncate(time.Second)
 	out, err := s.changeRights(r, change)
 	if err != nil {
 		return nil, err
@@ -163,23 +160,11 @@ func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 	if change.Action == rights.ClaimSteward {
 		s.claimInvite.Store(out.Invite)
 	}
-	if err := s.restoreRemovedBy(r, out.Undone, from); err != nil {
-		return &notice{Text: "You are the steward, but must restore the removed items yourself: " + err.Error()}, nil
+	if len(out.Warnings) > 0 {
+		return &notice{Text: "You are the steward, but " + strings.Join(out.Warnings, "; ")}, nil
 	}
 	if len(out.Notes) > 0 {
 		return &notice{Text: sentence(out.Notes[0])}, nil
 	}
 	return &notice{Text: "The cluster has a new steward"}, nil
-}
-
-// restoreRemovedBy brings back the items that some keys have removed since a time.
-func (s *Server) restoreRemovedBy(r *http.Request, keys []peer.ID, from time.Time) error {
-	for _, id := range keys {
-		for _, err := range restclient.Stream(r.Context(), s.API, history.Restore, history.RestoreQuery{Query: history.Query{By: id, Since: from}}) {
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
