@@ -15,7 +15,7 @@ var (
 	JoinCluster = Endpoint[Body[Join], Joined]{Method: "POST", Path: "/cluster/join", Scope: pinset.ScopeAdmin,
 		Doc: "Join a cluster. It replaces the current one if that has no items and no other members, and pinfold then restarts. Otherwise the program runs it next to the others."}
 	LeaveCluster = Endpoint[LeaveQuery, pinset.LeaveResult]{Method: "POST", Path: "/cluster/leave", Scope: pinset.ScopeAdmin,
-		Doc: "Leave the cluster. pinfold then exits."}
+		Doc: "Leave the cluster. pinfold then exits. It refuses while the others need its copies, and for each other reason that a dry run names in refusal."}
 	GetWork = Endpoint[None, []pinset.Work]{Method: "GET", Path: "/progress", Scope: pinset.ScopeRead,
 		Doc: "Show how far the running scans, verifications and garbage collections of this computer are, and for whom its downloads wait."}
 	GetQueue = Endpoint[QueueQuery, pinset.Queue]{Method: "GET", Path: "/queue", Scope: pinset.ScopeRead, ForOwners: true,
@@ -66,6 +66,10 @@ type ConfigChanged struct {
 type LeaveQuery struct {
 	DryRun    bool `query:"dry-run"`    // change nothing, and return what would happen
 	KeepTrash bool `query:"keep-trash"` // leave the data of removed pins on the IPFS node; for a request with a token, this is always so
+	Force     bool `query:"force"`      // leave even if the others need copies or pins from this computer, or if they or its new computer are offline
+
+	Ask bool                  `query:"ask"` // a person can be asked, so refuse while a question of the dry run is not in yes; otherwise a script passes them
+	Yes []pinset.QuestionCode `query:"yes"` // codes of the questions that were answered with yes, separated by commas
 }
 
 // QueueQuery contains the parameters of GetQueue.

@@ -98,6 +98,7 @@ const (
 	ErrIPNSAddress Cause = "ipns-address" // an IPNS address stands where a CID must
 	ErrJoinLater   Cause = "join-later"   // no member who can let a newcomer in is online
 	ErrMassRemoval Cause = "mass-removal" // a removal would exceed the policy mass_removal; it has KindRefused
+	ErrStillNeeded Cause = "still-needed" // a peer may not leave, because the cluster needs what it has; it has KindRefused
 )
 
 func (c Cause) Error() string { return string(c) }
@@ -181,6 +182,9 @@ var ErrRecursive = errors.New("the pin is recursive")
 func HTTPStatus(err error) int {
 	if errors.Is(err, ErrMassRemoval) {
 		return 429 // nothing is full, and the request works again later
+	}
+	if errors.Is(err, ErrStillNeeded) {
+		return 409
 	}
 	return KindOf(err).Info().HTTP
 }

@@ -32,6 +32,7 @@ type LeaveResult struct {
 	Unpinned  Amount    `json:"unpinned"`            // copies that the peer unpins, because enough other members hold the data or the cluster no longer needs it
 	Needed    Amount    `json:"needed"`              // copies that stay pinned, because too few other members hold them
 	Claimed   Amount    `json:"claimed"`             // copies that stay pinned, because another cluster that this peer has left still needs them
+	Short     Amount    `json:"short"`               // copies whose items would stay below their minimum, because too few members remain
 	Owned     uint64    `json:"owned"`               // number of CIDs that stay pinned, because the owner of the IPFS node has pinned them
 	Examples  []string  `json:"examples"`            // CIDs of the copies that Needed counts, at most MaxLeaveExamples
 	WaitsFor  []peer.ID `json:"waits_for,omitempty"` // members that should hold the copies that Needed counts, and have not confirmed that they do
@@ -40,9 +41,16 @@ type LeaveResult struct {
 	Todo                // how the user can also unpin the copies that the cluster still needs
 	NodeError string    `json:"node_error,omitempty"` // error of the IPFS node, or ""; after an error, the daemon unpins the copies at its next start
 
-	Refusal      string `json:"refusal,omitempty"`       // why the peer should not leave now even if nobody needs its copies, and what to do about that
-	ClosesSecret bool   `json:"closes_secret,omitempty"` // whether leaving closes the shared secret, because this peer has opened it and is still an admin
+	Obstacle     Todo       `json:"obstacle,omitzero"`       // what the copies that Needed counts wait for
+	Refusal      string     `json:"refusal,omitempty"`       // only in a dry run: why the peer would refuse to leave
+	Instead      Todo       `json:"instead,omitzero"`        // what to do about Refusal
+	Questions    []Question `json:"questions,omitempty"`     // what a person must agree to
+	Announced    bool       `json:"announced"`               // false if there are other members, and none is online to hear that the peer leaves
+	ClosesSecret bool       `json:"closes_secret,omitempty"` // whether leaving closes the shared secret, because this peer has opened it and is still an admin
 }
+
+// TooFewMembers is the question that is due if a LeaveResult has Short copies.
+const TooFewMembers QuestionCode = "too-few-members"
 
 // Add increases the number of copies by one, and the number of bytes by the given size.
 func (a *Amount) Add(bytes uint64) {

@@ -76,12 +76,12 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			}
 
 			left, err := p.PreviewLeave(t.Context())
-			if err == nil && left.Needed.Copies > 0 {
-				err = fmt.Errorf("the others still need %d items", left.Needed.Copies)
+			if err == nil && left.Refusal != "" {
+				err = fmt.Errorf("it cannot leave: %s", left.Refusal)
 			}
 			return err
 		})
-		if _, err := p.Leave(t.Context()); err != nil {
+		if _, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -262,7 +261,10 @@ func alreadyMember(c *cli.Context, options daemon.Options, dir datadir.Dir, clus
 	return wrap(fmt.Sprintf("this computer is already in cluster %q; the addresses from the invite were saved", cluster), 0)
 }
 
+type leaveOptions struct{ force, yes bool }
+
 func leaveCommand() *cli.Command {
+	var o leaveOptions
 	return &cli.Command{
 		Name:  "leave",
 		Usage: "leave the cluster",
@@ -270,48 +272,26 @@ func leaveCommand() *cli.Command {
 			"other members have the data. Your own pins stay.\n\n" +
 			"If other members still need your data, this command tells you and does nothing.\n" +
 			"Then run `pinfold drain`, and try again a little later.",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "leave even if others still need your data, or if no other member is online"}},
-		Action: withPeer(leave),
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "force", Usage: "leave even if others still need your data, or if they or your new computer are offline", Destination: &o.force},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask if too few members would remain", Destination: &o.yes},
+		},
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error { return leave(c, running, o) }),
 	}
 }
 
-func leave(c *cli.Context, running *restclient.Client) error {
-	self, err := running.Self(c.Context)
-	if err != nil {
-		return err
-	}
-
-	members, err := forEach(running.Peers(c.Context), func(pinset.Peer) error { return nil })
-	if err != nil {
-		return err
-	}
-
-	announced := len(self.Peers) > 1 || members <= 1
-	if self.State != "left" && members > 1 && !c.Bool("force") {
-		if !announced {
-			return pinset.Errorf(pinset.KindUnavailable, "cannot leave: no other member is online, so nobody would know").
-				WithHint("try again later, or leave anyway: pinfold leave --force")
-		}
-		preview, err := running.PreviewLeave(c.Context)
+func leave(c *cli.Context, running *restclient.Client, o leaveOptions) error {
+	removed := wasRemoved(c, running)
+	query := api.LeaveQuery{Force: o.force, Ask: !o.yes && asker(c) != nil}
+	if query.Ask {
+		plan, err := restclient.Call(c.Context, running, api.LeaveCluster, api.LeaveQuery{DryRun: true, Force: o.force})
 		if err != nil {
 			return err
 		}
-		if n := preview.Needed; n.Copies > 0 {
-			first := pinset.Advise("run %q and wait", pinset.DoDrain)
-			if self.State == "draining" {
-				first = pinset.Advise("run %q to see what they wait for", pinset.DoStatus)
+		for _, q := range plan.Questions { // the peer refuses unless all get a yes
+			if plan.Refusal == "" && agrees(c, "If you leave, "+q.Text+". Leave anyway?") {
+				query.Yes = append(query.Yes, q.Code)
 			}
-			return pinset.Errorf(pinset.KindRefused, "cannot leave yet: other members still need %s (%s) from this computer%s", count(n.Copies, "copy"), pinset.FormatSize(n.Bytes), waitsFor(preview, namesOf(c, running))).
-				WithHint("%s, or leave anyway: %s", first, pinset.DoLeaveForce)
-		}
-	}
-	if self.State == "left" && !c.Bool("force") {
-		_, findings, err := running.Health(c.Context)
-		if err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "unshared-pins" }); i >= 0 {
-			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: %s", findings[i].Todo, pinset.DoLeaveForce)
 		}
 	}
 
@@ -320,7 +300,7 @@ func leave(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 
-	result, err := running.Leave(c.Context)
+	result, err := restclient.Call(c.Context, running, api.LeaveCluster, query)
 	if err != nil {
 		return err
 	}
@@ -332,18 +312,17 @@ func leave(c *cli.Context, running *restclient.Client) error {
 		ended = dir.AwaitEnd(ctx) == nil
 	}
 
-	return show(c, leaveReply{Left: true, Announced: announced, Ended: ended, Others: len(dir.Clusters()) > 0 && ended && c.String("api") == "", LeaveResult: result}, func(c *cli.Context, r leaveReply) {
+	return show(c, leaveReply{Left: true, Ended: ended, Others: len(dir.Clusters()) > 0 && ended && c.String("api") == "", LeaveResult: result}, func(c *cli.Context, r leaveReply) {
 		var text strings.Builder
-		printLeft(&text, r, self.State == "left")
+		printLeft(&text, r, removed)
 		fmt.Fprint(c.App.Writer, inCluster(c.App, text.String()))
 	})
 }
 
 type leaveReply struct {
-	Left      bool `json:"left"`
-	Announced bool `json:"announced"` // true if another member was online and knows that this peer has left
-	Ended     bool `json:"ended"`     // true if the daemon has exited
-	Others    bool `json:"others"`    // true if the computer is still in other clusters
+	Left   bool `json:"left"`
+	Ended  bool `json:"ended"`  // true if the daemon has exited
+	Others bool `json:"others"` // true if the computer is still in other clusters
 	pinset.LeaveResult
 }
 

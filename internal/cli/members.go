@@ -264,7 +264,7 @@ func drainCommand() *cli.Command {
 
 			text := inCluster(c.App, "This computer hands over its data. `pinfold status` shows when you can leave.")
 			if preview, err := running.PreviewLeave(c.Context); err == nil && preview.Needed.Copies > 0 { // the drain has begun even if this fails
-				text += "\nNow " + inCluster(c.App, draining(preview, overview.Affected{}, namesOf(c, running)))
+				text += "\nNow " + inCluster(c.App, draining(preview, overview.Affected{}))
 			}
 			return text, nil
 		}),

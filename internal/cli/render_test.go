@@ -220,11 +220,11 @@ func TestQueueCountsSearchesSeparately(t *testing.T) {
 }
 
 func TestDraining(t *testing.T) {
-	contains(t, "done", draining(pinset.LeaveResult{}, overview.Affected{}, nil), "you can leave now (pinfold leave)")
-	contains(t, "with the secret", draining(pinset.LeaveResult{ClosesSecret: true}, overview.Affected{}, nil), "would close the shared secret")
-	contains(t, "refused", draining(pinset.LeaveResult{Refusal: "ann is the steward"}, overview.Affected{}, nil), "cannot leave yet: ann is the steward")
-	preview := pinset.LeaveResult{Needed: pinset.Amount{Copies: 2, Bytes: 3e9}, WaitsFor: []peer.ID{"a"}}
-	contains(t, "not yet", draining(preview, overview.Affected{}, func(peer.ID) string { return "bob" }), "others still need 2 copies (3 GB) from it; it waits for bob")
+	contains(t, "done", draining(pinset.LeaveResult{}, overview.Affected{}), "you can leave now (pinfold leave)")
+	contains(t, "with the secret", draining(pinset.LeaveResult{ClosesSecret: true}, overview.Affected{}), "would close the shared secret")
+	contains(t, "refused", draining(pinset.LeaveResult{Refusal: "ann is the steward"}, overview.Affected{}), "cannot leave yet: ann is the steward")
+	preview := pinset.LeaveResult{Needed: pinset.Amount{Copies: 2, Bytes: 3e9}, Obstacle: pinset.Advise("it waits for bob")}
+	contains(t, "not yet", draining(preview, overview.Affected{}), "others still need 2 copies (3 GB) from it; it waits for bob")
 }
 
 func TestNextCompaction(t *testing.T) {

@@ -71,7 +71,7 @@ func printScreen(c *cli.Context, running *restclient.Client) (err error) {
 	s.volunteers = volunteerSums(c, running)
 	if s.self.State == "draining" {
 		if preview, err := running.PreviewLeave(c.Context); err == nil { // fails if the user's token only allows reading
-			s.draining = inCluster(c.App, draining(preview, s.overview.Moving, namesOf(c, running)))
+			s.draining = inCluster(c.App, draining(preview, s.overview.Moving))
 		}
 	}
 

@@ -6,10 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 
-	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
@@ -183,10 +181,10 @@ func wasRemoved(c *cli.Context, running *restclient.Client) bool {
 	return err == nil && self.State == "left"
 }
 
-func draining(preview pinset.LeaveResult, moving overview.Affected, names func(peer.ID) string) string {
+func draining(preview pinset.LeaveResult, moving overview.Affected) string {
 	needed := preview.Needed
 	if needed.Copies == 0 && preview.Refusal != "" {
-		return "the others have all data of this computer, but it cannot leave yet: " + preview.Refusal
+		return "this computer cannot leave yet: " + preview.Refusal + "; " + preview.Instead.Advice
 	}
 	if needed.Copies == 0 && preview.ClosesSecret {
 		return "the others have all data of this computer, but leaving now would close the shared secret. To keep it open, let the steward first run: " +
@@ -198,25 +196,5 @@ func draining(preview pinset.LeaveResult, moving overview.Affected, names func(p
 	if needed.Copies == 0 {
 		return "the others have all data of this computer, so you can leave now (pinfold leave)"
 	}
-	return fmt.Sprintf("this computer is draining: others still need %s (%s) from it", count(needed.Copies, "copy"), pinset.FormatSize(needed.Bytes)) + waitsFor(preview, names)
-}
-
-// waitsFor names the members that a leaving peer waits for, as the end of a sentence.
-func waitsFor(preview pinset.LeaveResult, names func(peer.ID) string) string {
-	if len(preview.Guests) > 0 {
-		return "; the copies of guests do not count until an admin runs: " + pinset.DoPeersConfirm.With(preview.Guests[0]).String()
-	}
-	if why := preview.Shortage; why != pinset.NoReason {
-		return "; nobody can take over, because " + why.Words() + "; " + why.Cure("").Advice
-	}
-
-	var list []string
-	for _, id := range preview.WaitsFor {
-		list = append(list, names(id))
-	}
-	slices.Sort(list)
-	if len(list) == 0 {
-		return ""
-	}
-	return "; it waits for " + strings.Join(list, ", ") + " to confirm a copy"
+	return fmt.Sprintf("this computer is draining: others still need %s (%s) from it; %s", count(needed.Copies, "copy"), pinset.FormatSize(needed.Bytes), preview.Obstacle.Advice)
 }

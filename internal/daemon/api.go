@@ -111,14 +111,13 @@ type apiDaemon struct {
 
 func (a apiDaemon) RecoverAll(ctx context.Context) error { return a.d.reporter.RecoverAll(ctx) }
 
-func (a apiDaemon) Remove(ctx context.Context, id peer.ID) error {
+// Remove evicts a member, or leaves if id is this peer. Only leaving can be forced.
+func (a apiDaemon) Remove(ctx context.Context, id peer.ID, force bool) error {
 	if id != a.d.self {
 		return a.d.rights.Departure.Remove(ctx, id)
 	}
-	if err := a.d.rights.Departure.CheckLoss(ctx); err != nil {
-		return err
-	}
-	return a.Leave(ctx, api.CallerOf(ctx).Local)
+	_, err := a.Leave(ctx, api.LeaveQuery{Force: force})
+	return err
 }
 
 func (a apiDaemon) Faults() []health.Finding { return a.d.faults() }

@@ -149,15 +149,20 @@ func (o Options) further(name string, id identity.ClusterID) (Options, error) {
 	return o, o.Dir.SaveInherited(model, cfg)
 }
 
+func (l *stateLayer) checkEnd() error {
+	if checkEmpty(l.state) == nil {
+		return nil
+	}
+	return pinset.Errorf(pinset.KindConflict, "this computer is the last member, so leaving would end the cluster and lose its items").
+		WithHint("if you no longer need them, remove them first: %s", l.opts.Dir.Do(pinset.DoPinRm))
+}
+
 // endCluster lets the last member leave a cluster without pins. The user cannot just remove
 // the data directory, because that of the first peer contains all the others.
 func (l *stateLayer) endCluster() error {
 	l.timedState.refuseCommits(pinset.Errorf(pinset.KindUnavailable, "%w", errLeft))
-	err := checkEmpty(l.state)
-	if err != nil {
-		err = pinset.Errorf(pinset.KindConflict, "this computer is the last member, so leaving would end the cluster and lose its items").
-			WithHint("if you no longer need them, remove them first: %s", l.opts.Dir.Do(pinset.DoPinRm))
-	} else {
+	err := l.checkEnd() // a pin can have arrived since the plan
+	if err == nil {
 		err = disk.WriteFile(l.clusterDir.Path("leaving"), nil)
 	}
 	if err != nil {

@@ -305,24 +305,63 @@ func memberRecord(cfg config.Config, key identity.Key, have identity.Record, ipf
 	return r
 }
 
-// Leave removes this peer from the cluster. It first asks the other holders to confirm their
-// copies, because nobody answers a former member. The trash is deleted only if byOwner is true.
-func (a apiDaemon) Leave(ctx context.Context, byOwner bool) error {
+// Leave removes this peer from the cluster, or only says what that would do. Every way to leave passes
+// through it. The trash is deleted only if the person at this computer asks.
+func (a apiDaemon) Leave(ctx context.Context, q api.LeaveQuery) (pinset.LeaveResult, error) {
 	d := a.d
-	d.tracker.ConsentToLeave(byOwner)
+
+	// This asks the other holders to confirm their copies. Later, nobody answers a former member.
+	plan, err := d.tracker.PreviewLeave(ctx)
+	if err != nil {
+		return plan, err
+	}
+	if plan.Needed.Copies > 0 {
+		plan.Todo = d.node.cleanupAdvice(d.opts.Dir, d.cfg)
+	}
+
+	if err = d.checkLeave(ctx, &plan, q); q.DryRun && err != nil {
+		plan.Refusal, plan.Instead = pinset.Message(err), pinset.TodoOf(err)
+		return plan, nil
+	}
+	if q.DryRun || err != nil {
+		return plan, pinset.Wrap(pinset.KindOf(err), err, "cannot leave yet")
+	}
+
+	d.tracker.ConsentToLeave(api.CallerOf(ctx).Local && !q.KeepTrash)
 	if d.leavingEndsCluster() {
-		return d.endCluster()
+		return plan, d.endCluster()
 	}
 	if !d.fetcher.MayAsk() {
 		if err := disk.WriteFile(d.clusterDir.Path(datadir.EvictedFile), nil); err != nil {
-			return err
+			return plan, err
 		}
 	} else if err := os.Remove(d.clusterDir.Path(datadir.EvictedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	} else if _, err := d.tracker.PreviewLeave(ctx); err != nil {
+		return plan, err
+	}
+	return plan, d.rights.Departure.Leave(ctx)
+}
+
+// checkLeave completes the plan, and returns why this peer refuses to carry it out.
+func (d *Daemon) checkLeave(ctx context.Context, plan *pinset.LeaveResult, q api.LeaveQuery) error {
+	err := d.rights.Departure.Check(ctx, plan, q.Force)
+	if d.leavingEndsCluster() {
+		return d.checkEnd()
+	}
+	if err != nil {
 		return err
 	}
-	return d.rights.Departure.Leave(ctx)
+
+	for _, f := range d.history.Health() {
+		if f.Code == "unshared-pins" && !q.Force {
+			return pinset.Errorf(pinset.KindRefused, "%s", f.Title).WithHint("%s; then: %s", f.Todo, pinset.DoLeaveForce).WithCause(pinset.ErrStillNeeded)
+		}
+	}
+	for _, open := range pinset.Unanswered(plan.Questions, q.Yes) {
+		if !q.DryRun && (q.Ask || !open.ScriptMayPass) {
+			return pinset.Errorf(pinset.KindConflict, "%s", open.Text).WithHint("to leave anyway, try again and answer with yes")
+		}
+	}
+	return nil
 }
 
 // leavingEndsCluster reports whether this peer is the last member of one of several clusters of this computer.
@@ -330,18 +369,6 @@ func (l *stateLayer) leavingEndsCluster() bool {
 	members := l.state.Authority().Members()
 	isLast := len(members) == 1 && members[0].Peer == l.self
 	return isLast && !l.joining() && l.opts.Dir.Selector() != ""
-}
-
-func (a apiDaemon) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
-	w, err := a.d.tracker.PreviewLeave(ctx)
-	if w.Needed.Copies > 0 {
-		w.Todo = a.d.node.cleanupAdvice(a.d.opts.Dir, a.d.cfg)
-	}
-	w.ClosesSecret = a.d.state.Authority().ClosesSecretByLeaving(a.d.self)
-	if refusal := a.d.rights.Departure.CheckTime(); refusal != nil && !a.d.leavingEndsCluster() {
-		w.Refusal = pinset.Message(refusal) + "; " + pinset.TodoOf(refusal).Advice
-	}
-	return w, err
 }
 
 // unpinAfterLeave unpins the data of a cluster that this peer has left, if enough other

@@ -82,12 +82,7 @@ func (c *Client) Join(ctx context.Context, invite string, settings map[string]st
 	return Call(ctx, c, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Settings: settings}))
 }
 
-// Leave makes the daemon leave its cluster and exit.
-func (c *Client) Leave(ctx context.Context) (pinset.LeaveResult, error) {
-	return Call(ctx, c, api.LeaveCluster, api.LeaveQuery{})
-}
-
-// PreviewLeave returns what Leave would do with the pins on the daemon's IPFS node.
+// PreviewLeave returns what leaving the cluster would do, or why the daemon would refuse.
 func (c *Client) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
 	return Call(ctx, c, api.LeaveCluster, api.LeaveQuery{DryRun: true})
 }

@@ -47,3 +47,31 @@ func TestEvictAsksOnlyOnATerminal(t *testing.T) {
 		t.Errorf("without a terminal, carol is not evicted: exit code %d, %s", code, errs)
 	}
 }
+
+func TestLeaveAsksOnlyOnATerminal(t *testing.T) {
+	tiertest.Second(t, "starts two peers")
+	t.Parallel()
+	alice := testnettest.StartPeer(t, "alice", "")
+	bob := testnettest.StartPeer(t, "bob", alice.Invite())
+	bob.Expect(testnettest.Command{Args: "add --replication 2 --wait pinned:2 " + small(t, "on both")})
+	bob.Expect(testnettest.Command{Args: "drain"})
+	testnettest.Poll(t, time.Minute, "alice has confirmed her copy", func() error {
+		if _, out, _ := bob.Run("status"); !strings.Contains(testnettest.Unwrap(out), "the others have all data") {
+			return errors.New(out)
+		}
+		return nil
+	})
+
+	for _, step := range []struct {
+		answer string
+		code   int
+	}{{"", 4}, {"no", 4}, {"yes", 0}} {
+		program, user := openTerminal(t)
+		go answer(user, step.answer)
+		code := cli.Run(t.Context(), []string{"pinfold", "--dir", bob.Dir, "leave"}, cli.Streams{In: program, Out: io.Discard, Err: program})
+		check(t, program.Close())
+		if code != step.code {
+			t.Fatalf("after the answer %q, the exit code is %d, want %d", step.answer, code, step.code)
+		}
+	}
+}

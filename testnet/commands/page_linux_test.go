@@ -250,6 +250,7 @@ func TestEvictedMemberLeavesFreesTheSpaceAndReturns(t *testing.T) {
 
 	b.press("Leave, and join with a new key")
 	b.press("Leave the cluster")
+	b.sees("Free the disk space")
 	b.check("tick", `document.querySelector('[name=free]').click()`)
 	b.press("Leave now")
 	b.sees("This computer then gets a new key")

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -32,7 +34,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := p.Leave(t.Context()); err != nil {
+	if _, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{Force: true}); err != nil { // both are still fetching
 		t.Fatal(err)
 	}
 

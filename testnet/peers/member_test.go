@@ -210,11 +210,12 @@ func TestLeaveStopsDaemon(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		w, err := p.Leave(t.Context())
+		time.Sleep(time.Minute) // until the other's report has arrived
+		w, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if w.Unpinned.Copies+w.Needed.Copies != 1 || w.NodeError != "" { // depends on whether the other's report has arrived
+		if w.Unpinned.Copies != 1 || w.NodeError != "" {
 			t.Errorf("one pin, but the result is %+v", w)
 		}
 		if err := <-p.Done; err != nil {
@@ -261,7 +262,7 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 			return nil
 		})
 
-		w, err := goes.Leave(t.Context())
+		w, err := restclient.Call(t.Context(), goes, api.LeaveCluster, api.LeaveQuery{Force: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -284,7 +285,7 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 		}
 
 		awaitReport(t, r.Peers[0], p.ID(t))
-		if _, err := p.Leave(t.Context()); err != nil {
+		if _, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -58,7 +58,7 @@ func TestPlanComesTrue(t *testing.T) {
 			t.Fatalf("Short.After = %d, want 0", o.Short.After)
 		}
 
-		if _, err := r.Peers[3].Leave(t.Context()); err != nil {
+		if _, err := restclient.Call(t.Context(), r.Peers[3], api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -280,10 +281,15 @@ func (s *reasonScene) expect(p *daemontest.Peer, want string, args ...string) {
 	}
 }
 
-// page logs in at alice, and returns one of her pages. In virtual time, a peer has no port for its own.
+// page returns one of alice's pages.
 func (s *reasonScene) page(path string) string {
+	return browse(s.t, s.alice, http.MethodGet, path, nil).Body.String()
+}
+
+// browse logs in at a peer, and sends a request to its page. In virtual time, a peer has no port for its own.
+func browse(t *testing.T, p *daemontest.Peer, method, path string, form url.Values) *httptest.ResponseRecorder {
 	server := web.New(web.Config{
-		API:      s.alice.Client,
+		API:      p.Client,
 		Log:      slog.New(slog.DiscardHandler),
 		Addrs:    func() []string { return []string{"http://127.0.0.1"} },
 		AddToken: func(_ context.Context, t api.Token, _ string) (string, api.Token, error) { return "token", t, nil },
@@ -293,14 +299,15 @@ func (s *reasonScene) page(path string) string {
 	})
 
 	login := httptest.NewRecorder()
-	server.ServeHTTP(login, httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, server.LoginLinks(s.t.Context())[0], nil))
+	server.ServeHTTP(login, httptest.NewRequestWithContext(t.Context(), http.MethodGet, server.LoginLinks(t.Context())[0], nil))
 	cookie := login.Result().Cookies()[0]
 
-	r := httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, "http://127.0.0.1"+strings.TrimSuffix(cookie.Path, "/")+path, nil)
+	r := httptest.NewRequestWithContext(t.Context(), method, "http://127.0.0.1"+strings.TrimSuffix(cookie.Path, "/")+path, strings.NewReader(form.Encode()))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.AddCookie(cookie)
 	page := httptest.NewRecorder()
 	server.ServeHTTP(page, server.StripPrefix(r))
-	return page.Body.String()
+	return page
 }
 
 type nodeWithoutInodes struct{ ipfsclient.Node }

@@ -248,7 +248,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 		}
 
 		eventuallyAt(t, founder, founder, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
-		if _, err := founder.Leave(t.Context()); err != nil {
+		if _, err := restclient.Call(t.Context(), founder, api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-founder.Done; err != nil {

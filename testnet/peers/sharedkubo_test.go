@@ -17,7 +17,9 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -207,7 +209,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		return err
 	})
 
-	_, err = first.Peers[0].Leave(t.Context())
+	_, err = restclient.Call(t.Context(), first.Peers[0], api.LeaveCluster, api.LeaveQuery{})
 	s.must(err)
 	<-first.Peers[0].Done
 	first.Peers[0].Cancel = nil

@@ -15,6 +15,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
@@ -251,7 +252,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	if len(drained[id]) != 0 {
 		t.Errorf("the drained member holds %d CIDs", len(drained[id]))
 	}
-	if _, err := leaver.Leave(t.Context()); err != nil {
+	if _, err := restclient.Call(t.Context(), leaver, api.LeaveCluster, api.LeaveQuery{}); err != nil {
 		t.Fatal(err)
 	}
 

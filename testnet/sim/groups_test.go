@@ -166,13 +166,13 @@ func (c *computer) leaves() {
 	c.w.must(restclient.Do(ctx, c.api, rights.Drain, rights.ByID{ID: c.id}))
 	c.w.await(func() error {
 		preview, err := c.api.PreviewLeave(ctx)
-		if err == nil && preview.Needed != (pinset.Amount{}) {
+		if err == nil && preview.Refusal != "" {
 			err = fmt.Errorf("%s cannot leave: %+v", c, preview)
 		}
 		return err
 	})
 
-	_, err := c.api.Leave(ctx)
+	_, err := restclient.Call(ctx, c.api, api.LeaveCluster, api.LeaveQuery{})
 	c.w.must(err)
 	time.Sleep(5 * time.Second)
 	c.discard()

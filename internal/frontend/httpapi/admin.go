@@ -17,8 +17,7 @@ type Admin interface {
 	Compact() error
 	Join(ctx context.Context, in api.Join) (api.Joined, error)
 	JoinAgain(ctx context.Context, invite string) (api.Joined, error)
-	PreviewLeave(ctx context.Context) (pinset.LeaveResult, error)
-	Leave(ctx context.Context, byOwner bool) error
+	Leave(ctx context.Context, q api.LeaveQuery) (pinset.LeaveResult, error)
 	Queue(ctx context.Context, most int) (pinset.Queue, error)
 	Pause(ctx context.Context, d time.Duration) error
 	Work() *progress.Board
@@ -48,7 +47,7 @@ func AdminRoutes(a Admin, web Web) []api.Route {
 			}
 			return a.Join(ctx, in.Value)
 		}),
-		api.Handle(api.LeaveCluster, h.leave),
+		api.Handle(api.LeaveCluster, a.Leave),
 		api.Answer(api.GetWork, func(context.Context) ([]pinset.Work, error) { return a.Work().All(), nil }),
 		api.Handle(api.GetQueue, h.queue),
 		api.Act(api.Pause, func(ctx context.Context, q api.PauseQuery) error { return a.Pause(ctx, q.For) }),
@@ -69,14 +68,6 @@ func AdminRoutes(a Admin, web Web) []api.Route {
 type adminHandlers struct {
 	Admin
 	web Web
-}
-
-func (h adminHandlers) leave(ctx context.Context, q api.LeaveQuery) (pinset.LeaveResult, error) {
-	result, err := h.PreviewLeave(ctx) // call PreviewLeave first, because the daemon exits after it has left the cluster
-	if err == nil && !q.DryRun {
-		err = h.Leave(ctx, api.CallerOf(ctx).Local && !q.KeepTrash)
-	}
-	return result, err
 }
 
 func (h adminHandlers) queue(ctx context.Context, in api.QueueQuery) (pinset.Queue, error) {

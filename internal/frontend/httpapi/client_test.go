@@ -232,30 +232,18 @@ func conformMembers(t *testing.T, s *served, c *restclient.Client) {
 	if joined, err := c.Join(ctx, "text", name); err != nil || joined.Name != "home" || s.joined != "text/bob" {
 		t.Errorf("join: %+v, %q, %v", joined, s.joined, err)
 	}
-	if w, err := c.Leave(ctx); err != nil || w.Unpinned.Copies != 0 {
-		t.Errorf("leave: %+v, %v", w, err)
-	}
 
-	removed := pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1, Bytes: 2}, Needed: pinset.Amount{Copies: 3, Bytes: 4}, Claimed: pinset.Amount{Copies: 5, Bytes: 6}, Owned: 7,
+	s.leaveResult = pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1, Bytes: 2}, Needed: pinset.Amount{Copies: 3, Bytes: 4}, Claimed: pinset.Amount{Copies: 5, Bytes: 6}, Owned: 7,
 		Examples: []string{"bafy"}, Todo: pinset.Todo{Advice: "this"}, NodeError: "why"}
-	s.fake.previewLeave = func(context.Context) (pinset.LeaveResult, error) { return removed, nil }
-	s.fake.err = errors.New("left")
 	w, err := c.PreviewLeave(ctx)
-	if diff := cmp.Diff(removed, w, same); err != nil || diff != "" {
-		t.Errorf("previewLeave a leave: %v\n%s", err, diff)
+	if diff := cmp.Diff(s.leaveResult, w, same); err != nil || diff != "" || !s.leaveQuery.DryRun {
+		t.Errorf("preview a leave: %v, %+v\n%s", err, s.leaveQuery, diff)
 	}
 
-	s.fake.err = nil
-	w, err = c.Leave(ctx)
-	if diff := cmp.Diff(removed, w, same); err != nil || diff != "" {
+	leave := api.LeaveQuery{Force: true, Ask: true, Yes: []pinset.QuestionCode{pinset.TooFewMembers}}
+	_, err = restclient.Call(ctx, c, api.LeaveCluster, leave)
+	if diff := cmp.Diff(leave, s.leaveQuery); err != nil || diff != "" {
 		t.Errorf("leave: %v\n%s", err, diff)
-	}
-
-	s.fake.previewLeave = func(context.Context) (pinset.LeaveResult, error) {
-		return removed, pinset.Errorf(pinset.KindUnavailable, "no ledger")
-	}
-	if _, err := c.Leave(ctx); pinset.KindOf(err) != pinset.KindUnavailable {
-		t.Errorf("leave without a ledger: %v", err)
 	}
 	if err := c.RemovePeer(ctx, testPeer("self")); err != nil {
 		t.Errorf("remove oneself: %v", err)

@@ -73,7 +73,7 @@ type fake struct {
 	*fakeAudit
 	fakeLinks
 	web        Web         // nil for no web page
-	byOwner    atomic.Bool // the argument of the last Leave or EmptyTrash
+	byOwner    atomic.Bool // the argument of the last EmptyTrash
 	mu         sync.Mutex
 	pins       map[string]pinset.Pin
 	pinner     fakePinner
@@ -84,27 +84,27 @@ type fake struct {
 	tokens     []api.Token
 	err        error // if set, all methods return this error
 
-	pinsSeq      iter.Seq2[pinset.Pin, error]                         // if set, replaces the list of pins
-	addSeq       func(files.Directory) iter.Seq2[pinset.Added, error] // if set, replaces the result of Add
-	entries      []health.Finding
-	statusSeq    []pinset.Summary
-	removed      []history.Removed
-	merged       []history.Merge
-	events       []health.Event
-	samples      []events.Sample
-	overview     overview.Overview
-	itemQuery    overview.ItemQuery // of the last list of items
-	key          identity.Key       // key that signs exports
-	imported     []pinset.Pin       // pins that were imported
-	queue        func(context.Context, int) (pinset.Queue, error)
-	previewLeave func(context.Context) (pinset.LeaveResult, error)
+	pinsSeq     iter.Seq2[pinset.Pin, error]                         // if set, replaces the list of pins
+	addSeq      func(files.Directory) iter.Seq2[pinset.Added, error] // if set, replaces the result of Add
+	entries     []health.Finding
+	statusSeq   []pinset.Summary
+	removed     []history.Removed
+	merged      []history.Merge
+	events      []health.Event
+	samples     []events.Sample
+	overview    overview.Overview
+	itemQuery   overview.ItemQuery // of the last list of items
+	key         identity.Key       // key that signs exports
+	imported    []pinset.Pin       // pins that were imported
+	queue       func(context.Context, int) (pinset.Queue, error)
+	leaveQuery  api.LeaveQuery // the argument of the last Leave
+	leaveResult pinset.LeaveResult
 }
 
 func newFake() *fake {
 	f := &fake{
 		pins: map[string]pinset.Pin{}, files: map[string]string{}, fakeMirrors: &fakeMirrors{}, fakePlanner: &fakePlanner{}, fakeAudit: &fakeAudit{},
-		queue:        func(context.Context, int) (pinset.Queue, error) { return pinset.Queue{}, nil },
-		previewLeave: func(context.Context) (pinset.LeaveResult, error) { return pinset.LeaveResult{}, nil },
+		queue: func(context.Context, int) (pinset.Queue, error) { return pinset.Queue{}, nil },
 	}
 	f.pinner.daemon = f
 	return f
@@ -112,15 +112,11 @@ func newFake() *fake {
 
 func (f *fake) Queue(ctx context.Context, most int) (pinset.Queue, error) { return f.queue(ctx, most) }
 
-func (f *fake) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
-	return f.previewLeave(ctx)
-}
-
 func (f *fake) UsedCluster(context.Context) *link.UsedCluster {
 	return &link.UsedCluster{Name: "north"}
 }
 
-func (f *fake) Remove(_ context.Context, id peer.ID) error { return f.recordCall("remove", id) }
+func (f *fake) Remove(_ context.Context, id peer.ID, _ bool) error { return f.recordCall("remove", id) }
 
 func (f *fake) Allocate(pinset.Pin) []peer.ID { return []peer.ID{testPeer("self"), testPeer("bob")} }
 
@@ -480,10 +476,13 @@ func (f *fake) Compact() error {
 	return nil
 }
 
-func (f *fake) Leave(_ context.Context, byOwner bool) error {
-	f.byOwner.Store(byOwner)
+func (f *fake) Leave(_ context.Context, q api.LeaveQuery) (pinset.LeaveResult, error) {
+	f.leaveQuery = q
+	if q.DryRun {
+		return f.leaveResult, nil
+	}
 	f.changed()
-	return f.err
+	return f.leaveResult, f.err
 }
 
 func (f *fake) Health(context.Context) (api.Health, error) {

@@ -130,9 +130,5 @@ func TestOnlyTheSocketDeletesTheTrash(t *testing.T) {
 		if _, err := restclient.Call(t.Context(), c, history.EmptyTrash, history.EmptyQuery{All: true}); err != nil || s.byOwner.Load() != local {
 			t.Errorf("through the socket: %v, emptying counts as the owner's: %v, %v", local, s.byOwner.Load(), err)
 		}
-		s.byOwner.Store(!local)
-		if _, err := c.Leave(t.Context()); err != nil || s.byOwner.Load() != local {
-			t.Errorf("through the socket: %v, leaving counts as the owner's: %v, %v", local, s.byOwner.Load(), err)
-		}
 	}
 }

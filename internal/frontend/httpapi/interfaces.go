@@ -71,8 +71,7 @@ type Daemon interface {
 	KnownPeers(ctx context.Context) []pinset.Peer
 	IsMember(id peer.ID) bool
 	Agreement(ctx context.Context) (pinset.Agreement, error)
-	Leave(ctx context.Context, byOwner bool) error // byOwner is true if the person at this computer asks
-	Remove(ctx context.Context, id peer.ID) error
+	Remove(ctx context.Context, id peer.ID, force bool) error
 
 	// This peer
 	Health(ctx context.Context) (api.Health, error)

@@ -45,7 +45,7 @@ var clusterPaths = map[string][2][]string{
 	"GET /monitor/metrics":        {},
 	"GET /monitor/metrics/{name}": {},
 	"GET /peers":                  {},
-	"DELETE /peers/{id}":          {},
+	"DELETE /peers/{id}":          {nil, {"force"}},
 	"GET /pins":                   {{"filter", "local", "cids"}, append([]string{"newest"}, filterParams...)},
 	"GET /pins/{path...}":         {{"local"}, {"owner", "wait", "wait-timeout"}},
 	"POST /pins/{path...}":        {append([]string{"pin-update"}, clusterPinOptions...), {"owner", "wait", "wait-timeout"}},

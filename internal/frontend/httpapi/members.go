@@ -142,7 +142,7 @@ func (s *Server) peers(c *call) error {
 }
 
 func (s *Server) removePeer(c *call) error {
-	return c.done(c.daemon.Remove(c.ctx(), c.peerID()))
+	return c.done(c.daemon.Remove(c.ctx(), c.peerID(), c.params.flag("force")))
 }
 
 func (s *Server) graph(c *call) error {

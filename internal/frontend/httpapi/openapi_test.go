@@ -47,7 +47,7 @@ var endpointDocs = map[string]endpointDoc{
 	"GET /monitor/metrics":        {"List the names of the metrics in /monitor/metrics/{name}.", []string{}, nil},
 	"GET /monitor/metrics/{name}": {"Return the latest value of a metric for each member, as that member reported it.", []api.Metric{}, nil},
 	"GET /peers":                  {"List the members.", linesOf[api.Peer]{}, nil},
-	"DELETE /peers/{id}":          {"Remove a member from the cluster. If it is this peer, the peer leaves.", nil, nil},
+	"DELETE /peers/{id}":          {"Remove a member from the cluster. If it is this peer, the peer leaves, as with POST /cluster/leave.", nil, nil},
 	"GET /pins":                   {"Show which members hold each CID.", linesOf[api.Status]{}, nil},
 	"GET /pins/{path}":            {"Show which members hold a CID. With scope pin or add, the request can first wait for copies, without changing the pin.", api.Status{}, nil},
 	"POST /pins/{path}":           {"Pin a CID, or a file or directory by its path. The response is sent when the pin is on this computer's disk.", api.Pin{}, nil},
@@ -68,6 +68,8 @@ var endpointDocs = map[string]endpointDoc{
 // parameterDocs documents the parameters by name. An entry for one endpoint has a name such
 // as "GET /audit since". The options of a pin are documented in pinset.Pin.
 var parameterDocs = map[string]string{
+	"DELETE /peers/{id} force": "boolean: as for POST /cluster/leave; it has no effect on the eviction of another member",
+
 	"search":              "boolean: whether this peer may ask strangers for the CID, although a member has uploaded it; this needs scope admin",
 	"adopt":               "boolean: whether to hand over a pin of the IPFS node's owner to the cluster; this needs scope admin",
 	"allocations":         "boolean: whether to include the assigned members; true by default",

@@ -57,7 +57,7 @@ func (s *Server) routes() []route {
 		{"GET", "/monitor/metrics", read, nil, s.metricNames},
 		{"GET", "/monitor/metrics/{name}", read, nil, s.metricValues},
 		{"GET", "/peers", read, []string{"local"}, s.peers},
-		{"DELETE", "/peers/{id}", admin, nil, s.removePeer},
+		{"DELETE", "/peers/{id}", admin, []string{"force"}, s.removePeer},
 		{"GET", "/pins", read, append([]string{"filter", "local", "cids", "newest"}, filterParams...), s.statuses},
 		{"GET", "/pins/{path...}", read, []string{"local", "owner", "wait", "wait-timeout"}, s.status},
 		{"POST", "/pins/{path...}", pin, changes(), s.pin},

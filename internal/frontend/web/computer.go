@@ -39,9 +39,10 @@ type computerData struct {
 	Fetches  []fetch
 	Waiting  int // number of items that wait to be fetched
 	Days     []eventDay
-	Earlier  bool // whether there are events before those in Days
-	MayLeave bool // whether this computer drains, and the others have all that they need from it
-	CanFree  bool // whether leaving can delete the data from the disk
+	Earlier  bool               // whether there are events before those in Days
+	Leaving  bool               // whether the dialog for leaving is open
+	Plan     pinset.LeaveResult // what leaving would do; set only for that dialog, and while this computer drains
+	CanFree  bool               // whether leaving can delete the data from the disk
 	Access   *accessData
 	Pinning  *api.PinningService // values of a new token for the Pinning Service API, or nil
 	DAV      *dav.Access         // the same for WebDAV
@@ -113,8 +114,12 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	d.AsNode, _ = restclient.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
 	d.CanFree = s.FreeOnLeave != nil
-	if v.Self.State == "draining" { // the check reads all copies
-		d.MayLeave, _ = s.mayLeave.get(fmt.Sprint(v.Self.Held, v.Overview.Moving), askedAge, func() (bool, error) { return s.checkLeave(r) == nil, nil })
+	d.Leaving = r.URL.Query().Has("leave")
+	if d.Leaving || v.Self.State == "draining" { // the plan reads all copies
+		key := fmt.Sprint(d.Leaving, v.Self.State, v.Self.Held, v.Overview.Moving)
+		if d.Plan, err = s.leavePlan.get(key, askedAge, func() (pinset.LeaveResult, error) { return s.API.PreviewLeave(r.Context()) }); err != nil {
+			d.Plan.Refusal, d.Plan.Instead = err.Error(), pinset.TodoOf(err)
+		}
 	}
 	if s.Services != nil {
 		d.Services = s.Services()

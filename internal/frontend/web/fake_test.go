@@ -64,7 +64,8 @@ type archive struct {
 	clusters  []api.Cluster
 	created   api.NewCluster // the last request for a new cluster
 	autostart bool
-	needed    pinset.Amount // what the others need from this computer
+	questions []pinset.Question // what leaving would ask
+	needed    pinset.Amount     // what the others need from this computer
 
 	isTrashElsewhere bool // whether only the second member has the data of removed items
 

@@ -269,7 +269,11 @@ func (a *archive) setup(r *http.Request) any {
 		}
 		return api.NewProblem(pinset.Invalid("this is not an invite").WithHint("copy the whole long line from your friend’s message"), 0)
 	case "POST /cluster/leave":
-		return pinset.LeaveResult{Needed: a.needed}
+		plan := pinset.LeaveResult{Needed: a.needed, Questions: a.questions}
+		if a.needed.Copies > 0 {
+			plan.Refusal, plan.Instead = "other members still need your copies", pinset.Advise("run %q and wait", pinset.DoDrain)
+		}
+		return plan
 	case "GET /computer/phone":
 		return api.PhoneAccess{Address: a.lan, Fingerprint: strings.Repeat("3fa9c107", 8)}
 	case "POST /computer/phone":

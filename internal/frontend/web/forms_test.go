@@ -69,7 +69,7 @@ var formUses = map[string]formUse{
 	"logout":       {Page: "/web/computer", Sends: "DELETE /tokens/", Shows: "Log in", Status: 401},
 	"pinning-done": {After: "pinning"},
 	"dav-done":     {After: "dav"},
-	"leave":        {Page: "/web/computer", Shows: "You have left the cluster"},
+	"leave":        {Page: "/web/computer?leave", Shows: "You have left the cluster"},
 
 	"deleted-search":  {Page: "/web/items/ITEM/deleted", Fill: fields{"q": "boat"}, Sends: "GET /web/items/ITEM/deleted.q=boat"},
 	"deleted-restore": {Page: "/web/items/ITEM/deleted", Sends: "POST /versions/OLD/restore-file.*read"},

@@ -7,9 +7,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,15 +18,17 @@ type leftData struct{ CanFree, Frees, WasRemoved bool }
 // that needs nothing from it.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	err := r.ParseForm()
-	if err == nil {
-		err = s.checkLeave(r)
+	query := api.LeaveQuery{KeepTrash: isRemote(r), Ask: true}
+	for _, code := range r.PostForm["yes"] {
+		query.Yes = append(query.Yes, pinset.QuestionCode(code))
 	}
+
 	left := leftData{CanFree: s.FreeOnLeave != nil, Frees: r.PostForm.Has("free"), WasRemoved: r.PostForm.Has("removed")}
 	if err == nil && left.CanFree {
 		s.FreeOnLeave(left.Frees)
 	}
 	if err == nil {
-		_, err = restclient.Call(r.Context(), s.API, api.LeaveCluster, api.LeaveQuery{KeepTrash: isRemote(r)})
+		_, err = restclient.Call(r.Context(), s.API, api.LeaveCluster, query)
 	}
 	if err != nil {
 		if left.CanFree {
@@ -38,39 +38,6 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.render(w, r, http.StatusOK, "left", &view{Title: "You have left", Data: left})
-}
-
-// checkLeave refuses what `pinfold leave` refuses without --force.
-func (s *Server) checkLeave(r *http.Request) error {
-	self, err := s.API.Self(r.Context())
-	if err != nil {
-		return err
-	}
-	if self.State == "left" {
-		_, findings, err := s.API.Health(r.Context())
-		if i := slices.IndexFunc(findings, func(f health.Finding) bool { return f.Code == "unshared-pins" }); i >= 0 {
-			return pinset.Errorf(pinset.KindRefused, "%s", findings[i].Title).WithHint("%s; then: %s", findings[i].Todo, pinset.DoLeaveForce)
-		}
-		return err
-	}
-
-	agreement, err := restclient.Get(r.Context(), s.API, members.GetAgreement)
-	if err != nil || agreement.Members < 2 { // the peer decides whether the last member can leave
-		return err
-	}
-	if len(self.Peers) < 2 {
-		return pinset.Errorf(pinset.KindUnavailable, "no other member is online, so nobody would know").WithHint("try again later")
-	}
-
-	preview, err := s.API.PreviewLeave(r.Context())
-	if why := preview.Shortage; why != pinset.NoReason {
-		return pinset.Errorf(pinset.KindRefused, "nobody can take over some items, because %s", why.Words()).WithHint("%s", why.Cure(""))
-	}
-	if n := preview.Needed; err == nil && n.Copies > 0 {
-		return pinset.Errorf(pinset.KindRefused, "the others still need %s (%s) from this computer", plural(int(n.Copies), "copy"), size(n.Bytes)).
-			WithHint("move your copies to others, and try again later")
-	}
-	return err
 }
 
 // evictFormer keeps a former member from returning. A current member needs the checks of

@@ -74,7 +74,7 @@ type Server struct {
 	plans        resultCache[plan.Plan]
 	deleted      resultCache[cluster.DeletedFiles]
 	compared     resultCache[[]cluster.Version]
-	mayLeave     resultCache[bool]
+	leavePlan    resultCache[pinset.LeaveResult]
 	thumbnails   *thumbnail.Maker
 	isFolder     cache.LRU[cid.Cid, bool] // see icons
 }

@@ -180,13 +180,19 @@ func TestAdviceAndLeaving(t *testing.T) {
 	eval[string](b, "location.hash = 'leave'") // as the links in advice do
 	b.press("Leave the cluster")
 	b.views("leave")
-	b.press("Leave now")
-	b.sees("The others still need 2 copies (1 GB) from this computer")
-	b.expectError("422")
+	b.sees("You cannot leave yet: other members still need your copies")
+	b.press("Cancel")
 	b.press("Drain this computer")
 	b.sees("The others are copying what this computer has")
-	a.change(func() { a.needed = pinset.Amount{} })
+	a.change(func() {
+		a.needed = pinset.Amount{}
+		a.questions = []pinset.Question{{Code: pinset.TooFewMembers, Text: "too few members would remain"}}
+	})
 	b.press("Leave the cluster")
+	b.sees("Too few members would remain")
+	b.await("!document.querySelector('[data-form=leave]').checkValidity()") // the box needs its tick
+	b.views("leave-question")
+	eval[bool](b, "document.querySelector('[name=yes]').checked = true")
 	b.press("Leave now")
 	b.sees("You have left the cluster")
 	b.accessible()

@@ -186,9 +186,14 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 			list := required[it.CID]
 			ownerDecides := how == trustReports && consent && d.rc.holders.WasCoveredLast(ctx, list)
 			goes := d.rc.holders.IsCovered(ctx, list) && (ownerDecides || d.rc.holders.IsConfirmed(ctx, list, got[it.CID]))
-			if !goes && it.Entry.Actual > ledger.Nothing {
+			isHeld := it.Entry.Actual > ledger.Nothing
+			isShort, whyNobody := shortageAmong(view, list, it.Entry.Size)
+			if isHeld && isShort {
+				w.Short.Add(it.Entry.Size)
+			}
+			if isHeld && !goes {
 				d.addAwaited(ctx, list, got[it.CID], w)
-				w.Shortage = cmp.Or(w.Shortage, whyNobodyTakes(view, list, it.Entry.Size))
+				w.Shortage = cmp.Or(w.Shortage, whyNobody)
 			}
 
 			confirmed := d.rc.holders.CountConfirmed(ctx, view, pinsOf(list), list, got[it.CID])
@@ -204,18 +209,20 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 	return nil
 }
 
-// whyNobodyTakes returns the allocation's reason if one of the pins has no holder
-// among the other members.
-func whyNobodyTakes(others *allocation.View, required []holders.Requirement, size uint64) pinset.Reason {
+// shortageAmong reports whether the other members are too few for the minimum of one of the pins. If none
+// of them may hold that pin, it also returns the allocation's reason.
+func shortageAmong(others *allocation.View, required []holders.Requirement, size uint64) (isShort bool, whyNobody pinset.Reason) {
 	for _, r := range required {
 		if !r.Pin.CID.Defined() { // the impossible requirement of requiredForLeave has no pin
 			continue
 		}
-		if placed := others.Allocate(allocation.ItemOf(r.Pin, size)); len(placed.Holders) == 0 {
-			return placed.Shortage
+		placed := others.Allocate(allocation.ItemOf(r.Pin, size))
+		if len(placed.Holders) == 0 {
+			return true, placed.Shortage
 		}
+		isShort = isShort || placed.Short > 0
 	}
-	return pinset.NoReason
+	return isShort, pinset.NoReason
 }
 
 func pinsOf(required []holders.Requirement) (pins []pinset.Pin) {
