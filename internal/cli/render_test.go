@@ -263,13 +263,13 @@ func TestLeft(t *testing.T) {
 		want []string
 		not  []string
 	}{
-		{"nothing was pinned", pinset.LeaveResult{}, leaveReply{Announced: true, Ended: true}, []string{"You have left the cluster.\n", "pinfold up"}, []string{"- "}},
+		{"nothing was pinned", pinset.LeaveResult{Announced: true}, leaveReply{Ended: true}, []string{"You have left the cluster.\n", "pinfold up"}, []string{"- "}},
 		{"some of each", pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 12, Bytes: 3e9}, Needed: pinset.Amount{Copies: 2, Bytes: 4e7}, Claimed: pinset.Amount{Copies: 1, Bytes: 5},
-			Owned: 3, Examples: []string{"bafyA"}, Todo: pinset.Todo{Advice: "ipfs pin rm"}}, leaveReply{Announced: true, Ended: true},
+			Owned: 3, Examples: []string{"bafyA"}, Todo: pinset.Todo{Advice: "ipfs pin rm"}, Announced: true}, leaveReply{Ended: true},
 			[]string{"12 copies (3 GB) removed", "2 copies (40 MB) kept", "bafyA\n    and 1 more", "anyway: ipfs pin rm", "1 copy (5 B) kept", "3 pins of your own"}, []string{"not available"}},
 		{"no IPFS node", pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1}, NodeError: "refused"}, leaveReply{},
 			[]string{"no other member was online", "The IPFS node is not available", "(refused)", "will stop after that"}, nil},
-		{"evicted before", pinset.LeaveResult{}, leaveReply{Announced: true, Ended: true}, []string{"already removed this computer", "pinfold --dir OTHER join"}, nil},
+		{"evicted before", pinset.LeaveResult{Announced: true}, leaveReply{Ended: true}, []string{"already removed this computer", "pinfold --dir OTHER join"}, nil},
 	} {
 		var out strings.Builder
 		tc.how.LeaveResult = tc.w

@@ -111,6 +111,7 @@ func TestLeavingUnpinsWhatOthersHold(t *testing.T) {
 		w, err := h.leave()
 		one := pinset.Amount{Copies: 1, Bytes: 1024}
 		want := pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 3, Bytes: 3 * 1024}, Needed: one, Claimed: one, Owned: 1, WaitsFor: []peer.ID{other}, Examples: []string{testCID(3).String()}}
+		want.Short = pinset.Amount{Copies: 4, Bytes: 4 * 1024} // one other member is too few for two copies
 		if diff := cmp.Diff(want, w); err != nil || diff != "" {
 			t.Errorf("error %v; result (-want +got):\n%s", err, diff)
 		}

@@ -48,7 +48,7 @@ func requestToLeave(t *testing.T, p *daemontest.Peer, method, path string, force
 
 // leaveOnPage sends the form of the dialog, which has the codes of the questions that it has shown.
 func leaveOnPage(t *testing.T, p *daemontest.Peer, yes ...string) (string, int) {
-	page := browse(t, p, http.MethodPost, "/web/computer/leave", url.Values{"form": {"leave"}, "yes": yes})
+	page := browse(t, p, http.MethodPost, "/web/computer/leave", url.Values{"form": {"leave-dialog"}, "yes": yes})
 	return page.Body.String(), page.Code
 }
 
@@ -191,7 +191,7 @@ func TestAllWaysToLeaveRefuseAlike(t *testing.T) {
 	}
 }
 
-// TestLeaveAsksOnlyOnATerminal has the person who types the command.
+// TestLeaveAsksOnlyOnATerminal in testnet/commands covers a person who types the command.
 func TestTooFewMembersAreAQuestionThatScriptsPass(t *testing.T) {
 	t.Parallel()
 	const question = "few members would remain"
@@ -212,7 +212,8 @@ func TestTooFewMembersAreAQuestionThatScriptsPass(t *testing.T) {
 				pinOnBoth(t, r)
 				time.Sleep(time.Minute)
 
-				if said, _ := leave(t, r.Peers[1], false); !hasStopped(t, r.Peers[1]) {
+				said, _ := leave(t, r.Peers[1], false)
+				if !hasStopped(t, r.Peers[1]) {
 					t.Errorf("the peer has not left:\n%s", said)
 				}
 			})
@@ -229,7 +230,8 @@ func TestLeaveAsksNothingIfEnoughMembersRemain(t *testing.T) {
 		daemontest.Must(clienttest.Pin(t.Context(), r.Peers[0], pin, "pinned:3"))
 		time.Sleep(time.Minute)
 
-		if said, _ := leaveOnPage(t, r.Peers[1]); !hasStopped(t, r.Peers[1]) {
+		said, _ := leaveOnPage(t, r.Peers[1])
+		if !hasStopped(t, r.Peers[1]) {
 			t.Errorf("the peer has not left:\n%s", said)
 		}
 	})

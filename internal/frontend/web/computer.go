@@ -114,7 +114,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	d.AsNode, _ = restclient.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
 	d.describe(v)
 	d.CanFree = s.FreeOnLeave != nil
-	d.Leaving = r.URL.Query().Has("leave")
+	d.Leaving = r.URL.Query().Has("leave") || v.Problem.In("leave-dialog") != nil
 	if d.Leaving || v.Self.State == "draining" { // the plan reads all copies
 		key := fmt.Sprint(d.Leaving, v.Self.State, v.Self.Held, v.Overview.Moving)
 		if d.Plan, err = s.leavePlan.get(key, askedAge, func() (pinset.LeaveResult, error) { return s.API.PreviewLeave(r.Context()) }); err != nil {
