@@ -53,14 +53,17 @@ func TestLeaveAsksOnlyOnATerminal(t *testing.T) {
 	t.Parallel()
 	alice := testnettest.StartPeer(t, "alice", "")
 	bob := testnettest.StartPeer(t, "bob", alice.Invite())
-	bob.Expect(testnettest.Command{Args: "add --replication 2 --wait pinned:2 " + small(t, "on both")})
-	bob.Expect(testnettest.Command{Args: "drain"})
-	testnettest.Poll(t, time.Minute, "alice has confirmed her copy", func() error {
-		if _, out, _ := bob.Run("status"); !strings.Contains(testnettest.Unwrap(out), "the others have all data") {
-			return errors.New(out)
-		}
-		return nil
-	})
+	awaitStatus := func(want string) {
+		testnettest.Poll(t, time.Minute, want, func() error {
+			if _, out, _ := bob.Run("status"); !strings.Contains(testnettest.Unwrap(out), want) {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+	awaitStatus("2 members, 2 online")
+	bob.Expect(testnettest.Command{Args: "add --replication 2 --wait pinned:2 " + small(t, "on both")}, testnettest.Command{Args: "drain"})
+	awaitStatus("the others have all data")
 
 	for _, step := range []struct {
 		answer string
