@@ -59,7 +59,7 @@ func (s *Server) routes() []route {
 		{"GET", "/monitor/metrics", read, nil, s.metricNames, beforePinset},
 		{"GET", "/monitor/metrics/{name}", read, nil, s.metricValues, beforePinset},
 		{"GET", "/peers", read, []string{"local"}, s.peers, beforePinset},
-		{"DELETE", "/peers/{id}", admin, nil, s.removePeer, beforePinset},
+		{"DELETE", "/peers/{id}", admin, []string{"force"}, s.removePeer, beforePinset},
 		{"GET", "/pins", read, append([]string{"filter", "local", "cids", "newest"}, filterParams...), s.statuses, needsPinset},
 		{"GET", "/pins/{path...}", read, []string{"local", "owner", "wait", "wait-timeout"}, s.status, needsPinset},
 		{"POST", "/pins/{path...}", pin, changes(), s.pin, needsPinset},
