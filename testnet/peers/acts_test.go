@@ -55,7 +55,7 @@ func removalOf(refs ...items.Ref) items.Act { return items.Act{Action: items.Rem
 
 func refOf(v pinset.Pin) items.Ref { return items.Ref{Name: v.CID.String(), Owner: &v.Owner} }
 
-func keysOf(pins []pinset.Pin) (keys []string) {
+func sortedKeys(pins []pinset.Pin) (keys []string) {
 	for _, p := range pins {
 		keys = append(keys, p.Key())
 	}
@@ -254,23 +254,23 @@ func TestPlansRaiseTheirQuestions(t *testing.T) {
 	})
 }
 
-// life is an item that one member edits, and a model of its trash.
-type life struct {
+// editedItem is an item that one member edits, and a model of its trash.
+type editedItem struct {
 	*testing.T
 	dice *rand.Rand
 	peer *daemontest.Peer
 	rows [][]string // keys of the versions that each act has removed, and that are not back, the latest act last
 }
 
-func (l *life) versions() []pinset.Pin {
+func (l *editedItem) versions() []pinset.Pin {
 	return slices.SortedFunc(slices.Values(allPins(l.T, l.peer)), pinset.CompareVersions)
 }
 
 // step does something, and notes what that has removed or brought back. It returns the keys of the latter.
-func (l *life) step(do func(versions []pinset.Pin)) (back []string) {
+func (l *editedItem) step(do func(versions []pinset.Pin)) (back []string) {
 	versions := l.versions()
 	do(versions)
-	before, after := keysOf(versions), keysOf(l.versions())
+	before, after := sortedKeys(versions), sortedKeys(l.versions())
 
 	for i := range l.rows {
 		l.rows[i] = slices.DeleteFunc(l.rows[i], func(key string) bool { return slices.Contains(after, key) })
@@ -280,8 +280,8 @@ func (l *life) step(do func(versions []pinset.Pin)) (back []string) {
 	return slices.DeleteFunc(after, func(key string) bool { return slices.Contains(before, key) })
 }
 
-// trash returns the rows of the peer's trash, as life.rows has them.
-func (l *life) trash() (rows [][]string) {
+// trash returns the rows of the peer's trash, as editedItem.rows has them.
+func (l *editedItem) trash() (rows [][]string) {
 	var all []history.Removed
 	for r, err := range restclient.Stream(l.Context(), l.peer, history.ListRemoved, history.Query{}) {
 		daemontest.NoError(l.T, err)
@@ -292,12 +292,12 @@ func (l *life) trash() (rows [][]string) {
 		for _, r := range row {
 			pins = append(pins, r.Pin)
 		}
-		rows = append(rows, keysOf(pins))
+		rows = append(rows, sortedKeys(pins))
 	}
 	return rows
 }
 
-func (l *life) act(n int) {
+func (l *editedItem) act(n int) {
 	choice := l.dice.IntN(10)
 	switch exists := len(l.versions()) > 0; {
 	case exists && choice < 4:
@@ -334,7 +334,7 @@ func TestEachRestoreUndoesExactlyOneAct(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			daemontest.Simulated(t, func(t *testing.T) {
-				l := &life{T: t, dice: rand.New(rand.NewPCG(seed, 0)), peer: withRealBlocks(t, 1).Peers[0]}
+				l := &editedItem{T: t, dice: rand.New(rand.NewPCG(seed, 0)), peer: withRealBlocks(t, 1).Peers[0]}
 				addAlbum(t, "Album", daemontest.NamedFiles("first.jpg"), l.peer)
 				began := time.Now()
 				for n := 0; n < 40 && !t.Failed(); n++ {
