@@ -12,7 +12,7 @@ import (
 
 func TestNoTokenCanVouch(t *testing.T) {
 	p := newRig(t, 1).Peers[0]
-	jobs := rights.Handlers{Roles: p.Roles, Stewardship: p.Stewardship, Inviter: p.Inviter, Secret: p.Rights.Secret, Drainer: p.Drainer, Newcomers: p.Newcomers}
+	jobs := rights.Handlers{Roles: p.Roles, Stewardship: p.Stewardship, Inviter: p.Inviter, Secret: p.Secret, Drainer: p.Drainer, Newcomers: p.Newcomers}
 	for _, r := range jobs.Routes() {
 		if r.Path != rights.Vouch.Path {
 			continue
