@@ -130,6 +130,7 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoLs:              {"-r": false, "--wide": false},
 	DoPinAdd:          {"--replication": true},
 	DoPinDeleted:      {"--restore": true},
+	DoPinLs:           {"--removed": false},
 	DoPinRestore:      {"--all": false, "--by": true, "--owner": true, "--since": true},
 	DoPinRm:           {"--force": false, "--owner": true, "--version": true},
 	DoPlan:            {"--if": true},

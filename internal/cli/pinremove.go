@@ -85,7 +85,8 @@ func pinRemove(c *cli.Context, running *restclient.Client, o removeOptions) erro
 			note = pinset.UndoNote
 		}
 		gone = append(gone, gateway.RemovedData{CID: p.CID})
-		if last = shownAddress(p); !p.IsAlias() {
+		last = shownAddress(p)
+		if !p.IsAlias() {
 			last = cmp.Or(spelled[pinset.V1(p.CID)], last)
 		}
 

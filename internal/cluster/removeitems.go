@@ -99,7 +99,8 @@ func (c *Cluster) UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) e
 // done. It removes nothing if CheckBackup refuses, or without force, CheckMassRemoval.
 func (c *Cluster) UnpinItems(ctx context.Context, all []ItemRemoval, force bool, done func(ItemRemoval, pinset.ChangeID)) error {
 	err := cmp.Or(c.members.CheckWriter(), c.CheckBackup(ctx, all...))
-	if old := c.countOld(all); err == nil && !force {
+	if err == nil && !force {
+		old := c.countOld(all)
 		err = c.allowRemovals(old, old)
 	}
 	if err != nil {

@@ -23,7 +23,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -153,15 +152,16 @@ func TestAllWaysToDestroyRefuseAlike(t *testing.T) {
 			d := destruction{by: s.bob, command: []string{"pin", "rm"}, page: "/web/items/remove", form: url.Values{}}
 			var refs []items.Ref
 			for i := range 30 {
-				id := daemontest.Must(clienttest.Pin(t.Context(), s.bob, daemontest.PinNumber(i), "")).CID.String()
+				old := pinset.Pin{CID: daemontest.PinNumber(i), Created: time.Now().Add(-25 * time.Hour)}
+				daemontest.Must(s.bob.Daemon.Cluster().Repin(t.Context(), []pinset.Pin{old}))
+				id := old.CID.String()
 				d.command = append(d.command, id)
 				d.form.Add("cid", id)
 				refs = append(refs, items.Ref{Name: id})
 			}
-			time.Sleep(25 * time.Hour)
 			d.request = func() error { return doUnasked(t, s.bob, removalOf(refs...)) }
 			return d
-		}, "too many items are removed"},
+		}, "many items are removed"},
 		"a writer empties the trash": {func(t *testing.T, s scene) destruction {
 			return destruction{by: s.bob, command: []string{"trash", "empty", "--yes"}, page: "/web/items/empty", form: url.Values{}, request: func() error {
 				_, err := restclient.Call(t.Context(), s.bob, history.EmptyTrash, history.EmptyQuery{All: true})

@@ -294,12 +294,19 @@ func TestRestoredVersionWhoseNumberIsTakenIsInConflict(t *testing.T) {
 		first := addAlbum(t, "Photos", daemontest.NamedFiles("1.jpg"), a)
 		removed := daemontest.Must(a.Unpin(ctx, pinset.Removal{CID: addTo(t, a, first, "", "2.jpg")})).Pin
 		addTo(t, a, addTo(t, a, first, "", "3.jpg"), "", "4.jpg")
+		next := awaitVersions(t, a, first, 3)[1].Pin
 
-		daemontest.Must(a.Daemon.Cluster().Repin(ctx, []pinset.Pin{removed}))
-		for _, v := range awaitVersions(t, a, first, 4) {
-			if v.Conflict != (v.Pin.CID == removed.CID) {
-				t.Errorf("version %d, %s: conflict is %t", v.Pin.Number, v.Pin.CID, v.Conflict)
+		// Earlier releases gave the next version the number of the removed one.
+		stored := removed
+		stored.Number, stored.Seen = next.Number, next.Seen
+		for _, p := range []pinset.Pin{removed, stored} {
+			daemontest.Must(a.Daemon.Cluster().Repin(ctx, []pinset.Pin{p}))
+			for _, v := range awaitVersions(t, a, first, 4) {
+				if v.Conflict != (v.Pin.CID == p.CID && p.Number == next.Number) {
+					t.Errorf("with the number %d restored, version %d, %s: conflict is %t", p.Number, v.Pin.Number, v.Pin.CID, v.Conflict)
+				}
 			}
+			daemontest.Must(a.Unpin(ctx, pinset.Removal{CID: p.CID, Force: true}))
 		}
 	})
 }

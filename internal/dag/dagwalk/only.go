@@ -25,7 +25,8 @@ func OnlyIn(ctx context.Context, t Tree, others ...Tree) (added, edited []string
 				left[f.Name] = wasEdited || i >= len(d.Added) || f.Name == ""
 			}
 		}
-		if isEdited = left; len(left) == 0 {
+		isEdited = left
+		if len(left) == 0 {
 			break
 		}
 	}

@@ -40,7 +40,8 @@ func (s *Server) answered(r *http.Request, act items.Act) (items.Act, error) {
 		act.Yes = append(act.Yes, pinset.QuestionCode(code))
 	}
 	plan, err := restclient.Call(r.Context(), s.API, items.PlanAct, api.BodyOf(act))
-	if act.Answer = plan.Answer; err != nil || len(plan.Questions) == 0 {
+	act.Answer = plan.Answer
+	if err != nil || len(plan.Questions) == 0 {
 		return act, err
 	}
 
