@@ -128,7 +128,7 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoGet:             {"--all": false, "--disk": true, "-o": true, "--version": true},
 	DoListRm:          {"--force": false},
 	DoLs:              {"-r": false, "--wide": false},
-	DoPinAdd:          {"--replication": true},
+	DoPinAdd:          {"--name": true, "--owner": true, "--replication": true},
 	DoPinDeleted:      {"--restore": true},
 	DoPinLs:           {"--removed": false},
 	DoPinRestore:      {"--all": false, "--by": true, "--owner": true, "--since": true},

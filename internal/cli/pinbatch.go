@@ -184,15 +184,25 @@ func (b *pinBatch) send(r pinRequest) (api.Pin, error) {
 	if r.otherBlocks > 0 {
 		options.Set("name", r.arg)
 	}
-	if len(r.versions) == 0 || !options.Has("name") {
+	if !options.Has("name") || len(r.versions) == 0 && !b.isAddedItem(r) {
 		return b.running.PinWith(b.c.Context, r.path, options)
 	}
 	return b.rename(r, options)
 }
 
+// isAddedItem reports whether a CID and --owner name a version of an added file or folder. These share one name.
+func (b *pinBatch) isAddedItem(r pinRequest) bool {
+	if b.selection.owner == nil || r.imported {
+		return false
+	}
+	found, err := restclient.Call(b.c.Context, b.running, items.Resolve, items.ResolveQuery{Ref: b.selection.ref(r.arg)})
+	return err == nil && len(found.Versions) == 1 && found.Versions[0].IsPersonal()
+}
+
 // rename gives all versions of an item their new name in one request, and the newest one the other options.
 func (b *pinBatch) rename(r pinRequest, options url.Values) (p api.Pin, err error) {
 	act := items.Act{Action: items.Rename, Items: []items.Ref{b.selection.ref(r.arg)}, Name: options.Get("name")}
+	act.Items[0].AllVersions = len(r.versions) == 0
 	plan, err := restclient.Call(b.c.Context, b.running, items.PlanAct, api.BodyOf(act))
 	if err != nil {
 		return p, err

@@ -289,7 +289,7 @@ func usageError(c *cli.Context, err error, _ bool) error {
 		if slices.Contains([]string{"--secret", "--peers", "--bootstrap"}, flag) {
 			return pinset.Invalid("%s", text).WithHint(secretHint, pinset.DoUp)
 		}
-		if near := similarFlag(slices.Concat(c.Command.Flags, c.App.Flags), flag); near != "" {
+		if near := similarFlag(slices.Concat(c.Command.Flags, c.App.Flags), flag); near != "" && near != flag {
 			return pinset.Invalid("%s", text).WithHint("did you mean %s?", near)
 		}
 	}

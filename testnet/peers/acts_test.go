@@ -152,7 +152,7 @@ func TestAllWaysToDestroyRefuseAlike(t *testing.T) {
 			d := destruction{by: s.bob, command: []string{"pin", "rm"}, page: "/web/items/remove", form: url.Values{}}
 			var refs []items.Ref
 			for i := range 30 {
-				old := pinset.Pin{CID: daemontest.PinNumber(i), Created: time.Now().Add(-25 * time.Hour)}
+				old := pinset.Pin{CID: daemontest.SimulatedCID(i), Created: time.Now().Add(-25 * time.Hour)}
 				daemontest.Must(s.bob.Daemon.Cluster().Repin(t.Context(), []pinset.Pin{old}))
 				id := old.CID.String()
 				d.command = append(d.command, id)

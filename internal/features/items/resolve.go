@@ -211,7 +211,7 @@ func itemNamed(name string, respell bool, owner *string, matching func(pattern s
 	}
 	if len(cids) > 1 {
 		return nil, pinset.Errorf(pinset.KindConflict, "%d items have the name %q:\n  %s", len(cids), name, strings.Join(cids, "\n  ")).
-			WithHint("use the CID of the one you mean. To rename it: %s", pinset.DoPinAdd.With("CID", shell.Text(`--owner "" --name NAME`)))
+			WithHint("use the CID of the one you mean. To rename it: %s", pinset.DoPinAdd.With("CID", "--owner", shell.Text(`""`), "--name", "NAME"))
 	}
 	return chosen, err
 }

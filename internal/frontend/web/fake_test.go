@@ -65,8 +65,7 @@ type archive struct {
 	clusters  []api.Cluster
 	created   api.NewCluster // the last request for a new cluster
 	autostart bool
-	questions []pinset.Question // what leaving would ask
-	needed    pinset.Amount     // what the others need from this computer
+	needed    pinset.Amount // what the others need from this computer
 
 	isTrashElsewhere bool // whether only the second member has the data of removed items
 
@@ -77,7 +76,7 @@ type archive struct {
 	removed   []overview.Item
 	rows      []lists.Row        // further rows of the list "art"
 	versions  []items.Version    // versions of every item
-	questions []pinset.Question  // of every act
+	questions []pinset.Question  // of every act, and of leaving
 	deleted   items.DeletedFiles // of every item
 	found     []items.Found      // by every search
 	diff      items.VersionDiff  // of every version
