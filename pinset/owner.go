@@ -1,5 +1,9 @@
 package pinset
 
+import (
+	"github.com/libp2p/go-libp2p/core/peer"
+)
+
 // An owner has one pin for each CID. But people add the same data under several names, and each is
 // an item of its own. So the default owner can have further pins of a CID: a version whose CID
 // another item has under the owner "" gets the owner item:ID.
@@ -62,4 +66,12 @@ func ValidateUserOwner(owner string) error {
 		return Invalid("owner %q: pinfold uses this name for its own items", owner).WithHint("choose another name")
 	}
 	return ValidateOwner(owner)
+}
+
+// Keeper says who looks after the versions of a followed source; see package follow.
+type Keeper struct {
+	Name      string
+	Follower  peer.ID // "" if no single member follows it
+	IsRunning bool    // whether some computer scans it, or will when it is online again
+	MayChange bool    // whether this member may stop it, and so end the life of its versions
 }

@@ -5,34 +5,26 @@ import (
 	"context"
 	"slices"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // A backup belongs to the member who makes it. The peer that gets a request enforces that. The validation of
 // deltas does not, because all members must accept the same ones, and those with an older version know no such rule.
 
-// Source says who looks after the versions of a followed source; see package follow.
-type Source struct {
-	Name      string
-	Follower  peer.ID // "" if no single member follows it
-	IsRunning bool    // whether some computer scans it, or will when it is online again
-	MayChange bool    // whether this member may stop it, and so end the life of its versions
+// SetSources must be called before the first change of a pin. Without it, no source is followed.
+func (c *Cluster) SetSources(f func(ctx context.Context, name string) (pinset.Keeper, error)) {
+	c.sources = f
 }
 
-// SetSources must be called before the first change of a pin. Without it, no source is followed.
-func (c *Cluster) SetSources(f func(ctx context.Context, name string) (Source, error)) { c.sources = f }
-
 // SourceOf returns the source that has made the last of some versions of an item, and that version. It is zero for other items.
-func (c *Cluster) SourceOf(ctx context.Context, versions ...pinset.Pin) (s Source, last pinset.Pin, err error) {
+func (c *Cluster) SourceOf(ctx context.Context, versions ...pinset.Pin) (s pinset.Keeper, last pinset.Pin, err error) {
 	for _, v := range slices.Backward(versions) {
 		if name, ok := pinset.PurposeSource.NameOf(v.Owner); ok && c.sources != nil && v.ReplacedBy() == "" {
 			s, err = c.sources(ctx, name)
 			return s, v, err
 		}
 	}
-	return Source{MayChange: true}, last, nil
+	return pinset.Keeper{MayChange: true}, last, nil
 }
 
 // CheckBackup returns an error if a removal takes a version of another member's backup, or one that the next scan would bring back.
@@ -66,7 +58,7 @@ func (c *Cluster) checkLife(ctx context.Context, old pinset.Pin, op pinset.Op) e
 	return c.othersBackupError(item, s)
 }
 
-func (c *Cluster) othersBackupError(item pinset.Item, s Source) error {
+func (c *Cluster) othersBackupError(item pinset.Item, s pinset.Keeper) error {
 	return pinset.Forbidden("%q is a backup of %s, and only that member or an admin can remove its versions, or let them expire", item.Name, c.members.LastNameOf(s.Follower)).
 		WithHint("ask one of them")
 }

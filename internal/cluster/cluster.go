@@ -75,10 +75,10 @@ type Cluster struct {
 	fetcher *fetch.Fetcher
 
 	onRead         atomic.Pointer[func(root cid.Cid, path string)]
-	splitter       Splitter                                               // nil in a peer that cannot split pins
-	paths          Paths                                                  // can be nil
-	sources        func(ctx context.Context, name string) (Source, error) // can be nil
-	highestRemoved func(context.Context, pinset.ItemKey) (uint64, bool)   // can be nil
+	splitter       Splitter                                                      // nil in a peer that cannot split pins
+	paths          Paths                                                         // can be nil
+	sources        func(ctx context.Context, name string) (pinset.Keeper, error) // can be nil
+	highestRemoved func(context.Context, pinset.ItemKey) (uint64, bool)          // can be nil
 
 	changing pinLocks
 	acting   pinLocks // by the IDs of items; see LockItems

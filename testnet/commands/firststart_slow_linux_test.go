@@ -64,7 +64,7 @@ func TestFirstStartNeedsOnlyThePage(t *testing.T) {
 	b.open(page + "/clusters")
 	b.submit("#volunteer button", map[string]string{"archive": "/ipns/archive.example.org", "give": "1"})
 	bob.prints(`"volunteer":true`, "--json", "cluster", "ls")
-	b.open(page + "/computer")
+	b.open(page + "/computer?leave")
 	b.submit("#leave-dialog .danger", nil)
 	b.sees("You have left the cluster")
 }

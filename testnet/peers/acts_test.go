@@ -473,3 +473,26 @@ func TestFollowedItemCanBeRenamed(t *testing.T) {
 		})
 	}
 }
+
+// The other folder used to become a version of the renamed item, and so appeared behind its link.
+func TestStoppedSourceGoesByTheNameOfItsItem(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		alice := withRealBlocks(t, 1).Peers[0]
+		dir, _ := followPhotos(t, alice)
+		mustType(t, alice, "pin", "add", "Photos", "--name", "Pictures")
+		mustType(t, alice, "follow", "rm", "Pictures")
+
+		other := filepath.Join(t.TempDir(), "Photos")
+		writeOldFile(t, filepath.Join(other, "secret"), "secret")
+		if _, err := restclient.Call(t.Context(), alice, follow.Add, api.BodyOf(follow.SourceRequest{Source: other})); pinset.KindOf(err) != pinset.KindConflict {
+			t.Errorf("following another folder under the first name: %v, want a conflict", err)
+		}
+
+		writeOldFile(t, filepath.Join(dir, "fourth"), "fourth")
+		alice.Follow(t, follow.SourceRequest{Source: dir, Name: "Pictures"})
+		if all := pinset.GroupItems(allPins(t, alice)); len(all) != 1 || len(all[0].Versions) != 4 || all[0].Name != "Pictures" {
+			t.Errorf("items = %+v, want Pictures with four versions", all)
+		}
+	})
+}

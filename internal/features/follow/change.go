@@ -94,7 +94,10 @@ func (s source) chooseName(ctx context.Context, r SourceRequest) (string, error)
 	case err == nil && r.Name == "" && s.def.Peer != "" && s.def.hasVersions():
 		s, err = s.withFreeName(ctx)
 	}
-	return s.name, err
+	if err != nil || !s.def.hasVersions() {
+		return s.name, err
+	}
+	return s.stoppedName(ctx, r.Name != "")
 }
 
 // prepare returns the source as it goes on, and the fields IsFirst, Earlier and Changes of the answer.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
@@ -118,10 +117,10 @@ func (s source) checkMayStop() error {
 }
 
 // Keeper says who looks after the versions of a source; see cluster.Cluster.SetSources.
-func (f *Follower) Keeper(ctx context.Context, name string) (cluster.Source, error) {
+func (f *Follower) Keeper(ctx context.Context, name string) (pinset.Keeper, error) {
 	entries, err := f.cfg.State.Records(ctx, Records.Key(name))
 	s := source{Follower: f, name: name, def: Records.Decode(entries)[name], at: f.local.get(name)}
-	return cluster.Source{Name: name, Follower: cmp.Or(s.waitsFor(), s.def.Peer), IsRunning: s.abandoned() == "", MayChange: s.checkMayStop() == nil}, err
+	return pinset.Keeper{Name: name, Follower: cmp.Or(s.waitsFor(), s.def.Peer), IsRunning: s.abandoned() == "", MayChange: s.checkMayStop() == nil}, err
 }
 
 // stop ends a source. That of another member keeps its record, so that its owner learns of it.

@@ -1,10 +1,12 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 
+	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -47,6 +49,33 @@ func (s source) keepRenaming(ctx context.Context, before []pinset.Pin) ([]pinset
 		return nil, err
 	}
 	return s.pins(ctx)
+}
+
+// stoppedName returns the name for a new source. A stopped one goes by the name that its item has now: that
+// continues it, and its first name continues it only from the same path. isChosen says that the user has typed the name.
+func (s source) stoppedName(ctx context.Context, isChosen bool) (string, error) {
+	defs, err := s.definitions(ctx)
+	versions, pinsErr := s.pins(ctx)
+	if _, isRunning := defs[s.name]; isRunning || cmp.Or(err, pinsErr) != nil {
+		return s.name, cmp.Or(err, pinsErr)
+	}
+
+	if len(versions) == 0 {
+		for p, err := range s.cfg.State.QueryPins(ctx, pinset.PinQuery{Name: s.name}) {
+			name, isOfSource := pinset.PurposeSource.NameOf(p.Owner)
+			_, isRunning := defs[name]
+			if err != nil || isOfSource && !isRunning && p.Name == s.name && p.PlacementKey != 0 && (isChosen || s.wasSavedHere(ctx, p)) {
+				return name, err
+			}
+		}
+	}
+
+	item := s.itemName(versions)
+	if former := s.former.get(s.name); item != s.name && (former.Kind == "" || former.Path != s.at.Path) {
+		return "", pinset.Errorf(pinset.KindConflict, "the name %q belongs to the stopped source of the item %q", s.name, item).
+			WithHint("for a new item, choose another name with --name. To continue that one, add --name %s", shell.Quote(item))
+	}
+	return s.name, nil
 }
 
 // title returns the name of the source's item.

@@ -22,7 +22,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
@@ -86,7 +85,7 @@ type Feed interface {
 // Pins adds removed pins again; see package cluster.
 type Pins interface {
 	Repin(ctx context.Context, removed []pinset.Pin) ([]pinset.Pin, error)
-	SourceOf(ctx context.Context, versions ...pinset.Pin) (cluster.Source, pinset.Pin, error)
+	SourceOf(ctx context.Context, versions ...pinset.Pin) (pinset.Keeper, pinset.Pin, error)
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 }
 
