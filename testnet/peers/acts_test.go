@@ -138,6 +138,12 @@ func TestAllWaysToDestroyRefuseAlike(t *testing.T) {
 			id := s.photos[1].CID.String()
 			return destruction{by: s.alice, page: "/web/items/" + id + "/remove", form: url.Values{"cid": {id}, "older": {id}}}
 		}, `no other version has "only"`},
+		"a program keeps it, too": {func(t *testing.T, s scene) destruction {
+			id := addAlbum(t, "Album", daemontest.NamedFiles("1.jpg"), s.alice).String()
+			daemontest.Must(s.alice.PinWith(t.Context(), id, url.Values{"owner": {"sailing-club"}}))
+			act := items.Act{Action: items.Remove, Items: []items.Ref{{Name: id}}, Everywhere: true}
+			return destruction{by: s.alice, page: "/web/items/remove", form: url.Values{"cid": {id}}, request: func() error { return doUnasked(t, s.alice, act) }}
+		}, "stays, because sailing-club keeps it too"},
 		"the item has gained a version": {func(t *testing.T, s scene) destruction {
 			first := addAlbum(t, "Album", daemontest.NamedFiles("1.jpg"), s.alice)
 			act := removalOf(items.Ref{Name: "Album", AllVersions: true})

@@ -192,6 +192,9 @@ func (s *Server) restoreItems(r *http.Request) (*notice, error) {
 
 func (s *Server) restore(r *http.Request, q history.Query) (*notice, error) {
 	act, err := s.answered(r, items.Act{Action: items.Restore, Removed: history.RestoreQuery{Query: q}})
+	if len(act.Pins) == 0 && (err == nil || pinset.KindOf(err) == pinset.KindNotFound) {
+		return nil, pinset.NotFound("these items can no longer be restored")
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -182,7 +182,7 @@ func (b formTab) expectResult(form string, use formUse) {
 	}
 	if use.Status == http.StatusUnprocessableEntity { // an update of the page must not hide why
 		eval[bool](b.tab, "refresh(), true")
-		b.await("!loading && document.querySelectorAll('.problem').length === 1")
+		b.await("!loading && document.querySelectorAll('.problem, #refusal-question').length === 1")
 	}
 }
 

@@ -123,9 +123,11 @@ func TestChangeAndRemoveItem(t *testing.T) {
 	b.press("Save")
 	b.sees("Saved")
 	b.sees("House papers 🏠")
-	if got := a.lastRequest(); !strings.Contains(got, "replication-min=-1") {
-		t.Errorf("the number of copies has not changed: %s", got)
-	}
+	a.change(func() {
+		if got := strings.Join(a.requests, "\n"); !strings.Contains(got, "replication-min=-1") {
+			t.Errorf("the number of copies has not changed: %s", got)
+		}
+	})
 
 	b.press("Copy CID")
 	b.sees("Copied")

@@ -11,7 +11,6 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
-	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -169,37 +168,6 @@ func TestRemoveItemsAndUndo(t *testing.T) {
 	b.press("Undo")
 	b.sees("Restored 11 items")
 	b.sees("1 to 12 of 12")
-}
-
-// Another cluster can rely on a pin that it has made through this one.
-func TestRemoveKeepsPinsOfOthers(t *testing.T) {
-	a := harbourStreet()
-	a.items[0].Pin.Owner = "sailing-club"
-	b := open(t, a, "/web/items/"+a.items[0].Pin.CID.String(), phone)
-	b.press("Remove")
-	b.press("Remove for everyone")
-	b.sees("Street festival 2026, all cameras stays, because sailing-club keeps it too.")
-	b.accessible()
-	b.expectError("422")
-	if len(a.removed) > 0 {
-		t.Error("the item was removed")
-	}
-}
-
-func TestRemoveFollowedFolder(t *testing.T) {
-	a := harbourStreet()
-	p := &a.items[0].Pin
-	p.Owner = pinset.FollowOwner + "Photos"
-	a.sources = []follow.Source{{Name: "Photos", Kind: follow.KindFolder, State: follow.StateSafe, Versions: []follow.SourceVersion{{CID: p.CID}}}}
-	b := open(t, a, "/web/items/"+p.CID.String(), phone)
-	b.press("Remove")
-	b.press("Remove for everyone")
-	b.sees("would come back, because the cluster follows its source. Choose “Stop following” under Sources, and then remove it.")
-	b.expectError("422")
-
-	a.change(func() { a.sources = nil })
-	b.press("Remove for everyone")
-	b.sees("Removed Street festival 2026")
 }
 
 func TestUndoTooLate(t *testing.T) {

@@ -54,10 +54,11 @@ func TestListIsAnItemThatOpensLikeAFolder(t *testing.T) {
 	b.press("Remove")
 	b.press("Remove for everyone")
 	b.sees("Removed art")
+	a.change(func() { a.traffic = []string{} })
 	b.press("Undo")
 	b.sees("can no longer be restored") // the fictional list has no pins
 	b.expectError("422")
-	if got := a.lastRequest(); !strings.Contains(got, "owner=list%3Aart") {
-		t.Errorf("the page has sent %s", got)
+	if sent := a.sent(`POST /acts/plan.*restore.*"owner":"list:art"`); len(sent) != 1 {
+		t.Errorf("the page has sent %q", sent)
 	}
 }
