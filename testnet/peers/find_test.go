@@ -3,6 +3,7 @@
 package peers_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -97,7 +98,7 @@ func TestBoundTokenFindsOnlyItsOwnersFiles(t *testing.T) {
 
 	for _, to := range []cid.Cid{newer, own} {
 		_, err := restclient.Call(t.Context(), app, items.DiffVersions, items.DiffQuery{FileQuery: items.FileQuery{CID: to}, From: private.String()})
-		if pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(err.Error(), " is no") {
+		if pinset.KindOf(err) != pinset.KindNotFound || !regexp.MustCompile(" (is|has) no").MatchString(err.Error()) {
 			t.Errorf("comparing with the item of another owner: %v", err)
 		}
 	}
