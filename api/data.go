@@ -28,7 +28,7 @@ type Added struct {
 	Allocations []peer.ID        `json:"allocations,omitempty"` // members that are assigned to the new pin; empty for files below a pinned directory
 
 	ExpireAt    time.Time `json:"expire_at,omitzero"`     // when the new pin expires
-	Warning     string    `json:"warning,omitempty"`      // for a new version, names the files that other members have added and that it lacks
+	Warning     string    `json:"warning,omitempty"`      // for a new version, names the files that it lacks, because other members have added them, or they were withdrawn
 	OtherBlocks int       `json:"other_blocks,omitempty"` // for the item with the blocks of CAR files that no root reaches, their number; only with merge=true
 }
 

@@ -33,6 +33,7 @@ type NewVersion struct {
 	Number      int       `json:"number,omitempty"`       // of the newest version, if it is new
 	WasNumber   int       `json:"was_number,omitempty"`   // the number that it had, if its content has returned
 	Renamed     []string  `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
+	LeftOut     []string  `json:"left_out,omitempty"`     // paths of files that it lacks, because they were withdrawn
 }
 
 // VersionRef names the pin of a version.

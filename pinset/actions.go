@@ -108,6 +108,7 @@ const (
 	DoWithCluster ActionKind = "--cluster"
 	DoWithDir     ActionKind = "--dir"
 	DoWithToken   ActionKind = "--token"
+	DoWithdraw    ActionKind = "withdraw"
 
 	// DoConfirmRole repeats a change of a role, and confirms what follows from it.
 	DoConfirmRole ActionKind = "confirm-role"
@@ -140,4 +141,5 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoStatus:          {"--filter": true},
 	DoTokenAdd:        {"--dav": false, "--owner": true, "--psa": false, "--quota": true, "--scope": true},
 	DoVolunteer:       {"--give": true},
+	DoWithdraw:        {"--copies": false, "--undo": false},
 }

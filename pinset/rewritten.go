@@ -2,7 +2,10 @@ package pinset
 
 import (
 	"bytes"
+	"maps"
 	"slices"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cbor"
 )
@@ -11,6 +14,8 @@ import (
 const (
 	rewrittenField = "rewritten"
 	withdrawnField = "withdrawn"
+
+	withdrawalField = "withdrawal" // names the CID of the replacement
 )
 
 // IsRewritten reports whether a version has replaced one with its number, from which a path was withdrawn.
@@ -65,6 +70,33 @@ func (p Pin) WithWithdrawn(more ...string) Pin {
 		p.extra = withField(p.extra, withdrawnField, raw)
 	}
 	return p
+}
+
+// WithoutWithdrawn returns a copy of p whose Withdrawn lacks some paths.
+func (p Pin) WithoutWithdrawn(goes func(path string) bool) Pin {
+	paths := p.Withdrawn()
+	if !slices.ContainsFunc(paths, goes) {
+		return p
+	}
+	p.extra = maps.Clone(p.extra)
+	delete(p.extra, withdrawnField)
+	return p.WithWithdrawn(slices.DeleteFunc(paths, goes)...)
+}
+
+// Withdrawal returns the ID of the withdrawal because of which a version has a replacement, or "".
+func (p Pin) Withdrawal() string {
+	var named []string
+	if cbor.Unmarshal(p.extra[withdrawalField], &named) != nil || len(named) != 2 || named[0] != p.ReplacedBy() {
+		return ""
+	}
+	return named[1]
+}
+
+// ReplacedBecauseOf returns p with the values for ReplacedBy and Withdrawal.
+func (p Pin) ReplacedBecauseOf(withdrawal string, by cid.Cid) Pin {
+	raw, _ := cbor.Marshal([]string{by.String(), withdrawal}) // cannot fail for strings
+	p.extra = withField(p.extra, withdrawalField, raw)
+	return p.WithNotes(func(n *Notes) { n.ReplacedBy = by.String() })
 }
 
 // NewestCleared returns the newest of some versions that was made with knowledge of the last withdrawal.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -31,10 +32,13 @@ func (p Pin) WithEarlier(times ...int64) Pin {
 }
 
 // CompareVersions orders the versions of an item from the oldest to the newest: by Number, then by
-// CID and owner. No clock takes part, and all peers get the same order.
+// CID and owner, except that a version comes before its replacement. No clock takes part, and all peers get the same order.
 func CompareVersions(a, b Pin) int {
 	if a.Number != b.Number {
 		return cmp.Compare(a.Number, b.Number)
+	}
+	if goes := a.Withdrawal() != ""; goes != (b.Withdrawal() != "") {
+		return map[bool]int{true: -1, false: 1}[goes]
 	}
 	return cmp.Or(cmp.Compare(V1(a.CID).KeyString(), V1(b.CID).KeyString()), cmp.Compare(a.Owner, b.Owner))
 }
@@ -63,11 +67,21 @@ func (p Pin) After(versions []Pin, by peer.ID, now time.Time) Pin {
 
 	p.Seen = map[string]uint64{seenKey(by): p.Number}
 	for _, v := range versions {
-		for member, n := range v.Seen {
-			p.Seen[member] = max(p.Seen[member], n)
-		}
+		p.Seen = MergeSeen(p.Seen, v.Seen)
 	}
 	return p
+}
+
+// MergeSeen returns the value of Pin.Seen that includes two others.
+func MergeSeen(a, b map[string]uint64) map[string]uint64 {
+	if len(a) == 0 {
+		return b
+	}
+	both := maps.Clone(a)
+	for member, n := range b {
+		both[member] = max(both[member], n)
+	}
+	return both
 }
 
 // MayFollowAnother reports whether a pin may have an earlier version. In every item with several
@@ -103,11 +117,11 @@ func (p Pin) Includes(older Pin) bool {
 	return len(older.Seen) == 0 || p.Number > older.Number
 }
 
-// conflictsOf returns the indexes of the older versions that no later one includes.
+// conflictsOf returns the indexes of the older versions that no later one includes or replaces.
 func conflictsOf(versions []Pin) (conflicts []int) {
 	for i := range len(versions) - 1 {
 		includesIt := func(later Pin) bool { return later.Includes(versions[i]) }
-		if !slices.ContainsFunc(versions[i+1:], includesIt) {
+		if !slices.ContainsFunc(versions[i+1:], includesIt) && versions[i].Withdrawal() == "" {
 			conflicts = append(conflicts, i)
 		}
 	}

@@ -100,7 +100,7 @@ func unreadableError(omitted []folder.Omission) error {
 func printOmissions(c *cli.Context, omitted []folder.Omission) {
 	for _, o := range omitted {
 		kind := "warning"
-		if o.Reason == folder.Ignored {
+		if o.Reason == folder.Ignored || o.Reason == folder.Withdrawn {
 			kind = "note"
 		}
 		printProblem(c.App.ErrWriter, kind, o.Text)

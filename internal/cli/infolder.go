@@ -134,7 +134,7 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 	printRenamed(c, made)
 	text := fmt.Sprintf("added to %s; the new version is %s", target, made.CID)
 	if made.CID == made.Before {
-		text = target + " already has these files"
+		text = target + map[bool]string{false: " already has these files", true: " has not changed"}[len(made.LeftOut) > 0]
 	}
 	if err := printVersion(c, made, text); err != nil {
 		return err
@@ -222,6 +222,9 @@ func printVersion(c *cli.Context, made api.NewVersion, text string) error {
 		text = made.CID
 	}
 	_, err := fmt.Fprintln(c.App.Writer, text)
+	if len(made.LeftOut) > 0 {
+		printProblem(c.App.ErrWriter, "warning", pinset.NameLeftOut(made.LeftOut))
+	}
 	if made.WasNumber > 0 {
 		printProblem(c.App.ErrWriter, "note", cluster.Renumbered(made.WasNumber, made.Number))
 	}
@@ -305,7 +308,7 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 	case o.allVersions && len(args) > 1:
 		return pinset.Invalid("--all-versions takes one path at a time")
 	case o.allVersions:
-		return withdraw(c, running, o.selection, args[0])
+		return withdraw(c, running, withdrawOptions{selection: o.selection, yes: o.yes}, args[0])
 	}
 
 	var changes []api.FolderChange

@@ -56,7 +56,7 @@ func (s selection) ref(arg string) items.Ref {
 	return items.Ref{Name: arg, Version: s.version, Owner: s.owner}
 }
 
-// findVersions is like findPath. If the path begins with a name, it also returns the versions that
+// findVersions returns CID[/PATH] for an argument. If that begins with a name, it also returns the versions that
 // the name stands for, the oldest first. The path then begins with the CID of the last one.
 func findVersions(c *cli.Context, running *restclient.Client, q items.ResolveQuery) (string, []pinset.Pin, error) {
 	if a, err := pinset.ParseExactAddress(q.Name); err == nil && q.Version == "" { // reading by CID needs no pinset
@@ -158,14 +158,8 @@ func baseName(arg string) string {
 	return gopath.Base(name)
 }
 
-// findPath replaces the name of a pin at the beginning of a path by its CID. Of a URL or a pinned
-// address, it returns the reading that exists.
-func findPath(c *cli.Context, running *restclient.Client, arg string) (string, error) {
-	path, _, err := findPathAndItem(c, running, arg)
-	return path, err
-}
-
-// findPathAndItem is like findPath, and also returns the item, if the argument begins with its name.
+// findPathAndItem replaces the name of a pin at the beginning of a path by its CID, and then also returns its item.
+// Of a URL or a pinned address, it returns the reading that exists.
 func findPathAndItem(c *cli.Context, running *restclient.Client, arg string) (string, pinset.Item, error) {
 	path, versions, err := findVersions(c, running, selectionOf(c).toRead(arg))
 	item := itemOf(versions)

@@ -33,7 +33,7 @@ func removeCommand() *cli.Command {
 			"Only the member who follows a folder, or an admin, can remove its versions.\n\n" +
 			"With a path, as in holiday/2019/beach.jpg, the item stays. It gets a new version\n" +
 			"without that file or folder. An address that was pinned stands for its item.\n" +
-			"With --all-versions, the older versions lose that file or folder, too.\n\n" +
+			"With --all-versions, it is withdrawn from all versions: see `pinfold withdraw`.\n\n" +
 			"With -, each line of standard input is an argument, and nothing is asked.\n\n" +
 			"Example: pinfold pin rm CID",
 		Flags: []cli.Flag{o.ownerFlag(), o.versionFlag(),
@@ -134,6 +134,10 @@ func planAct(c *cli.Context, running *restclient.Client, act *items.Act, yes boo
 	act.Answer = plan.Answer
 	for _, q := range plan.Questions {
 		switch passes := q.ScriptMayPass && (yes || asker(c) == nil); {
+		case !passes && q.Code == items.CopiesStay:
+			if act.Copies = agrees(c, "Mind that "+oneLine(q.Text)+". Take that out, too?"); act.Copies {
+				return planAct(c, running, act, yes)
+			}
 		case passes && !c.Bool("json"):
 			printProblem(c.App.ErrWriter, "warning", q.Text)
 		case passes, agrees(c, "Mind that "+oneLine(q.Text)+". Go on?"):
@@ -142,6 +146,8 @@ func planAct(c *cli.Context, running *restclient.Client, act *items.Act, yes boo
 				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(pinset.Name(act.Items[0].Name)))
 		case q.Code == items.OwnFiles:
 			return plan, pinset.Errorf(pinset.KindConflict, "nothing was removed: %s", q.Text).WithHint("to remove it anyway, add --force")
+		case asker(c) == nil:
+			return plan, pinset.Errorf(pinset.KindRefused, "nothing has changed, because this needs your answer: %s", q.Text).WithHint("run the command in a terminal, or add --yes")
 		default:
 			return plan, pinset.Errorf(pinset.KindRefused, "nothing has changed, because you did not type yes")
 		}

@@ -201,7 +201,7 @@ func app(s Streams) *cli.App {
 		Commands: slices.Concat(
 			section("Start", upCommand(), webCommand(), inviteCommand(), joinCommand(), serviceCommand(), initCommand(), downCommand(), testnetCommand()),
 			section("Keep", addCommand(), followCommand(), pinCommand(), addressListCommand(), mirrorCommand(), volunteerCommand(),
-				ruleCommand(), trashCommand(), unlistedCommand()),
+				ruleCommand(), trashCommand(), withdrawCommand(), unlistedCommand()),
 			section("Read", lsCommand(), findFilesCommand(), getCommand(), shareCommand(), catCommand()),
 			section("Check", statusCommand(), peersCommand(), healthCommand(), eventsCommand(), queueCommand(), networkCommand(), idCommand(),
 				auditCommand(), verifyCommand(), planCommand()),

@@ -140,7 +140,11 @@ func emptyTrash(c *cli.Context, running *restclient.Client, o removedOptions, ye
 		}
 	}
 
-	emptied, err := restclient.Call(c.Context, running, history.EmptyTrash, history.EmptyQuery{All: true, Query: q})
+	return emptyAndReport(c, running, history.EmptyQuery{All: true, Query: q})
+}
+
+func emptyAndReport(c *cli.Context, running *restclient.Client, q history.EmptyQuery) error {
+	emptied, err := restclient.Call(c.Context, running, history.EmptyTrash, q)
 	if err != nil {
 		return err
 	}

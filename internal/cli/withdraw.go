@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -12,164 +11,194 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/spelling"
-	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// withdrawal is `pinfold pin rm NAME/PATH --all-versions`.
-type withdrawal struct {
-	c       *cli.Context
-	running *restclient.Client
-	at      api.FolderChange
-	newest  pinset.Pin
+// withdrawOptions are the options of `pinfold withdraw`.
+type withdrawOptions struct {
+	selection
+	copies, undo, yes bool
 }
 
-func withdraw(c *cli.Context, running *restclient.Client, s selection, arg string) error {
-	at, _, err := findFolderAsTyped(c, running, s, arg)
+// searchTime is how long the peer searches other items for withdrawn content.
+const searchTime = 30 * time.Second
+
+func withdrawCommand() *cli.Command {
+	var o withdrawOptions
+	return &cli.Command{
+		Name: "withdraw", Usage: "take a file out of all versions of an item, for good", ArgsUsage: "[NAME/PATH]",
+		Description: "The versions that have the file or folder get replacements without it, and its\n" +
+			"share links end. No scan, add, merge or restore brings its content back into\n" +
+			"the item, under any name. The file stays on your own disk.\n\n" +
+			"Without an argument, this lists the withdrawals, and says where their content\nremains.\n\n" +
+			"Example: pinfold withdraw Photos/private/tax.pdf",
+		Flags: []cli.Flag{o.ownerFlag(),
+			&cli.BoolFlag{Name: "copies", Usage: "also take out the item's other files with the same content", Destination: &o.copies},
+			&cli.BoolFlag{Name: "undo", Usage: "end a withdrawal, so that its content can be added again", Destination: &o.undo},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask; a script needs this", Destination: &o.yes}},
+		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
+			switch {
+			case o.undo:
+				return undoWithdrawal(c, running, c.Args().First())
+			case c.Args().Present():
+				return withdraw(c, running, o, c.Args().First())
+			}
+			return listWithdrawals(c, running)
+		}),
+	}
+}
+
+func withdraw(c *cli.Context, running *restclient.Client, o withdrawOptions, arg string) error {
+	at, newest, err := findToWithdraw(c, running, o.selection, arg)
 	if err != nil {
 		return err
 	}
-	w := &withdrawal{c: c, running: running, at: at}
-	if err := w.findPath(); err != nil {
+
+	act := items.Act{Action: items.Withdraw, Items: []items.Ref{{Name: at.CID.String(), Owner: &at.Owner}}, RawPath: []byte(at.Path), Copies: o.copies}
+	if o.yes {
+		act.Yes = []pinset.QuestionCode{items.Withdraws}
+	}
+	if _, err := planAct(c, running, &act, o.yes); err != nil {
 		return err
 	}
-	found, err := restclient.Call(c.Context, w.running, folders.GetWithdrawal, w.at)
-	if err != nil {
-		return err
-	}
-
-	had := found.Having
-	if slices.ContainsFunc(had, isUnreplaced) {
-		if err := insist(c, w.question(found)); err != nil {
-			return err
-		}
-	}
-	if len(had) > 0 {
-		if err := w.ignoreInLaterAdds(); err != nil {
-			return err
-		}
-		if found, err = w.run(); err != nil {
-			return err
-		}
-	}
-	return w.report(had, found)
-}
-
-// ignoreInLaterAdds keeps `add -r` on this computer from bringing the path back.
-func (w *withdrawal) ignoreInLaterAdds() error {
-	if !w.isAddedFolder() {
-		return nil
-	}
-	change := follow.PatternChange{Item: w.newest.ID(), Ignore: []string{folder.PatternFor(w.at.Path)}}
-	_, err := restclient.Call(w.c.Context, w.running, follow.Patterns, api.BodyOf(change))
-	return err
-}
-
-// isAddedFolder reports whether this computer may have added the item from its disk.
-func (w *withdrawal) isAddedFolder() bool {
-	return w.newest.IsPersonal() && w.newest.Type().Purpose != pinset.PurposeSource && w.c.String("api") == ""
-}
-
-func isUnreplaced(v pinset.Pin) bool { return v.ReplacedBy() == "" }
-
-// findPath names the item by its newest version, and spells the path's accents as the versions do.
-func (w *withdrawal) findPath() error {
-	versions, err := allVersionsOf(w.c, w.running, w.at.CID, &w.at.Owner)
-	if len(versions) > 0 {
-		w.newest = versions[len(versions)-1]
-		w.at.CID, w.at.Owner = w.newest.CID, w.newest.Owner
-	}
-	if err != nil || !spelling.CanVary(w.at.Path) {
+	if _, err := forEach(restclient.Stream(c.Context, running, items.DoAct, api.BodyOf(act)), func(items.Done) error { return nil }); err != nil {
 		return err
 	}
 
-	removed, err := w.removedPins()
-	for _, r := range removed {
-		if w.isOwn(r) && isStored(r) {
-			versions = slices.Insert(versions, 0, r.Pin)
-		}
-	}
-	_, w.at.Path, _ = strings.Cut(storedPath(w.c, w.running, w.at.CID.String()+"/"+w.at.Path, versions...), "/")
-	return err
-}
-
-func (w *withdrawal) question(found folders.Withdrawal) string {
-	text := fmt.Sprintf("This takes %q out of %s of %q, which get new CIDs.", w.at.Path, versionList(found.Having), w.newest.Title())
-	if w.newest.IsFollowedFolder() || w.isAddedFolder() {
-		text += " It stays on your disk, and is ignored from now on."
-	}
-	for _, s := range w.sharesOf(found.Having) {
-		if !s.Latest {
-			text += fmt.Sprintf(" The share link to %q will end.", s.Name)
-		}
-	}
-	return text + " Go on?"
-}
-
-func versionList(versions []pinset.Pin) string {
-	var numbers []string
-	for _, v := range versions {
-		numbers = append(numbers, strconv.Itoa(v.VersionNumber()))
-	}
-	return map[bool]string{false: "version ", true: "the versions "}[len(numbers) > 1] + strings.Join(numbers, ", ")
-}
-
-// sharesOf returns the links that show the path of some versions.
-func (w *withdrawal) sharesOf(versions []pinset.Pin) (all []gateway.Share) {
-	for _, v := range versions {
-		list, _ := restclient.Call(w.c.Context, w.running, gateway.ListShowing, gateway.RemovedData{CID: v.CID, Path: w.at.Path}) // the token of an owner sees no links
-		for _, s := range list.Shares {
-			if !slices.ContainsFunc(all, func(other gateway.Share) bool { return other.CID == s.CID }) {
-				all = append(all, s)
+	running.Notify = nil
+	describe := func(search time.Duration) (w items.Withdrawal, err error) {
+		all, err := restclient.Call(c.Context, running, items.ListWithdrawals, items.WithdrawalQuery{Item: newest.ID().String(), Search: search})
+		for _, other := range all {
+			if cmp.Or(string(other.RawPath), other.Path) == strings.Trim(at.Path, "/") {
+				w = other
 			}
 		}
+		return w, err
 	}
-	return all
+	if err := awaitReplacements(c, running, describe); err != nil {
+		return err
+	}
+
+	w, err := describe(searchTime)
+	if err == nil && !o.yes && asker(c) != nil {
+		if err = offerToDelete(c, running, w); err == nil {
+			w, err = describe(searchTime)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return cmp.Or(printResult(c, w, strings.Join(remainsOf(c, running, w), "\n")), unfinished(w, namesOf(c, running)))
 }
 
-// run repeats the request until the old versions are gone, or wait only for members that are offline.
-func (w *withdrawal) run() (left folders.Withdrawal, err error) {
-	endpoint := folders.Withdraw
-	if w.newest.Type().Purpose == pinset.PurposeSource {
-		endpoint = follow.Withdraw
+// findToWithdraw names the item by its newest version, and spells the path's accents as the versions do.
+func findToWithdraw(c *cli.Context, running *restclient.Client, s selection, arg string) (at api.FolderChange, newest pinset.Pin, err error) {
+	if at, _, err = findFolderAsTyped(c, running, s, arg); err != nil {
+		return at, newest, err
 	}
-	w.running.Notify = nil
+	versions, err := allVersionsOf(c, running, at.CID, &at.Owner)
+	if err != nil {
+		return at, newest, err
+	}
 
+	newest = versions[len(versions)-1]
+	at.CID, at.Owner = newest.CID, newest.Owner
+	if spelling.CanVary(at.Path) {
+		_, err = forEach(trashed(c, running, history.Query{}), func(r history.Removed) error {
+			if r.Pin.ItemKey() == newest.ItemKey() {
+				versions = slices.Insert(versions, 0, r.Pin)
+			}
+			return nil
+		})
+		_, at.Path, _ = strings.Cut(storedPath(c, running, at.CID.String()+"/"+at.Path, versions...), "/")
+	}
+	return at, newest, err
+}
+
+// awaitReplacements returns when the old versions are gone, or wait only for members that are offline.
+func awaitReplacements(c *cli.Context, running *restclient.Client, describe func(time.Duration) (items.Withdrawal, error)) error {
 	said := ""
-	for pause := (wait.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}); ; {
-		if left, err = restclient.Call(w.c.Context, w.running, endpoint, w.at); err != nil || len(left.Having) == 0 {
-			return left, err
+	idle := time.Duration(0) // how long no member that is online has been awaited
+	for pause := (wait.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}); ; {
+		w, err := describe(0)
+		if err != nil || len(w.Left.Having) == 0 {
+			return err
 		}
-		w.at.CID, w.at.Owner = left.Newest.CID, left.Newest.Owner
 
-		a, err := restclient.Get(w.c.Context, w.running, members.GetAgreement)
+		a, err := restclient.Get(c.Context, running, members.GetAgreement)
 		isOnline := func(id peer.ID) bool { return !slices.Contains(a.Offline, id) }
-		if err != nil || slices.ContainsFunc(left.Having, isUnreplaced) || !slices.ContainsFunc(left.WaitsFor, isOnline) && said != "" {
-			return left, err
+		isStuck := slices.ContainsFunc(w.Left.Having, func(v pinset.Pin) bool { return v.ReplacedBy() == "" })
+		if err != nil || isStuck || idle > 3*time.Second {
+			return err
 		}
-		if names := cmp.Or(w.names(left.WaitsFor), "the members"); names != said {
+		if names := joinNames(w.Left.WaitsFor, namesOf(c, running)); names != said && names != "" {
 			said = names
-			fmt.Fprintf(w.c.App.ErrWriter, "waiting until the new versions have reached %s; the old ones go then, also after Ctrl-C\n", names)
+			fmt.Fprintf(c.App.ErrWriter, "waiting until the new versions have reached %s; the old ones go then, also after Ctrl-C\n", names)
 		}
-		if err := wait.Sleep(w.c.Context, pause.Next()); err != nil {
-			return left, err
+
+		next := pause.Next()
+		idle += next
+		if slices.ContainsFunc(w.Left.WaitsFor, isOnline) {
+			idle = 0
+		}
+		if err := wait.Sleep(c.Context, next); err != nil {
+			return err
 		}
 	}
 }
 
-func (w *withdrawal) names(ids []peer.ID) string {
-	var names []string
-	for p, err := range w.running.KnownPeers(w.c.Context) {
-		if err == nil && slices.Contains(ids, p.ID) {
-			names = append(names, oneLine(cmp.Or(p.Name, p.ID.String())))
+// offerToDelete asks an admin whether the removed versions with the content should go for good.
+func offerToDelete(c *cli.Context, running *restclient.Client, w items.Withdrawal) error {
+	if self, err := running.Self(c.Context); err != nil || self.Role != "admin" {
+		return err
+	}
+
+	earlier := fmt.Sprintf("The trash also has %s with it, which somebody has removed earlier.", count(len(w.Earlier), "version"))
+	if w.OnlyEarlier != "" {
+		earlier += " Nothing else has " + oneLine(w.OnlyEarlier) + "."
+	}
+	for _, row := range []struct {
+		pins []pinset.Pin
+		text string
+	}{{w.Replaced, "The replaced versions are in the trash, and have nothing else of their own."}, {w.Earlier, earlier}} {
+		if len(row.pins) == 0 || !agrees(c, row.text+" Delete them for good, and ask the other members to?") {
+			continue
+		}
+		var q history.EmptyQuery
+		for _, p := range row.pins {
+			q.Keys = append(q.Keys, p.Key())
+		}
+		if err := emptyAndReport(c, running, q); err != nil {
+			return err
 		}
 	}
-	return strings.Join(names, ", ")
+	return nil
+}
+
+func undoWithdrawal(c *cli.Context, running *restclient.Client, arg string) error {
+	all, err := restclient.Call(c.Context, running, items.ListWithdrawals, items.WithdrawalQuery{})
+	all = slices.DeleteFunc(all, func(w items.Withdrawal) bool {
+		return w.ID != arg && !spelling.Alike(w.Item+"/"+cmp.Or(string(w.RawPath), w.Path), strings.TrimRight(arg, "/"))
+	})
+	switch {
+	case err != nil:
+		return err
+	case len(all) == 0:
+		return pinset.NotFound("there is no withdrawal %q", arg).WithHint("give NAME/PATH or the ID, as in: %s", pinset.DoWithdraw)
+	case slices.ContainsFunc(all, func(w items.Withdrawal) bool { return w.ItemID != all[0].ItemID }):
+		return pinset.Errorf(pinset.KindConflict, "several items have the name %q", all[0].Item).WithHint("give the ID, as in: %s", pinset.DoWithdraw)
+	}
+
+	for _, w := range all {
+		if err := restclient.Do(c.Context, running, items.UndoWithdrawal, items.UndoQuery{ID: w.ID}); err != nil {
+			return err
+		}
+	}
+	return printDone(c, fmt.Sprintf("%q is no longer withdrawn; the next add or scan of its folder brings it back", all[0].Item+"/"+all[0].Path))
 }

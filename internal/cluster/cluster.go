@@ -26,6 +26,8 @@ import (
 
 // Config contains the components that a Cluster uses.
 type Config struct {
+	TempDir string // for files that no restart needs
+
 	Clock wait.Clock
 	Log   *slog.Logger
 
@@ -81,7 +83,7 @@ type Cluster struct {
 	highestRemoved func(context.Context, pinset.ItemKey) (uint64, bool)          // can be nil
 
 	changing pinLocks
-	acting   pinLocks // by the IDs of items; see LockItems
+	acting   itemLocks // by the IDs of items; see LockItems
 	removals removalGuard
 	salts    allocation.Balancer
 

@@ -14,6 +14,9 @@ import (
 // later ones would seem to include it. It then gets an entry in Seen that no other version has, so that it shows
 // as a conflict. All versions of a folder have one name, so it also gets the name that its item has now.
 func (c *Cluster) asRestored(ctx context.Context, p pinset.Pin) (pinset.Pin, error) {
+	if p.Withdrawal() != "" { // the withdrawal has ended, or else this would be its replacement
+		p = p.NotReplaced()
+	}
 	item, err := pinset.FindItem(ctx, c.state, p.ItemKey())
 	if len(item.Versions) > 0 && (p.IsPersonal() || p.Type().Purpose == pinset.PurposeSource) {
 		p.Name = item.Name

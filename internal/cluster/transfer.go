@@ -105,7 +105,7 @@ func (c *Cluster) MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error) {
 const rowLinks = pinset.RecordPrefix + "rowlink/"
 
 // exportedPrefixes contains the prefixes of the records that an export carries.
-var exportedPrefixes = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/", rowLinks}
+var exportedPrefixes = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/", rowLinks, pinset.WithdrawalPrefix}
 
 func isExported(p *pinset.Pin) bool { return p.Type().Exported() }
 
@@ -252,7 +252,7 @@ func (u *usualReplication) add(r pinset.Replication) {
 	}
 }
 
-// importRecords adds sources, rules and the links between rows.
+// importRecords adds sources, rules, withdrawals and the links between rows.
 func importRecords(ctx context.Context, state State, records map[string][]byte, o pinset.ImportOptions, out *pinset.Import) error {
 	existing, err := exportedRecords(ctx, state)
 	if err != nil {
@@ -266,7 +266,7 @@ func importRecords(ctx context.Context, state State, records map[string][]byte, 
 		if !isKnownKind || len(value) == 0 || oldStays {
 			continue
 		}
-		if !strings.HasPrefix(key, rowLinks) {
+		if !strings.HasPrefix(key, rowLinks) && !strings.HasPrefix(key, pinset.WithdrawalPrefix) {
 			out.Records++
 		}
 		if !o.DryRun {

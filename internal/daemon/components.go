@@ -192,7 +192,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 
 	announce, announcer := l.openAnnouncer()
 	core := cluster.Config{
-		Clock: l.clock, Log: l.clusterLog,
+		Clock: l.clock, Log: l.clusterLog, TempDir: l.clusterDir.Path(),
 		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers, MembersOnly: l.membersOnly,
 		Status: l.reporter.Status, Settings: l.node.Node, HasUpload: l.node.hasUpload, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
 	}
@@ -248,6 +248,9 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "folders", run: func(ctx context.Context) error {
 			return l.folders.MergeAdditions(ctx, l.state.SubscribeBatches(batchPause))
 		}, routes: l.folders.Routes()},
+		{name: "withdrawals", run: func(ctx context.Context) error {
+			return l.folders.KeepClear(ctx, l.state.SubscribeBatches(batchPause))
+		}, health: l.folders.Health},
 	}
 	return l, nil
 }
@@ -332,6 +335,7 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		Stale:          stale,
 		Dedicated:      l.cfg.IPFS.Dedicated && !l.node.BuiltIn && !l.node.Remote,
 		TrashKeepers:   l.late.trashKeepers,
+		NameRequest:    l.late.nameRequest,
 		LacksNetwork:   l.networkCheck(),
 		FetchEnded:     l.late.fetchEnded,
 		CatchUps:       l.catchUps,
@@ -405,16 +409,13 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	l.history, err = history.New(ctx, ms, history.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
 		State: l.timedState, Feed: l.state.SubscribeBatches(batchPause), Store: l.store, Pins: l.cluster, Events: log, Trash: l.tracker, Parts: l.splitter, Totals: l.aggregator.Totals, Keep: l.keep(),
+		ForRestore: l.folders.ForRestore,
 	})
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
 	l.late.history = l.history
 	l.cluster.SetHistory(l.history.HighestRemoved)
-	l.late.items = items.New(ms, items.Config{
-		Self: l.self, Clock: l.clock,
-		State: l.timedState, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher, History: l.history, Overview: l.aggregator.Overview, LinksNeeding: l.late.linksNeeding,
-	})
 
 	auditor := audit.New(ms, audit.Config{
 		Clock: l.clock, Log: l.clusterLog,
@@ -452,6 +453,11 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	}
 
 	l.cluster.SetSources(l.follower.Keeper)
+	l.late.items = items.New(ms, items.Config{
+		Self: l.self, Clock: l.clock,
+		State: l.timedState, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher, History: l.history, Overview: l.aggregator.Overview, LinksNeeding: l.late.linksNeeding,
+		Sources: l.follower, Status: l.reporter.Status, MembersOnly: l.membersOnly, LinksShowing: l.late.linksShowing,
+	})
 
 	clusterNode, err := l.openClusterNode()
 	if err != nil {
@@ -488,7 +494,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		l.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", run: linkWatch.Run, routes: link.Routes(l.linker), health: linkWatch.Health},
-		{name: "follow", run: l.follower.Run, routes: append(follow.Routes(l.allSources()), l.follower.PatternRoute(), l.follower.WithdrawRoute()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
+		{name: "follow", run: l.follower.Run, routes: append(follow.Routes(l.allSources()), l.follower.PatternRoute()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
 		{name: "volunteer", run: l.volunteer.Run, routes: volunteer.FollowerRoutes(l.volunteer), health: l.volunteer.Health},
 	}...)
 	return l, nil

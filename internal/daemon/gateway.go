@@ -75,7 +75,7 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 		Self: d.self, Clock: d.clock, State: d.gatewayState(), Members: d.members, Blocks: d.fetcher.Blocks(), Log: d.log,
 		IsLeaf:   d.node.IsLeaf,
 		IsPublic: func(ctx context.Context, k cid.Cid) bool { return d.servesStrangers(ctx) && d.pinnedBlocks.Has(ctx, k) },
-		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, LocalIP: d.cfg.LocalIP, InContainer: d.cfg.LacksLocalIP(), SharePort: d.sharePortConfig(),
+		NoteRead: d.cluster.NoteRead, Newest: d.newestVersion, NewestClear: d.folders.NewestClear, WithdrawnIn: d.folders.WithdrawnIn, LocalIP: d.cfg.LocalIP, InContainer: d.cfg.LacksLocalIP(), SharePort: d.sharePortConfig(),
 		HiddenPorts: config.HasOwnContainer() && config.ContainerIP() != "", Local: d.opts.Gateway,
 	})
 	if err != nil {

@@ -278,6 +278,12 @@ func (lb *lateBindings) linksNeeding(ctx context.Context, pins []pinset.Pin) ([]
 	return lb.gateway.LinksNeeding(ctx, pins)
 }
 
+func (lb *lateBindings) linksShowing(ctx context.Context, item pinset.Item, shows func(context.Context, cid.Cid, string) (bool, error)) ([]string, []pinset.Op, error) {
+	return lb.gateway.LinksShowing(ctx, item, shows)
+}
+
+func (lb *lateBindings) nameRequest(copies uint64) string { return lb.history.NameRequest(copies) }
+
 func (lb *lateBindings) adoptLinks(ctx context.Context, maker peer.ID) ([]string, []pinset.Op, error) {
 	return lb.gateway.Adopt(ctx, maker)
 }

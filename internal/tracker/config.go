@@ -44,6 +44,8 @@ type Config struct {
 	Dedicated bool
 	// TrashKeepers returns the other members for which KeptInTrash is true. It can be nil.
 	TrashKeepers func(context.Context, cid.Cid) []peer.ID
+	// NameRequest says what an admin asks to delete, or returns ""; see package history. It can be nil.
+	NameRequest func(copies uint64) string
 	// CollectGarbage deletes all unpinned data from the node. It is nil if the node's owner
 	// has not allowed this.
 	CollectGarbage func(context.Context) error

@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/dustin/go-humanize/english"
@@ -114,8 +115,12 @@ func (t *Tracker) Health() (out []health.Finding) {
 		cut = ", including copies of data that will then have only one"
 	}
 
+	named := ""
+	if t.cfg.NameRequest != nil {
+		named = t.cfg.NameRequest(s.Requested.Copies)
+	}
 	add(s.Requested.Copies > 0, kindTrashRequest.Found(health.Args{
-		"size": pinset.FormatAtMost(s.Requested.Bytes),
+		"size": cmp.Or(named, pinset.FormatAtMost(s.Requested.Bytes)),
 		"cut":  cut,
 		"time": pinset.FormatDuration(t.cfg.Keep),
 	}))

@@ -19,9 +19,9 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cli"
-	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -181,13 +181,13 @@ func TestOldVersionStaysUntilItsReplacementHasItsCopies(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 
 		out, code := typeInProcess(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
-		if code == 0 || !strings.Contains(out, `"tax" stays in version 1`) || !strings.Contains(out, `still in "Archive/copy"`) {
+		if code == 0 || !strings.Contains(out, `"tax" stays in 1 version`) || !strings.Contains(out, `stays in "Archive" as "copy"`) {
 			t.Errorf("exit code %d: %s", code, out)
 		}
 		time.Sleep(time.Hour)
 		left := func() []pinset.Pin {
 			versions := versionsNamed(t, alice, "Archive")
-			return daemontest.Must(restclient.Call(t.Context(), alice, folders.GetWithdrawal, api.FolderChange{CID: versions[0].CID, Path: "tax"})).Having
+			return daemontest.Must(restclient.Call(t.Context(), alice, items.GetWithdrawal, api.FolderChange{CID: versions[0].CID, Path: "tax"})).Having
 		}
 		if len(left()) != 1 {
 			t.Fatal("the old version has gone while its replacement had one copy")
@@ -227,43 +227,7 @@ func TestNoMergeBringsAWithdrawnFileBack(t *testing.T) {
 	})
 }
 
-func TestLatestLinkNeverShowsAWithdrawnFile(t *testing.T) {
-	daemontest.Simulated(t, func(t *testing.T) {
-		r := withRealBlocks(t, 2)
-		alice, bob, dir := r.Peers[0], r.Peers[1], t.TempDir()
-		for _, name := range []string{"Archive/tax", "Archive/letter", "one", "two", "three"} {
-			writeOldFile(t, filepath.Join(dir, name), name)
-		}
-		mustType(t, alice, "add", "-r", "--replication", "1..2", "--wait=pinned:2", filepath.Join(dir, "Archive"))
-
-		// Bob makes more versions than Alice, so that his last one becomes the newest.
-		r.End(alice)
-		mustType(t, bob, "add", filepath.Join(dir, "one"), "--to", "Archive")
-		mustType(t, bob, "add", filepath.Join(dir, "two"), "--to", "Archive")
-		r.End(bob)
-		r.Run(alice)
-		time.Sleep(5 * time.Minute)
-		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
-
-		r.Run(bob)
-		time.Sleep(10 * time.Minute)
-		item := daemontest.Must(pinset.FindItem(t.Context(), bob.Daemon.State(), versionsNamed(t, bob, "Archive")[0].ItemKey()))
-		if tree := treeOf(t, bob, item.Newest()); tree["tax"] == "" {
-			t.Fatalf("the newest version is not Bob's: %v", tree)
-		}
-		if tree := treeOf(t, bob, pinset.NewestCleared(item.Versions)); tree["tax"] != "" || tree["letter"] == "" {
-			t.Errorf("a link shows %v", tree)
-		}
-
-		mustType(t, bob, "add", filepath.Join(dir, "three"), "--to", "Archive")
-		item = daemontest.Must(pinset.FindItem(t.Context(), bob.Daemon.State(), item.Key))
-		if got := slices.Sorted(maps.Keys(treeOf(t, bob, pinset.NewestCleared(item.Versions)))); !slices.Equal(got, []string{"letter", "one", "three", "two"}) {
-			t.Errorf("after a merge, a link shows %v", got)
-		}
-	})
-}
-
-func TestRestoredVersionCanLoseThePathAgain(t *testing.T) {
+func TestRestoreLeavesOutWhatIsWithdrawn(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		alice, dir := withRealBlocks(t, 1).Peers[0], filepath.Join(t.TempDir(), "Archive")
 		for _, name := range []string{"tax", "a", "b", "c"} {
@@ -280,8 +244,19 @@ func TestRestoredVersionCanLoseThePathAgain(t *testing.T) {
 			}
 		}
 
+		mustType(t, alice, "pin", "rm", "Archive", "--version", "2", "--force")
+		if out, code := typeInProcess(t, alice, "pin", "restore", second.CID.String()); code != 0 || !strings.Contains(out, `withdrawn from this item: "tax"`) {
+			t.Errorf("restoring a version by its CID: exit code %d: %s", code, out)
+		}
+		wantSame(t, "version 2", treeOf(t, alice, versionsNamed(t, alice, "Archive")[1]), map[string]string{"a": "a"})
+
+		mustType(t, alice, "withdraw", "--undo", "Archive/tax")
 		mustType(t, alice, "pin", "restore", second.CID.String())
-		mustType(t, alice, "pin", "rm", "Archive/tax", "--all-versions", "--yes")
+		mustType(t, alice, "add", "-r", dir)
+		time.Sleep(time.Hour)
+		if versions := versionsNamed(t, alice, "Archive"); (pinset.Item{Versions: versions}).Index(second) < 0 || treeOf(t, alice, versions[len(versions)-1])["tax"] == "" {
+			t.Errorf("after the end of the withdrawal, the versions are %v", versions)
+		}
 	})
 }
 
@@ -297,12 +272,8 @@ func TestWithdrawalSparesAFileWithALikeName(t *testing.T) {
 			}
 			alice.Follow(t, follow.SourceRequest{Source: dir, Every: follow.Never})
 			withdraw := []string{"pin", "rm", "Archive/" + names[0], "--all-versions", "--yes"}
-			if out, code := typeInProcess(t, alice, withdraw...); code == 0 || !strings.Contains(out, "move the file out") {
-				t.Fatalf("exit code %d: %s", code, out)
-			}
-
-			daemontest.NoError(t, os.Remove(filepath.Join(dir, names[0])))
 			mustType(t, alice, withdraw...)
+			syncSource(t, alice, "Archive")
 			for _, v := range versionsNamed(t, alice, "Archive") {
 				if tree := treeOf(t, alice, v); !slices.Equal(slices.Collect(maps.Values(tree)), names[1:]) {
 					t.Errorf("version %d has %q", v.VersionNumber(), tree)

@@ -20,10 +20,6 @@ var (
 		Doc: "Record that files changed while the client read them for this version."}
 	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
-	GetWithdrawal = api.Endpoint[api.FolderChange, Withdrawal]{Method: "GET", Path: "/versions/{cid}/withdrawal", Scope: pinset.ScopeRead,
-		Doc: "List the versions of an item that have a path. This fails if the path cannot be withdrawn."}
-	Withdraw = api.Endpoint[api.FolderChange, Withdrawal]{Method: "POST", Path: "/versions/{cid}/withdrawal", Scope: pinset.ScopePin,
-		Doc: "Take a file or folder out of all versions of an item. An old version goes to the trash when its replacement has its copies. The request can be repeated."}
 	MakeFolder = api.Endpoint[NewFolderQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/new", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item with an empty folder. The error is 409 if the name is taken."}
 	MoveInFolder = api.Endpoint[MoveQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/move", Scope: pinset.ScopePin, ForOwners: true,
@@ -99,10 +95,6 @@ func (f *Folders) Routes() []api.Route {
 		}),
 		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
 			return f.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
-		}),
-		api.Handle(GetWithdrawal, f.WithdrawalOf),
-		api.Handle(Withdraw, func(ctx context.Context, at api.FolderChange) (Withdrawal, error) {
-			return f.Withdraw(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
 		}),
 		api.Handle(MakeFolder, func(ctx context.Context, q NewFolderQuery) (api.NewVersion, error) {
 			return f.MakeFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)

@@ -8,8 +8,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
@@ -19,9 +22,11 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,11 +38,19 @@ type Folders struct {
 	cluster *cluster.Cluster
 	members *members.Members
 	browser *unixfs.Browser
+
+	searched cache.LRU[searched, []Trace]
+	contents cache.LRU[string, pinset.Content] // by unixfs.ContentOf
+	asked    sync.Map                          // has the keys of the items that a link waits for; see NewestClear
+	findings atomic.Pointer[[]health.Finding]
 }
 
 // New returns the folders of a cluster. cfg is that from which the cluster was made.
 func New(ms *members.Members, c *cluster.Cluster, cfg cluster.Config) *Folders {
-	return &Folders{cfg: cfg, cluster: c, members: ms, browser: unixfs.NewBrowser()}
+	f := &Folders{cfg: cfg, cluster: c, members: ms, browser: unixfs.NewBrowser()}
+	f.searched, _ = lru.New[searched, []Trace](maxSearched) // fails only if the size is not positive
+	f.contents, _ = lru.New[string, pinset.Content](maxContents)
+	return f
 }
 
 // ListFolder returns one page of a folder, or of a search in it. It reads as Cluster.Open does.
@@ -96,7 +109,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 // first fetches all of it. The error is KindRefused if that does not fit, or if CheckChangeable
 // refuses.
 func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error) {
-	path, err := pathToChange(at.Path)
+	path, err := PathToChange(at.Path)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
@@ -116,7 +129,7 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 // RemoveFromFolder makes a new version without one file or folder, as AddToFolder does. The error
 // is KindConflict if the entry differs between the given version and the newest one.
 func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
-	path, err := pathToChange(at.Path)
+	path, err := PathToChange(at.Path)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
@@ -136,7 +149,7 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.Fo
 // RestoreFile makes a new version from the newest one and one file or folder of an older version.
 // Otherwise it works as AddToFolder does.
 func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
-	path, err := pathToChange(at.Path)
+	path, err := PathToChange(at.Path)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
@@ -161,7 +174,7 @@ func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (a
 }
 
 // mergeConflicts is the folderEdit that adds the new files of all conflicts to the newest version.
-// It leaves out what was withdrawn meanwhile.
+// It leaves out the paths of a withdrawal that has no record.
 func mergeConflicts(ctx context.Context, e folderEditor, item pinset.Item) (root cid.Cid, err error) {
 	root = item.Newest().CID
 	for _, i := range item.Conflicts {
@@ -170,9 +183,14 @@ func mergeConflicts(ctx context.Context, e folderEditor, item pinset.Item) (root
 		}
 	}
 
+	item.Versions = e.withdrawn.Unrecorded(item.Versions)
 	for _, path := range item.MissedWithdrawals() {
+		before := root
 		if root, err = e.Without(ctx, root, path); err != nil {
 			return cid.Undef, err
+		}
+		if root != before {
+			*e.leftOut = append(*e.leftOut, path)
 		}
 	}
 	return root, nil
@@ -201,6 +219,9 @@ func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid
 	owner := by.Owner
 	if i := item.Find(k); i >= 0 {
 		owner = item.Versions[i].Owner
+		if err := f.checkClear(ctx, item.Versions[i]); err != nil {
+			return api.NewVersion{}, err
+		}
 	}
 
 	before := f.cluster.WithRemoved(ctx, item.Key, item.Versions)
@@ -276,6 +297,9 @@ func (f *Folders) changeableItem(ctx context.Context, p pinset.Pin, owner string
 type folderEditor struct {
 	*unixfs.Editor
 	uploads *pinset.PendingUploads // what all attempts of the change have sent to the IPFS node
+
+	withdrawn pinset.Withdrawals // those of the item
+	leftOut   *[]string
 }
 
 // folderEdit returns the root of the next version. It is called again if another member has made a
@@ -307,7 +331,7 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 	var pinned uint64
 	defer func() { uploads.Done(pinned) }()
 
-	var renamed []string
+	var renamed, leftOut []string
 	for range maxAttempts {
 		step := edit
 		isLast := true
@@ -324,9 +348,9 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 		}
 
 		pinned += size
-		renamed = append(renamed, made.Renamed...)
+		renamed, leftOut = append(renamed, made.Renamed...), append(leftOut, made.LeftOut...)
 		if err == nil && isLast {
-			made.Renamed = renamed
+			made.Renamed, made.LeftOut = renamed, leftOut
 			return made, nil
 		}
 		if item, err = f.changeableItem(ctx, item.Newest(), by.Owner); err != nil {
@@ -336,17 +360,25 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 	return api.NewVersion{}, errOvertaken
 }
 
-// applyEdit pins the result of an edit as the version after those of an item. It also returns the
+// applyEdit pins the result of an edit, without withdrawn content, as the version after those of an item. It also returns the
 // size of the new version in bytes. The error is errOvertaken if the item has changed meanwhile.
 func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
 	last := item.Newest()
-	e := folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, last.CID)), uploads}
-	root, err := edit(ctx, e, item)
+	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
 	if err != nil {
 		return api.NewVersion{}, 0, err
 	}
 
-	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, ExpireAt: last.ExpireAt, Renamed: e.Renamed}
+	e := folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, last.CID)), uploads, all.Of(item.Key), new([]string)}
+	root, err := edit(ctx, e, item)
+	if err == nil {
+		root, err = f.withoutWithdrawn(ctx, e, last, root)
+	}
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+
+	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, ExpireAt: last.ExpireAt, Renamed: e.Renamed, LeftOut: *e.leftOut}
 	if root.Equals(last.CID) && len(item.Conflicts) == 0 {
 		return result, 0, nil
 	}

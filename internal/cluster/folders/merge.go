@@ -175,5 +175,17 @@ func (f *Folders) mergeOnlyAdditions(ctx context.Context, e folderEditor, item p
 	if pinset.KindOf(err) == pinset.KindInvalid || len(e.Renamed) > 0 {
 		return cid.Undef, errNeedsPerson
 	}
+
+	// The result decides: nobody is there to miss a file. applyEdit then takes out only withdrawn content.
+	for _, side := range sides {
+		if err != nil {
+			break
+		}
+		var d dagwalk.Difference
+		d, err = dagwalk.Compare(ctx, f.cluster.TreeOf(ctx, side.CID), dagwalk.Tree{DAG: e.DAG(), Root: root})
+		if len(d.Removed)+len(d.Changed) > 0 {
+			return cid.Undef, errNeedsPerson
+		}
+	}
 	return root, err
 }

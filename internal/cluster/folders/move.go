@@ -15,7 +15,7 @@ import (
 // MakeFolder makes a new version with an empty folder, as AddToFolder does. The error is
 // KindConflict if the name is taken.
 func (f *Folders) MakeFolder(ctx context.Context, by api.Caller, q NewFolderQuery) (api.NewVersion, error) {
-	parent, err := pathToChange(q.Path)
+	parent, err := PathToChange(q.Path)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
@@ -45,7 +45,7 @@ func (f *Folders) MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) 
 
 // paths returns the path of the entry before and after the move.
 func (q MoveQuery) paths() (from, to string, err error) {
-	if from, err = pathToChange(q.Path); err != nil {
+	if from, err = PathToChange(q.Path); err != nil {
 		return "", "", err
 	}
 	if from == "" {
@@ -54,7 +54,7 @@ func (q MoveQuery) paths() (from, to string, err error) {
 
 	folder, name := gopath.Split(from)
 	if q.Into != nil {
-		if folder, err = pathToChange(*q.Into); err != nil {
+		if folder, err = PathToChange(*q.Into); err != nil {
 			return "", "", err
 		}
 	}
@@ -70,9 +70,9 @@ func (f *Folders) entryOf(ctx context.Context, version cid.Cid, path string) (pi
 	return f.cluster.Stat(ctx, "/ipfs/"+version.String()+"/"+path)
 }
 
-// pathToChange returns a path inside an item without extra slashes. It refuses "." and "..", so that
+// PathToChange returns a path inside an item without extra slashes. It refuses "." and "..", so that
 // a change never reaches another entry than the one that the path names last.
-func pathToChange(path string) (string, error) {
+func PathToChange(path string) (string, error) {
 	for name := range strings.SplitSeq(path, "/") {
 		if name == "." || name == ".." {
 			return "", pinset.Invalid("a path inside an item cannot contain %q", name)

@@ -8,77 +8,16 @@ import (
 	"strings"
 
 	"github.com/ipfs/go-cid"
-	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A withdrawal takes a path out of an item's history. Each older version that has it gets a replacement without
+// A withdrawal takes content out of an item's history; see pinset.Withdrawal. Each version that has it gets a replacement without
 // it, in the same place among the versions. The old one then goes as any replaced pin does: when its replacement
 // has its copies, and through the trash. So a withdrawal destroys nothing, and can be repeated at any point.
-
-// Withdrawal says how far a path is out of an item.
-type Withdrawal struct {
-	Newest pinset.Pin   `json:"newest"`
-	Having []pinset.Pin `json:"having"`           // the versions that have the path, the oldest first; those with notes.replaced_by are about to go
-	Unread []int        `json:"unread,omitempty"` // numbers of the versions that could not be read
-
-	WaitsFor []peer.ID `json:"waits_for,omitempty"` // members whose copies of a replacement are missing
-}
-
-// WithdrawalOf looks for a path in the versions of the item that a pin belongs to. The error says so if it cannot be withdrawn.
-func (f *Folders) WithdrawalOf(ctx context.Context, at api.FolderChange) (Withdrawal, error) {
-	item, _, err := f.cluster.FindVersion(ctx, at.CID, &at.Owner)
-	if err != nil {
-		return Withdrawal{}, err
-	}
-	path, err := checkWithdrawal(item, at.Path)
-	if err != nil {
-		return Withdrawal{}, err
-	}
-	return f.findInVersions(ctx, item, path), ctx.Err()
-}
-
-func checkWithdrawal(item pinset.Item, path string) (clean string, err error) {
-	path, err = pathToChange(path)
-	switch {
-	case err != nil:
-		return "", err
-	case path == "":
-		return "", pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(pinset.Name(item.Newest().Title())))
-	case len(item.Conflicts) > 0:
-		return "", pinset.Errorf(pinset.KindConflict, "two members have changed %q at the same time", item.Name).
-			WithHint("first end that conflict. To see how: %s", pinset.DoPinVersions.With(item.Newest().CID))
-	case slices.ContainsFunc(item.Versions, pinset.Pin.IsSplit):
-		return "", pinset.Errorf(pinset.KindRefused, "%q is kept in parts, so its versions cannot be changed", item.Name).
-			WithHint("add the folder again without that file, and remove the versions that have it. To list them: %s", pinset.DoPinVersions.With(item.Newest().CID.String()+"/"+path))
-	}
-	return path, nil
-}
-
-func (f *Folders) findInVersions(ctx context.Context, item pinset.Item, path string) Withdrawal {
-	w := Withdrawal{Newest: item.Newest(), Having: []pinset.Pin{}}
-	for _, v := range item.Versions {
-		entry, err := f.EntryIn(ctx, v, path)
-		if err != nil {
-			w.Unread = append(w.Unread, v.VersionNumber())
-		}
-		if entry.Defined() {
-			w.Having = append(w.Having, v)
-		}
-		if next, err := cid.Decode(v.ReplacedBy()); err == nil && entry.Defined() {
-			w.WaitsFor = append(w.WaitsFor, f.lackersOf(ctx, next)...)
-		}
-	}
-
-	slices.Sort(w.WaitsFor)
-	w.WaitsFor = slices.Compact(w.WaitsFor)
-	return w
-}
 
 // EntryIn returns the CID at a path of a version, or cid.Undef if it certainly has none.
 func (f *Folders) EntryIn(ctx context.Context, v pinset.Pin, path string) (cid.Cid, error) {
@@ -92,145 +31,172 @@ func (f *Folders) EntryIn(ctx context.Context, v pinset.Pin, path string) (cid.C
 	return entry.CID, err
 }
 
-func (f *Folders) lackersOf(ctx context.Context, k cid.Cid) (ids []peer.ID) {
-	s, _ := f.cfg.Status(ctx, k, false) // after an error, nobody is named
-	for _, h := range s.Holdings {
-		if h.Assigned && h.Status != pinset.StatusPinned {
-			ids = append(ids, h.Peer)
-		}
+// withoutWithdrawn returns the result of an edit of a version without the withdrawn content.
+func (f *Folders) withoutWithdrawn(ctx context.Context, e folderEditor, last pinset.Pin, root cid.Cid) (cid.Cid, error) {
+	t := f.searchContent(ctx, e.withdrawn, []pinset.Pin{last, {CID: root}}, e.DAG())[1]
+	if t.Err != nil {
+		return cid.Undef, pinset.Wrap(pinset.KindUnavailable, t.Err, "search the new version for withdrawn files")
 	}
-	return ids
+	*e.leftOut = append(*e.leftOut, t.Paths()...)
+	return e.Without(ctx, root, t.Paths()...)
 }
 
-// Withdraw takes a path out of all versions of an item that can be changed, as AddToFolder does. It does not wait for copies.
-func (f *Folders) Withdraw(ctx context.Context, by api.Caller, at api.FolderChange) (Withdrawal, error) {
-	item, unlock, err := f.lockItem(ctx, by, at.CID)
-	if err != nil {
-		return Withdrawal{}, err
+// checkClear returns an error if a version may have withdrawn content.
+func (f *Folders) checkClear(ctx context.Context, v pinset.Pin) error {
+	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+	t := f.Search(ctx, all.Of(v.ItemKey()), []pinset.Pin{v})[0]
+	if paths := t.Paths(); len(paths) > 0 {
+		return pinset.Errorf(pinset.KindConflict, "this version still has what was withdrawn: %s", pinset.NamePaths(paths, len(paths))).
+			WithHint("use its replacement, which has the same number: %s", pinset.DoPinVersions.With(v.CID))
 	}
-	unlock()
-	path, err := checkWithdrawal(item, at.Path)
-	if err != nil {
-		return Withdrawal{}, err
+	return cmp.Or(err, t.Err)
+}
+
+// RemoveFromNewest makes a new version without what some withdrawals take out of the newest one. Members without
+// records see from that which versions have missed it. The caller must hold the item's lock.
+func (f *Folders) RemoveFromNewest(ctx context.Context, all pinset.Withdrawals, item pinset.Item) error {
+	paths := f.Search(ctx, all, []pinset.Pin{item.Newest()})[0].Paths()
+	if len(paths) == 0 || len(item.Conflicts) > 0 {
+		return nil
 	}
 
-	_, err = f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
-		entry, err := f.EntryIn(ctx, item.Newest(), path)
-		if err != nil || !entry.Defined() {
-			return item.Newest().CID, err
-		}
-		return e.Remove(ctx, item.Newest().CID, path, entry)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	uploads := new(pinset.PendingUploads)
+	_, size, err := f.applyEdit(ctx, uploads, item, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+		return e.Without(ctx, item.Newest().CID, paths...)
 	})
-	if err != nil {
-		return Withdrawal{}, err
+	uploads.Done(size)
+	if errors.Is(err, errOvertaken) { // Clear replaces whatever is the newest now
+		return nil
 	}
-	if _, err := f.ReplaceVersions(ctx, item.Key, path); err != nil {
-		return Withdrawal{}, err
-	}
-	return f.FinishWithdrawal(ctx, item.Key, path)
+	return f.cluster.ExplainAddError(err)
 }
 
-// FinishWithdrawal removes the old versions whose replacements have their copies, and returns what is left.
-func (f *Folders) FinishWithdrawal(ctx context.Context, key pinset.ItemKey, path string) (Withdrawal, error) {
-	if err := f.cluster.FinishReplacements(ctx); err != nil {
-		return Withdrawal{}, err
+// Clear gives a replacement to each version from which the withdrawals of one item take something, and merges nothing.
+// Unless a person asks, it leaves out the versions that this peer lacks, or that a client has pinned by their CIDs.
+// The result maps the CIDs of the old versions to their replacements, also after an error.
+func (f *Folders) Clear(ctx context.Context, all pinset.Withdrawals, isAsked bool) (replaced map[cid.Cid]pinset.Pin, failed error) {
+	if len(all) == 0 {
+		return nil, nil
 	}
-	item, err := pinset.FindItem(ctx, f.cfg.State, key)
-	return f.findInVersions(ctx, item, unixfs.CleanPath(path)), cmp.Or(err, ctx.Err())
-}
-
-// ReplaceVersions gives a replacement to each older version that has a path, and can be read. The newest version must
-// lack it. The result maps the CIDs of the old versions to their replacements, also after an error.
-func (f *Folders) ReplaceVersions(ctx context.Context, key pinset.ItemKey, path string) (map[cid.Cid]pinset.Pin, error) {
-	defer f.cluster.LockItems(pinset.Pin{Item: key.ID})()
-	item, err := pinset.FindItem(ctx, f.cfg.State, key)
-	if err == nil {
-		path, err = checkWithdrawal(item, path)
-	}
+	item, err := pinset.FindItem(ctx, f.cfg.State, all[0].Item)
 	if err != nil {
 		return nil, err
 	}
+	versions := slices.DeleteFunc(slices.Clone(item.Versions), func(v pinset.Pin) bool {
+		isOurs := f.cluster.HasCopy(ctx, v.CID) && (v.IsPersonal() || v.IsRewritten() || v.Type().Purpose == pinset.PurposeSource)
+		return !isAsked && !isOurs || CheckReplaceable(item, v) != nil || v.ReplacedBy() != "" || v.Expired(f.cfg.Clock.Now())
+	})
 
-	replaced := map[cid.Cid]pinset.Pin{}
-	for i, v := range slices.Backward(item.Versions) {
-		entry, err := f.EntryIn(ctx, v, path)
-		switch {
-		case i == len(item.Versions)-1 && (err != nil || entry.Defined()):
-			return nil, cmp.Or[error](err, pinset.Errorf(pinset.KindConflict, "the newest version of %q still has %q", item.Name, path).
-				WithHint("remove it at the source, and scan that. Then run this again"))
-		case !entry.Defined() || v.ReplacedBy() != "" || v.Expired(f.cfg.Clock.Now()):
+	replaced = map[cid.Cid]pinset.Pin{}
+	for i, t := range slices.Backward(f.Search(ctx, all, versions)) {
+		if len(t.Found) == 0 || t.Err != nil || t.Paths()[0] == "" {
 			continue
 		}
-
-		if err := f.noteWithdrawn(ctx, item.Newest(), path); err != nil {
-			return replaced, err
+		next, err := f.replaceVersion(ctx, versions[i], t)
+		if err = f.cluster.ExplainAddError(err); err == nil {
+			replaced[versions[i].CID] = next
+		} else if !errors.Is(err, errOvertaken) {
+			failed = cmp.Or(failed, pinset.Wrap(pinset.KindOf(err), err, "replace version %d", versions[i].VersionNumber()))
 		}
-		next, err := f.replaceVersion(ctx, v, path, entry)
-		if err != nil {
-			return replaced, pinset.Wrap(pinset.KindOf(f.cluster.ExplainAddError(err)), f.cluster.ExplainAddError(err), "replace version %d", v.VersionNumber())
-		}
-		replaced[v.CID] = next
 	}
-	return replaced, ctx.Err()
+	if len(replaced) > 0 {
+		failed = cmp.Or(failed, f.cluster.FinishReplacements(ctx))
+	}
+	return replaced, cmp.Or(failed, ctx.Err())
 }
 
-// noteWithdrawn records a path in the newest version; see pinset.Pin.Withdrawn.
-func (f *Folders) noteWithdrawn(ctx context.Context, newest pinset.Pin, path string) error {
-	return f.cluster.ChangePins(ctx, []pinset.Pin{newest}, func(_ int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
-		return p.WithWithdrawn(path), exists && !slices.Contains(p.Withdrawn(), path)
-	})
+// CheckReplaceable returns an error if a version of an item cannot get a replacement.
+func CheckReplaceable(item pinset.Item, v pinset.Pin) error {
+	switch {
+	case v.IsSplit():
+		return pinset.Errorf(pinset.KindRefused, "%q is kept in parts, so its versions cannot be changed", item.Name).
+			WithHint("add the folder again without that file, and remove the versions that have it. To list them: %s", pinset.DoPinVersions.With(v.CID))
+	case v.Key() == item.Newest().Key() && v.Type().Purpose == pinset.PurposeSource && !v.IsFollowedFolder():
+		return pinset.Errorf(pinset.KindConflict, "the newest version of %q still has it, and only its source changes that", item.Name).
+			WithHint("remove it at the source, and scan that. Then run this again")
+	}
+	return nil
 }
 
-// replaceVersion pins a version without one entry, and marks the old one, in one change.
-func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, path string, entry cid.Cid) (next pinset.Pin, err error) {
+// ForRestore returns the pin to restore in place of a removed version, and what that lacks. Call done once it is written.
+func (f *Folders) ForRestore(ctx context.Context, all pinset.Withdrawals, old pinset.Pin) (_ pinset.Pin, leftOut []string, done func(), err error) {
+	switch t := f.Search(ctx, all, []pinset.Pin{old})[0]; {
+	case t.IsClear():
+		return old, nil, func() {}, nil
+	case t.Err != nil || old.IsSplit() || t.Paths()[0] == "":
+		return old, nil, nil, pinset.Errorf(pinset.KindUnavailable, "%s stays removed, because it may have a withdrawn file that cannot be taken out", pinset.NameVersions(old.Title(), old.VersionNumber())).
+			WithHint("try again when a member with its data is online, or end the withdrawal: %s", pinset.DoWithdraw.With("--undo", "NAME/PATH"))
+	default:
+		next, done, err := f.storeReplacement(ctx, old, t.Paths())
+		return next, t.Paths(), done, f.cluster.ExplainAddError(err)
+	}
+}
+
+// storeReplacement returns a version without some paths. Its data is safe on this peer until done is called.
+func (f *Folders) storeReplacement(ctx context.Context, old pinset.Pin, paths []string) (next pinset.Pin, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	e := folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, old.CID)), new(pinset.PendingUploads)}
-	var pinned uint64
-	defer func() { e.uploads.Done(pinned) }()
+	e := folderEditor{Editor: unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, old.CID)), uploads: new(pinset.PendingUploads)}
+	defer func() {
+		if err != nil {
+			e.uploads.Done(0)
+			cancel()
+		}
+	}()
 
-	root, err := e.Remove(ctx, old.CID, path, entry)
+	root, err := e.Without(ctx, old.CID, paths...)
 	if err != nil {
-		return next, err
+		return next, nil, err
 	}
-	size, err := f.storeVersion(ctx, e, replacementOf(old, root, path), pinset.Item{Versions: []pinset.Pin{old}})
+	next = replacementOf(old, root, paths)
+	size, err := f.storeVersion(ctx, e, next, pinset.Item{Versions: []pinset.Pin{old}})
 	if err != nil {
-		return next, err
+		return next, nil, err
 	}
-	owner, settled, err := f.cluster.ProtectVersion(ctx, replacementOf(old, root, path), size.Distinct)
-	if err != nil {
-		return next, err
-	}
-	defer settled()
 
-	err = f.cluster.ChangeTogether(ctx, []pinset.Pin{old, {CID: root, Owner: owner}}, func(i int, now pinset.Pin, exists bool) (_ pinset.Pin, err error) {
+	var settled func()
+	next.Size = size.LikelySize()
+	next.Owner, settled, err = f.cluster.ProtectVersion(ctx, next, size.Distinct)
+	return next, func() {
+		settled()
+		e.uploads.Done(size.LikelySize())
+		cancel()
+	}, err
+}
+
+// replaceVersion pins a version without its traces, and marks the old one, in one change.
+func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, t Traces) (next pinset.Pin, err error) {
+	stored, done, err := f.storeReplacement(ctx, old, t.Paths())
+	if err != nil {
+		return next, err
+	}
+	defer done()
+
+	err = f.cluster.ChangeTogether(ctx, []pinset.Pin{old, stored}, func(i int, now pinset.Pin, exists bool) (_ pinset.Pin, err error) {
 		if i == 0 {
-			if !exists || now.Number != old.Number {
+			if !exists || now.Number != old.Number || now.ReplacedBy() != "" || pinset.SameCID(old.CID, stored.CID) {
 				return now, errOvertaken
 			}
 			old = now
-			return old.WithNotes(func(n *pinset.Notes) { n.ReplacedBy = root.String() }), nil
+			return old.ReplacedBecauseOf(t.Found[0].Withdrawal, stored.CID), nil
 		}
 
-		next = replacementOf(old, root, path)
-		next.Owner = owner
-		next.Size = size.LikelySize()
+		next = replacementOf(old, stored.CID, t.Paths())
+		next.Owner, next.Size = stored.Owner, stored.Size
 		if exists {
 			next, err = merged(next, now)
 		}
 		return next, err
 	})
-	if err != nil {
-		return next, err
+	if err == nil {
+		f.cluster.Announce(stored.CID)
 	}
-
-	pinned = size.LikelySize()
-	f.cluster.Announce(root)
-	return next, nil
+	return next, err
 }
 
-// replacementOf returns a version with another CID, which lacks a path.
-func replacementOf(old pinset.Pin, root cid.Cid, path string) pinset.Pin {
+// replacementOf returns a version with another CID, which lacks some paths.
+func replacementOf(old pinset.Pin, root cid.Cid, paths []string) pinset.Pin {
 	p := old.ForCID(root)
 	p.Item, p.Number, p.Seen = old.ID(), old.Number, old.Seen
 	p.Created = old.Created
@@ -239,7 +205,9 @@ func replacementOf(old pinset.Pin, root cid.Cid, path string) pinset.Pin {
 	p.Rescued = false
 
 	changed := old.ChangedFiles()
-	changed.Paths = slices.DeleteFunc(changed.Paths, func(other string) bool { return strings.HasPrefix(other+"/", path+"/") })
+	changed.Paths = slices.DeleteFunc(changed.Paths, func(other string) bool {
+		return slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(other+"/", path+"/") })
+	})
 	return p.WithOmitted(old.Omitted()).WithChanged(changed).WithWithdrawn(old.Withdrawn()...).WithUploaded(true).AsRewritten()
 }
 
@@ -256,6 +224,7 @@ func merged(a, b pinset.Pin) (pinset.Pin, error) {
 	p := overOlder(newer, older).WithEarlier(append(older.Noted().Earlier, older.Created.Unix())...)
 	p = p.WithWithdrawn(older.Withdrawn()...)
 	p.Item = a.Item
+	p.Seen = pinset.MergeSeen(a.Seen, b.Seen)
 	o := older.Noted()
 	return p.WithNotes(func(n *pinset.Notes) {
 		n.Locked = cmp.Or(o.Locked, n.Locked)

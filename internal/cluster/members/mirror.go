@@ -58,6 +58,11 @@ func (ms *Members) AsAdder() pinset.Adders {
 	return pinset.AddersOf(ms.self, self.Replaces)
 }
 
+// IsOwnComputer reports whether a peer is this one, or an earlier computer of its user.
+func (ms *Members) IsOwnComputer(id peer.ID) bool {
+	return id == ms.self || slices.Contains(membership.EarlierComputers(ms.state.Authority(), ms.self), id)
+}
+
 // adderGroups contains the sets of peers that count as one member.
 type adderGroups struct {
 	of     *identity.Authority

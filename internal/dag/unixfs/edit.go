@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	gopath "path"
 	"slices"
@@ -34,6 +35,9 @@ type Editor struct {
 
 // NewEditor returns an Editor that reads from a DAG service, and never writes to it.
 func NewEditor(dag ipld.DAGService) *Editor { return &Editor{dag: &overlay{DAGService: dag}} }
+
+// DAG returns a DAG service that also has the blocks that the Editor has made.
+func (e *Editor) DAG() ipld.DAGService { return e.dag }
 
 // Blocks yields the blocks that the Editor has made.
 func (e *Editor) Blocks() iter.Seq2[blocks.Block, error] {
@@ -95,16 +99,53 @@ func (e *Editor) Remove(ctx context.Context, root cid.Cid, path string, want cid
 	})
 }
 
-// Without is like Remove for whatever is at the path. It returns root if there is nothing.
-func (e *Editor) Without(ctx context.Context, root cid.Cid, path string) (cid.Cid, error) {
-	nd, err := Resolve(ctx, e.dag, root.String()+"/"+path)
-	if errors.Is(err, pinset.ErrNoSuchPath) {
-		return root, nil
+// Without is like Remove for whatever is at some paths. It returns root if there is nothing.
+func (e *Editor) Without(ctx context.Context, root cid.Cid, paths ...string) (cid.Cid, error) {
+	nd, err := e.dag.Get(ctx, root)
+	if err == nil {
+		nd, err = e.without(ctx, nd, paths)
 	}
 	if err != nil {
 		return cid.Undef, err
 	}
-	return e.Remove(ctx, root, path, nd.Cid())
+	return nd.Cid(), nil
+}
+
+// without writes each folder once, however many entries it loses.
+func (e *Editor) without(ctx context.Context, nd ipld.Node, paths []string) (ipld.Node, error) {
+	if !isDir(nd) || len(paths) == 0 {
+		return nd, nil
+	}
+	below := map[string][]string{} // "" stands for the entry itself
+	for _, path := range paths {
+		name, rest, _ := strings.Cut(path, "/")
+		below[name] = append(below[name], rest)
+	}
+
+	hasChanged := false
+	changed, err := e.changeBelow(ctx, nd, nil, func(dir uio.Directory) error {
+		for _, name := range slices.Sorted(maps.Keys(below)) {
+			entry, err := find(ctx, dir, name)
+			next := entry
+			switch {
+			case entry == nil:
+			case slices.Contains(below[name], ""):
+				hasChanged, err = true, dir.RemoveChild(ctx, name)
+			default:
+				if next, err = e.without(ctx, entry, below[name]); err == nil && next.Cid() != entry.Cid() {
+					hasChanged, err = true, link(ctx, dir, name, next)
+				}
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if !hasChanged {
+		return nd, err
+	}
+	return changed, err
 }
 
 // change applies f to the folder at a path, and returns the new root.

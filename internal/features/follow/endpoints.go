@@ -8,7 +8,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,8 +20,6 @@ var (
 		Doc: "Follow a source, or change the options that the request names. Wait for the first pass, which goes on if the client leaves. A folder of an earlier computer first gets the files that it lacks. All sources but IPNS names need the unix socket."}
 	Sync = api.Endpoint[SyncQuery, Source]{Method: "POST", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Scan a source now."}
-	Withdraw = api.Endpoint[api.FolderChange, folders.Withdrawal]{Method: "POST", Path: "/versions/{cid}/source-withdrawal", Scope: pinset.ScopeAdmin,
-		Doc: "Take a file or folder out of all versions of a source. A folder ignores that path from then on. Other sources must have lost it already."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Stop following a source. Only an admin can stop that of another member."}
 )

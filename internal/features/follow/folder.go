@@ -173,7 +173,12 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 		return nil, err
 	}
 
-	p.tree, err = s.list(ctx)
+	withdrawn, err := s.withdrawals(ctx, versions)
+	if err != nil {
+		return nil, err
+	}
+
+	p.tree, err = s.list(ctx, withdrawn)
 	if err == nil && s.mustAskAboutHidden() && s.strangersRead() && p.tree.HasHidden() {
 		// Nobody watches a pass. So strangers get no hidden file of a folder that has had none so far.
 		if last, _ := p.lastVersion(ctx); !p.tree.SharesHiddenWith(last) {
@@ -201,10 +206,10 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	return p, nil
 }
 
-func (s source) list(ctx context.Context) (*folder.Tree, error) {
+func (s source) list(ctx context.Context, withdrawn pinset.Withdrawals) (*folder.Tree, error) {
 	return folder.Scan(ctx, s.at.Path, folder.Options{
 		Hidden: s.at.hidden(), Dereference: isOn(s.at.Dereference), Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
-		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode),
+		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode), Withdrawn: withdrawn, Hashes: &s.hashes,
 	})
 }
 
@@ -238,7 +243,7 @@ func (s source) checkHidden(ctx context.Context) error {
 	if p.base, err = s.baseVersion(ctx, versions); err != nil || !p.base.Defined() && !s.strangersRead() {
 		return err
 	}
-	tree, err := s.list(ctx)
+	tree, err := s.list(ctx, nil)
 	if err != nil {
 		return ctx.Err() // the pass explains any other error
 	}

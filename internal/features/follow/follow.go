@@ -146,6 +146,9 @@ type Follower struct {
 
 	defining sync.Mutex // locked while the definitions and the local file are changed or compared
 
+	copying sync.Mutex
+	copies  map[string][]byte // see changeCopies
+
 	mu       sync.Mutex
 	watchers map[string]*watcher // by the name of the source
 }
@@ -186,6 +189,8 @@ type watcher struct {
 	mended      time.Time // when a folder was last stored again because of lost data; zero once its version has a copy
 	repoSize    uint64    // size of a followed node before its pins were last listed
 	nextListing time.Time // when its pins may be listed again
+
+	hashes folder.Hashes // also belongs to the holder of turn
 
 	isToDefine bool // whether the running pass must store the definition; also belongs to the holder of turn
 	reread     bool // whether the running pass reads all files of a folder; also belongs to the holder of turn

@@ -12,7 +12,7 @@ import (
 
 // Patterns keep files from the other members, so they must not end with a source or a command. The
 // file "former" has the patterns of each folder by its path, and the locations of removed sources by their names.
-// The patterns of a withdrawal wait there by their item, because a pin does not tell from which path it was added.
+// Those that 44f8375eb has stored for a withdrawal wait there by their item, because a pin does not tell from which path it was added.
 
 // Patterns is the endpoint with which `pinfold add` shares the patterns of a folder with later commands.
 var Patterns = api.Endpoint[api.Body[PatternChange], []string]{Method: "POST", Path: "/ignore-patterns", Scope: pinset.ScopeAdmin, BeforePinset: true,
@@ -25,8 +25,7 @@ type PatternChange struct {
 	Unignore    []string `json:"unignore,omitempty"`
 	UnignoreAll bool     `json:"unignore_all,omitempty"`
 
-	Name string        `json:"name,omitempty"` // of the item to which the folder is added
-	Item pinset.ItemID `json:"item,omitempty"` // in place of path: the item, whose folder gets the patterns when it is added again
+	Name string `json:"name,omitempty"` // of the item to which the folder is added
 }
 
 // over returns the changed patterns. Their order matters, so one that is given again moves to the end.
@@ -54,10 +53,6 @@ func (f *Follower) PatternRoute() api.Route {
 			return nil, pinset.Forbidden("only the commands on this computer may use its folders' patterns")
 		}
 
-		if id := in.Value.Item; id != 0 {
-			patterns := in.Value.over(f.former.get(itemKey(id)).Ignore)
-			return patterns, f.former.set(itemKey(id), location{Kind: KindFolder, FolderOptions: FolderOptions{Ignore: patterns}})
-		}
 		if err := f.adoptPatterns(ctx, in.Value.Name, in.Value.Path); err != nil {
 			return nil, err
 		}

@@ -24,8 +24,6 @@ type memory struct {
 
 	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the high-water marks passed them
 
-	Withdrawn [][]byte `json:"withdrawn,omitempty"` // paths that are yet to be taken out of the older versions; they need not be UTF-8
-
 	// For a node.
 	Waiting  time.Time       `json:"waiting,omitzero"`  // since when no scan has been complete; zero if the last one is
 	Unjudged time.Time       `json:"unjudged,omitzero"` // when the first pin left that the anomaly check has not seen; zero if there is none

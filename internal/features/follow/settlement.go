@@ -25,11 +25,7 @@ type settlement struct {
 
 // settleVersions applies the anomaly check, the high-water marks and the retention to the versions.
 func (s source) settleVersions(ctx context.Context) error {
-	if m := s.local.loadMemory(s.name); len(m.Withdrawn) > 0 {
-		if err := s.replaceVersions(ctx, m); err != nil {
-			return err
-		}
-	}
+	_ = s.clear(ctx, false) // health warns of the versions that stay, and they count as they are
 
 	stored, err := s.pins(ctx)
 	if err != nil || len(stored) == 0 {

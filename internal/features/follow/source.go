@@ -115,6 +115,8 @@ func (s source) step(ctx context.Context) time.Duration {
 	} else if !s.settleAt.IsZero() && !s.cfg.Clock.Monotonic().Before(s.settleAt) {
 		s.noteResult(ctx, s.settle(ctx))
 		s.noteSurplus(ctx)
+	} else if s.def.hasVersions() {
+		_ = s.clear(ctx, false) // as in settleVersions
 	}
 
 	now := s.cfg.Clock.Monotonic()

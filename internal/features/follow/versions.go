@@ -87,10 +87,7 @@ func (s source) versionTemplate(ctx context.Context, versions []pinset.Pin) (pin
 func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pinset.Pin) (pinset.Pin, error) {
 	p.Name = s.itemName(versions)
 	p.PlacementKey = s.placementKey()
-	p.Item = cmp.Or(s.at.Item, pinset.ItemIDFor(s.owner()))
-	if len(versions) > 0 {
-		p.Item = versions[len(versions)-1].ID()
-	}
+	p.Item = s.itemID(versions)
 
 	// Every version begins here, so none can appear behind a link to an earlier item with this name.
 	if err := s.cfg.EndStaleLinks(ctx, p.ItemKey()); err != nil {
@@ -100,6 +97,14 @@ func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pins
 	// All writers watch a name, and see the same changes. It has no Peer, so it never conflicts.
 	item, err := pinset.FindItem(ctx, s.cfg.State, p.ItemKey())
 	return p.After(s.cfg.Pins.WithRemoved(ctx, item.Key, s.versionsToReplace(item, versions)), s.def.Peer, s.cfg.Clock.Now()), err
+}
+
+// itemID returns the ID of the item that a source with these versions continues.
+func (s source) itemID(versions []pinset.Pin) pinset.ItemID {
+	if len(versions) > 0 {
+		return versions[len(versions)-1].ID()
+	}
+	return cmp.Or(s.at.Item, pinset.ItemIDFor(s.owner()))
 }
 
 // versionsToReplace returns the versions of an item that the next one of the source counts as

@@ -1,113 +1,140 @@
 package follow
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster/folders"
-	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // A withdrawn path is no loss. So the versions are compared, and the high-water marks move, only after all
-// versions have been replaced. memory.Withdrawn makes each settlement begin with that, also after a crash.
+// versions have been replaced. Each settlement begins with that, also after a crash.
+//
+// Any writer can change a record. So a follower obeys only the withdrawals of which it has a local copy. It takes one
+// of its own, of those of its earlier computers, and of those that an item has when its source begins.
 
-// Folders changes the history of items; see package cluster.
+// Folders changes the history of items; see package folders.
 type Folders interface {
-	WithdrawalOf(ctx context.Context, at api.FolderChange) (folders.Withdrawal, error)
-	ReplaceVersions(ctx context.Context, key pinset.ItemKey, path string) (map[cid.Cid]pinset.Pin, error)
-	FinishWithdrawal(ctx context.Context, key pinset.ItemKey, path string) (folders.Withdrawal, error)
+	Clear(ctx context.Context, all pinset.Withdrawals, isAsked bool) (map[cid.Cid]pinset.Pin, error)
 }
 
-// WithdrawRoute returns the endpoint Withdraw with its handler.
-func (f *Follower) WithdrawRoute() api.Route { return api.Handle(Withdraw, f.withdrawPath) }
+// withdrawalsFile is in Config.Dir, and has records by their keys.
+const withdrawalsFile = "withdrawals"
 
-// withdrawPath takes a path out of all versions of a source; see folders.Folders.Withdraw. A folder ignores it from then on.
-func (f *Follower) withdrawPath(ctx context.Context, at api.FolderChange) (folders.Withdrawal, error) {
-	name, isSource := pinset.PurposeSource.NameOf(at.Owner)
-	if !isSource {
-		return folders.Withdrawal{}, pinset.Invalid("owner: want that of a source")
+// changeCopies lets a function change the local copies of records, and stores the result if it returns true.
+func (f *Follower) changeCopies(change func(copies map[string][]byte) (bool, error)) error {
+	f.copying.Lock()
+	defer f.copying.Unlock()
+	file := filepath.Join(f.cfg.Dir, withdrawalsFile)
+	if f.copies == nil {
+		f.copies = map[string][]byte{}
+		raw, _ := os.ReadFile(file) // after an error, the records of this peer's user are copied again
+		_ = json.Unmarshal(raw, &f.copies)
 	}
-	found, err := f.cfg.Folders.WithdrawalOf(ctx, at)
-	version, pinErr := f.cfg.State.Pin(ctx, at.CID, at.Owner)
-	defs, defsErr := f.definitions(ctx)
-	if err := cmp.Or(f.members.CheckWriter(), err, pinErr, defsErr); err != nil {
-		return found, err
+
+	hasChanged, err := change(f.copies)
+	if hasChanged {
+		raw, _ := json.Marshal(f.copies) // cannot fail for bytes
+		err = cmp.Or(writeLocal(file, raw), err)
+	}
+	return err
+}
+
+// withdrawals returns those that the source obeys, and writes their records again if others have changed them.
+func (s source) withdrawals(ctx context.Context, versions []pinset.Pin) (obeyed pinset.Withdrawals, err error) {
+	item := pinset.ItemKey{ID: s.itemID(versions)}
+	if s.def.kind() == KindName { // all writers watch it
+		all, err := pinset.ReadWithdrawals(ctx, s.cfg.State)
+		return all.Of(item), err
+	}
+
+	err = s.changeCopies(func(copies map[string][]byte) (hasChanged bool, _ error) {
+		records, err := s.cfg.State.Records(ctx, pinset.WithdrawalPrefix)
+		if err != nil {
+			return false, err
+		}
+		for _, w := range pinset.DecodeWithdrawals(records).Of(item) {
+			for key, value := range records {
+				if !bytes.Equal(copies[key], value) && pinset.WithdrawalOfKey(key) == w.ID && s.mayObey(ctx, key) {
+					copies[key], hasChanged = value, true
+				}
+			}
+		}
+
+		obeyed = pinset.DecodeWithdrawals(copies).Of(item)
+		for _, w := range obeyed {
+			var ops []pinset.Op
+			for key, value := range copies {
+				if !bytes.Equal(records[key], value) && pinset.WithdrawalOfKey(key) == w.ID {
+					ops = append(ops, pinset.Op{Key: key, Value: value})
+				}
+			}
+			if len(ops) > 0 {
+				_, _ = s.cfg.State.Commit(ctx, ops...) // the copy counts, and the next call tries again
+			}
+		}
+		return hasChanged, nil
+	})
+	return obeyed, err
+}
+
+func (s source) mayObey(ctx context.Context, key string) bool {
+	author, _, err := s.cfg.State.Origin(ctx, key)
+	_, _, noSource := s.cfg.State.Origin(ctx, Records.Key(s.name))
+	isBeginning := pinset.KindOf(noSource) == pinset.KindNotFound && s.local.get(s.name).Kind == ""
+	return err == nil && (isBeginning || s.members.IsOwnComputer(author))
+}
+
+// EndWithdrawal forgets the local copy of a withdrawal, and then calls commit, which must remove its records.
+func (f *Follower) EndWithdrawal(id string, commit func() error) error {
+	return f.changeCopies(func(copies map[string][]byte) (bool, error) {
+		before := len(copies)
+		maps.DeleteFunc(copies, func(key string, _ []byte) bool { return pinset.WithdrawalOfKey(key) == id })
+		return len(copies) < before, commit()
+	})
+}
+
+// ClearSource is folders.Folders.Clear for a person's request, in the source's turn. It reports false, and does
+// nothing, if this peer does not watch the source.
+func (f *Follower) ClearSource(ctx context.Context, name string) (isWatched bool, err error) {
+	defs, err := f.definitions(ctx)
+	if _, exists := defs[name]; !exists || !f.source(name, defs[name]).isWatchedHere() {
+		return false, err
 	}
 
 	s := f.source(name, defs[name])
-	isLeft := slices.ContainsFunc(found.Having, func(v pinset.Pin) bool { return v.ReplacedBy() == "" })
-	switch isFolder := s.def.kind() == KindFolder; {
-	case !isLeft:
-	case isFolder && (!s.isWatchedHere() || !api.CallerOf(ctx).Local):
-		err = pinset.Errorf(pinset.KindRefused, "only %s can take a file out of %q, because the next scan would bring it back", f.members.NameOf(s.def.Peer), name).
-			WithHint("run this command on that computer, without --api")
-	case s.isWatchedHere():
-		var unlock func()
-		if unlock, err = s.lock(ctx); err == nil {
-			isInNewest := slices.ContainsFunc(found.Having, func(v pinset.Pin) bool { return v.Key() == found.Newest.Key() })
-			err = s.ask(ctx, unlock, func(ctx context.Context) error { return f.source(name, defs[name]).withdraw(ctx, at.Path, isInNewest) })
-		}
-	default:
-		_, err = f.cfg.Folders.ReplaceVersions(ctx, version.ItemKey(), at.Path)
-	}
+	unlock, err := s.lock(ctx)
 	if err != nil {
-		return found, err
+		return true, err
 	}
-	return f.cfg.Folders.FinishWithdrawal(ctx, version.ItemKey(), at.Path)
+	return true, s.ask(ctx, unlock, func(ctx context.Context) error { return f.source(name, defs[name]).clear(ctx, true) })
 }
 
-func (s source) withdraw(ctx context.Context, path string, isInNewest bool) error {
-	m := s.local.loadMemory(s.name)
-	m.Withdrawn = append(m.Withdrawn, []byte(path))
-	if s.def.kind() != KindFolder {
-		return s.replaceVersions(ctx, m)
-	}
-
-	pattern := folder.PatternFor(path)
-	_, absent := os.Lstat(filepath.Join(s.at.Path, path))
-	switch twin := folder.TwinOf(s.at.Path, path); {
-	case twin == "":
-		s.at.Ignore = PatternChange{Ignore: []string{pattern}}.over(s.at.Ignore)
-		s.def.Ignored = uint32(len(s.at.Ignore))
-	case absent == nil:
-		return pinset.Errorf(pinset.KindConflict, "pinfold cannot ignore %q without ignoring %q, too", path, twin).
-			WithHint("move the file out of the folder, and run this again")
-	}
-
-	if err := s.local.saveMemory(s.name, m); err != nil {
-		return err
-	}
-	if err := s.define(ctx); err != nil {
-		return err
-	}
-	if !isInNewest { // so the folder's disk can be away
-		return s.replaceVersions(ctx, m)
-	}
-	return s.pass(ctx, false)
-}
-
-// replaceVersions withdraws the paths in a memory, and stores it without them. After an error, it is the user's turn
-// again, or else the source would never settle. The versions that still have the path then count as they are.
-func (s source) replaceVersions(ctx context.Context, m memory) error {
+// clear replaces the versions that have withdrawn content.
+func (s source) clear(ctx context.Context, isAsked bool) error {
 	versions, err := s.pins(ctx)
 	if err != nil || len(versions) == 0 {
 		return err
 	}
+	obeyed, err := s.withdrawals(ctx, versions)
+	if err != nil || len(obeyed) == 0 {
+		return err
+	}
 
-	for _, path := range m.Withdrawn {
-		replaced, replaceErr := s.cfg.Folders.ReplaceVersions(ctx, versions[len(versions)-1].ItemKey(), string(path))
-		err = cmp.Or(err, replaceErr, s.moveMarks(ctx, &m, replaced))
+	replaced, err := s.cfg.Folders.Clear(ctx, obeyed, isAsked)
+	if len(replaced) == 0 {
+		return err
 	}
-	if ctx.Err() == nil {
-		m.Withdrawn = nil
-	}
+	s.settleLater(s.cfg.Clock.Now())
+	m := s.local.loadMemory(s.name)
+	err = cmp.Or(err, s.moveMarks(ctx, &m, replaced))
 	return cmp.Or(s.local.saveMemory(s.name, m), err)
 }
 
@@ -137,6 +164,7 @@ func (s source) moveMarks(ctx context.Context, m *memory, replaced map[cid.Cid]p
 	marks.Files.Size -= min(marks.Files.Size, shrink(&marks.Files.Full).Files)
 	marks.Bytes.Size -= min(marks.Bytes.Size, shrink(&marks.Bytes.Full).Bytes)
 	shrink(&marks.Last)
+	shrink(&s.current)
 	for _, roots := range [][]cid.Cid{marks.ToLock, m.Late} {
 		for i := range roots {
 			move(&roots[i])

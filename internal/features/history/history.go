@@ -45,6 +45,8 @@ type Config struct {
 	Trash  Trash
 	Parts  Parts // can be nil if no pin is split
 
+	// ForRestore takes withdrawn content out of a removed version; see package folders.
+	ForRestore func(context.Context, pinset.Withdrawals, pinset.Pin) (_ pinset.Pin, leftOut []string, done func(), err error)
 	// Totals sums up the items, or returns false if that takes too long; see package overview.
 	Totals func() (pinset.Totals, bool)
 

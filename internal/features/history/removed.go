@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -211,6 +212,7 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 				if !h.isStillRemoved(ctx, &r) {
 					continue
 				}
+				r.Act = cmp.Or(r.Pin.Withdrawal(), r.Act) // its versions go one by one, as their replacements get their copies
 				r.ItemStays = r.WasRemoved() && pinset.HasOtherVersion(ctx, h.state, r.Pin.ItemKey())
 				if !yield(r, nil) {
 					return

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -63,21 +64,43 @@ func (h *History) WasWithdrawn(ctx context.Context, p pinset.Pin) bool {
 	if p.ReplacedBy() == "" {
 		return false
 	}
-	item, _ := pinset.FindItem(ctx, h.state, p.ItemKey()) // after an error, restoring fails too
-	return slices.ContainsFunc(item.Versions, func(v pinset.Pin) bool { return len(v.Withdrawn()) > 0 })
+	all, _ := pinset.ReadWithdrawals(ctx, h.state) // after an error, restoring fails too
+	if id := p.Withdrawal(); id != "" {
+		return slices.ContainsFunc(all, func(w pinset.Withdrawal) bool { return w.ID == id })
+	}
+	item, _ := pinset.FindItem(ctx, h.state, p.ItemKey())
+	return slices.ContainsFunc(all.Of(item.Key).Unrecorded(item.Versions), func(v pinset.Pin) bool { return len(v.Withdrawn()) > 0 })
 }
 
 // restoreGroup restores some pins together, and says for each one whether its data is there.
 func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Restored, err error) {
 	h.findAllData(ctx, group) // afterwards, the members would no longer say what is in their trash
+	withdrawn, err := pinset.ReadWithdrawals(ctx, h.state)
+	if err != nil {
+		return nil, err
+	}
+
 	var gone, cut []pinset.Pin
 	byKey := map[string]*Removed{}
+	leftOut := map[string][]string{}
 	for i, r := range group {
-		byKey[r.Pin.Key()] = &group[i]
-		if r.WasRemoved() {
-			gone = append(gone, r.Pin)
-		} else {
+		if !r.WasRemoved() {
 			cut = append(cut, r.Pin)
+			continue
+		}
+
+		p := r.Pin
+		if ofItem := withdrawn.Of(p.ItemKey()); len(ofItem) > 0 {
+			var paths []string
+			var done func()
+			if p, paths, done, err = h.cfg.ForRestore(ctx, ofItem, p); err != nil {
+				return nil, err
+			}
+			defer done()
+			leftOut[p.Key()] = append(leftOut[p.Key()], paths...)
+		}
+		if byKey[p.Key()] == nil { // versions can have become equal
+			byKey[p.Key()], gone = &group[i], append(gone, p)
 		}
 	}
 
@@ -86,12 +109,18 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 		return nil, err
 	}
 
+	for _, p := range gone { // a replacement that is pinned already is all that such a version can become
+		if len(leftOut[p.Key()]) > 0 && (pinset.Item{Versions: restored}).Index(p) < 0 {
+			restored = append(restored, p)
+		}
+	}
 	for _, p := range restored {
 		r := byKey[p.Key()].restored(p)
 		if r.Missing && h.wasNeverFound(ctx, p) {
 			r.Warning = "no member has ever had all of the data; the members keep searching"
 			r.Missing = false
 		}
+		r.Warning = cmp.Or(pinset.NameLeftOut(slices.Compact(leftOut[p.Key()])), r.Warning)
 		out = append(out, r)
 	}
 	err = h.pins.ChangePins(ctx, cut, func(i int, p pinset.Pin, exists bool) (pinset.Pin, bool) {

@@ -324,6 +324,9 @@ func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyTrashReq
 	}
 
 	done, err = h.cfg.Trash.EmptyTrash(ctx, r.CIDs, choice)
+	if done.Waiting.Copies > 0 {
+		h.noteRequest(ctx, r.CIDs, done.Waiting.Copies)
+	}
 	h.log.Info("an admin has asked to empty the trash", "peer", from, "deleted", pinset.FormatSize(done.Freed.Bytes), "kept", pinset.FormatSize(done.Waiting.Bytes))
 	if err == nil && done.Waiting.Copies == 0 { // otherwise the owner must see the warning before deciding
 		err = h.endWarnings(ctx, r.CIDs)

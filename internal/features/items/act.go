@@ -20,16 +20,22 @@ const (
 	Remove  Action = "remove"
 	Restore Action = "restore"
 	Rename  Action = "rename"
+
+	Withdraw Action = "withdraw"
 )
 
 // Act is what a person wants to do with some items.
 type Act struct {
-	Action Action `json:"action"` // remove, restore or rename
+	Action Action `json:"action"` // remove, restore, rename or withdraw
 	Items  []Ref  `json:"items,omitempty"`
 
 	Everywhere bool   `json:"everywhere,omitempty"` // for remove: lists lose a CID, too, and the act fails if another owner keeps it
 	Force      bool   `json:"force,omitempty"`      // for remove: also a large part of all items, and one side of a conflict
 	Name       string `json:"name,omitempty"`       // for rename: the new name
+
+	Path    string `json:"path,omitempty"`     // for withdraw: the file or folder in the item
+	RawPath []byte `json:"raw_path,omitempty"` // in place of path, if that need not be UTF-8
+	Copies  bool   `json:"copies,omitempty"`   // for withdraw: also the other files of the newest version with the same content
 
 	Removed history.RestoreQuery `json:"removed,omitzero"` // for restore: selects in addition to items, as in POST /removed/restore
 
@@ -57,7 +63,7 @@ type Plan struct {
 // Done is a pin that an act has changed.
 type Done struct {
 	Pin     api.Pin `json:"pin"`
-	Warning string  `json:"warning,omitempty"` // after a restore: what the user should know about the data
+	Warning string  `json:"warning,omitempty"` // after a restore: what the user should know about the data, and what it lacks
 	Missing bool    `json:"missing,omitempty"` // after a restore: whether the members that are online certainly lack some of the data
 
 	ItemStayed bool `json:"item_stayed,omitempty"` // whether the act was about versions, and not about their whole item
@@ -91,8 +97,10 @@ func (s *Service) prepare(ctx context.Context, act Act) (p *planner, err error) 
 		err = p.planRestore(ctx)
 	case act.Action == Rename:
 		err = p.planRename(ctx)
+	case act.Action == Withdraw:
+		err = p.planWithdrawal(ctx)
 	default:
-		err = pinset.Invalid("unknown action %q: want remove, restore or rename", act.Action)
+		err = pinset.Invalid("unknown action %q: want remove, restore, rename or withdraw", act.Action)
 	}
 
 	p.plan.Yes = act.Yes
@@ -117,7 +125,7 @@ func (s *Service) Do(ctx context.Context, act Act) iter.Seq2[Done, error] {
 
 // do yields nothing, so that a client who stops reading keeps no item locked.
 func (s *Service) do(ctx context.Context, act Act) ([]Done, error) {
-	if len(act.Pins) == 0 {
+	if len(act.Pins)+len(act.Others) == 0 {
 		return nil, pinset.Invalid("pins: missing").WithHint("take them from the answer to POST %s", PlanAct.Path)
 	}
 

@@ -16,7 +16,7 @@ var (
 	Resolve = api.Endpoint[ResolveQuery, Resolved]{Method: "GET", Path: "/resolve", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Find the versions of an item, and the path in it, that a name stands for."}
 	PlanAct = api.Endpoint[api.Body[Act], Plan]{Method: "POST", Path: "/acts/plan", Scope: pinset.ScopePin, ForOwners: true,
-		Doc: "List the pins that a removal, a restore or a new name would change, and the questions that it raises. This changes nothing, and fails as the act would."}
+		Doc: "List the pins that a removal, a restore, a new name or a withdrawal would change, and the questions that it raises. This changes nothing, and fails as the act would."}
 	DoAct = api.Stream[api.Body[Act], Done]{Method: "POST", Path: "/acts", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Carry out a plan, and list the pins that have changed. The error is 409 if an item has gained a version since the plan, or a question is open."}
 	ListVersions = api.Endpoint[VersionQuery, []Version]{Method: "GET", Path: "/versions/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
@@ -31,8 +31,14 @@ var (
 		Doc: "Search inside items for files and folders, and name the items that could not be searched. This reads from other members what this one lacks."}
 	DiffVersions = api.Endpoint[DiffQuery, VersionDiff]{Method: "GET", Path: "/versions/{cid}/diff", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List the files that a version has added, changed, moved and removed, compared with another version of its item."}
-	FindTraces = api.Endpoint[TraceQuery, Traces]{Method: "POST", Path: "/traces", Scope: pinset.ScopeRead,
-		Doc: "Search all items, for up to 30 seconds, for the content that some versions have at a path. This changes nothing."}
+	ListWithdrawals = api.Endpoint[WithdrawalQuery, []Withdrawal]{Method: "GET", Path: "/withdrawals", Scope: pinset.ScopeRead,
+		Doc: "List the withdrawals, the oldest first, and say where their content remains. This asks the members."}
+	UndoWithdrawal = api.Endpoint[UndoQuery, api.None]{Method: "DELETE", Path: "/withdrawals/{id}", Scope: pinset.ScopePin,
+		Doc: "End a withdrawal. That is for its maker or an admin, and for a followed source only for its follower."}
+	GetWithdrawal = api.Endpoint[api.FolderChange, Left]{Method: "GET", Path: "/versions/{cid}/withdrawal", Scope: pinset.ScopeRead,
+		Doc: "List the versions of an item that have a path."}
+	WithdrawPath = api.Endpoint[api.FolderChange, Left]{Method: "POST", Path: "/versions/{cid}/withdrawal", Scope: pinset.ScopePin,
+		Doc: "Withdraw a file or folder in one request, as a script does with POST /acts. An old version goes to the trash when its replacement has its copies."}
 )
 
 // VersionQuery contains the parameters of ListVersions.
@@ -56,12 +62,24 @@ type OnlyQuery struct {
 	Unmerged bool    `query:"unmerged"` // instead, name the files that the version has added or changed, and that the newest one lacks
 }
 
+// WithdrawalQuery contains the parameters of ListWithdrawals.
+type WithdrawalQuery struct {
+	Item   string        `query:"item"`   // only those of the item with this ID
+	Search time.Duration `query:"search"` // maximum time for searching other items for the content, such as 30s; by default, they count as unsearched
+}
+
+// UndoQuery contains the parameters of UndoWithdrawal.
+type UndoQuery struct {
+	ID string `path:"id"` // of the withdrawal
+}
+
 // Routes returns the endpoints of this package with their handlers.
 func (s *Service) Routes() []api.Route {
 	return []api.Route{
 		api.Handle(ListVersions, s.Versions), api.Handle(ListFileVersions, s.FileVersions), api.Handle(ListDeleted, s.DeletedFiles),
 		api.Handle(ListOnlyFiles, s.OnlyFiles), api.HandleStream(FindFiles, s.FindFiles), api.Handle(DiffVersions, s.DiffVersions),
-		api.Handle(FindTraces, s.FindTraces), api.Handle(Resolve, s.Resolve),
+		api.Handle(Resolve, s.Resolve), api.Handle(ListWithdrawals, s.Withdrawals), api.Handle(UndoWithdrawal, s.UndoWithdrawal),
+		api.Handle(GetWithdrawal, s.LeftAt), api.Handle(WithdrawPath, s.WithdrawPath),
 		api.Handle(PlanAct, func(ctx context.Context, in api.Body[Act]) (Plan, error) { return s.Plan(ctx, in.Value) }),
 		api.HandleStream(DoAct, func(ctx context.Context, in api.Body[Act]) iter.Seq2[Done, error] { return s.Do(ctx, in.Value) }),
 	}

@@ -1,5 +1,5 @@
 // Package items does what a person does with an item: it resolves names, lists, compares and searches
-// versions, and removes, restores and renames.
+// versions, and removes, restores, renames and withdraws.
 //
 // An act is a plan, and then one request; see act.go. A client may word a question, but only this package
 // decides that one is due.
@@ -32,7 +32,14 @@ type Config struct {
 	Folders *folders.Folders
 	Fetcher *fetch.Fetcher
 	History *history.History
+	Sources Sources
 
+	// Status asks the members for their copies of a CID; see package status.
+	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// MembersOnly reports whether no stranger can fetch the files.
+	MembersOnly func() bool
+	// LinksShowing names the fixed links of an item that show something, and returns the changes that end them.
+	LinksShowing func(ctx context.Context, item pinset.Item, shows func(ctx context.Context, data cid.Cid, path string) (bool, error)) ([]string, []pinset.Op, error)
 	// Overview says why copies are missing; see package overview.
 	Overview func(context.Context) (overview.Overview, error)
 	// LinksNeeding names the share links that work only with some pins; see package gateway.

@@ -21,11 +21,15 @@ const (
 	LinkEnds        pinset.QuestionCode = "link-ends"
 	LinkOpens       pinset.QuestionCode = "link-opens"
 	WithdrawnFile   pinset.QuestionCode = "withdrawn-file"
+	Withdraws       pinset.QuestionCode = "withdraws"
+	CopiesStay      pinset.QuestionCode = "copies-stay"
+	PathOnly        pinset.QuestionCode = "path-only"
 )
 
 // allQuestions has them in the order in which people are asked.
 var allQuestions = []pinset.Question{
-	{Code: SeveralVersions}, {Code: OwnFiles},
+	{Code: CopiesStay, ScriptMayPass: true}, {Code: PathOnly, ScriptMayPass: true},
+	{Code: SeveralVersions}, {Code: OwnFiles}, {Code: Withdraws},
 	{Code: OwnEdits, ScriptMayPass: true}, {Code: OthersItem, ScriptMayPass: true}, {Code: NewRescue, ScriptMayPass: true},
 	{Code: LinkEnds, ScriptMayPass: true}, {Code: LinkOpens, ScriptMayPass: true}, {Code: WithdrawnFile, ScriptMayPass: true},
 }

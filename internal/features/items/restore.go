@@ -45,7 +45,7 @@ func (p *planner) planRestore(ctx context.Context) error {
 		var pins []pinset.Pin
 		for _, r := range row {
 			pins = append(pins, r.Pin)
-			if p.cfg.History.WasWithdrawn(ctx, r.Pin) {
+			if r.Pin.Withdrawal() == "" && p.cfg.History.WasWithdrawn(ctx, r.Pin) {
 				p.ask(WithdrawnFile, "%s can have a file that was withdrawn, which then comes back", pinset.NameVersions(nameOf(r.Pin), r.Pin.VersionNumber()))
 			}
 		}
@@ -127,7 +127,10 @@ func (s *Service) removedNamed(ctx context.Context, ref Ref, onlyLatest bool) ([
 		hint = pinset.Advise("to save the files that were deleted from %q: %s", item, pinset.DoPinDeleted.With(pinset.Name(item), "--restore", "FOLDER"))
 	}
 	list, _ := pinset.PurposeList.NameOf(ref.Name)
-	for range s.cfg.History.Removed(ctx, history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: pinset.ListOwner + list, Owned: true}}) {
+	for _, err := range s.cfg.History.Removed(ctx, history.RemovedFilter{PinQuery: pinset.PinQuery{Owner: pinset.ListOwner + list, Owned: true}}) {
+		if err != nil {
+			return nil, err
+		}
 		hint = pinset.Advise("it is a list. To bring back all its removed rows: %s", pinset.DoPinRestore.With("--all", "--owner", shell.Quote(pinset.ListOwner+list)))
 		break
 	}

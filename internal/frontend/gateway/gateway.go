@@ -57,6 +57,11 @@ type Config struct {
 	Newest   func(ctx context.Context, name string) (cid.Cid, error) // returns the newest version of a followed /ipns/NAME, or cid.Undef
 	LocalIP  func() string                                           // returns this computer's address in its network
 
+	// NewestClear returns the newest of some versions without withdrawn content, or zero; see package folders.
+	NewestClear func(context.Context, []pinset.Pin) (pinset.Pin, error)
+	// WithdrawnIn returns the paths at which a version is known to have withdrawn content. It can be nil.
+	WithdrawnIn func(context.Context, pinset.Pin) []string
+
 	IsLeaf   func(cid.Cid) bool                  // reports whether a block is known to have no links, without reading it
 	IsPublic func(context.Context, cid.Cid) bool // reports whether this peer keeps a block that strangers may get; see PinnedBlocks
 

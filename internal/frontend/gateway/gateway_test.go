@@ -52,7 +52,7 @@ func newSite(t *testing.T, change ...func(*Config)) *site {
 	s.beach, s.diary, s.private = s.file("sand and sea"), s.file("dear diary"), s.file("tax return")
 	s.holiday = s.folder(map[string]cid.Cid{"beach.txt": s.beach, "diary.txt": s.diary})
 	s.pins[s.holiday] = pinset.Pin{CID: s.holiday, Name: "holiday", Mode: pinset.Recursive}
-	cfg := Config{Listen: "127.0.0.1:0", Public: true, State: s, Members: s, Blocks: s, Log: slog.New(slog.DiscardHandler),
+	cfg := Config{Listen: "127.0.0.1:0", Public: true, NewestClear: newestCleared, State: s, Members: s, Blocks: s, Log: slog.New(slog.DiscardHandler),
 		Self: "alice", Clock: func() time.Time { return s.now },
 		IsLeaf:   func(c cid.Cid) bool { return c.Type() == cid.Raw },
 		IsPublic: func(context.Context, cid.Cid) bool { return false },
@@ -439,3 +439,8 @@ func TestReachSaysWhoCanOpenALink(t *testing.T) {
 }
 
 func (*site) CheckPinset() error { return nil }
+
+// newestCleared is Config.NewestClear for items without records of withdrawals.
+func newestCleared(_ context.Context, versions []pinset.Pin) (pinset.Pin, error) {
+	return pinset.NewestCleared(versions), nil
+}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -114,6 +116,33 @@ func (g *Gateway) LinksNeeding(ctx context.Context, pins []pinset.Pin) (names []
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil
+}
+
+// LinksShowing returns the names of an item's fixed links for which shows is true, and the changes that end them.
+// If shows cannot tell, a link counts unless it is closed anyway.
+func (g *Gateway) LinksShowing(ctx context.Context, item pinset.Item, shows func(ctx context.Context, data cid.Cid, path string) (bool, error)) (names []string, ops []pinset.Op, err error) {
+	shares, err := g.readShares(ctx, records.Prefix())
+	ended := cid.NewSet()
+	for _, s := range shares {
+		root, _ := cid.Decode(s.Root) // an invalid one is no version
+		isOfItem := slices.Contains(s.Items, sharedItem(item.Key)) || s.worksWithAnyPin() && item.Find(root) >= 0
+		if s.Latest || !isOfItem || !ended.Visit(s.cid) {
+			continue
+		}
+
+		if isShown, unsure := shows(ctx, s.data(), s.Path); !isShown {
+			if kept, err := g.keptIn(ctx, s, listTimeout); unsure == nil || !kept.Defined() && err == nil {
+				continue
+			}
+		}
+		ends, err := g.removals(ctx, s.cid)
+		if err != nil {
+			return nil, nil, err
+		}
+		names, ops = append(names, s.Name), append(ops, ends...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), ops, err
 }
 
 // Overlap reports whether two paths are the same, or one is inside the other. "" contains all paths.

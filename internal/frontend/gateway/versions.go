@@ -71,7 +71,17 @@ func (g *Gateway) keptIn(ctx context.Context, s madeShare, timeout time.Duration
 	if err != nil {
 		return cid.Undef, err
 	}
-	return g.keptAmong(ctx, s, pins, timeout)
+	root, err := g.keptAmong(ctx, s, pins, timeout)
+
+	// A withdrawal ends the links that its maker knows. An older member can make one later.
+	if i := (pinset.Item{Versions: pins}).Find(root); i >= 0 && !s.Latest && g.cfg.WithdrawnIn != nil {
+		limited, cancel := context.WithTimeout(ctx, listTimeout)
+		defer cancel()
+		if slices.ContainsFunc(g.cfg.WithdrawnIn(limited, pins[i]), func(path string) bool { return Overlap(path, s.Path) }) {
+			return cid.Undef, nil
+		}
+	}
+	return root, err
 }
 
 // worksWithAnyPin reports whether any pin of its root makes a link work. A link with a key belongs to its items
@@ -98,7 +108,7 @@ func (g *Gateway) keptAmong(ctx context.Context, s madeShare, pins []pinset.Pin,
 	case len(pins) == 0, invalid != nil && !s.Latest:
 		return cid.Undef, nil
 	case s.Latest:
-		return g.dataOf(ctx, pinset.NewestCleared(pins))
+		return g.latestAmong(ctx, pins, timeout)
 	}
 
 	for _, v := range pins {
@@ -110,6 +120,20 @@ func (g *Gateway) keptAmong(ctx context.Context, s madeShare, pins []pinset.Pin,
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return g.versions.find(ctx, pins, s.data(), s.Path)
+}
+
+// latestAmong returns the data of the newest version that has nothing withdrawn.
+func (g *Gateway) latestAmong(ctx context.Context, versions []pinset.Pin, timeout time.Duration) (cid.Cid, error) {
+	limited, cancel := context.WithTimeout(ctx, max(timeout, listTimeout))
+	defer cancel()
+	newest, err := g.cfg.NewestClear(limited, versions)
+	if err != nil {
+		return cid.Undef, fmt.Errorf("%w: %w", errUnsure, err)
+	}
+	if !newest.CID.Defined() {
+		return cid.Undef, nil
+	}
+	return g.dataOf(ctx, newest)
 }
 
 // showsOlder reports whether the newest version of a shared item has other data at the shared path,

@@ -735,7 +735,7 @@ func (f *fake) routes() []api.Route {
 	routes := slices.Concat(AdminRoutes(f, f.web), ClusterRoutes(fakeClusters{}), ComputerRoutes(fakeClusters{}), members.Routes(f),
 		rights.Handlers{Roles: f, Stewardship: f, Inviter: f, Secret: f, Drainer: f, Newcomers: f}.Routes(), rights.ReplacerRoutes(f),
 		cluster.Routes(f), overview.Routes(f), events.Routes(f), history.Routes(f), audit.Routes(f), plan.Routes(f), link.Routes(f), gateway.Routes(f),
-		follow.Routes(fakeSources{f}), []api.Route{new(follow.Follower).PatternRoute(), new(follow.Follower).WithdrawRoute()}, volunteer.FollowerRoutes(fakeFollower{}))
+		follow.Routes(fakeSources{f}), []api.Route{new(follow.Follower).PatternRoute()}, volunteer.FollowerRoutes(fakeFollower{}))
 	for i, r := range routes {
 		if slices.Contains(unreadEndpoints, r.Spec) {
 			routes[i] = f.stub(r)

@@ -24,6 +24,7 @@ type question struct {
 	Button string
 	Action string     // address to which the form was sent
 	Back   string     // address of the page with that form
+	Copies bool       // whether the user can choose to withdraw the other files with the same content, too
 	Fields url.Values // of that form, with the answer in the field "agreed"
 }
 
@@ -48,17 +49,22 @@ func (s *Server) answered(r *http.Request, act items.Act) (items.Act, error) {
 	q := &question{Button: strings.TrimSuffix(sentence(string(act.Action)), ".") + " anyway", Action: r.URL.RequestURI(), Back: formPath(r), Fields: maps.Clone(r.PostForm)}
 	for _, open := range plan.Questions {
 		q.Texts = append(q.Texts, sentence(open.Text))
+		q.Copies = q.Copies || open.Code == items.CopiesStay
 		act.Yes = append(act.Yes, open.Code)
 	}
 	agreed, _ := json.Marshal(act.Answer) // cannot fail for strings
 	q.Fields.Set("agreed", string(agreed))
-	q.Fields.Del("form") // that form is closed by then, and could show no refusal
+	if act.Action == items.Withdraw { // it always has a question, and its form stays in view
+		q.Button = "Withdraw"
+	} else {
+		q.Fields.Del("form") // that form is closed by then, and could show no refusal
+	}
 	return act, q
 }
 
 // do carries out the result of answered, and returns the pins that have changed, and the one with the worst warning.
 func (s *Server) do(r *http.Request, act items.Act) (rows []history.Removed, worst items.Done, err error) {
-	if len(act.Pins) == 0 {
+	if len(act.Pins)+len(act.Others) == 0 {
 		return nil, worst, nil
 	}
 	for d, err := range restclient.Stream(r.Context(), s.API, items.DoAct, api.BodyOf(act)) {

@@ -64,6 +64,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoTrash:                {url: "/web/items?state=removed", text: "Show removed items"},
 	pinset.DoTrashAccept:          {url: "/", text: "Accept on the overview"},
 	pinset.DoTrashEmpty:           {url: "/web/items?state=removed", text: "Show removed items"},
+	pinset.DoWithdraw:             {url: "/web/withdrawals", text: "Show what was withdrawn"},
 	pinset.DoUnlisted:             {url: "/", text: "Open the overview"},
 	pinset.DoUnlistedDelete:       {url: "/", text: "Delete it on the overview"},
 	pinset.DoUnlistedPin:          {url: "/", text: "Add it again on the overview"},

@@ -357,6 +357,7 @@ func (a *archive) answerAct(r *http.Request) (lines []any) {
 		case r.URL.Path == items.PlanAct.Path:
 			plan.Pins = append(plan.Pins, it.Pin.Key())
 			continue
+		case act.Action == items.Withdraw:
 		case act.Action == items.Rename:
 			a.items[slices.IndexFunc(a.items, func(o overview.Item) bool { return o.Pin.CID == it.Pin.CID })].Pin.Name = act.Name
 		default:

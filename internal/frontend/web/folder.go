@@ -11,8 +11,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -39,6 +42,8 @@ type folderData struct {
 	Previous, Next     string // addresses of the pages before and after this one, or ""
 
 	Fixed string // why the files cannot be changed, or "" if they can
+
+	CanWithdraw bool // whether it is worth asking the peer
 }
 
 type crumb struct{ Name, URL string }
@@ -126,6 +131,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 	if err := folders.CheckChangeable(*p, ""); err != nil {
 		f.Fixed = new(view).errorText(err)
 	}
+	f.CanWithdraw = f.Fixed == "" || p.Type().Purpose == pinset.PurposeSource && !p.IsSplit()
 
 	for _, e := range page.Entries {
 		file := l.pathOf(e)
@@ -160,7 +166,23 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 	}
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), parent(file), "offset", r.PostForm.Get("offset")))
 	shared := s.stillShared(r, gateway.RemovedData{CID: ref.CID, Path: file})
-	return withUndo(made, fmt.Sprintf("Removed %.200s. The version before still has it%s.", path.Base(file), shared)), nil
+	return withUndo(made, fmt.Sprintf("Removed %.200s. %s%s.", path.Base(file), s.stillHaving(r, made, file), shared)), nil
+}
+
+// stillHaving names the versions that have a file which the newest one has lost.
+func (s *Server) stillHaving(r *http.Request, made api.NewVersion, file string) string {
+	ctx, cancel := context.WithTimeout(r.Context(), withdrawalSearch)
+	defer cancel()
+	root, _ := cid.Decode(made.CID) // the peer has written it
+	left, err := restclient.Call(ctx, s.API, items.GetWithdrawal, api.FolderChange{CID: root, Owner: made.Owner, Path: file})
+	var numbers []int
+	for _, v := range left.Having {
+		numbers = append(numbers, v.VersionNumber())
+	}
+	if err != nil || len(numbers) == 0 {
+		return "Older versions still have it"
+	}
+	return "It is still in " + pinset.NameVersions("this item", numbers...) + ", where you can withdraw it"
 }
 
 // restoreFile adds the file or folder in the parameter "file" from an older version to the newest one.
@@ -178,7 +200,9 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), parent(file)))
 	text := "%.200s is back in the newest version."
-	if made.CID == made.Before {
+	if len(made.LeftOut) > 0 {
+		return &notice{Text: sentence(pinset.NameLeftOut(made.LeftOut))}, nil
+	} else if made.CID == made.Before {
 		text = "The newest version has %.200s already."
 	} else if len(made.Renamed) > 0 {
 		text += " Where a name was taken, it has got a number."
@@ -204,5 +228,5 @@ func (s *Server) mergeVersion(r *http.Request) (*notice, error) {
 	}
 	made, err := restclient.Call(r.Context(), s.API, folders.MergeVersion, folders.MergeQuery{CID: ref.CID, Owner: ref.Owner})
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), ""))
-	return &notice{Text: "The newest version now has the files of both"}, err
+	return &notice{Text: strings.TrimSuffix("The newest version now has the files of both, but pinfold has "+pinset.NameLeftOut(made.LeftOut), ", but pinfold has ")}, err
 }

@@ -79,21 +79,26 @@ var formUses = map[string]formUse{
 	"follow-back":   {Given: withEarlierFolder, Page: "/web/follow/back?source=Photos", Fill: fields{"folder": "FOLDER"}, Sends: `POST /sources.*Photos.*"from"`, Shows: "Bringing back Photos"},
 	"follow-path":   {Page: "/web/follow", Fill: fields{"folder": "FOLDER"}, Shows: "Follow this folder"},
 
-	"version-restore": {Page: "/web/items/OLD", Sends: "POST /versions/OLD/restore"},
-	"version-merge":   {Given: withConflict, Page: "/web/items/ITEM", Sends: "POST /versions/OLD/merge"},
-	"version-remove":  {Given: withOwnFiles, Page: "/web/items/ITEM", Sends: "POST /acts/plan .*remove.*ITEM", Status: 422},
-	"share-end":       {After: "share", Sends: "DELETE /shares/"},
-	"share":           {Page: "/web/items/OLD", Fill: fields{"path": "2019", "shows": "Always"}, Sends: "POST /shares.*2019.*latest"},
-	"item-change":     {Page: "/web/items/ITEM", Fill: fields{"name": "Fair"}, Sends: "POST /acts .*rename.*ITEM.*Fair"},
-	"item-remove":     {Page: "/web/items/ITEM", Sends: "POST /acts .*remove.*ITEM"},
-	"folder-new":      {Page: "/web/items/ITEM", Fill: fields{"name": "Boats"}, Sends: "POST /folders/ITEM.*Boats"},
-	"picture-close":   {Given: withPicture, Page: "/web/items/" + testCID("sun.jpg").String()},
-	"folder-remove":   {Page: "/web/items/ITEM?file=2019", Sends: "DELETE /folders/ITEM.*2019"},
-	"folder-restore":  {Page: "/web/items/OLD?file=2019", Sends: "POST /versions/OLD/restore-file.*2019"},
-	"folder-search":   {Page: "/web/items/ITEM", Fill: fields{"q": "diary"}, Shows: "diary.txt"},
-	"file-remove":     {Page: "/web/items/ITEM?file=2019/July/diary.txt", Sends: "DELETE /folders/ITEM.*diary"},
-	"file-restore":    {Page: "/web/items/OLD?file=2019/July/diary.txt", Sends: "POST /versions/OLD/restore-file.*diary"},
-	"file-close":      {Page: "/web/items/ITEM?file=2019/July/diary.txt"},
+	"version-restore":   {Page: "/web/items/OLD", Sends: "POST /versions/OLD/restore"},
+	"version-merge":     {Given: withConflict, Page: "/web/items/ITEM", Sends: "POST /versions/OLD/merge"},
+	"version-remove":    {Given: withOwnFiles, Page: "/web/items/ITEM", Sends: "POST /acts/plan .*remove.*ITEM", Status: 422},
+	"share-end":         {After: "share", Sends: "DELETE /shares/"},
+	"share":             {Page: "/web/items/OLD", Fill: fields{"path": "2019", "shows": "Always"}, Sends: "POST /shares.*2019.*latest"},
+	"item-change":       {Page: "/web/items/ITEM", Fill: fields{"name": "Fair"}, Sends: "POST /acts .*rename.*ITEM.*Fair"},
+	"item-remove":       {Page: "/web/items/ITEM", Sends: "POST /acts .*remove.*ITEM"},
+	"folder-new":        {Page: "/web/items/ITEM", Fill: fields{"name": "Boats"}, Sends: "POST /folders/ITEM.*Boats"},
+	"picture-close":     {Given: withPicture, Page: "/web/items/" + testCID("sun.jpg").String()},
+	"folder-remove":     {Page: "/web/items/ITEM?file=2019", Sends: "DELETE /folders/ITEM.*2019"},
+	"folder-restore":    {Page: "/web/items/OLD?file=2019", Sends: "POST /versions/OLD/restore-file.*2019"},
+	"folder-search":     {Page: "/web/items/ITEM", Fill: fields{"q": "diary"}, Shows: "diary.txt"},
+	"file-remove":       {Page: "/web/items/ITEM?file=2019/July/diary.txt", Sends: "DELETE /folders/ITEM.*diary"},
+	"folder-withdraw":   {Page: "/web/items/ITEM?file=2019", Sends: "POST /acts .*withdraw.*ITEM"},
+	"file-withdraw":     {Given: withCopies, Page: "/web/items/ITEM?file=2019/July/diary.txt", Sends: "POST /acts/plan .*withdraw.*ITEM", Status: 422},
+	"withdraw-copies":   {After: "file-withdraw", Sends: `POST /acts/plan .*"copies":true`, Status: 422},
+	"withdrawal-undo":   {Page: "/web/withdrawals", Sends: "DELETE /withdrawals/abc"},
+	"withdrawal-delete": {Page: "/web/withdrawals", Sends: "POST /trash/empty.*keys="},
+	"file-restore":      {Page: "/web/items/OLD?file=2019/July/diary.txt", Sends: "POST /versions/OLD/restore-file.*diary"},
+	"file-close":        {Page: "/web/items/ITEM?file=2019/July/diary.txt"},
 
 	"items-search":   {Page: "/web/items", Fill: fields{"search": "lake"}, Shows: "1 to 1 of 1"},
 	"items-remove":   {Page: "/web/items", Fill: fields{"cid": "ITEM"}, Sends: "POST /acts .*remove.*ITEM"},
@@ -170,6 +175,10 @@ func withRemoved(a *archive) { a.removed, a.items = a.items[:massRemoval], a.ite
 
 func withOwnFiles(a *archive) {
 	a.questions = []pinset.Question{{Code: items.OwnFiles, Text: `version 2 of "Summer" goes, and no other version has "dog.jpg"`}}
+}
+
+func withCopies(a *archive) {
+	a.questions = []pinset.Question{{Code: items.CopiesStay, Text: `the same content stays in "Summer" as "copy.txt"`}}
 }
 
 func withPicture(a *archive) {

@@ -3,7 +3,6 @@ package folder
 import (
 	"fmt"
 	"os"
-	gopath "path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -109,29 +108,6 @@ func (rs rules) add(dir, line string) (rules, error) {
 	}
 	return append(rs, r), nil
 }
-
-// PatternFor returns the pattern for one path below the root, and for no other.
-func PatternFor(path string) string {
-	return "/" + special.ReplaceAllString(strings.Trim(gopath.Clean("/"+string([]rune(path))), "/"), `\$0`)
-}
-
-// TwinOf returns a name in a folder that PatternFor(path) cannot tell from a name in the path, or "". Patterns
-// compare in NFC, and take all bytes that are not UTF-8 for the same character.
-func TwinOf(dir, path string) string {
-	asMatched := func(name string) string { return norm.NFC.String(string([]rune(name))) }
-	for name := range strings.SplitSeq(strings.Trim(gopath.Clean("/"+path), "/"), "/") {
-		entries, _ := os.ReadDir(dir) // what cannot be read has no twin
-		for _, e := range entries {
-			if e.Name() != name && asMatched(e.Name()) == asMatched(name) {
-				return e.Name()
-			}
-		}
-		dir = filepath.Join(dir, name)
-	}
-	return ""
-}
-
-var special = regexp.MustCompile(`[\\*?\[ ]`)
 
 // token matches the smallest part of a pattern that has a meaning.
 var token = regexp.MustCompile(`(?s)\\.|\[[!^]?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|.`)

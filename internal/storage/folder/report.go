@@ -21,6 +21,7 @@ const (
 	Link       Reason = "link"       // it is stored as a symbolic link, and leads to nothing that is stored with it
 	Special    Reason = "special"    // it is a socket, a pipe or a device
 	Own        Reason = "own"        // it belongs to pinfold or to an IPFS node
+	Withdrawn  Reason = "withdrawn"  // its path or its content was withdrawn from the item
 	Ignored    Reason = "ignored"    // the user has asked to leave it out
 )
 
@@ -36,12 +37,13 @@ var reasons = []struct {
 	{Link, "left out the data behind %s", "symbolic link", "symbolic links", "to include that data, add again with --dereference-symlinks"},
 	{Special, "left out %s (socket, pipe or device)", "special file", "special files", ""},
 	{Own, "left out %s with the data or keys of pinfold or IPFS", "entry", "entries", ""},
+	{Withdrawn, "left out %s whose path or content was withdrawn", "entry", "entries", ""},
 	{Ignored, "ignored %s", "entry", "entries", ""},
 }
 
 // Omission describes the entries that were left out, or not read properly, for one reason.
 type Omission struct {
-	Reason Reason   `json:"reason"` // unreadable, changed, hidden, secret, link, special, own or ignored
+	Reason Reason   `json:"reason"` // unreadable, changed, hidden, secret, link, special, own, withdrawn or ignored
 	Count  int      `json:"count"`
 	Paths  []string `json:"paths"` // the first 1000, each beginning with the name of the folder
 	Text   string   `json:"text"`  // all of this, for people

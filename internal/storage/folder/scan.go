@@ -27,6 +27,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Options say which entries of a folder are read.
@@ -35,6 +36,9 @@ type Options struct {
 	Dereference bool     // read the data behind symbolic links, instead of the links
 	Ignore      []string // patterns with the syntax of .gitignore
 	DataDir     string   // the peer's data directory, or ""
+
+	Withdrawn pinset.Withdrawals // their paths and their content are left out
+	Hashes    *Hashes            // for Withdrawn
 
 	// As in restic, these say what is no sign of new content; see Tree.HasSameContent.
 	IgnoreCtime bool // a new ctime, or new permissions
@@ -103,6 +107,7 @@ func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
 	t.inodes = map[inode]string{}
 	t.visit(ctx, t.root, nil, nil)
 	t.inodes = nil
+	t.dropWithdrawn(ctx)
 	t.resolveLinks()
 	if t.root.isFile() {
 		t.probe(ctx, t.root, false)
@@ -279,6 +284,8 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 	switch {
 	case t.flags.ignores(e, isDir, ignored.ignores(e, isDir, false)), hides && e.isIgnoreFile(d):
 		e.leftOut = Ignored
+	case slices.ContainsFunc(t.opts.Withdrawn, func(w pinset.Withdrawal) bool { return w.Path == e.path }):
+		e.leftOut = Withdrawn
 	case hides:
 		e.leftOut = Hidden
 	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && IsSecret(d.Name()),

@@ -182,7 +182,8 @@ document.addEventListener('submit', async (event) => {
 	const response = await load(form.action, { method: 'POST', body: data, form })
 	sending.delete(form)
 	button?.removeAttribute('aria-busy')
-	if (response?.ok || document.getElementById('refusal-question')) form.closest('dialog')?.close()
+	if (response?.ok) form.closest('dialog')?.close()
+	else if (document.getElementById('refusal-question')) form.closest('dialog:not([data-close])')?.close() // closing the others leaves the page
 	else if (response) form.dataset.dirty = true // keeps the error on the page when something else changes
 })
 

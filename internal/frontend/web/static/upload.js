@@ -144,7 +144,7 @@ function finish(upload) {
 	upload.isAdded = true
 	const dismiss = upload.row.querySelector('.cancel')
 	const made = JSON.parse(upload.request.responseText)
-	const warning = upload.choice === 'version' && made.find((added) => added.warning)?.warning
+	const warning = !upload.into && made.find((added) => added.warning)?.warning
 	if (upload.into) show(upload, addedToFolder(made, upload))
 	else if (warning) show(upload, `Added, but ${warning}. ${upload.note}`.trim())
 	else show(upload, 'Added, but not all of it. ' + upload.note)
@@ -172,7 +172,8 @@ function folderAddress(item, path) {
 // addedToFolder describes the response from folderAddress to an upload with the result of choose.
 function addedToFolder(made, { files, note }) {
 	const renamed = made.renamed ? ` Some names were taken, so look for ${made.renamed.slice(0, 5).join(', ')}${made.renamed.length > 5 ? ' and others' : ''}.` : ''
-	const result = made.cid === made.before ? 'The folder already has these files.' : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed
+	if (made.left_out) note = `Left out what was withdrawn: ${made.left_out.slice(0, 5).join(', ')}${made.left_out.length > 5 ? ' and others' : ''}. ${note}`
+	const result = made.cid === made.before ? (made.left_out ? '' : 'The folder already has these files.') : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed
 	return `${result} ${note}`.trim()
 }
 

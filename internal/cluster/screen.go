@@ -1,0 +1,232 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/ipfs/boxo/files"
+
+	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// screen takes withdrawn files out of an upload before the import sees them, so that none of their blocks is
+// stored. An upload does not announce sizes. So each file waits in a spool until it has ended, or has become
+// larger than all withdrawn ones.
+type screen struct {
+	adder *adder // its own, because the import can read the upload in another goroutine
+	all   pinset.Withdrawals
+
+	mu      sync.Mutex
+	leftOut map[string][]string // by the name of the root
+	spool   *os.File
+}
+
+// maxInMemory is the size in bytes up to which a file needs no spool on disk.
+const maxInMemory = 8 << 20
+
+// screened returns an upload without what was withdrawn from the items that it continues. Call screen.close afterwards.
+func (a *adder) screened(ctx context.Context, dir files.Directory) (files.Directory, error) {
+	a.screen = &screen{adder: &adder{c: a.c, opts: a.opts, template: a.template}, leftOut: map[string][]string{}}
+	if a.opts.From == "" {
+		return dir, nil
+	}
+	var err error
+	if a.screen.all, err = pinset.ReadWithdrawals(ctx, a.c.state); len(a.screen.all) == 0 {
+		return dir, err
+	}
+
+	return mappedDir{dir, func(name string, n files.Node) (files.Node, error) {
+		root, below := name, ""
+		if a.opts.Wrap {
+			root, below = "", name
+		}
+		rules, err := a.screen.rulesFor(ctx, root)
+		if err != nil || len(rules.content) == 0 {
+			return n, err
+		}
+
+		if n, err = rules.apply(below, n); n == nil && err == nil && below == "" {
+			return nil, pinset.Errorf(pinset.KindRefused, "%q has content that was withdrawn from its item", name).WithHint("see what was withdrawn: %s", pinset.DoWithdraw)
+		}
+		return n, err
+	}}, nil
+}
+
+// screenRules say what one root loses.
+type screenRules struct {
+	*screen
+	root           string
+	content, paths pinset.Withdrawals
+	largest        uint64
+}
+
+// rulesFor judges other people's folders by content alone. The item's own folder also loses the withdrawn paths,
+// even if it begins a new item. The maker's add under the item's name can come from a folder that has moved.
+func (s *screen) rulesFor(ctx context.Context, root string) (screenRules, error) {
+	a, r := s.adder, screenRules{screen: s, root: root}
+	name := a.newPin(pinset.Added{Path: root}).Name
+	if err := a.findVersions(ctx, name); err != nil {
+		return r, err
+	}
+
+	item, continues := a.itemToContinue(name)
+	namesakes, err := itemsNamed(ctx, a.c.state, a.template.Owner, name)
+	for _, w := range s.all {
+		isOwnFolder, isMaker := strings.Contains(w.From, a.from), a.c.members.IsOwnComputer(w.By)
+		isContinued := continues && w.Item == item.Key
+		hasItsName := w.Name == name || slices.ContainsFunc(namesakes, func(it pinset.Item) bool { return it.Key == w.Item })
+		applies := isContinued || hasItsName && (isOwnFolder || isMaker)
+		if !applies {
+			continue
+		}
+
+		r.content = append(r.content, w)
+		if isOwnFolder || isMaker && isContinued {
+			r.paths = append(r.paths, w)
+		}
+		if len(w.Files) > 0 {
+			r.largest = max(r.largest, w.Files[len(w.Files)-1].Size())
+		}
+	}
+	return r, err
+}
+
+// apply returns what the import gets in place of an entry, or nil.
+func (r screenRules) apply(at string, n files.Node) (_ files.Node, err error) {
+	isWithdrawn := r.paths.Covers(at)
+	switch f := n.(type) {
+	case files.Directory:
+		n = mappedDir{f, func(name string, n files.Node) (files.Node, error) { return r.apply(path.Join(at, name), n) }}
+	case *files.Symlink:
+	case files.File:
+		if !isWithdrawn && r.largest > 0 {
+			n, isWithdrawn, err = r.read(f)
+		}
+	}
+	if !isWithdrawn {
+		return n, err
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !slices.Contains(r.leftOut[r.root], at) { // an upload can return to a folder
+		r.leftOut[r.root] = append(r.leftOut[r.root], at)
+	}
+	return nil, nil
+}
+
+// read finds out whether a file is withdrawn, and returns one with the same bytes.
+func (r screenRules) read(f files.File) (_ files.Node, isWithdrawn bool, err error) {
+	var head bytes.Buffer
+	var spooled io.Reader = &head
+	hash := sha256.New()
+	size, err := head.ReadFrom(io.TeeReader(io.LimitReader(f, int64(min(r.largest, maxInMemory))+1), hash))
+	if err == nil && size > maxInMemory && uint64(size) <= r.largest {
+		var tail *io.SectionReader
+		if tail, err = r.toSpool(io.TeeReader(f, hash), r.largest+1-uint64(size)); err == nil {
+			size += tail.Size()
+			spooled = io.MultiReader(&head, tail)
+		}
+	}
+
+	isWithdrawn = err == nil && r.content.Has(pinset.Content{Size: uint64(size), Sum: [sha256.Size]byte(hash.Sum(nil))})
+	return spooledFile{f, io.MultiReader(spooled, f)}, isWithdrawn, err
+}
+
+// toSpool stores at most some bytes in place of those of the last file, and leaves half of the free space alone.
+func (s *screen) toSpool(from io.Reader, most uint64) (_ *io.SectionReader, err error) {
+	s.mu.Lock()
+	if s.spool == nil {
+		if s.spool, err = os.CreateTemp(s.adder.c.cfg.TempDir, "upload"); err == nil {
+			_ = os.Remove(s.spool.Name()) // so that a crash leaves nothing; on Windows, close does this
+		}
+	}
+	spool := s.spool
+	s.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+
+	if err := spool.Truncate(0); err != nil {
+		return nil, err
+	}
+	free, err := disk.Free(s.adder.c.cfg.TempDir)
+	if err != nil {
+		return nil, err
+	}
+	n, err := io.Copy(io.NewOffsetWriter(spool, 0), io.LimitReader(from, int64(min(most, free/2))))
+	if err == nil && most > free/2 && uint64(n) == free/2 {
+		err = pinset.Errorf(pinset.KindRefused, "the disk of the data directory is too full to check a large file for withdrawn content").WithHint("free some space there")
+	}
+	return io.NewSectionReader(spool, 0, n), err
+}
+
+func (s *screen) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.spool != nil {
+		_ = s.spool.Close() // nothing in it is needed
+		_ = os.Remove(s.spool.Name())
+	}
+}
+
+// warningFor names what a root has lost.
+func (s *screen) warningFor(root string) string {
+	if s == nil {
+		return ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return pinset.NameLeftOut(s.leftOut[root])
+}
+
+type spooledFile struct {
+	files.File
+	bytes io.Reader
+}
+
+func (f spooledFile) Read(p []byte) (int, error) { return f.bytes.Read(p) }
+
+// mappedDir has the results of a function in place of its entries. It skips those for which that is nil.
+type mappedDir struct {
+	files.Directory
+	change func(name string, n files.Node) (files.Node, error)
+}
+
+func (d mappedDir) Entries() files.DirIterator {
+	return &mappedEntries{DirIterator: d.Directory.Entries(), change: d.change}
+}
+
+type mappedEntries struct {
+	files.DirIterator
+	change func(name string, n files.Node) (files.Node, error)
+	node   files.Node
+	err    error
+}
+
+func (e *mappedEntries) Next() bool {
+	for e.err == nil && e.DirIterator.Next() {
+		if e.node, e.err = e.change(e.Name(), e.DirIterator.Node()); e.node != nil && e.err == nil {
+			return true
+		}
+		_ = e.DirIterator.Node().Close() // it was only read
+	}
+	return false
+}
+
+func (e *mappedEntries) Node() files.Node { return e.node }
+
+func (e *mappedEntries) Err() error {
+	if e.err != nil {
+		return e.err
+	}
+	return e.DirIterator.Err()
+}

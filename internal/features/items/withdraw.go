@@ -1,0 +1,324 @@
+package items
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Sources withdraws from the sources that this peer watches; see package follow.
+type Sources interface {
+	ClearSource(ctx context.Context, name string) (isWatched bool, err error)
+	EndWithdrawal(id string, commit func() error) error
+}
+
+// withdrawing is the plan of a withdrawal.
+type withdrawing struct {
+	*planner
+	item     pinset.Item
+	source   pinset.Keeper
+	recorded pinset.Withdrawals // the item's other ones
+	next     pinset.Withdrawal
+	files    []string // the paths at or below the withdrawn one
+}
+
+func (p *planner) planWithdrawal(ctx context.Context) error {
+	w, err := p.beginWithdrawal(ctx)
+	if err != nil {
+		return err
+	}
+	removed, err := p.removedVersions(ctx, w.item.Key)
+	if err != nil {
+		return err
+	}
+
+	// The trash can have other edits of the file, and a restore must leave these out, too.
+	versions := slices.Concat(w.item.Versions, pinsOf(removed, isStored))
+	before := w.next
+	read, err := p.cfg.Folders.Fingerprint(ctx, w.next.Knowing(slices.Concat(w.item.Versions, pinsOf(removed, nil))), versions)
+	if err != nil {
+		return err
+	}
+	w.next, w.files = read.Withdrawal, read.Paths
+	if read.Unread {
+		p.ask(PathOnly, "some of %q cannot be read now, so it would not be recognised under another name", w.next.Path)
+	}
+	if w.next.OnlyPath {
+		p.ask(PathOnly, "%q has more than %d different files, so only its path is remembered, and not their content", w.next.Path, pinset.MaxWithdrawnFiles)
+	}
+
+	w.keepCopies(ctx, before)
+	having, err := w.askAboutVersions(ctx)
+	if err != nil {
+		return err
+	}
+	if len(having)+len(w.files) == 0 && !read.Unread && before.At.IsZero() {
+		return pinset.NotFound("no version of %q has %q, and neither has the trash", w.item.Name, w.next.Path).WithHint("%s", pinset.DoPinVersions.With(pinset.Name(w.item.Name)))
+	}
+
+	links, ends, err := p.cfg.LinksShowing(ctx, w.item, w.isShownBy)
+	for _, name := range links {
+		p.ask(LinkEnds, "the share link to %q ends", name)
+	}
+	p.note(w.item, having)
+	p.commit = func() ([]Done, error) { return w.commit(ctx, ends) }
+	return err
+}
+
+// beginWithdrawal finds the item, and checks that this peer and its caller may withdraw from it.
+func (p *planner) beginWithdrawal(ctx context.Context) (*withdrawing, error) {
+	path, err := folders.PathToChange(cmp.Or(string(p.act.RawPath), p.act.Path))
+	switch _, isBound := p.by.Bound(); {
+	case isBound || p.by.CannotRead:
+		return nil, pinset.Forbidden("%s may not withdraw, because that needs a token that sees all items and links", p.by.Name)
+	case err != nil || len(p.act.Items) != 1:
+		return nil, cmp.Or[error](err, pinset.Invalid("items: want one to withdraw from"))
+	case path == "":
+		return nil, pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(pinset.Name(p.act.Items[0].Name)))
+	}
+
+	found, err := p.find(ctx, p.act.Items[0])
+	if len(found) == 0 {
+		return nil, cmp.Or[error](err, pinset.NotFound("%s is not pinned", p.act.Items[0].Name).WithHint("%s", pinset.DoPinLs))
+	}
+	w := &withdrawing{planner: p}
+	if w.item, err = p.cluster.ItemWith(ctx, found[0]); err != nil {
+		return nil, err
+	}
+
+	newest := w.item.Newest()
+	if newest.Type().Purpose != pinset.PurposeSource {
+		err = folders.CheckChangeable(newest, p.by.Owner)
+	}
+	all, readErr := pinset.ReadWithdrawals(ctx, p.cfg.State)
+	var sourceErr error
+	w.source, sourceErr = p.checkFollower(ctx, w.item)
+	if err := cmp.Or(err, readErr, sourceErr, p.checkMayChange(w.item.Versions)); err != nil {
+		return nil, err
+	}
+
+	// A member who withdraws a path again adds to its record.
+	w.recorded = all.Of(w.item.Key)
+	w.next = pinset.Withdrawal{ID: strings.ToLower(rand.Text()), Item: w.item.Key, Path: path}
+	if i := slices.IndexFunc(w.recorded, func(o pinset.Withdrawal) bool { return o.Path == path && p.members.IsOwnComputer(o.By) }); i >= 0 {
+		w.next = w.recorded[i]
+		w.recorded = slices.Delete(w.recorded, i, i+1)
+	}
+	w.next.Name, w.next.From, w.next.By = newest.Name, newest.AddedFrom(), p.cfg.Self
+	return w, nil
+}
+
+// checkFollower returns an error if another member follows an item's source.
+func (s *Service) checkFollower(ctx context.Context, item pinset.Item) (pinset.Keeper, error) {
+	source, _, err := s.cluster.SourceOf(ctx, item.Versions...)
+	if source.Follower != "" && source.Follower != s.cfg.Self {
+		err = pinset.Errorf(pinset.KindRefused, "only %s decides what is withdrawn from %q, because that computer follows its source", s.members.LastNameOf(source.Follower), item.Name).
+			WithHint("run this command on that computer")
+	}
+	return source, err
+}
+
+// keepCopies leaves the content out of the record that the item still has at another path, unless the act takes
+// that, too. What was recorded before stays.
+func (w *withdrawing) keepCopies(ctx context.Context, before pinset.Withdrawal) {
+	w.next.Kept = ""
+	if w.act.Copies {
+		return
+	}
+	sides := w.item.Sides()
+	stays := map[pinset.Fingerprint]bool{}
+	var paths []string
+	for i, t := range w.cfg.Folders.Search(ctx, pinset.Withdrawals{w.next}, w.item.Versions) {
+		for _, trace := range t.Found {
+			if (pinset.Item{Versions: sides}).Index(w.item.Versions[i]) >= 0 && !w.next.Covers(trace.Path) && !before.Has(trace.Content) {
+				stays[w.next.FingerprintOf(trace.Content)] = true
+				paths = append(paths, trace.Path)
+			}
+		}
+	}
+
+	slices.Sort(paths)
+	if paths = slices.Compact(paths); len(paths) > 0 {
+		w.next.Kept = fmt.Sprintf("%.1000s", pinset.NamePaths(paths, len(paths)))
+		w.ask(CopiesStay, "the same content stays in %q as %s", w.item.Name, w.next.Kept)
+	}
+	w.next.Files = slices.DeleteFunc(slices.Clone(w.next.Files), func(f pinset.Fingerprint) bool { return stays[f] })
+}
+
+// askAboutVersions returns the versions that get a replacement.
+func (w *withdrawing) askAboutVersions(ctx context.Context) (having []pinset.Pin, err error) {
+	var numbers []int
+	var others []string
+	for i, t := range w.cfg.Folders.Search(ctx, pinset.Withdrawals{w.next}, w.item.Versions) {
+		if v := w.item.Versions[i]; len(t.Found) > 0 && v.ReplacedBy() == "" {
+			having, numbers = append(having, v), append(numbers, v.VersionNumber())
+			others = append(others, slices.DeleteFunc(t.Paths(), w.next.Covers)...)
+			err = cmp.Or(err, folders.CheckReplaceable(w.item, v))
+		}
+	}
+	if len(having) == 0 {
+		return nil, nil
+	}
+
+	w.ask(Withdraws, "%q leaves %s for good, and stays on the disk from which it came", w.next.Path, pinset.NameVersions(nameOf(w.item.Newest()), numbers...))
+	slices.Sort(others)
+	if others = slices.Compact(others); len(others) > 0 {
+		w.ask(Withdraws, "the same content also goes as %s", pinset.NamePaths(others, len(others)))
+	}
+	return having, err
+}
+
+// isShownBy reports whether a link to some data, which it has taken from a path, shows what is withdrawn.
+func (w *withdrawing) isShownBy(ctx context.Context, data cid.Cid, path string) (bool, error) {
+	if w.next.Covers(path) {
+		return true, nil
+	}
+	shown := []pinset.Pin{{CID: data}}
+	t := w.cfg.Folders.Search(ctx, pinset.Withdrawals{w.next}, shown)[0]
+	below, isAbove := strings.CutPrefix("/"+w.next.Path, strings.TrimSuffix("/"+path, "/")+"/")
+	if len(t.Found) > 0 || !isAbove {
+		return len(t.Found) > 0, t.Err
+	}
+	entry, err := w.cfg.Folders.EntryIn(ctx, shown[0], below)
+	return entry.Defined(), cmp.Or(err, t.Err)
+}
+
+// commit stores the fact first. If the rest is interrupted, the members finish it.
+func (w *withdrawing) commit(ctx context.Context, linkEnds []pinset.Op) (done []Done, err error) {
+	w.next.At = cmp.Or(w.next.At, w.cfg.Clock.Now().UTC().Truncate(time.Second))
+	ops, err := w.next.Records()
+	if err == nil {
+		_, err = w.cfg.State.Commit(ctx, append(ops, linkEnds...)...)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	all := append(w.recorded, w.next)
+	isWatched, err := w.cfg.Sources.ClearSource(ctx, w.source.Name)
+	if !isWatched && err == nil && w.item.Newest().Type().Purpose != pinset.PurposeSource {
+		err = w.cfg.Folders.RemoveFromNewest(ctx, all, w.item)
+	}
+	if !isWatched && err == nil {
+		_, err = w.cfg.Folders.Clear(ctx, all, true)
+	}
+
+	for _, v := range w.changed {
+		done = append(done, Done{Pin: api.Pin{Pin: v}, ItemStayed: true})
+	}
+	if err != nil {
+		return nil, pinset.Wrap(pinset.KindOf(err), err, "%q is withdrawn, but not yet out of all versions", w.next.Path)
+	}
+	return done, w.changeWithdrawn(ctx, w.item.Key, func(v pinset.Pin, isNewest bool) pinset.Pin {
+		if !isNewest {
+			return v
+		}
+		return v.WithoutWithdrawn(w.next.Covers).WithWithdrawn(w.files[:min(len(w.files), maxPathsInField)]...)
+	})
+}
+
+// maxPathsInField is more than fits into pinset.Pin.Withdrawn.
+const maxPathsInField = 2048
+
+// changeWithdrawn changes what members without records know of an item's withdrawals; see pinset.Pin.Withdrawn.
+func (s *Service) changeWithdrawn(ctx context.Context, key pinset.ItemKey, change func(v pinset.Pin, isNewest bool) pinset.Pin) error {
+	item, err := pinset.FindItem(ctx, s.cfg.State, key)
+	return cmp.Or(err, s.cluster.ChangePins(ctx, item.Versions, func(i int, v pinset.Pin, exists bool) (pinset.Pin, bool) {
+		next := change(v, i == len(item.Versions)-1)
+		return next, exists && !slices.Equal(next.Withdrawn(), v.Withdrawn())
+	}))
+}
+
+// UndoWithdrawal ends a withdrawal. Its content can then be added and restored again.
+func (s *Service) UndoWithdrawal(ctx context.Context, q UndoQuery) (api.None, error) {
+	records, err := s.cfg.State.Records(ctx, pinset.WithdrawalPrefix)
+	all := pinset.DecodeWithdrawals(records)
+	i := slices.IndexFunc(all, func(w pinset.Withdrawal) bool { return w.ID == q.ID })
+	if err := cmp.Or(err, s.members.CheckWriter()); err != nil || i < 0 {
+		return api.None{}, cmp.Or[error](err, pinset.NotFound("there is no withdrawal %q", q.ID).WithHint("%s", pinset.DoWithdraw))
+	}
+
+	w := all[i]
+	defer s.cluster.LockItems(pinset.Pin{Item: w.Item.ID})()
+	item, err := pinset.FindItem(ctx, s.cfg.State, w.Item)
+	source, notFollower := s.checkFollower(ctx, item)
+	if source.Follower == "" && !s.members.IsOwnComputer(w.By) && s.members.CheckAdmin(s.cfg.Self) != nil {
+		notFollower = pinset.Forbidden("only %s or an admin can end this withdrawal", s.members.LastNameOf(w.By)).WithHint("ask one of them")
+	}
+	if err := cmp.Or(err, notFollower, api.CallerOf(ctx).CheckName(w.Name)); err != nil {
+		return api.None{}, err
+	}
+
+	var ops []pinset.Op
+	for key := range records {
+		if pinset.WithdrawalOfKey(key) == w.ID {
+			ops = append(ops, pinset.Op{Key: key})
+		}
+	}
+	err = s.changeWithdrawn(ctx, w.Item, func(v pinset.Pin, _ bool) pinset.Pin { return v.WithoutWithdrawn(w.Covers) })
+	if err != nil {
+		return api.None{}, err
+	}
+	return api.None{}, s.cfg.Sources.EndWithdrawal(w.ID, func() error {
+		_, err := s.cfg.State.Commit(ctx, ops...)
+		return err
+	})
+}
+
+// WithdrawPath is the act Withdraw in one request, with yes to all its questions.
+func (s *Service) WithdrawPath(ctx context.Context, at api.FolderChange) (Left, error) {
+	act := Act{Action: Withdraw, Items: []Ref{{Name: at.CID.String(), Owner: &at.Owner}}, RawPath: []byte(at.Path)}
+	act.Yes = []pinset.QuestionCode{Withdraws, CopiesStay, PathOnly, LinkEnds}
+	p, err := s.prepare(ctx, act)
+	if err != nil {
+		return Left{}, err
+	}
+	item, _, err := s.cluster.FindVersion(ctx, at.CID, &at.Owner)
+	if err != nil {
+		return Left{}, err
+	}
+
+	act.Answer = p.plan.Answer
+	if _, err := s.do(ctx, act); err != nil && !errors.Is(err, errChanged) { // the answer then shows what is left
+		return Left{}, err
+	}
+	return s.leftAt(ctx, item.Key, at.Path)
+}
+
+// removedVersions returns the removed versions of an item, and who has their data.
+func (s *Service) removedVersions(ctx context.Context, key pinset.ItemKey) (all []history.Removed, err error) {
+	for r, err := range s.cfg.History.WithData(ctx, s.cfg.History.Removed(ctx, history.RemovedFilter{PinQuery: pinset.PinQuery{Item: key.ID}})) {
+		if err != nil {
+			return nil, err
+		}
+		if r.WasRemoved() && (key.ID == 0 || r.Pin.ItemKey() == key) && !r.Pin.IsPlaceholder() {
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
+// isStored reports whether a member that is online has the data of a removed pin.
+func isStored(r history.Removed) bool { return len(r.Holders)+r.Garbage > 0 }
+
+// pinsOf returns the pins that a function selects, or all if it is nil.
+func pinsOf(removed []history.Removed, selects func(history.Removed) bool) (pins []pinset.Pin) {
+	for _, r := range removed {
+		if selects == nil || selects(r) {
+			pins = append(pins, r.Pin)
+		}
+	}
+	return pins
+}

@@ -1,0 +1,64 @@
+package web
+
+import (
+	"fmt"
+	"net/http"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/pinfold/pinfold/internal/features/items"
+	"github.com/pinfold/pinfold/internal/restclient"
+)
+
+// withdrawalSearch is how long the page lets the peer search other items. The next visit goes on from there.
+const withdrawalSearch = 2 * time.Second
+
+type withdrawalRow struct {
+	items.Withdrawal
+	Maker, When string
+	Remains     []string
+	Replaced    []string // see removedRef
+	Earlier     []string
+}
+
+func (s *Server) withdrawalsPage(r *http.Request, v *view) (string, error) {
+	all, err := restclient.Call(r.Context(), s.API, items.ListWithdrawals, items.WithdrawalQuery{Search: withdrawalSearch})
+	var rows []withdrawalRow
+	for _, w := range slices.Backward(all) {
+		row := withdrawalRow{Withdrawal: w, Maker: v.MemberName(w.By), When: since(w.At, v.Now), Remains: w.Remains(v.MemberName)}
+		for _, p := range w.Replaced {
+			row.Replaced = append(row.Replaced, removedRef(&p))
+		}
+		for _, p := range w.Earlier {
+			row.Earlier = append(row.Earlier, removedRef(&p))
+		}
+		rows = append(rows, row)
+	}
+
+	v.Title = "Withdrawn files"
+	v.Data = rows
+	return "withdrawals", err
+}
+
+// withdrawFile takes the file or folder in the parameter "file" out of all versions.
+func (s *Server) withdrawFile(r *http.Request) (*notice, error) {
+	ref, err := parseRef(r.PathValue("cid"))
+	if err != nil {
+		return nil, err
+	}
+	file := cleanPath(r.URL.Query().Get("file"))
+	act := items.Act{Action: items.Withdraw, Items: []items.Ref{{Name: ref.CID.String(), Owner: &ref.Owner}}, RawPath: []byte(file), Copies: r.PostForm.Has("copies")}
+	if act, err = s.answered(r, act); err != nil {
+		return nil, err
+	}
+
+	_, _, err = s.do(r, act)
+	r.PostForm.Set("then", "/web/withdrawals")
+	return &notice{Text: fmt.Sprintf("Withdrew %.200s", path.Base(file))}, err
+}
+
+func (s *Server) undoWithdrawal(r *http.Request) (*notice, error) {
+	err := restclient.Do(r.Context(), s.API, items.UndoWithdrawal, items.UndoQuery{ID: r.PostForm.Get("id")})
+	return &notice{Text: "It is no longer withdrawn. The next add or scan of its folder brings it back"}, err
+}
