@@ -138,6 +138,8 @@ func planAct(c *cli.Context, running *restclient.Client, act *items.Act, yes boo
 			if act.Copies = agrees(c, "Mind that "+oneLine(q.Text)+". Take that out, too?"); act.Copies {
 				return planAct(c, running, act, yes)
 			}
+		case passes && !c.Bool("json") && q.Code == items.CopiesStay:
+			printProblem(c.App.ErrWriter, "warning", q.Text+"; `pinfold withdraw --copies` takes that out, too")
 		case passes && !c.Bool("json"):
 			printProblem(c.App.ErrWriter, "warning", q.Text)
 		case passes, agrees(c, "Mind that "+oneLine(q.Text)+". Go on?"):

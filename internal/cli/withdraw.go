@@ -86,15 +86,14 @@ func withdraw(c *cli.Context, running *restclient.Client, o withdrawOptions, arg
 	}
 
 	w, err := describe(searchTime)
-	if err == nil && !o.yes && asker(c) != nil {
-		if err = offerToDelete(c, running, w); err == nil {
-			w, err = describe(searchTime)
-		}
-	}
 	if err != nil {
 		return err
 	}
-	return cmp.Or(printResult(c, w, strings.Join(remainsOf(c, running, w), "\n")), unfinished(w, namesOf(c, running)))
+	err = printResult(c, w, strings.Join(remainsOf(c, running, w), "\n"))
+	if err == nil && !o.yes && asker(c) != nil {
+		err = offerToDelete(c, running, w)
+	}
+	return cmp.Or(err, unfinished(w, namesOf(c, running)))
 }
 
 // findToWithdraw names the item by its newest version, and spells the path's accents as the versions do.

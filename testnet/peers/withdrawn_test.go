@@ -3,6 +3,7 @@
 package peers_test
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"html"
@@ -20,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
@@ -200,6 +202,16 @@ func TestWithdrawalIsOneRowAndOneQuestion(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		if w := withdrawalsAt(t, alice)[0]; len(w.Unknown) != 1 {
 			t.Errorf("with a member off, the withdrawal is %+v", w)
+		}
+
+		// The search in a version that nobody has used to wait for ever.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		gone := w.Replaced[0].ForCID(daemontest.SimulatedCID(7)).NotReplaced()
+		daemontest.Must(alice.Daemon.Cluster().Repin(ctx, []pinset.Pin{gone}))
+		mustType(t, alice, "pin", "rm", "--force", gone.CID.String())
+		for _, err := range restclient.Stream(ctx, alice, history.Restore, history.RestoreQuery{Query: history.Query{Keys: []string{gone.Key()}}}) {
+			daemontest.NoError(t, err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -80,6 +81,32 @@ func quietly(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(pinset.MembersOnly(browse.Mark(ctx, browse.Items)))
 }
 
+// rootTime is how long a removed version may take to show its first block. A download would wait for ever.
+const rootTime = 20 * time.Second
+
+// versionReader reads a version that nobody may have any more.
+type versionReader struct {
+	ipld.DAGService
+	root cid.Cid
+}
+
+func (f *Folders) readerOf(ctx context.Context, root cid.Cid) ipld.DAGService {
+	return versionReader{f.cfg.Fetcher.Reader(ctx, root), root}
+}
+
+func (r versionReader) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
+	if k != r.root {
+		return r.DAGService.Get(ctx, k)
+	}
+	limited, cancel := context.WithTimeout(ctx, rootTime)
+	defer cancel()
+	node, err := r.DAGService.Get(limited, k)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		err = pinset.Errorf(pinset.KindUnavailable, "no member that is online has %s", k)
+	}
+	return node, err
+}
+
 // Search returns what some withdrawals take out of each version: their content under any name, and
 // their paths if the version is one of their item that their maker knew.
 func (f *Folders) Search(ctx context.Context, all pinset.Withdrawals, versions []pinset.Pin) []Traces {
@@ -89,7 +116,7 @@ func (f *Folders) Search(ctx context.Context, all pinset.Withdrawals, versions [
 
 	for i, v := range versions {
 		for _, w := range all {
-			if w.Item != v.ItemKey() || !w.Knew(v) {
+			if w.Item != v.ItemKey() || !w.Knew(v) || found[i].Err != nil {
 				continue
 			}
 			key := searched{path: w.Path, root: pinset.V1(v.CID)}
@@ -132,7 +159,7 @@ func (f *Folders) searchContent(ctx context.Context, all pinset.Withdrawals, ver
 		case !isKnown && unstored != nil && i == len(versions)-1:
 			open, walk.Trees = append(open, i), append(walk.Trees, unixfs.Tree{DAG: unstored, Root: v.CID})
 		case !isKnown:
-			open, walk.Trees = append(open, i), append(walk.Trees, f.cluster.TreeOf(ctx, v.CID))
+			open, walk.Trees = append(open, i), append(walk.Trees, unixfs.Tree{DAG: f.readerOf(ctx, v.CID), Root: v.CID})
 		case len(traces) == 0 && v.ReplacedBy() == "":
 			clear = v.CID
 		}
@@ -141,7 +168,7 @@ func (f *Folders) searchContent(ctx context.Context, all pinset.Withdrawals, ver
 		return found
 	}
 	if clear.Defined() {
-		walk.Trees = append(walk.Trees, f.cluster.TreeOf(ctx, clear))
+		walk.Trees = append(walk.Trees, unixfs.Tree{DAG: f.readerOf(ctx, clear), Root: clear})
 	}
 
 	isNew := func(e *unixfs.Entry) bool { return !e.In(len(open)) }
@@ -230,7 +257,7 @@ func (f *Folders) Fingerprint(ctx context.Context, before pinset.Withdrawal, ver
 	var walk unixfs.Walk
 	for _, v := range versions {
 		if v.Mode != pinset.Direct {
-			walk.Trees = append(walk.Trees, f.cluster.TreeOf(ctx, v.CID))
+			walk.Trees = append(walk.Trees, unixfs.Tree{DAG: f.readerOf(ctx, v.CID), Root: v.CID})
 		}
 	}
 

@@ -21,10 +21,10 @@ import (
 
 // EntryIn returns the CID at a path of a version, or cid.Undef if it certainly has none.
 func (f *Folders) EntryIn(ctx context.Context, v pinset.Pin, path string) (cid.Cid, error) {
-	if v.Mode == pinset.Direct {
+	if v.Mode == pinset.Direct || v.IsAlias() {
 		return cid.Undef, nil
 	}
-	entry, err := f.entryOf(ctx, v.CID, path)
+	entry, err := unixfs.Stat(ctx, f.readerOf(ctx, v.CID), "/ipfs/"+v.CID.String()+"/"+path)
 	if kind := pinset.KindOf(err); err != nil && (kind == pinset.KindNotFound && !errors.Is(err, pinset.ErrMissing) || kind == pinset.KindInvalid) {
 		return cid.Undef, nil
 	}
@@ -121,23 +121,30 @@ func CheckReplaceable(item pinset.Item, v pinset.Pin) error {
 }
 
 // ForRestore returns the pin to restore in place of a removed version, and what that lacks. Call done once it is written.
-func (f *Folders) ForRestore(ctx context.Context, all pinset.Withdrawals, old pinset.Pin) (_ pinset.Pin, leftOut []string, done func(), err error) {
-	switch t := f.Search(ctx, all, []pinset.Pin{old})[0]; {
-	case t.IsClear():
+// A version that cannot be searched comes back as it is, because it may be the only one with other files. Its
+// holders replace it then. isStored says whether a member that is online has its data.
+func (f *Folders) ForRestore(ctx context.Context, all pinset.Withdrawals, old pinset.Pin, isStored bool) (_ pinset.Pin, leftOut []string, done func(), err error) {
+	t := Traces{Err: pinset.ErrMissing}
+	if isStored {
+		t = f.Search(ctx, all, []pinset.Pin{old})[0]
+	}
+
+	isReplaced := slices.ContainsFunc(all, func(w pinset.Withdrawal) bool { return w.ID == old.Withdrawal() })
+	switch {
+	case t.IsClear() || len(t.Found) == 0 && !isReplaced:
 		return old, nil, func() {}, nil
 	case t.Err != nil || old.IsSplit() || t.Paths()[0] == "":
-		return old, nil, nil, pinset.Errorf(pinset.KindUnavailable, "%s stays removed, because it may have a withdrawn file that cannot be taken out", pinset.NameVersions(old.Title(), old.VersionNumber())).
+		return old, nil, nil, pinset.Errorf(pinset.KindUnavailable, "%s stays removed, because it has a withdrawn file that cannot be taken out now", pinset.NameVersions(old.Title(), old.VersionNumber())).
 			WithHint("try again when a member with its data is online, or end the withdrawal: %s", pinset.DoWithdraw.With("--undo", "NAME/PATH"))
-	default:
-		next, done, err := f.storeReplacement(ctx, old, t.Paths())
-		return next, t.Paths(), done, f.cluster.ExplainAddError(err)
 	}
+	next, done, err := f.storeReplacement(ctx, old, t.Paths())
+	return next, t.Paths(), done, f.cluster.ExplainAddError(err)
 }
 
 // storeReplacement returns a version without some paths. Its data is safe on this peer until done is called.
 func (f *Folders) storeReplacement(ctx context.Context, old pinset.Pin, paths []string) (next pinset.Pin, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	e := folderEditor{Editor: unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, old.CID)), uploads: new(pinset.PendingUploads)}
+	e := folderEditor{Editor: unixfs.NewEditor(f.readerOf(ctx, old.CID)), uploads: new(pinset.PendingUploads)}
 	defer func() {
 		if err != nil {
 			e.uploads.Done(0)

@@ -46,7 +46,7 @@ type Config struct {
 	Parts  Parts // can be nil if no pin is split
 
 	// ForRestore takes withdrawn content out of a removed version; see package folders.
-	ForRestore func(context.Context, pinset.Withdrawals, pinset.Pin) (_ pinset.Pin, leftOut []string, done func(), err error)
+	ForRestore func(ctx context.Context, all pinset.Withdrawals, old pinset.Pin, isStored bool) (_ pinset.Pin, leftOut []string, done func(), err error)
 	// Totals sums up the items, or returns false if that takes too long; see package overview.
 	Totals func() (pinset.Totals, bool)
 

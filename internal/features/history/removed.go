@@ -181,6 +181,7 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 		_ = h.readLog(ctx) // before the first result, record the latest removals; ignore the error, because recordHistory logs it and retries
 		retention := h.retention()
 		oldest := h.cfg.Clock.Now().Add(-retention).Unix()
+		makers := sync.OnceValue(func() map[string]peer.ID { return h.makersOfWithdrawals(ctx) })
 		seen := map[string]bool{}
 		p := h.removed
 		for _, row := range slices.Backward(p.latest(maxRemovals)) {
@@ -206,13 +207,17 @@ func (h *History) Removed(ctx context.Context, f RemovedFilter) iter.Seq2[Remove
 				if rec.IsAct {
 					r.Act = strings.TrimPrefix(row.key, removedPrefix)
 				}
-				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil || !f.Match(&r) {
+				if r.Pin, err = pinset.Check(g.Key, g.Value); err != nil {
 					continue
 				}
-				if !h.isStillRemoved(ctx, &r) {
+
+				// The versions of a withdrawal go one by one, by the hand of any writer, as their replacements get their copies.
+				if id := r.Pin.Withdrawal(); id != "" {
+					r.Act, r.By = id, cmp.Or(makers()[id], r.By)
+				}
+				if !f.Match(&r) || !h.isStillRemoved(ctx, &r) {
 					continue
 				}
-				r.Act = cmp.Or(r.Pin.Withdrawal(), r.Act) // its versions go one by one, as their replacements get their copies
 				r.ItemStays = r.WasRemoved() && pinset.HasOtherVersion(ctx, h.state, r.Pin.ItemKey())
 				if !yield(r, nil) {
 					return

@@ -93,7 +93,7 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 		if ofItem := withdrawn.Of(p.ItemKey()); len(ofItem) > 0 {
 			var paths []string
 			var done func()
-			if p, paths, done, err = h.cfg.ForRestore(ctx, ofItem, p); err != nil {
+			if p, paths, done, err = h.cfg.ForRestore(ctx, ofItem, p, r.IsStored()); err != nil {
 				return nil, err
 			}
 			defer done()

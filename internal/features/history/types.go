@@ -110,6 +110,9 @@ func (r *Removed) InTrash(now time.Time) bool {
 	return len(r.Holders) > 0 || !r.WasRemoved() && now.Before(r.DataUntil)
 }
 
+// IsStored reports whether a member that is online has the data, or some of it.
+func (r *Removed) IsStored() bool { return len(r.Holders)+r.Garbage > 0 }
+
 // IsGone reports whether all members have said that they no longer have the data.
 func (r *Removed) IsGone(now time.Time) bool {
 	return !r.InTrash(now) && r.NotAsked+r.Garbage == 0 && !r.Unknown

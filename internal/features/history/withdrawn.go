@@ -42,6 +42,16 @@ func (h *History) AskAbout(ctx context.Context, cids []cid.Cid) (holders, erased
 	return holders, erased
 }
 
+// makersOfWithdrawals maps their IDs to their makers.
+func (h *History) makersOfWithdrawals(ctx context.Context) map[string]peer.ID {
+	all, _ := pinset.ReadWithdrawals(ctx, h.state) // after an error, nobody is named
+	makers := map[string]peer.ID{}
+	for _, w := range all {
+		makers[w.ID] = w.By
+	}
+	return makers
+}
+
 // requestKey stores the number of copies that an admin has asked to delete, a space, and what they are.
 var requestKey = ds.NewKey("/history/request")
 

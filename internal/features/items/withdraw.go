@@ -45,7 +45,7 @@ func (p *planner) planWithdrawal(ctx context.Context) error {
 	}
 
 	// The trash can have other edits of the file, and a restore must leave these out, too.
-	versions := slices.Concat(w.item.Versions, pinsOf(removed, isStored))
+	versions := slices.Concat(w.item.Versions, pinsOf(removed, (*history.Removed).IsStored))
 	before := w.next
 	read, err := p.cfg.Folders.Fingerprint(ctx, w.next.Knowing(slices.Concat(w.item.Versions, pinsOf(removed, nil))), versions)
 	if err != nil {
@@ -86,7 +86,7 @@ func (p *planner) beginWithdrawal(ctx context.Context) (*withdrawing, error) {
 	case err != nil || len(p.act.Items) != 1:
 		return nil, cmp.Or[error](err, pinset.Invalid("items: want one to withdraw from"))
 	case path == "":
-		return nil, pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(pinset.Name(p.act.Items[0].Name)))
+		return nil, pinset.Invalid("path: missing").WithHint("name a file or folder in the item: %s", pinset.DoWithdraw.With("NAME/PATH"))
 	}
 
 	found, err := p.find(ctx, p.act.Items[0])
@@ -172,7 +172,7 @@ func (w *withdrawing) askAboutVersions(ctx context.Context) (having []pinset.Pin
 		return nil, nil
 	}
 
-	w.ask(Withdraws, "%q leaves %s for good, and stays on the disk from which it came", w.next.Path, pinset.NameVersions(nameOf(w.item.Newest()), numbers...))
+	w.ask(Withdraws, "%q leaves %s for good, but no file on your own disk is deleted", w.next.Path, pinset.NameVersions(nameOf(w.item.Newest()), numbers...))
 	slices.Sort(others)
 	if others = slices.Compact(others); len(others) > 0 {
 		w.ask(Withdraws, "the same content also goes as %s", pinset.NamePaths(others, len(others)))
@@ -310,13 +310,10 @@ func (s *Service) removedVersions(ctx context.Context, key pinset.ItemKey) (all 
 	return all, nil
 }
 
-// isStored reports whether a member that is online has the data of a removed pin.
-func isStored(r history.Removed) bool { return len(r.Holders)+r.Garbage > 0 }
-
 // pinsOf returns the pins that a function selects, or all if it is nil.
-func pinsOf(removed []history.Removed, selects func(history.Removed) bool) (pins []pinset.Pin) {
+func pinsOf(removed []history.Removed, selects func(*history.Removed) bool) (pins []pinset.Pin) {
 	for _, r := range removed {
-		if selects == nil || selects(r) {
+		if selects == nil || selects(&r) {
 			pins = append(pins, r.Pin)
 		}
 	}

@@ -110,7 +110,7 @@ func (s *Service) describe(ctx context.Context, w pinset.Withdrawal, ofItem pins
 		suspects = append(suspects, v.CID)
 	}
 	removed = slices.DeleteFunc(slices.Clone(removed), func(r history.Removed) bool { return r.Pin.ItemKey() != w.Item })
-	stored := pinsOf(removed, isStored)
+	stored := pinsOf(removed, (*history.Removed).IsStored)
 	found := s.cfg.Folders.Search(ctx, ofItem, stored)
 	for _, r := range removed {
 		i := pinset.Item{Versions: stored}.Index(r.Pin)
@@ -224,7 +224,7 @@ func (s *Service) findInOthers(ctx context.Context, all pinset.Withdrawals, out 
 		}
 		search(item, false)
 	}
-	for _, item := range pinset.GroupItems(pinsOf(removed, isStored)) {
+	for _, item := range pinset.GroupItems(pinsOf(removed, (*history.Removed).IsStored)) {
 		search(item, true)
 	}
 	return nil

@@ -118,8 +118,8 @@ func (g *Gateway) LinksNeeding(ctx context.Context, pins []pinset.Pin) (names []
 	return slices.Compact(names), nil
 }
 
-// LinksShowing returns the names of an item's fixed links for which shows is true, and the changes that end them.
-// If shows cannot tell, a link counts unless it is closed anyway.
+// LinksShowing returns the names of an item's fixed links that work and show something, and the changes that end them.
+// If shows cannot tell, the link counts.
 func (g *Gateway) LinksShowing(ctx context.Context, item pinset.Item, shows func(ctx context.Context, data cid.Cid, path string) (bool, error)) (names []string, ops []pinset.Op, err error) {
 	shares, err := g.readShares(ctx, records.Prefix())
 	ended := cid.NewSet()
@@ -130,10 +130,11 @@ func (g *Gateway) LinksShowing(ctx context.Context, item pinset.Item, shows func
 			continue
 		}
 
-		if isShown, unsure := shows(ctx, s.data(), s.Path); !isShown {
-			if kept, err := g.keptIn(ctx, s, listTimeout); unsure == nil || !kept.Defined() && err == nil {
-				continue
-			}
+		if kept, unsure := g.keptIn(ctx, s, listTimeout); !kept.Defined() && unsure == nil {
+			continue
+		}
+		if isShown, unsure := shows(ctx, s.data(), s.Path); !isShown && unsure == nil {
+			continue
 		}
 		ends, err := g.removals(ctx, s.cid)
 		if err != nil {

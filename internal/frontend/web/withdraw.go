@@ -26,7 +26,7 @@ func (s *Server) withdrawalsPage(r *http.Request, v *view) (string, error) {
 	all, err := restclient.Call(r.Context(), s.API, items.ListWithdrawals, items.WithdrawalQuery{Search: withdrawalSearch})
 	var rows []withdrawalRow
 	for _, w := range slices.Backward(all) {
-		row := withdrawalRow{Withdrawal: w, Maker: v.MemberName(w.By), When: since(w.At, v.Now), Remains: w.Remains(v.MemberName)}
+		row := withdrawalRow{Withdrawal: w, Maker: v.MemberName(w.By), When: w.At.Local().Format("on 2 January 2006"), Remains: w.Remains(v.MemberName)}
 		for _, p := range w.Replaced {
 			row.Replaced = append(row.Replaced, removedRef(&p))
 		}
