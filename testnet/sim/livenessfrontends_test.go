@@ -68,7 +68,7 @@ var frontEnds = []frontEnd{{
 	pin:    "POST page/web/add form=address&address={cid}&name={name}",
 	lists:  []string{"GET page/web/items"},
 	reads:  []string{"GET page/web/download?cid={cid}{path}"},
-	remove: "POST page/web/items/remove form=remove&cid={cid}",
+	remove: "POST page/web/items/remove form=remove&cid={cid}&yes=new-rescue+others-item", // the user agrees to what the page asks
 }}
 
 const addCoded = "POST api/add?cid-version=1&" + coded + " {upload}"
