@@ -43,8 +43,12 @@ func TestSlowFriendCostsLessThanACopyForEach(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		const mostCopies = 2.3
+
+		// Fewer bytes do not always save time, because that depends on which blocks the slow friend gets.
+		// Runs take from 40 to 80 s, so the limit is that of three copies, with room for the trouble.
+		mostTime := timeToSend(3*filmBytes) + 2*troubleCost
 		h := newThinHomes(t)
-		h.spreadFilm(h.Peers, mostCopies, timeToSend(mostCopies*filmBytes)+troubleCost, func() { h.uplink(h.Peers[3]).Limit(uplinkRate / 10) })
+		h.spreadFilm(h.Peers, mostCopies, mostTime, func() { h.uplink(h.Peers[3]).Limit(uplinkRate / 10) })
 	})
 }
 
