@@ -3,9 +3,9 @@ package folder
 import (
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"io"
 	"runtime"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,11 +15,14 @@ import (
 )
 
 // Hashes spares the next scan of a folder reading the same files. Only one scan may use it at a time.
-type Hashes struct{ byPath map[string]hashedFile }
+type Hashes struct {
+	of     string // describes the withdrawals for which the verdicts hold
+	byPath map[string]verdict
+}
 
-type hashedFile struct {
-	stamp   Stamp
-	content pinset.Content
+type verdict struct {
+	stamp       Stamp
+	isWithdrawn bool
 }
 
 // dropWithdrawn leaves out the files with withdrawn content. It reads only those that have a recorded size.
@@ -27,40 +30,55 @@ func (t *Tree) dropWithdrawn(ctx context.Context) {
 	if len(t.opts.Withdrawn) == 0 {
 		return
 	}
-	began := time.Now()
-	var mu sync.Mutex
-	var reading errgroup.Group
-	reading.SetLimit(runtime.GOMAXPROCS(0))
-	last, next := t.opts.Hashes.byPath, map[string]hashedFile{}
-
-	judge := func(e *entry, h hashedFile, err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		e.err = err
-		if err == nil && !h.stamp.isRecent(began) {
-			next[e.path] = h
-		}
-		if err == nil && t.opts.Withdrawn.Has(h.content) {
-			e.leftOut = Withdrawn
-		}
+	known, of := t.opts.Hashes, ""
+	for _, w := range t.opts.Withdrawn {
+		of += fmt.Sprint(w.ID, " ", len(w.Files), " ") // a withdrawal can only gain files
 	}
+	if known.of != of {
+		*known = Hashes{of, map[string]verdict{}}
+	}
+
+	var unread []*entry
+	suspects := 0
 	t.root.walk(func(e *entry) bool {
 		if !e.isFile() || e.err != nil || !t.opts.Withdrawn.HasSize(uint64(e.info.Size())) {
 			return true
 		}
-		if h, isKnown := last[e.path]; isKnown && t.HasSameContent(h.stamp, stampOf(e.info)) {
-			judge(e, h, nil)
-			return true
+		suspects++
+		if v, isKnown := known.byPath[e.path]; !isKnown || !t.HasSameContent(v.stamp, stampOf(e.info)) {
+			unread = append(unread, e)
+		} else if v.isWithdrawn {
+			e.leftOut = Withdrawn
 		}
+		return true
+	})
+	if len(known.byPath) > 2*suspects { // most of these paths are gone
+		clear(known.byPath)
+	}
+	t.judge(ctx, unread)
+}
+
+// judge reads some files, several at a time, and remembers the verdicts.
+func (t *Tree) judge(ctx context.Context, files []*entry) {
+	began := time.Now()
+	var reading errgroup.Group
+	reading.SetLimit(runtime.GOMAXPROCS(0))
+	for _, e := range files {
 		reading.Go(func() error {
-			content, err := t.hash(ctx, e)
-			judge(e, hashedFile{stampOf(e.info), content}, err)
+			var content pinset.Content
+			if content, e.err = t.hash(ctx, e); e.err == nil && t.opts.Withdrawn.Has(content) {
+				e.leftOut = Withdrawn
+			}
 			return nil
 		})
-		return ctx.Err() == nil
-	})
+	}
 	_ = reading.Wait() // no call returns an error
-	t.opts.Hashes.byPath = next
+
+	for _, e := range files {
+		if stamp := stampOf(e.info); e.err == nil && !stamp.isRecent(began) {
+			t.opts.Hashes.byPath[e.path] = verdict{stamp, e.leftOut == Withdrawn}
+		}
+	}
 }
 
 func (t *Tree) hash(ctx context.Context, e *entry) (pinset.Content, error) {
