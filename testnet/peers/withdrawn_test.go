@@ -279,6 +279,11 @@ func TestNothingWithdrawnComesBackAndNothingElseGoes(t *testing.T) {
 				alice := l.Peers[0]
 				dir := writeFiles(t, filepath.Join(t.TempDir(), "Archive"), map[string]string{"stays": "stays", "one": "one", "box/two": "two"})
 				mustType(t, alice, "add", "-r", "--replication", "1..3", "--wait=pinned:3", dir)
+
+				// Dice rarely let somebody copy a file while it is withdrawn elsewhere, so each life begins with that.
+				l.Net.Divide(*l.Peers[1].Host)
+				mustType(t, l.Peers[1], "add", "-r", writeFiles(t, filepath.Join(t.TempDir(), "apart"), map[string]string{"copy": "one"}), "--to", "Archive")
+				typeInProcess(t, alice, "withdraw", "Archive/one", "--yes") // it waits for the member who is cut off
 				for n := range 30 {
 					l.step(n)
 				}
