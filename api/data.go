@@ -55,6 +55,7 @@ type Link struct {
 	ModTime time.Time `json:"mtime,omitzero"`     // time of the last change, if it was stored
 	Missing bool      `json:"missing,omitempty"`  // whether no member has sent the entry's block, so that its type and size are not known
 	Content []byte    `json:"content,omitzero"`   // all bytes of a small file in base64, only in a list with the parameter entry
+	InPin   bool      `json:"in_pin,omitempty"`   // whether the permissions and the time come from a pin, and are no part of the CID
 
 	// A client sets these for the entries of a folder that it makes of a list of addresses.
 	Reason   string `json:"-"` // why the entry is missing
@@ -144,6 +145,9 @@ type Joined struct {
 	Replaced  peer.ID `json:"replaced,omitempty"`  // the member whose place this peer asks for
 
 	ServesStrangers bool `json:"serves_strangers,omitempty"` // the peer's IPFS node will give the cluster's files to anybody who knows their CIDs
+
+	Readers    string `json:"readers,omitempty"`     // who can read the cluster's files, for people
+	AllowsKubo bool   `json:"allows_kubo,omitempty"` // the peer was a member already, and the invite lets it change to Kubo or a link
 }
 
 // Version is the response of GET /version.

@@ -34,6 +34,7 @@ type NewVersion struct {
 	WasNumber   int       `json:"was_number,omitempty"`   // the number that it had, if its content has returned
 	Renamed     []string  `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
 	LeftOut     []string  `json:"left_out,omitempty"`     // paths of files that it lacks, because they were withdrawn
+	BrokenLinks []string  `json:"broken_links,omitempty"` // after a move: names of the share links that no longer open
 }
 
 // VersionRef names the pin of a version.

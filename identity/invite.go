@@ -40,6 +40,10 @@ type Invite struct {
 	MembersOnly   bool            // Readers.MembersOnly when the invite was made; only advice
 	StrangersRead bool            // the opposite of MembersOnly; both are false if the invite does not say who can read
 
+	// At most one of these is true. See docs/protocol.md for an invite that has neither.
+	NoKubo     bool // the newcomer must not use an IPFS node that serves strangers
+	AllowsKubo bool // an admin has said that it may
+
 	// The newcomer trusts the maker of its invite, and so takes these from it.
 	Stewards Succession // the stewards after the founder
 	Snapshot []byte     // hash of the snapshot with which the maker's history begins, or nil
@@ -79,6 +83,8 @@ type inviteBody struct {
 
 	MembersOnly   bool `cbor:"m,omitempty"`
 	StrangersRead bool `cbor:"w,omitempty"`
+	NoKubo        bool `cbor:"x,omitempty"`
+	AllowsKubo    bool `cbor:"y,omitempty"`
 }
 
 type invitePeer struct {
@@ -88,7 +94,7 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces, MembersOnly: i.MembersOnly, StrangersRead: i.StrangersRead}
+	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces, MembersOnly: i.MembersOnly, StrangersRead: i.StrangersRead, NoKubo: i.NoKubo, AllowsKubo: i.AllowsKubo}
 	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
@@ -147,6 +153,8 @@ func ParseInvite(text string) (Invite, error) {
 	i.Replaces = body.Replaces
 	i.MembersOnly = body.MembersOnly
 	i.StrangersRead = body.StrangersRead
+	i.NoKubo = body.NoKubo
+	i.AllowsKubo = body.AllowsKubo
 	return i, nil
 }
 

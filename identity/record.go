@@ -60,23 +60,27 @@ type Record struct {
 	extra cbor.Extra
 }
 
-// shareKeysField is newer than version 1 of the format, which accepts any value in it. So it stays among
-// the unknown fields of a record, as bytes.
-const shareKeysField = "sharekeys"
+// These fields say which share links a member's gateway serves. They are newer than version 1 of the format,
+// which accepts any value in them. So they stay among the unknown fields of a record, as bytes.
+const (
+	shareKeysField   = "sharekeys"
+	visibleKeysField = "visiblekeys"
+)
 
-// WithShareKeys returns the record of a member whose gateway serves /share/KEY. The field repeats
+// WithShareKeys returns the record of a member whose gateway serves all share links. The fields repeat
 // Version, because a member that returns to an older program keeps the fields that it does not know.
 func (r Record) WithShareKeys() Record {
 	extra := cbor.Extra{} // copies of a record share the old map
 	maps.Copy(extra, r.extra)
 	extra[shareKeysField], _ = cbor.Marshal("pinfold " + r.Version) // cannot fail for a string
+	extra[visibleKeysField] = extra[shareKeysField]
 	r.extra = extra
 	return r
 }
 
-// ServesShareKeys reports whether the member's gateway serves /share/KEY.
+// ServesShareKeys reports whether the member's gateway serves new share links.
 func (r Record) ServesShareKeys() bool {
-	return bytes.Equal(r.extra[shareKeysField], r.WithShareKeys().extra[shareKeysField])
+	return bytes.Equal(r.extra[visibleKeysField], r.WithShareKeys().extra[visibleKeysField])
 }
 
 // Domains returns the member's region and household, of which one can be "". It returns nil if the

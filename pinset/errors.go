@@ -92,6 +92,9 @@ type Cause string
 
 const (
 	ErrHiddenFiles Cause = "hidden-files" // a person must decide whether the hidden files of a folder are stored
+	ErrSecrets     Cause = "secrets"      // the same for hidden files that their owner has made private
+	ErrOtherFolder Cause = "other-folder" // a person must confirm that another folder continues an item
+	ErrStillShared Cause = "still-shared" // a person must decide whether the share links to a removed file end
 	ErrNoSuchPath  Cause = "no-such-path" // a folder has no entry of this name
 	ErrNotPinned   Cause = "not-pinned"   // the owner has no pin of this CID
 	ErrOtherData   Cause = "other-data"   // the data is neither a file nor a directory

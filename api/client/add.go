@@ -88,7 +88,7 @@ func (c *Client) AddFS(ctx context.Context, fsys fs.FS, o Options) (cid.Cid, err
 	return id, err
 }
 
-// withoutSecrets is a file system whose folders list no known secrets.
+// withoutSecrets is a file system whose folders list no secrets; see folder.Tree.Private.
 type withoutSecrets struct {
 	fs.FS
 	leftOut []string
@@ -96,13 +96,26 @@ type withoutSecrets struct {
 
 func (w *withoutSecrets) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(w.FS, name)
+	isHome := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return folder.MarksHome(e.Name()) })
 	return slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool {
-		isSecret := folder.IsSecret(e.Name())
+		isSecret := folder.IsSecret(e.Name()) || e.Name()[0] == '.' && (isHome || hasPrivate(w.FS, path.Join(name, e.Name())))
 		if isSecret {
 			w.leftOut = append(w.leftOut, path.Join(name, e.Name()))
 		}
 		return isSecret
 	}), err
+}
+
+// hasPrivate reports whether only the owner may read something at or below a path. Many file systems have no modes at all.
+func hasPrivate(fsys fs.FS, root string) (found bool) {
+	_ = fs.WalkDir(fsys, root, func(_ string, d fs.DirEntry, err error) error { // the upload reports errors
+		if err == nil {
+			info, err := d.Info()
+			found = found || err == nil && info.Mode().Perm() != 0 && folder.IsPrivate(info.Mode())
+		}
+		return nil
+	})
+	return found
 }
 
 func (w *withoutSecrets) ReadLink(name string) (string, error)   { return fs.ReadLink(w.FS, name) }

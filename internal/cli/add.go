@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -29,7 +28,7 @@ func addCommand() *cli.Command {
 		Description: "The files are stored on this computer when the command returns. Other members\n" +
 			"then make copies. With -, reads standard input.\n\n" +
 			"A directory keeps its dates, permissions and hidden files, except secrets such\n" +
-			"as .ssh. A single file gets the same CID as with `ipfs add`.\n\nData that is too large for one member goes to the members in parts. The command\n" +
+			"as .ssh. It asks about hidden files that you have made private.\nA single file gets the same CID as with `ipfs add`.\n\nData that is too large for one member goes to the members in parts. The command\n" +
 			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
 			"So does adding files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
 			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
@@ -64,6 +63,7 @@ func importFlags() []cli.Flag {
 func readFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "hidden", Aliases: []string{"H"}, Usage: "store all hidden files, even secrets; =false stores none", DefaultText: "all but secrets"},
+		&cli.BoolFlag{Name: "no-secrets", Usage: "store hidden files, but no secrets, without asking"},
 		&cli.BoolFlag{Name: "like-ipfs", Usage: "store the same files as ipfs add, with the same CIDs"},
 		&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
 		&cli.GenericFlag{Name: "ignore", Value: &patterns{}, Usage: "leave out what matches `PATTERN`, as in .gitignore, from now on; can be repeated"},
@@ -85,57 +85,15 @@ func (p *patterns) Set(text string) error {
 
 func ignorePatterns(c *cli.Context) []string { return *c.Generic("ignore").(*patterns) }
 
-// hiddenFlag returns the value of --hidden, or nil if the user has not chosen.
-func hiddenFlag(c *cli.Context) *bool {
-	if !c.IsSet("hidden") && !c.Bool("like-ipfs") {
-		return nil
-	}
-	return new(c.Bool("hidden"))
-}
-
-// askAboutHidden returns whether the user wants the hidden files that an error of folder.Tree.CheckHidden names.
-// It returns any other error, and that one if nobody answers.
-func askAboutHidden(c *cli.Context, err error) (keep bool, _ error) {
-	if !errors.Is(err, pinset.ErrHiddenFiles) || asker(c) == nil {
-		return false, err
-	}
-	fmt.Fprintf(c.App.ErrWriter, "%s.\nStore them, except for known secrets? [y/N] ", wrap(oneLine(pinset.Message(err)), 0))
-	answer, ok := readAnswer(c)
-	if !ok {
-		return false, err
-	}
-	return strings.EqualFold(answer, "y") || strings.EqualFold(answer, "yes"), nil
-}
-
-// settleHidden asks about the hidden files of the inputs where that is needed.
-func (ins inputs) settleHidden(c *cli.Context, running *restclient.Client, last func(input) *folder.Version) error {
-	for _, in := range ins {
-		if in.isStdin() || !in.tree.HasHidden() || hiddenFlag(c) != nil || c.Bool("only-hash") {
-			continue
-		}
-		self, _ := running.Self(c.Context) // after an error, strangers count as readers
-		doubt := in.tree.CheckHidden(!self.MembersOnly, last(in))
-		if doubt == nil {
-			continue
-		}
-
-		keep, err := askAboutHidden(c, doubt)
-		if err != nil {
-			return err
-		}
-		if !keep {
-			in.tree.DropHidden()
-		}
-	}
-	return nil
-}
-
 func add(c *cli.Context) error {
 	copies, err := newCopyWait(c)
 	if err != nil {
 		return err
 	}
 
+	if err := checkHiddenFlags(c); err != nil {
+		return err
+	}
 	ins, err := scanInputs(c)
 	if err != nil {
 		return err
@@ -172,7 +130,7 @@ func add(c *cli.Context) error {
 		return err
 	}
 
-	err = ins.printSummary(c)
+	err = cmp.Or(ins.printSummary(c), uploads.rememberPatterns(c))
 	splitPins.print(c, running)
 	return cmp.Or(copies.await(c, running), err)
 }
@@ -250,6 +208,14 @@ type input struct {
 	path string       // absolute, or "-"
 	name string       // "" for standard input
 	tree *folder.Tree // nil for standard input
+
+	*settled
+}
+
+// settled is what the user and the peer have said about an input.
+type settled struct {
+	patterns []string
+	declined []string // paths of the secrets that the user has chosen to leave out
 }
 
 func (in input) isStdin() bool { return in.tree == nil }
@@ -266,7 +232,7 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 
 	names := map[string]bool{}
 	for _, arg := range expandWildcards(runtime.GOOS, c.Args().Slice(), c.Bool("hidden")) {
-		in := input{path: arg}
+		in := input{path: arg, settled: new(settled)}
 		if arg != "-" {
 			if in, err = scanInput(c, arg, opts); err != nil {
 				return nil, err
@@ -298,30 +264,34 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 	}
 
 	if info.IsDir() {
-		if opts.Ignore, err = folderPatterns(c, in.path); err != nil {
+		if opts.Ignore, err = folderPatterns(c, in.path, nil); err != nil {
 			return in, err
 		}
 	}
 
 	in.name = folder.Name(in.path)
+	in.settled = &settled{patterns: opts.Ignore}
 	in.tree, err = folder.Scan(c.Context, arg, opts)
 	return in, err
 }
 
 // folderPatterns returns the patterns of this and of earlier commands for a folder. The peer on this computer
-// remembers them. A peer elsewhere must not learn them.
-func folderPatterns(c *cli.Context, path string) ([]string, error) {
+// remembers them. A peer elsewhere must not learn them. In a later call, again has the item that the folder continues.
+func folderPatterns(c *cli.Context, path string, again *api.VersionRef) ([]string, error) {
 	running, err := connect(c)
 	if err != nil || c.String("api") != "" {
 		return ignorePatterns(c), err
 	}
 	name := cmp.Or(c.String("name"), save.Shorten(folder.Name(path), pinset.MaxName))
 	if c.Bool("only-hash") { // changes nothing
-		known, err := restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path, Name: name}))
+		known, err := restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path, Name: name, DryRun: true}))
 		return append(known, ignorePatterns(c)...), err
 	}
 
 	change := follow.PatternChange{Path: path, Name: name, Ignore: ignorePatterns(c), Unignore: *c.Generic("unignore").(*patterns), UnignoreAll: c.Bool("unignore-all")}
+	if again != nil {
+		change.Continues, change.Unignore = *again, nil
+	}
 	return restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(change))
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,7 +87,7 @@ func (ins inputs) printSummary(c *cli.Context) error {
 
 	omitted := folder.Report(func(t *folder.Tree) string { return names[t] }, ins.trees()...)
 	printOmissions(c, omitted)
-	return unreadableError(omitted)
+	return cmp.Or(unreadableError(omitted), ins.unchosenError(c, omitted))
 }
 
 func unreadableError(omitted []folder.Omission) error {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -38,7 +37,7 @@ func followCommand() *cli.Command {
 			Description: "SOURCE is a folder on this computer, /ipns/NAME, mfs:/PATH, node (all that\n" +
 				"you have pinned on your IPFS node) or node:ADDRESS (the API of any Kubo).\n" +
 				"For list:/ipns/NAME, see `pinfold volunteer --help`.\n" +
-				"A folder keeps its dates, permissions and hidden files, except known secrets.\n" +
+				"A folder keeps its dates, permissions and hidden files, except secrets.\n" +
 				"Adding a source again changes only the options that you give.\n" +
 				"On your new computer, a folder first gets the files that it lacks, and then\n" +
 				"goes on with its old options. No file is overwritten.\n" +
@@ -58,6 +57,7 @@ func followCommand() *cli.Command {
 				&cli.StringFlag{Name: "auth", Usage: "`SECRET` for the API of a node, as in bearer:TOKEN", EnvVars: []string{"PINFOLD_NODE_AUTH"}},
 				&cli.BoolFlag{Name: "once", Usage: "scan only now, and do not remember the source"},
 				&cli.StringFlag{Name: "from", Usage: "on a new computer, bring back the version with this `CID`", DefaultText: "the newest"},
+				&cli.BoolFlag{Name: "new-version", Usage: "continue a stopped item without asking, even from another folder"},
 				&cli.BoolFlag{Name: "yes", Usage: "do not ask before files are brought back"},
 				timeoutFlag(), force, renews,
 			}, slices.Concat(folderFlags(), options)...),
@@ -195,12 +195,9 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 		return restclient.Call(c.Context, running, follow.Add, api.BodyOf(r))
 	}
 	s, err := send()
-	if errors.Is(err, pinset.ErrHiddenFiles) {
-		if r.Folder.KeepHidden, err = askAboutHidden(c, err); err != nil {
-			return err
-		}
-		if !r.Folder.KeepHidden {
-			r.Folder.Hidden = new(false)
+	for err != nil {
+		if err = answerFor(c, &r, err); err != nil {
+			break
 		}
 		s, err = send()
 	}
@@ -318,7 +315,12 @@ func broughtBack(c *cli.Context, s follow.Source, path string) string {
 
 func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	r = follow.SourceRequest{Source: c.Args().First(), Name: c.String("name"), Options: map[string]string{},
-		Folder: folderOptions(c), Unignore: *c.Generic("unignore").(*patterns), UnignoreAll: c.Bool("unignore-all"), Once: c.Bool("once"), Force: c.Bool("force")}
+		Folder: folderOptions(c), Unignore: *c.Generic("unignore").(*patterns), UnignoreAll: c.Bool("unignore-all"), Once: c.Bool("once"), Force: c.Bool("force"),
+		NoSecrets: c.Bool("no-secrets"), NewVersion: c.Bool("new-version")}
+	if err := checkHiddenFlags(c); err != nil {
+		return r, err
+	}
+
 	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
 	case prefix == follow.KindNode:
 		r.Auth = secretOption(c, "auth", "PINFOLD_NODE_AUTH")

@@ -311,7 +311,8 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 		return withdraw(c, running, withdrawOptions{selection: o.selection, yes: o.yes}, args[0])
 	}
 
-	var changes []api.FolderChange
+	var changes []folders.RemoveQuery
+	answers := map[string]string{} // by the question, so that each link is asked about once
 	for _, arg := range args {
 		at, err := findInFolder(c, running, o.selection, arg)
 		if err != nil {
@@ -320,7 +321,17 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 		if _, err := statInFolder(c, running, arg, at); err != nil {
 			return err
 		}
-		changes = append(changes, at)
+
+		q := folders.RemoveQuery{CID: at.CID, Path: at.Path, Owner: at.Owner, Links: o.links, DryRun: true}
+		_, err = restclient.Call(c.Context, running, folders.RemoveFromFolder, q)
+		if errors.Is(err, pinset.ErrStillShared) && asker(c) != nil {
+			q.Links, err = askAboutLinks(c, answers, pinset.Message(err)), c.Context.Err()
+		}
+		if err != nil {
+			return err
+		}
+		q.DryRun = false
+		changes = append(changes, q)
 	}
 
 	for i, at := range changes {
@@ -335,4 +346,15 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 		warnOfShares(c, running, gateway.RemovedData{CID: at.CID, Path: at.Path})
 	}
 	return nil
+}
+
+// askAboutLinks returns the user's value for folders.RemoveQuery.Links.
+func askAboutLinks(c *cli.Context, answers map[string]string, question string) string {
+	if answers[question] == "" {
+		answers[question] = folders.KeepLinks
+		if agrees(c, "Mind that "+oneLine(question)+". End that link?") {
+			answers[question] = folders.EndLinks
+		}
+	}
+	return answers[question]
 }

@@ -29,6 +29,7 @@ func inviteCommand() *cli.Command {
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
 			emptiable{&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"}},
 			&cli.StringFlag{Name: "replace", Usage: "invite the new computer of the member `NAME`"},
+			&cli.BoolFlag{Name: "kubo", Usage: "let those who join use Kubo, which gives files to strangers (admins only)"},
 			yesFlag("with --replace: do not ask"),
 		},
 		Action: withPeer(createInvite),
@@ -56,6 +57,10 @@ func createInvite(c *cli.Context, running *restclient.Client) error {
 		return pinset.Invalid("--expire-in %q: want a time such as 30d or 12h, or 0 for never", c.String("expire-in"))
 	}
 
+	if err := confirmKubo(c, running); err != nil {
+		return err
+	}
+
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "pinfold is still looking for its public address; this takes up to ten seconds")
 	}
@@ -64,7 +69,7 @@ func createInvite(c *cli.Context, running *restclient.Client) error {
 	}
 
 	invite, err := restclient.Call(c.Context, running, rights.Invite, rights.InviteOptions{
-		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"),
+		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"), Kubo: c.Bool("kubo"),
 	})
 	if err != nil {
 		return err

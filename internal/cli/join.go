@@ -135,6 +135,12 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 	if joined.Known {
 		text = alreadyMember(c, options, dir, joined.Name)
 	}
+	if joined.AllowsKubo {
+		text += "\nthis invite lets you change to Kubo: " + dir.Do(pinset.DoConfigSet, "ipfs.node", "kubo").String()
+	}
+	if joined.Readers != "" {
+		text += "\n" + wrap("who can read its files: "+joined.Readers, 2)
+	}
 	if joined.Replaced != "" {
 		text += "\nthis computer will replace your old one. While pinfold runs, this brings back a folder:\n  " + dir.Do(pinset.DoFollowAdd, "FOLDER").String()
 	}
@@ -240,7 +246,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 // the join reports them.
 func agreesToKubo(c *cli.Context, running *restclient.Client, text string) bool {
 	invite, _ := identity.ParseInvite(text)
-	if invite.StrangersRead || asker(c) == nil {
+	if invite.StrangersRead || invite.NoKubo || asker(c) == nil {
 		return false
 	}
 	settings, _ := running.Config(c.Context)

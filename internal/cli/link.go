@@ -9,6 +9,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -66,6 +67,10 @@ func linkInvite(c *cli.Context, running *restclient.Client) error {
 		}
 	}
 
+	if err := confirmOpening(c, running, "The other cluster can then read any file whose CID it knows.", false); err != nil {
+		return err
+	}
+
 	invite, err := restclient.Call(c.Context, running, link.Invite, api.BodyOf(l))
 	if err != nil {
 		return err
@@ -90,10 +95,17 @@ func linkJoin(c *cli.Context) error {
 
 	text := c.Args().First()
 	if text == "" || text == "-" {
-		if err := daemon.CheckJoinLink(options); err != nil {
+		if err := daemon.CheckJoinLink(c.Context, options); err != nil {
 			return err
 		}
 		if text, err = readInvite(c, identity.ParseLinkInvite); err != nil {
+			return err
+		}
+	}
+
+	if len(options.Dir.LocalClusters()) > 0 && asker(c) != nil {
+		unsearched := items.UnsearchedOpening("pinfold is stopped")
+		if err := askAboutOpening(c, unsearched, "The other cluster can then read all that this computer stores.", true); err != nil {
 			return err
 		}
 	}

@@ -20,6 +20,7 @@ import (
 type removeOptions struct {
 	selection
 	allVersions, force, yes bool
+	links                   string
 }
 
 func removeCommand() *cli.Command {
@@ -39,6 +40,7 @@ func removeCommand() *cli.Command {
 		Flags: []cli.Flag{o.ownerFlag(), o.versionFlag(),
 			&cli.BoolFlag{Name: "all-versions", Usage: "remove all versions, or a path from all versions", Destination: &o.allVersions},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask what a script need not answer, or before a path leaves all versions", Destination: &o.yes},
+			&cli.StringFlag{Name: "links", Usage: "`end|keep` the share links that would go on showing a removed path", DefaultText: "ask", Destination: &o.links},
 			&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has", Destination: &o.force}},
 		Action: withPeer(func(c *cli.Context, running *restclient.Client) error { return pinRemove(c, running, o) }),
 	}

@@ -24,9 +24,9 @@ func statePublish(c *cli.Context, running *restclient.Client) error {
 	}
 	if asker(c) != nil && !c.Bool("yes") {
 		fmt.Fprint(c.App.ErrWriter, shownToStrangers())
-		if err := insist(c, "Publish that?"); err != nil {
-			return err
-		}
+	}
+	if err := confirmOpening(c, running, "This publishes the list of all items.", true); err != nil {
+		return err
 	}
 
 	p, err := restclient.Get(c.Context, running, publish.Start)

@@ -135,7 +135,7 @@ func inviteReplacement(c *cli.Context, running *restclient.Client, expireIn time
 		return err
 	}
 
-	invite, err := restclient.Call(c.Context, running, rights.InviteReplacement, rights.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn})
+	invite, err := restclient.Call(c.Context, running, rights.InviteReplacement, rights.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn, Kubo: c.Bool("kubo")})
 	if err != nil {
 		return err
 	}

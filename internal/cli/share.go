@@ -21,7 +21,7 @@ import (
 func shareCommand() *cli.Command {
 	return &cli.Command{
 		Name: "share", Usage: "make a share link that opens a file or folder in a browser", ArgsUsage: "NAME[/PATH]",
-		Description: "A share link opens only this file or folder. People need no account or IPFS.\n" +
+		Description: "A share link opens only this file or folder, without the hidden files in it.\nPeople need no account or IPFS.\n" +
 			"Sharing it again gives the same link, whose end changes only with --expire-in.\n" +
 			"For an item that has the name of a command below, type: pinfold share -- open\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
@@ -29,6 +29,7 @@ func shareCommand() *cli.Command {
 			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days for a new link", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
 			versionFlag(),
 			&cli.BoolFlag{Name: "latest", Usage: "always show the newest version"},
+			&cli.BoolFlag{Name: "hidden", Usage: "also give hidden files and folders, such as .git"},
 			&cli.StringFlag{Name: "reuse", Usage: "with --latest, let a `LINK` that has ended work again"},
 		},
 		Action: withPeer(addShare),
@@ -45,7 +46,7 @@ func shareCommand() *cli.Command {
 				"open the share links. The port stays open after a restart.",
 			Action: shows(gateway.OpenSharePort, printOpened),
 		}, {
-			Name: "close", Usage: "undo `pinfold share open`; the share links stay",
+			Name: "close", Usage: "close the port of the share links; the links stay",
 			Action: shows(gateway.CloseSharePort, printClosed),
 		}},
 	}
@@ -76,7 +77,7 @@ func addShare(c *cli.Context, running *restclient.Client) error {
 	}
 	path = storedPath(c, running, path)
 
-	q := gateway.ShareRequest{Path: path, DefaultExpireIn: uint32(d / time.Second), Latest: c.Bool("latest"), Reuse: c.String("reuse")}
+	q := gateway.ShareRequest{Path: path, DefaultExpireIn: uint32(d / time.Second), Latest: c.Bool("latest"), Reuse: c.String("reuse"), Hidden: c.Bool("hidden")}
 	if c.IsSet("expire-in") {
 		q.ExpireIn = &q.DefaultExpireIn
 	}
@@ -115,23 +116,24 @@ func addShare(c *cli.Context, running *restclient.Client) error {
 }
 
 // whatItShows says what a link shows, or returns "" if that is what was shared and is still the newest.
-func whatItShows(s gateway.Share) string {
+func whatItShows(s gateway.Share) (note string) {
 	switch {
-	case s.Unpinned && s.Latest:
-		return "does not work any more, because the item was removed"
 	case s.Unpinned:
-		return "does not work any more, because no version has exactly this content"
+		return s.Broken()
 	case s.Latest:
-		return "always shows the newest version"
+		note = "always shows the newest version"
 	case s.Older:
-		return "shows an older version; for later changes, share the newest one"
+		note = "shows an older version; for later changes, share the newest one"
 	}
-	return ""
+	if s.Hidden {
+		note = strings.TrimSuffix("gives hidden files, too; "+note, "; ")
+	}
+	return note
 }
 
 func printTooOld(c *cli.Context, list gateway.Shares) {
 	if len(list.TooOld) > 0 {
-		fmt.Fprintln(c.App.Writer, wrap("the gateways of these members are too old for links with /share/: "+oneLine(strings.Join(list.TooOld, ", ")), 2))
+		fmt.Fprintln(c.App.Writer, wrap("the gateways of these members are too old for new share links: "+oneLine(strings.Join(list.TooOld, ", ")), 2))
 	}
 }
 
@@ -156,7 +158,7 @@ func printOpened(c *cli.Context, r gateway.Reach) {
 }
 
 func printClosed(c *cli.Context, r gateway.Reach) {
-	fmt.Fprintf(c.App.Writer, "closed the port for others\n%s\n", wrap(r.Who, 2))
+	fmt.Fprintf(c.App.Writer, "closed the port of the share links\n%s\n", wrap(r.Who, 2))
 }
 
 func printShares(c *cli.Context, list gateway.Shares) {

@@ -31,6 +31,8 @@ type upload struct {
 	options url.Values
 }
 
+type uploads []upload
+
 // newItem is a pin that `pinfold add` will make. It has one input, unless the inputs are wrapped.
 type newItem struct {
 	cluster.NewName
@@ -40,7 +42,7 @@ type newItem struct {
 
 // planUploads divides the inputs among requests. It asks the user about names that another member
 // or another folder has used.
-func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options url.Values) ([]upload, error) {
+func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options url.Values) (uploads, error) {
 	items := newItems(c, ins)
 	var names []cluster.NewName
 	for _, item := range items {
@@ -60,7 +62,7 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 	}
 
 	wantsWhole := c.IsSet("split") && !c.Bool("split")
-	var uploads []upload
+	var uploads uploads
 	for _, item := range items {
 		options := maps.Clone(options)
 		options.Set("from", item.From)
@@ -69,6 +71,9 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 			options.Set("name", item.Name)
 			options.Set("version-of", other.CID.String())
 			continued[item.Name] = other
+			if err := item.inputs.inheritPatterns(c, other); err != nil {
+				return nil, err
+			}
 		}
 		warnOfReplacedConflicts(c, running, itemOfPin(c, running, continued[item.Name]))
 		if err := item.inputs.settleHidden(c, running, item.lastVersion(c, running)); err != nil {
@@ -92,6 +97,32 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 		}
 	}
 	return uploads, nil
+}
+
+// inheritPatterns gives a folder the patterns with which an item was added from another path.
+func (ins inputs) inheritPatterns(c *cli.Context, item pinset.Pin) (err error) {
+	in := ins[0]
+	if in.isStdin() || !in.tree.IsDir() || c.Bool("wrap-with-directory") {
+		return nil
+	}
+	if in.patterns, err = folderPatterns(c, in.path, new(api.RefOf(item))); err != nil {
+		return err
+	}
+	return in.tree.Ignore(in.patterns)
+}
+
+// rememberPatterns lets the peer note the items that the folders with patterns have become, because their names can change.
+func (all uploads) rememberPatterns(c *cli.Context) error {
+	for _, u := range all {
+		for _, item := range u.items {
+			if in := item.inputs[0]; len(in.patterns) > 0 && in.tree.IsDir() && !c.Bool("only-hash") {
+				if _, err := folderPatterns(c, in.path, new(api.VersionRef)); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // ownNames returns the names with which nameConflicts finds the items that the data continues.

@@ -53,9 +53,10 @@ func (o Options) checkSetting(ctx context.Context, s config.Setting, before, nex
 	case "give":
 		return o.checkGive(ctx, before.Give.Bytes, next)
 	case "ipfs.node", "ipfs.api":
-		if isStopped {
-			return o.checkNodeChange(ctx, next)
+		if err := o.checkNextNode(ctx, next); err != nil || !isStopped {
+			return err
 		}
+		return o.checkNodeChange(ctx, next)
 	case "ipfs.path":
 		err := cmp.Or(checkPath(s.Key, value), o.Dir.CheckOwnBlocks(next))
 		if err == nil && isStopped && next.NodeKind().BuiltIn {

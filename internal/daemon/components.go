@@ -172,7 +172,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		State: l.timedState, Node: l.node, Network: l.network, Store: l.store, SendRate: l.cfg.IPFS.SendRate, FetchRate: l.cfg.IPFS.FetchRate,
 		Local:     uplink.LocalConfig{Open: l.servesStrangers, Offers: l.late.isOffered, Spool: spool.Get, InMemory: spool.InMemory, Repairs: l.late, Holds: l.late.holds},
 		SplitPins: &l.late.reporter, SendLimits: sendLimits, Newcomers: l.rights.Newcomers.All,
-		Room: l.late.room, Job: l.late.job, Yields: l.settings.yields,
+		Room: l.late.room, Job: l.late.job, Yields: l.settings.yields, WasUploaded: l.late.wasUploaded,
 	})
 
 	if err := l.openRepair(ctx); err != nil {
@@ -415,6 +415,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		return nil, pinset.Wrap(pinset.KindUnavailable, err, "read the stored data about the members")
 	}
 	l.late.history = l.history
+	l.late.removals.Store(l.history)
 	l.cluster.SetHistory(l.history.HighestRemoved)
 
 	auditor := audit.New(ms, audit.Config{
@@ -444,7 +445,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		Batches: l.tracker.Batches(), Work: &l.progressBoard, PublishSize: l.fetcher.PublishSize,
 		StrangersRead: func() bool { return !l.membersOnly() },
 		Removed:       l.history.Removed, Predecessors: l.rights.NewComputers.Predecessors,
-		EndStaleLinks: l.late.endStaleLinks, LocalKubo: l.localKubo, CheckUpload: l.checkUpload,
+		EndStaleLinks: l.late.endStaleLinks, HasLatestLink: l.late.hasLatestLink, LocalKubo: l.localKubo, CheckUpload: l.checkUpload,
 
 		TightenCollector: l.opts.Process.TightenCollector,
 	})
@@ -456,7 +457,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	l.late.items = items.New(ms, items.Config{
 		Self: l.self, Clock: l.clock,
 		State: l.timedState, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher, History: l.history, Overview: l.aggregator.Overview, LinksNeeding: l.late.linksNeeding,
-		Sources: l.follower, Status: l.reporter.Status, MembersOnly: l.membersOnly, LinksShowing: l.late.linksShowing,
+		Sources: l.follower, Status: l.reporter.Status, MembersOnly: l.membersOnly, CheckPinset: l.state.CheckPinset, LinksShowing: l.late.linksShowing,
 	})
 
 	clusterNode, err := l.openClusterNode()

@@ -55,6 +55,7 @@ type Options struct {
 	takesOldName  bool   // whether the peer joins as a new computer, so that it need not ask for a name
 
 	changesCluster bool // whether the peer is about to join or found a cluster, in place of any that it has
+	noKubo         bool // whether its invite forbids a node that serves strangers
 	strangersRead  bool // whether strangers can read the files of that cluster already, so that Kubo needs no question
 	declinesKubo   bool // whether the user wants no Kubo unasked, even then
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ipfs/go-cid"
@@ -83,6 +84,7 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 	}
 
 	d.late.gateway = d.gateway
+	d.folders.SetLinks(d.gateway)
 	d.closers = append(d.closers, d.gateway.Close)
 	d.components = append(d.components, component{name: "gateway", run: d.gateway.Run, routes: gateway.Routes(d.gateway), health: d.gateway.Health})
 	d.components = append(d.components, component{name: "share port", run: d.gateway.RunSharePort, health: d.gateway.SharePortHealth})
@@ -93,7 +95,7 @@ func (d *Daemon) openGateway(context.Context) (err error) {
 const firstSharePort = 8082
 
 func (b *base) sharePortConfig() gateway.SharePortConfig {
-	cfg := gateway.SharePortConfig{Listen: b.cfg.Share.Listen, Save: b.settings.setShareListen}
+	cfg := gateway.SharePortConfig{Listen: b.cfg.Share.Listen, IsClosed: b.cfg.Share.Closed, Save: b.settings.setShareListen}
 	cfg.FreeAddress = func() string { return b.opts.Dir.FreeAddress(firstSharePort) }
 	if b.cfg.Network.PortMap {
 		cfg.Forward = portmap.Forward
@@ -102,7 +104,14 @@ func (b *base) sharePortConfig() gateway.SharePortConfig {
 }
 
 // setShareListen saves share.listen, which is not a live setting because it opens a port.
-func (o *liveSettings) setShareListen(addr string) error { return o.saveOption("share.listen", addr) }
+func (o *liveSettings) setShareListen(addr string) error {
+	if addr == "" || o.config().Share.Closed {
+		if err := o.saveOption("share.closed", strconv.FormatBool(addr == "")); err != nil {
+			return err
+		}
+	}
+	return o.saveOption("share.listen", addr)
+}
 
 // newestVersion returns the newest version of a followed IPNS name or of the published list, or cid.Undef.
 func (l *featureLayer) newestVersion(ctx context.Context, name string) (cid.Cid, error) {

@@ -72,6 +72,10 @@ func (o Options) configure(ctx context.Context) (config.Config, error) {
 		return cfg, err
 	}
 
+	if o.noKubo && cfg.NodeKind().IgnoresPolicy {
+		return cfg, refuseOpenNode(cfg, pinset.Advise("join with pinfold's own node: leave out --kubo, and the settings ipfs.node and ipfs.api"))
+	}
+
 	chosen := saved
 	if err := chosen.Apply(config.Diff(before, cfg)); err != nil {
 		return cfg, err

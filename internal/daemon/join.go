@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"time"
 
@@ -108,7 +109,11 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 			if cfg, err := o.Dir.LoadConfig(o.Flags); err == nil { // the start reports wrong settings
 				o.publicNodesWith(cfg, invite) // saves the nodes
 			}
-			return joined, c.SaveInvitePeers(invite)
+			joined.AllowsKubo = invite.AllowsKubo
+			if invite.AllowsKubo {
+				err = disk.WriteFile(c.Path(allowsKuboFile), nil)
+			}
+			return joined, cmp.Or(err, c.SaveInvitePeers(invite))
 		}
 		if err := checkEmpty(c); err != nil {
 			return joined, err
@@ -122,6 +127,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	o.takesOldName = invite.Replaces != ""
 	o.changesCluster = true
 	o.strangersRead = invite.StrangersRead && !o.declinesKubo
+	o.noKubo = invite.NoKubo
 	cfg, err := o.configure(ctx)
 	if err != nil {
 		return joined, err
@@ -174,6 +180,8 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		o.Logger().Warn("until now, only members could fetch this cluster's files", "detail", "this computer's IPFS node will give them to strangers")
 	}
 
+	joined.Readers = readersAfterJoin(invite, f.Founding.Isolated(), joined.ServesStrangers)
+	maps.Copy(files, kuboFiles(invite))
 	files["joining"] = nil
 	files["peers"] = peers
 	files[datadir.TicketFile] = f.Ticket

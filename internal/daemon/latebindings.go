@@ -33,7 +33,8 @@ import (
 type lateBindings struct {
 	// The embedded IPFS node and the network run as soon as they are opened. So their calls can come
 	// while the core is being built, and go through withCore.
-	core atomic.Pointer[coreLayer]
+	core     atomic.Pointer[coreLayer]
+	removals atomic.Pointer[history.History]
 
 	// Each of these is set when it is built. Nothing calls it before Serve, except where a method says so.
 	parts    laterParts
@@ -155,6 +156,16 @@ func (lb *lateBindings) IsPrivate(ctx context.Context, block cid.Cid) bool {
 	return c == nil || c.fetcher.IsPrivate(ctx, block)
 }
 
+func (lb *lateBindings) MembersHave(ctx context.Context, block cid.Cid) bool {
+	c := lb.core.Load()
+	return c == nil || c.fetcher.MembersHave(ctx, block)
+}
+
+func (lb *lateBindings) wasUploaded(ctx context.Context, k cid.Cid) bool {
+	h := lb.removals.Load()
+	return h == nil || h.WasUploaded(ctx, k)
+}
+
 func (lb *lateBindings) NoteRead(ctx context.Context, block cid.Cid, data []byte) {
 	lb.withCore(func(c *coreLayer) { c.fetcher.NoteRead(ctx, block, data) })
 }
@@ -272,6 +283,10 @@ func (lb *lateBindings) changes(ctx context.Context, p pinset.Pin) (pinset.FileC
 
 func (lb *lateBindings) endStaleLinks(ctx context.Context, key pinset.ItemKey) error {
 	return lb.gateway.EndStaleLinks(ctx, key)
+}
+
+func (lb *lateBindings) hasLatestLink(ctx context.Context, key pinset.ItemKey) (bool, error) {
+	return lb.gateway.HasLatestLink(ctx, key)
 }
 
 func (lb *lateBindings) linksNeeding(ctx context.Context, pins []pinset.Pin) ([]string, error) {

@@ -164,6 +164,9 @@ func openLayers(ctx context.Context, b *base, password apiPassword) (*Daemon, er
 	if err != nil {
 		return nil, err
 	}
+	if err := checkOpenNode(state.clusterDir, state.state.Authority(), b.self, b.cfg); err != nil {
+		return nil, err
+	}
 	network, err := openNetwork(ctx, state)
 	if err != nil {
 		return nil, err

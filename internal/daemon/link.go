@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -193,21 +194,27 @@ func (n *ipfsNode) clustersBelow(ctx context.Context, passed []string) []pinset.
 }
 
 // CheckJoinLink returns an error if JoinLink would fail with any invite.
-func CheckJoinLink(o Options) error {
+func CheckJoinLink(ctx context.Context, o Options) error {
 	lock, err := o.lock()
 	if err != nil {
 		return err
 	}
 	defer lock.Unlock()
-	return o.checkMayLink()
+	return o.checkMayLink(ctx)
 }
 
-func (o Options) checkMayLink() error {
+func (o Options) checkMayLink(ctx context.Context) error {
 	isolated, err := o.isIsolated()
 	if err == nil && isolated {
 		return pinset.Isolated("use another cluster as its IPFS node")
 	}
-	return err
+
+	cfg, loadErr := o.Dir.LoadConfig(o.Flags)
+	cfg.IPFS.Node = "link"
+	if err := cmp.Or(err, loadErr); err != nil {
+		return err
+	}
+	return o.checkNextNode(ctx, cfg)
 }
 
 // JoinLink makes a stopped peer use another cluster as its IPFS node. The peer lends the
@@ -229,7 +236,7 @@ func JoinLink(ctx context.Context, o Options, text string) (link.UsedCluster, er
 	if err != nil {
 		return link.UsedCluster{}, err
 	}
-	if err := o.checkMayLink(); err != nil {
+	if err := o.checkMayLink(ctx); err != nil {
 		return link.UsedCluster{}, err
 	}
 

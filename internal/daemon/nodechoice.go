@@ -42,7 +42,9 @@ func (o Options) chooseNode(ctx context.Context, cfg *config.Config) (saidYes bo
 	}
 
 	isRunning, isInstalled := true, true
-	if isOpen {
+	if o.noKubo {
+		isRunning, isInstalled = false, false
+	} else if isOpen {
 		isRunning, isInstalled = o.findKubo(ctx, cfg)
 	}
 

@@ -99,7 +99,9 @@ func (f *fetcher) GetBlocks(ctx context.Context, cids []cid.Cid) (<-chan blocks.
 
 // NewSession implements exchange.SessionExchange. The session ends when ctx ends.
 func (f *fetcher) NewSession(ctx context.Context) exchange.Fetcher {
-	return fetchSession{f, ctx, f.SessionExchange.NewSession(ctx)}
+	asked := make(chan audience, 1)
+	asked <- undecided
+	return fetchSession{f, ctx, f.SessionExchange.NewSession(ctx), asked}
 }
 
 // fetchSession fetches blocks that belong together, such as those of one DAG. Bitswap
@@ -108,6 +110,7 @@ type fetchSession struct {
 	f       *fetcher
 	ctx     context.Context
 	bitswap exchange.Fetcher
+	asked   chan audience // see searches.decide
 }
 
 // GetBlock implements exchange.Fetcher.
@@ -118,10 +121,10 @@ func (s fetchSession) GetBlock(ctx context.Context, c cid.Cid) (blocks.Block, er
 	w, leave := s.f.join(c)
 	defer leave()
 
-	for {
+	for isAgain := false; ; isAgain = true {
 		start, deadline := s.f.attempt(w)
 		time.Sleep(time.Until(start))
-		s.f.searches.decide(ctx, c)
+		s.f.searches.decide(ctx, c, s.asked, isAgain)
 		limited, cancel := context.WithDeadline(ctx, deadline)
 		b, err := s.bitswap.GetBlock(limited, c)
 		expired := limited.Err() != nil

@@ -17,6 +17,8 @@ import (
 // Privacy says which blocks only members may be asked for.
 type Privacy interface {
 	IsPrivate(ctx context.Context, block cid.Cid) bool
+	// MembersHave asks the members that are online for a block, and reports whether one has it.
+	MembersHave(ctx context.Context, block cid.Cid) bool
 	// NoteRead is called with each block that somebody reads, before its links are followed.
 	NoteRead(ctx context.Context, block cid.Cid, data []byte)
 }
@@ -36,12 +38,38 @@ func newSearches(cfg Config) *searches {
 	return &searches{cfg, cids}
 }
 
-// decide must be called before bitswap is asked for a block.
-func (s *searches) decide(ctx context.Context, c cid.Cid) {
-	if pinset.IsMembersOnly(ctx) || s.cfg.Privacy != nil && s.cfg.Privacy.IsPrivate(ctx, c) {
-		s.cids.Remove(pinset.V1(c))
-	} else {
+// audience is whom a session asks.
+type audience int
+
+const (
+	undecided audience = iota
+	members
+	everybody
+)
+
+// decide must be called before bitswap is asked for a block. A session asks only the members if they have
+// its first block, until they lack one that is asked for again. session has room for one value, and is its lock.
+func (s *searches) decide(ctx context.Context, c cid.Cid, session chan audience, isAgain bool) {
+	asked := everybody
+	switch privacy := s.cfg.Privacy; {
+	case pinset.IsMembersOnly(ctx), privacy != nil && privacy.IsPrivate(ctx, c):
+		asked = members
+	case privacy != nil:
+		asked = <-session
+		if asked == undecided || asked == members && isAgain {
+			if privacy.MembersHave(ctx, c) {
+				asked = members
+			} else if ctx.Err() == nil {
+				asked = everybody
+			}
+		}
+		session <- asked
+	}
+
+	if asked == everybody {
 		s.cids.Add(pinset.V1(c), struct{}{})
+	} else {
+		s.cids.Remove(pinset.V1(c))
 	}
 }
 

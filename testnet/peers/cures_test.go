@@ -142,7 +142,7 @@ func TestAlarmEndsWhenTheVersionsAreMerged(t *testing.T) {
 		alice.Daemon.Network().Cut(bob.ID(t))
 		bob.Daemon.Network().Cut(alice.ID(t))
 		daemontest.Must(alice.AddToFolder(t.Context(), api.FolderChange{CID: album}, daemontest.NamedFiles("b")))
-		daemontest.Must(restclient.Call(t.Context(), bob, folders.RemoveFromFolder, api.FolderChange{CID: album, Path: "a"}))
+		daemontest.Must(restclient.Call(t.Context(), bob, folders.RemoveFromFolder, folders.RemoveQuery{CID: album, Path: "a"}))
 		alice.Daemon.Network().Heal()
 		bob.Daemon.Network().Heal()
 		alarm := healthtest.Await(t, "version-conflict", healthOf(t, alice.Client))

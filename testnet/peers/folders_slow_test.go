@@ -44,7 +44,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		second := addTo(t, other, first, "d", "c.jpg")
 		awaitCopy(t, other, second) // the only copy so far
 		awaitCopy(t, holder, second)
-		third, err := restclient.Call(t.Context(), holder, folders.RemoveFromFolder, api.FolderChange{CID: first, Path: "d/b.jpg"})
+		third, err := restclient.Call(t.Context(), holder, folders.RemoveFromFolder, folders.RemoveQuery{CID: first, Path: "d/b.jpg"})
 		if err != nil {
 			t.Fatal(err)
 		}

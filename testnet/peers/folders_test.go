@@ -115,7 +115,7 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		b.Daemon.Network().Cut(a.ID(t))
 		addTo(t, a, common, "", "5.jpg")
 		time.Sleep(time.Minute)
-		if _, err := restclient.Call(t.Context(), b, folders.RemoveFromFolder, api.FolderChange{CID: common, Path: "1.jpg"}); err != nil {
+		if _, err := restclient.Call(t.Context(), b, folders.RemoveFromFolder, folders.RemoveQuery{CID: common, Path: "1.jpg"}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -178,7 +178,7 @@ func TestOnlyConcurrentAdditionsAreMergedWithoutACommand(t *testing.T) {
 	}
 	removes := func(path string) change {
 		return func(t *testing.T, p *daemontest.Peer, k cid.Cid) {
-			daemontest.Must(restclient.Call(t.Context(), p, folders.RemoveFromFolder, api.FolderChange{CID: k, Path: path}))
+			daemontest.Must(restclient.Call(t.Context(), p, folders.RemoveFromFolder, folders.RemoveQuery{CID: k, Path: path}))
 		}
 	}
 	addsOtherB := func(t *testing.T, p *daemontest.Peer, k cid.Cid) {
@@ -273,7 +273,7 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 
 		second := addTo(t, a, first, "", "2.jpg")
 		change(second, time.Now().Add(time.Hour), 1)
-		daemontest.Must(restclient.Call(ctx, a, folders.RemoveFromFolder, api.FolderChange{CID: second, Path: "2.jpg"}))
+		daemontest.Must(restclient.Call(ctx, a, folders.RemoveFromFolder, folders.RemoveQuery{CID: second, Path: "2.jpg"}))
 		expectFirst("a removal", 2, 1)
 
 		third := addTo(t, a, first, "", "3.jpg")
@@ -333,7 +333,7 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, daemontest.NamedFiles("3.jpg"))
 		daemontest.NoError(t, err)
 		expect(root, "", "Photos", 1)
-		made, err := restclient.Call(ctx, a, folders.RemoveFromFolder, api.FolderChange{CID: root, Path: "1.jpg"})
+		made, err := restclient.Call(ctx, a, folders.RemoveFromFolder, folders.RemoveQuery{CID: root, Path: "1.jpg"})
 		daemontest.NoError(t, err)
 		expect(twin, made.Owner, "Photos", 2)
 		expect(twin, "", "Twin", 1)
@@ -364,7 +364,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 			k    cid.Cid
 			says string
 		}{{small, root, "must fetch all of it"}, {a, foreign, "belongs to another program"}} {
-			if _, err := restclient.Call(t.Context(), row.p, folders.RemoveFromFolder, api.FolderChange{CID: row.k, Path: "1.jpg"}); err == nil || !strings.Contains(err.Error(), row.says) {
+			if _, err := restclient.Call(t.Context(), row.p, folders.RemoveFromFolder, folders.RemoveQuery{CID: row.k, Path: "1.jpg"}); err == nil || !strings.Contains(err.Error(), row.says) {
 				t.Errorf("%v, want %q", err, row.says)
 			}
 		}

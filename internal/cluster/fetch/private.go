@@ -12,8 +12,9 @@ import (
 )
 
 // Whoever is asked for a block learns its CID. So unless the cluster is public, the embedded node asks
-// only members for private data: a CID of which a pin was uploaded, and all that belongs to it. A CID
-// that an import has found in a public list is no secret, and so is not private.
+// only members for private data: a CID of which a pin or a removed pin was uploaded, and all that belongs to it. A CID
+// that an import has found in a public list is no secret, and so is not private. Nothing lists the files inside
+// the items, so for any other CID the node asks the members first.
 
 const (
 	// maxReached is how many links of private blocks a peer remembers. They are for requests that do
@@ -52,6 +53,7 @@ func (ft *Fetcher) isPrivate(ctx context.Context, k cid.Cid, known []pinset.Pin,
 	}
 
 	isPrivate := slices.ContainsFunc(pins, func(p pinset.Pin) bool { return ft.isPrivatePin(ctx, p, steps) })
+	isPrivate = isPrivate || ft.wasUploaded != nil && ft.wasUploaded(ctx, k)
 	if root, ok := ft.reached.Get(pinset.V1(k)); ok && !isPrivate {
 		isPrivate = ft.isPrivate(ctx, root, nil, steps-1)
 	}
@@ -77,6 +79,19 @@ func (ft *Fetcher) isPrivatePin(ctx context.Context, p pinset.Pin, steps int) bo
 	address, _ := pinset.ParseExactAddress(p.Address)
 	folder, _ := cid.Decode(p.Linked)
 	return isPrivate(address.Root) || isPrivate(folder)
+}
+
+// MembersHave reports whether a connected member has a block that strangers may never have heard of. It
+// connects this peer's IPFS node to theirs.
+func (ft *Fetcher) MembersHave(ctx context.Context, block cid.Cid) bool {
+	if policy := ft.members.Authority().Policy(); policy.Public || policy.Isolated {
+		return false
+	}
+	having := ft.down.WhoHas(ctx, block, ft.members.IDs())
+	if len(having) > 0 {
+		ft.ConnectMember(ctx, having[0])
+	}
+	return len(having) > 0
 }
 
 // NoteRead remembers the links of a block, if that is private.

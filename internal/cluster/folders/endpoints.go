@@ -18,8 +18,8 @@ var (
 		Doc: "List the files of a version that changed while they were read, each with the last version in which it was steady."}
 	ReportChanged = api.Endpoint[ChangedReport, api.None]{Method: "POST", Path: "/versions/{cid}/changed", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Record that files changed while the client read them for this version."}
-	RemoveFromFolder = api.Endpoint[api.FolderChange, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
-		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version."}
+	RemoveFromFolder = api.Endpoint[RemoveQuery, api.NewVersion]{Method: "DELETE", Path: "/folders/{cid}", Scope: pinset.ScopePin, ForOwners: true,
+		Doc: "Make a new version of an item without one file or folder. The error is 409 if that entry is another one in the newest version, or if a share link would go on showing it."}
 	MakeFolder = api.Endpoint[NewFolderQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/new", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Make a new version of an item with an empty folder. The error is 409 if the name is taken."}
 	MoveInFolder = api.Endpoint[MoveQuery, api.NewVersion]{Method: "POST", Path: "/folders/{cid}/move", Scope: pinset.ScopePin, ForOwners: true,
@@ -43,6 +43,15 @@ type FolderQuery struct {
 	SearchTime time.Duration `query:"search-time"`      // time after which the search ends; 5s by default
 }
 
+// RemoveQuery contains the parameters of RemoveFromFolder.
+type RemoveQuery struct {
+	CID    cid.Cid `path:"cid"`      // the version of the item that the client has seen
+	Path   string  `query:"path"`    // path inside the item, such as 2019/beach.jpg
+	Owner  string  `query:"owner"`   // owner of the pin, if several items have this CID
+	Links  string  `query:"links"`   // end or keep the share links that would go on showing it; needed if there are some
+	DryRun bool    `query:"dry-run"` // only check the share links
+}
+
 // NewFolderQuery contains the parameters of MakeFolder.
 type NewFolderQuery struct {
 	CID   cid.Cid `path:"cid"`    // CID of any version of the item
@@ -58,6 +67,8 @@ type MoveQuery struct {
 	Into  *string `query:"into"`  // path of the folder that it moves to, empty for the top of the item; by default, it stays in its folder
 	Name  *string `query:"name"`  // its new name; by default, it keeps its name
 	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
+
+	DryRun bool `query:"dry-run"` // only name the share links that would no longer open
 }
 
 // RestoreQuery contains the parameters of RestoreVersion.
@@ -93,8 +104,8 @@ func (f *Folders) Routes() []api.Route {
 		api.Handle(ReportChanged, func(ctx context.Context, r ChangedReport) (api.None, error) {
 			return api.None{}, f.ReportChanged(ctx, api.CallerOf(ctx), r)
 		}),
-		api.Handle(RemoveFromFolder, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
-			return f.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
+		api.Handle(RemoveFromFolder, func(ctx context.Context, q RemoveQuery) (api.NewVersion, error) {
+			return f.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)
 		}),
 		api.Handle(MakeFolder, func(ctx context.Context, q NewFolderQuery) (api.NewVersion, error) {
 			return f.MakeFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)

@@ -38,6 +38,7 @@ type Folders struct {
 	cluster *cluster.Cluster
 	members *members.Members
 	browser *unixfs.Browser
+	links   Links // can be nil
 
 	searched cache.LRU[searched, []Trace]
 	contents cache.LRU[string, pinset.Content] // by unixfs.ContentOf
@@ -128,22 +129,37 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 
 // RemoveFromFolder makes a new version without one file or folder, as AddToFolder does. The error
 // is KindConflict if the entry differs between the given version and the newest one.
-func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, at api.FolderChange) (api.NewVersion, error) {
-	path, err := PathToChange(at.Path)
-	if err != nil {
+func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, q RemoveQuery) (_ api.NewVersion, err error) {
+	switch q.Path, err = PathToChange(q.Path); {
+	case err != nil:
 		return api.NewVersion{}, err
-	}
-	if path == "" {
-		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(at.CID))
+	case q.Path == "":
+		return api.NewVersion{}, pinset.Invalid("path: missing").WithHint("to remove the whole item: %s", pinset.DoPinRm.With(q.CID))
+	case q.Links != "" && q.Links != EndLinks && q.Links != KeepLinks:
+		return api.NewVersion{}, pinset.Invalid("links is %q: want end or keep", q.Links)
 	}
 
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
-		seen, err := f.entryOf(ctx, at.CID, path)
-		if err != nil {
+	remove := func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+		var ends []pinset.Op
+		seen, err := f.entryOf(ctx, q.CID, q.Path)
+		if err == nil {
+			ends, err = f.linksToEnd(ctx, by, item, q, seen.CID)
+		}
+		if err != nil || q.DryRun { // the entry can be in a conflict, which only the real run merges
 			return cid.Undef, err
 		}
-		return e.Remove(ctx, item.Newest().CID, path, seen.CID)
-	})
+		root, err := e.Remove(ctx, item.Newest().CID, q.Path, seen.CID)
+
+		// The links end first. After a crash, the command can be repeated only while the entry is there.
+		if err == nil && len(ends) > 0 {
+			_, err = f.cfg.State.Commit(ctx, ends...)
+		}
+		return root, err
+	}
+	if q.DryRun {
+		return f.dryRun(ctx, by, q.CID, remove)
+	}
+	return f.changeFolder(ctx, by, q.CID, remove)
 }
 
 // RestoreFile makes a new version from the newest one and one file or folder of an older version.

@@ -34,13 +34,24 @@ func (f *Folders) MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) 
 	if err != nil {
 		return api.NewVersion{}, err
 	}
-	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+
+	change := f.changeFolder
+	if q.DryRun {
+		change = f.dryRun
+	}
+	var broken []string
+	made, err := change(ctx, by, q.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		seen, err := f.entryOf(ctx, q.CID, from)
-		if err != nil {
+		if err == nil && from != to {
+			broken, err = f.linksBrokenBy(ctx, by, item, from)
+		}
+		if err != nil || q.DryRun {
 			return cid.Undef, err
 		}
 		return e.Move(ctx, item.Newest().CID, from, to, seen)
 	})
+	made.BrokenLinks = broken
+	return made, err
 }
 
 // paths returns the path of the entry before and after the move.

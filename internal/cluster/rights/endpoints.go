@@ -43,6 +43,7 @@ type InviteOptions struct {
 	ExpireIn time.Duration `query:"expire-in" default:"168h" zero:"true"` // how long the invite works, such as 720h, or 0s for ever
 	Role     string        `query:"role"`                                 // writer, keeper or observer; by default, the policy decides
 	Note     string        `query:"note"`                                 // what the invite is for; all members can read this
+	Kubo     bool          `query:"kubo"`                                 // let those who join use Kubo or a link, although only members can read so far; only for an admin
 }
 
 // ByInvite is the parameter of CloseInvite.

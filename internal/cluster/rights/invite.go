@@ -13,6 +13,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// KuboOpens says what InviteOptions.Kubo does to a cluster that only members can read.
+const KuboOpens = "Kubo gives the files to anybody who knows their CIDs."
+
 // Inviter creates, lists and closes invites.
 type Inviter struct {
 	thisPeer
@@ -57,6 +60,16 @@ func (iv *Inviter) inviteAs(ctx context.Context, key identity.Key, replaces peer
 		return pinset.Invite{}, err
 	}
 
+	a := iv.state.Authority()
+	membersOnly := a.Readers().MembersOnly()
+	switch {
+	case o.Kubo && a.Policy().Isolated:
+		return pinset.Invite{}, pinset.Isolated("let a member use Kubo")
+	case o.Kubo && membersOnly && !a.IsAdmin(iv.self):
+		return pinset.Invite{}, pinset.Forbidden("only members can read this cluster, and only an admin can let somebody use Kubo").
+			WithHint("ask an admin to run: %s", pinset.DoInvite.With("--kubo").Elsewhere())
+	}
+
 	peers, out := iv.members.ReachablePeers(iv.network.InviteAddrs(ctx))
 	if len(peers) == 0 {
 		return out, members.NoAddressError()
@@ -67,8 +80,10 @@ func (iv *Inviter) inviteAs(ctx context.Context, key identity.Key, replaces peer
 		return pinset.Invite{}, err
 	}
 	invite.Replaces = replaces
-	invite.MembersOnly = iv.state.Authority().Readers().MembersOnly()
-	invite.StrangersRead = !invite.MembersOnly
+	invite.MembersOnly = membersOnly
+	invite.StrangersRead = !membersOnly
+	invite.NoKubo = membersOnly && !o.Kubo && !a.Policy().Isolated // an isolated cluster ignores the setting
+	invite.AllowsKubo = o.Kubo && a.IsAdmin(iv.self)
 	if out.Text = invite.String(); out.Text == "" {
 		return pinset.Invite{}, pinset.Errorf(pinset.KindInternal, "invite: the addresses of the members are too long; shorten network.announce in the configuration")
 	}

@@ -120,6 +120,7 @@ func (ps *preapprovals) replace(ctx context.Context, old preapproval, by ...prea
 type ReplacementInvite struct {
 	ID       peer.ID       `path:"id"`                                    // peer ID of a current or former member
 	ExpireIn time.Duration `query:"expire-in" default:"168h" zero:"true"` // how long the invite works, such as 720h, or 0s for ever
+	Kubo     bool          `query:"kubo"`                                 // as for POST /cluster/invite
 }
 
 func (r *Replacer) planInvite(ctx context.Context, a *identity.Authority, old peer.ID) (ReplacementPlan, error) {
@@ -192,6 +193,7 @@ func (r *Replacer) InviteReplacement(ctx context.Context, q ReplacementInvite) (
 	seen := max(r.clock.Now().UnixMilli(), r.members.LastSeen(q.ID).UnixMilli()) // its clock may have been ahead
 	o := termsFor(a, q.ID)
 	o.ExpireIn = q.ExpireIn
+	o.Kubo = q.Kubo
 	invite, err := r.inviter.inviteAs(ctx, key, q.ID, o, true)
 	if err != nil {
 		return pinset.Invite{}, err

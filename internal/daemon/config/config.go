@@ -122,7 +122,8 @@ type Config struct {
 	}
 
 	Share struct {
-		Listen string `key:"share.listen" doc:"second address of the gateway, at which all readers are strangers, and which the router is asked to forward; 'pinfold share open' sets it, and 'pinfold share close' empties it"`
+		Listen string `key:"share.listen" doc:"second address of the gateway, at which all readers are strangers. The first share link sets it to 127.0.0.1, 'pinfold share open' to all networks, and 'pinfold share close' empties it"`
+		Closed bool   `key:"share.closed" doc:"whether share.listen stays empty when a share link is made; 'pinfold share close' sets it"`
 	}
 
 	State struct {

@@ -45,7 +45,7 @@ func (d Dir) Discard() {
 func (d Dir) blocksFolder() string { return "pinfold-more-" + filepath.Base(string(d)) }
 
 // notInherited lists the settings that a further peer does not take from the first one.
-var notInherited = []string{"api.anonymous", "api.url", "gateway.url", "give", "secret", "key_seed", "peers", "ipfs.dedicated", "ipfs.path", "metrics.listen", "pinning.listen", "network.announce", "node.listen", "node.announce", "node.private_kubo", "proxy.socket", "proxy.origins", "traffic.paused_until"}
+var notInherited = []string{"api.anonymous", "api.url", "gateway.url", "give", "secret", "key_seed", "peers", "ipfs.dedicated", "ipfs.path", "metrics.listen", "pinning.listen", "network.announce", "node.listen", "node.announce", "node.private_kubo", "proxy.socket", "proxy.origins", "share.closed", "traffic.paused_until"}
 
 // Inherit returns the configuration of the further peer in d: that of the first peer, with
 // ports and a place for blocks of its own. The flags are those that the caller will apply.

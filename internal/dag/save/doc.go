@@ -8,6 +8,7 @@
 //     link is followed.
 //   - A file gets its name only when it is complete. An existing file counts as saved only if its
 //     content is right (but see Options.OnlyLacking), and is replaced only on request.
+//   - What exists is opened to nobody, unless it is replaced on request; see attributes.go.
 //   - What cannot be saved is listed in the Result, and does not stop the rest. The same call
 //     continues where an earlier one has stopped.
 //   - What cannot fit on the disk is not begun; see room.go.

@@ -27,6 +27,10 @@ func (s *saver) saveFile(e *entry) error {
 		e.Size = uint64(old.Size()) // the right size is not known, so compare the content
 	}
 
+	if old != nil && folder.ModeOf(old).IsRegular() {
+		s.keep(e, old, s.Overwrite)
+	}
+
 	isRight, err := s.isSaved(*e, name, old)
 	if err != nil {
 		return err
@@ -73,6 +77,9 @@ func (s *saver) isSaved(e entry, name string, old fs.FileInfo) (bool, error) {
 func (s *saver) matches(f *os.File, e entry) (bool, error) {
 	if id, err := cid.Decode(e.CID); err == nil && !e.hasContent() {
 		stored := pinset.Link{CID: id, Size: e.Size, Mode: fs.FileMode(e.Mode), ModTime: e.ModTime}
+		if e.InPin {
+			stored = pinset.Link{CID: id, Size: e.Size}
+		}
 		if unixfs.Matches(s.ctx, f, stored) {
 			return true, nil
 		}

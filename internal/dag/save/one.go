@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/spelling"
@@ -97,15 +98,19 @@ func realPath(path string) (string, error) {
 }
 
 // saveTop saves the directory that the user has asked for. The record stays in it until it is
-// complete. A directory that had other files before keeps its own permissions.
+// complete. A directory that had other files before keeps its own time.
 func (s *saver) saveTop(e entry, record string) error {
-	dir, err := s.openDir(&e)
+	_, err := e.dir.Lstat(filepath.Join(e.name, record))
+	s.ownsTarget = err == nil
+	dir, err := s.openDir(&e, false)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
 
 	if len(dir.before) > 0 && !dir.before[record] {
+		e.ModTime = time.Time{}
+		defer s.restoreAttributes(e)
 		return s.saveEntries(e, dir)
 	}
 

@@ -10,7 +10,6 @@ import (
 	"iter"
 	"math"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -103,8 +102,11 @@ type entry struct {
 	dir  *targetDir
 	name string // name in dir
 
-	repeats *repeats    // of the topmost directory that has a CID; nil above that
-	mask    fs.FileMode // permissions that it does not get
+	repeats *repeats // of the topmost directory that has a CID; nil above that
+
+	mask      fs.FileMode  // permissions that it does not get
+	maskBelow fs.FileMode  // further ones that its entries do not get
+	kept      *fs.FileMode // replaces the stored permissions if the entry has existed; see saver.keep
 
 	only      []entry // if not nil, only these entries of the directory are saved
 	isSkipped bool
@@ -245,58 +247,6 @@ func (s *saver) save(e entry) {
 	s.fail(e, err)
 }
 
-// perm returns the permissions of an entry. It leaves out other bits, such as set-user-ID.
-func (e entry) perm(usual fs.FileMode) fs.FileMode {
-	return cmp.Or(fs.FileMode(e.Mode).Perm()&^e.mask, usual)
-}
-
-// maskFor returns the permissions that data does not get. What a member has added from files gets exactly what was stored.
-func maskFor(isForeign bool) fs.FileMode {
-	if isForeign {
-		return umask()
-	}
-	return 0
-}
-
-// restoreAttributes gives a file or directory its stored permissions and time. Many disks cannot
-// hold them, and some do not even return an error, so it looks at the result.
-func (s *saver) restoreAttributes(e entry) {
-	perm := e.perm(0)
-	if perm == 0 && e.ModTime.IsZero() {
-		return
-	}
-	switch {
-	case e.ModTime.IsZero():
-	case time.Unix(0, e.ModTime.UnixNano()).Equal(e.ModTime):
-		_ = e.dir.Chtimes(e.name, e.ModTime, e.ModTime)
-	default: // package os counts nanoseconds in 64 bits, which reach from 1678 to 2262
-		_ = setLinkTime(e.dir.Root, e.name, e.ModTime)
-	}
-
-	st, err := e.dir.Lstat(e.name)
-	if err == nil && perm != 0 && st.Mode().Perm() != perm {
-		inherited := fs.FileMode(0)
-		if e.Dir {
-			inherited = st.Mode() & fs.ModeSetgid
-		}
-		_ = e.dir.Chmod(e.name, perm|inherited)
-		st, err = e.dir.Lstat(e.name)
-	}
-	if err != nil || !e.hasAttributes(st) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.Inexact++
-	}
-}
-
-func (e entry) hasAttributes(st fs.FileInfo) bool {
-	const coarsest = 2 * time.Second // FAT has no finer times
-	if !e.ModTime.IsZero() && st.ModTime().Sub(e.ModTime).Abs() > coarsest {
-		return false
-	}
-	return runtime.GOOS == "windows" || e.perm(st.Mode().Perm()) == st.Mode().Perm()
-}
-
 func (s *saver) saveLink(e *entry) error {
 	target := string(e.Target)
 	name, st := e.claim()
@@ -366,7 +316,7 @@ func (s *saver) checkReplace(e entry, old fs.FileInfo) error {
 
 // openDir opens the directory of an entry, and creates it if necessary. A symbolic link does not
 // count as a directory.
-func (s *saver) openDir(e *entry) (*targetDir, error) {
+func (s *saver) openDir(e *entry, isReplaced bool) (*targetDir, error) {
 	name, st := e.claim()
 	var err error
 	switch {
@@ -374,27 +324,30 @@ func (s *saver) openDir(e *entry) (*targetDir, error) {
 		if err = e.repeats.admit(*e); err == nil {
 			name, err = e.dir.create(e.name, func(name string) error { return e.dir.Mkdir(name, e.perm(0o755)|0o700) })
 		}
+		if err == nil && e.perm(0)&umask() != 0 { // a later run could not give it these permissions
+			st, err = e.dir.Lstat(name)
+		}
 	case !st.IsDir():
 		err = errOtherKind
 	case e.only != nil: // the directory stays as it is
 		e.Mode = 0
 		e.ModTime = time.Time{}
-	case e.Mode != 0 && st.Mode()&0o700 != 0o700:
-		_ = e.dir.Chmod(name, st.Mode()|0o700) // if this fails, the directory may still have all files
+	case e.Mode != 0:
+		s.keep(e, st, isReplaced)
 	}
-
 	if err != nil {
 		return nil, err
 	}
-	if s.OnlyLacking && st != nil {
-		e.Mode = uint32(st.Mode().Perm())
-	}
+
 	s.setName(e, name)
+	if st != nil && e.Mode != 0 {
+		s.prepareDir(e, st)
+	}
 	return newTargetDir(e.dir.OpenRoot(name))
 }
 
 func (s *saver) saveDir(e *entry) error {
-	dir, err := s.openDir(e)
+	dir, err := s.openDir(e, s.Overwrite)
 	if err != nil {
 		return err
 	}
@@ -448,7 +401,7 @@ func (s *saver) saveEntries(e entry, dir *targetDir) (err error) {
 		}
 		child.dir = dir
 		child.repeats = e.repeats
-		child.mask = e.mask
+		child.mask = e.mask | e.maskBelow
 		switch {
 		case !isFileName(child.name):
 			s.fail(child, errors.New("this is not a valid file name"))

@@ -51,6 +51,8 @@ type PageQuery struct {
 	Offset, Limit int    // Limit must be positive
 	At            string // if there is an entry with this name, its page replaces Offset
 
+	Skip func(name string) bool // reports whether an entry is left out; can be nil
+
 	// Search selects the entries at any depth whose names contain all of its words. The results
 	// have their path below the folder as their name. The search ends after SearchTime.
 	Search     string
@@ -81,6 +83,10 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 	}
 	if strings.TrimSpace(q.Search) != "" {
 		links, p.Incomplete = b.search(ctx, dag, dir, q)
+	}
+
+	if q.Skip != nil {
+		links = slices.DeleteFunc(slices.Clone(links), func(l *ipld.Link) bool { return q.Skip(l.Name) })
 	}
 
 	p.Offset = min(q.Offset, len(links))

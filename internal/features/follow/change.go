@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/shell"
@@ -35,7 +37,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 
 	known := f.local.get(s.name)
 	next, _, err := s.withKnownOptions(ctx, r) // prepare reports the error
-	if err == nil && !r.Once && known.Path == s.at.Path && !known.readsLike(next.at) {
+	if err == nil && !r.Once && known.Path == s.at.Path && (!known.readsLike(next.at) || r.NoSecrets && slices.Contains(slices.Collect(maps.Values(known.Private)), true)) {
 		s.interrupt("the folder was added again with other options")
 	}
 	unlock, err := s.lock(ctx)
@@ -111,13 +113,18 @@ func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added S
 	if s, added.Earlier, err = s.goOn(ctx, r); err != nil {
 		return s, added, err
 	}
+	if added.Earlier == nil && !r.NewVersion {
+		if err := s.checkContinues(ctx); err != nil {
+			return s, added, err
+		}
+	}
 	if s.def.kind() == KindFolder {
 		if s, err = s.withAddedItem(ctx); err != nil {
 			return s, added, err
 		}
 	}
 	if added.Earlier == nil { // the user has chosen on that computer
-		if err := s.checkHidden(ctx); err != nil {
+		if s, err = s.settleHidden(ctx, r); err != nil {
 			return s, added, err
 		}
 	}
@@ -228,6 +235,9 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 	}
 
 	at.FolderOptions = r.Folder
+	if r.NoSecrets && at.Kind == KindFolder {
+		at.Hidden, at.KeepHidden = nil, true
+	}
 	at.NoSecrets = at.Kind == KindFolder
 	at.RawContent = at.Kind == KindFolder && !r.Folder.LikeIPFS
 	def.Format = at.format()

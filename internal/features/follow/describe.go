@@ -386,8 +386,12 @@ func (s source) omitted() []folder.Omission {
 }
 
 // leftOut returns a note for each kind of entry that a folder's rules leave out, unless the user
-// has asked for that.
+// has asked for that. It also names the private entries that the folder takes unasked.
 func (s source) leftOut() (out []health.Finding) {
+	if paths := s.observed().unasked; len(paths) > 0 && s.isWatchedHere() {
+		args := health.Args{"source": s.name, "files": cmp.Or(strings.TrimPrefix(listFiles(paths), `""`), "the whole folder"), "folder": s.at.Path}
+		out = append(out, kindTakesSecrets.Found(args).About(s.name))
+	}
 	for _, o := range s.omitted() {
 		if kind := kindsOmitted[o.Reason]; kind != nil {
 			out = append(out, kind.Found(health.Args{"source": s.name}).About(s.name).Because(o.Text).WithCure(o.Todo))

@@ -44,6 +44,10 @@ type SourceRequest struct {
 	Unignore    []string `json:"unignore,omitempty"`     // patterns to remove from folder.ignore
 	UnignoreAll bool     `json:"unignore_all,omitempty"` // remove all earlier patterns, also those of an earlier computer
 
+	NoSecrets  bool  `json:"no_secrets,omitempty"`  // take hidden files without a question, but no secrets, also if earlier versions have some
+	Secrets    *bool `json:"secrets,omitempty"`     // the answer to a refusal with the cause secrets: whether the folder takes those that are new
+	NewVersion bool  `json:"new_version,omitempty"` // the yes to a refusal with the cause other-folder
+
 	From cid.Cid `json:"from,omitzero"` // for a folder of an earlier computer: the version to bring back, instead of the newest
 }
 

@@ -29,7 +29,7 @@ import (
 // FolderOptions say how a folder is read. They mean the same as the options of `pinfold add`, and
 // the last two as those of restic.
 type FolderOptions struct {
-	Hidden      *bool    `json:"hidden,omitempty"`               // true for all names that begin with a dot, false for none; by default, all but known secrets
+	Hidden      *bool    `json:"hidden,omitempty"`               // true for all names that begin with a dot, false for none; by default, all but secrets
 	Dereference *bool    `json:"dereference_symlinks,omitempty"` // store the data behind symbolic links
 	Ignore      []string `json:"ignore,omitempty"`               // what to leave out, with the syntax of .gitignore; a request adds to the patterns
 	NoMtime     *bool    `json:"no_mtime,omitempty"`             // do not store when entries were last changed
@@ -179,13 +179,10 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	}
 
 	p.tree, err = s.list(ctx, withdrawn)
-	if err == nil && s.mustAskAboutHidden() && s.strangersRead() && p.tree.HasHidden() {
-		// Nobody watches a pass. So strangers get no hidden file of a folder that has had none so far.
-		if last, _ := p.lastVersion(ctx); !p.tree.SharesHiddenWith(last) {
-			p.tree.DropHidden()
-		}
-	}
 	if err == nil {
+		if err := p.dropUnseen(ctx); err != nil {
+			return nil, err
+		}
 		err = p.tree.Err()
 	}
 
@@ -220,35 +217,6 @@ func (s source) baseVersion(ctx context.Context, versions []pinset.Pin) (cid.Cid
 	}
 	_, added, err := s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
 	return added.CID, err
-}
-
-func (s source) strangersRead() bool { return s.cfg.StrangersRead != nil && s.cfg.StrangersRead() }
-
-// mustAskAboutHidden reports whether the source takes hidden files although nobody has said so.
-func (s source) mustAskAboutHidden() bool {
-	return s.at.hidden() == folder.NoSecrets && !s.at.KeepHidden
-}
-
-// checkHidden is folder.Tree.CheckHidden for a folder that is not followed yet.
-func (s source) checkHidden(ctx context.Context) error {
-	if known := s.local.get(s.name); !s.mustAskAboutHidden() || known.Kind != "" && !known.Unpinned.Defined() {
-		return nil
-	}
-	versions, err := s.pins(ctx)
-	if err != nil {
-		return err
-	}
-
-	p := &folderPass{source: s}
-	if p.base, err = s.baseVersion(ctx, versions); err != nil || !p.base.Defined() && !s.strangersRead() {
-		return err
-	}
-	tree, err := s.list(ctx, nil)
-	if err != nil {
-		return ctx.Err() // the pass explains any other error
-	}
-	last, _ := p.lastVersion(ctx)
-	return tree.CheckHidden(s.strangersRead(), last)
 }
 
 func (p *folderPass) emptyError() error {

@@ -101,6 +101,8 @@ type Config struct {
 	Removed func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error]
 	// EndStaleLinks ends the share links that an earlier item with the same key has left; see package gateway.
 	EndStaleLinks func(ctx context.Context, key pinset.ItemKey) error
+	// HasLatestLink reports whether a share link shows each new version of an item. It may be nil.
+	HasLatestLink func(ctx context.Context, key pinset.ItemKey) (bool, error)
 
 	// Predecessors returns the earlier computers of this peer's user; see rights.NewComputers.Predecessors.
 	Predecessors func() ([]peer.ID, error)
@@ -218,6 +220,7 @@ type observation struct {
 	own     map[cid.Cid]Extent // results of ownData for the versions in surplus; the map never changes
 
 	omitted []folder.Omission // see Source.Omitted
+	unasked []string          // private entries that are taken although the user has not chosen them
 
 	readsAll string // see Source.ReadsAll
 }

@@ -1,10 +1,13 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
+
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/pinset"
@@ -26,6 +29,9 @@ type PatternChange struct {
 	UnignoreAll bool     `json:"unignore_all,omitempty"`
 
 	Name string `json:"name,omitempty"` // of the item to which the folder is added
+
+	Continues api.VersionRef `json:"continues,omitzero"` // a version of that item, if it was added from another path, whose patterns the folder then gets
+	DryRun    bool           `json:"dry_run,omitempty"`  // remember nothing
 }
 
 // over returns the changed patterns. Their order matters, so one that is given again moves to the end.
@@ -53,17 +59,52 @@ func (f *Follower) PatternRoute() api.Route {
 			return nil, pinset.Forbidden("only the commands on this computer may use its folders' patterns")
 		}
 
-		if err := f.adoptPatterns(ctx, in.Value.Name, in.Value.Path); err != nil {
-			return nil, err
-		}
-
-		old := f.patternsOf(in.Value.Path)
-		if err := in.Value.check(old); err != nil {
-			return nil, err
-		}
-		patterns := in.Value.over(old)
-		return patterns, f.rememberPatterns(in.Value.Path, patterns)
+		return f.changePatterns(ctx, in.Value)
 	})
+}
+
+func (f *Follower) changePatterns(ctx context.Context, c PatternChange) ([]string, error) {
+	old, item, err := f.patternsFor(ctx, c)
+	if err := cmp.Or(err, c.check(old)); err != nil {
+		return nil, err
+	}
+	patterns := c.over(old)
+	if c.DryRun {
+		return patterns, nil
+	}
+	if err := f.rememberPatterns(c.Path, patterns); err != nil {
+		return nil, err
+	}
+
+	at := f.former.get(pathKey(c.Path))
+	if len(patterns) == 0 || item == 0 || item == at.Item {
+		return patterns, nil
+	}
+	at.Item = item
+	return patterns, f.former.set(pathKey(c.Path), at)
+}
+
+// patternsFor returns the patterns of a folder before a change, and the item that was added from it, or 0.
+func (f *Follower) patternsFor(ctx context.Context, c PatternChange) (patterns []string, item pinset.ItemID, err error) {
+	_, added, err := f.cfg.Pins.AddedFrom(ctx, c.Name, c.Path)
+	if err != nil {
+		return nil, 0, err
+	}
+	if added.CID.Defined() {
+		err := f.adoptPatterns(added.ID(), c.Path)
+		return f.patternsOf(c.Path), added.ID(), err
+	}
+
+	var continues pinset.Pin
+	if k, noCID := cid.Decode(c.Continues.CID); noCID == nil {
+		if continues, err = f.cfg.State.Pin(ctx, k, c.Continues.Owner); err != nil {
+			return nil, 0, err
+		}
+	} else if f.former.get(pathKey(c.Path)).Kind != "" { // the user has chosen for this path
+		return f.patternsOf(c.Path), 0, nil
+	}
+	patterns, err = f.inheritedPatterns(ctx, c.Name, c.Path, continues)
+	return PatternChange{Ignore: f.patternsOf(c.Path)}.over(patterns), 0, err
 }
 
 // pathKey is the key of a folder in the file "former". No source can have such a name.
@@ -76,13 +117,9 @@ func pathKey(path string) string {
 
 func itemKey(id pinset.ItemID) string { return fmt.Sprint("\t\t", id) }
 
-// adoptPatterns gives a folder the patterns that wait for the item that was added from it under a name.
-func (f *Follower) adoptPatterns(ctx context.Context, name, path string) error {
-	_, added, err := f.cfg.Pins.AddedFrom(ctx, name, path)
-	if err != nil || !added.CID.Defined() {
-		return err
-	}
-	waiting := PatternChange{Ignore: f.former.get(itemKey(added.ID())).Ignore}
+// adoptPatterns gives a folder the patterns that wait for the item that was added from it.
+func (f *Follower) adoptPatterns(item pinset.ItemID, path string) error {
+	waiting := PatternChange{Ignore: f.former.get(itemKey(item)).Ignore}
 	if len(waiting.Ignore) == 0 {
 		return nil
 	}
@@ -90,7 +127,7 @@ func (f *Follower) adoptPatterns(ctx context.Context, name, path string) error {
 	if err := f.rememberPatterns(path, waiting.over(f.patternsOf(path))); err != nil {
 		return err
 	}
-	return f.former.forget(itemKey(added.ID()))
+	return f.former.forget(itemKey(item))
 }
 
 func (f *Follower) patternsOf(path string) (patterns []string) {

@@ -75,7 +75,7 @@ func (p *folderPass) setMode(f *indexedFile, mode fs.FileMode, oldRoot func() (i
 	if err != nil {
 		return nil, err
 	}
-	if root, err = unixfs.WithMode(root, mode); err != nil {
+	if root, err = unixfs.WithMode(root, folder.StoredMode(mode)); err != nil {
 		return nil, err
 	}
 

@@ -29,6 +29,8 @@ type location struct {
 	NoSecrets  bool `json:"no_secrets,omitempty"`  // whether a missing Hidden means folder.NoSecrets, and not folder.NoHidden
 	RawContent bool `json:"raw_content,omitempty"` // see pinset.Layout
 
+	Private map[string]bool `json:"private,omitempty"` // the user's choice for results of folder.Tree.Private; true to take one
+
 	// The user's options; see Definition. A writer who changes the replicated ones could otherwise
 	// make this peer read the source all the time, or let its versions expire.
 	Keep    uint32            `json:"keep,omitempty"`
@@ -41,7 +43,7 @@ type location struct {
 
 	From         string              `json:"from,omitempty"`  // stands for the folder in pinset.Notes.From
 	PlacementKey pinset.PlacementKey `json:"place,omitempty"` // of the versions, if it is not the usual one
-	Item         pinset.ItemID       `json:"item,omitempty"`  // that `pinfold add` had made of the folder before
+	Item         pinset.ItemID       `json:"item,omitempty"`  // that `pinfold add` has made of the folder
 
 	Fetched  fetched `json:"fetched,omitzero"`
 	Unpinned cid.Cid `json:"unpinned,omitzero"` // set if the user has removed the source with its pins; the newest of them

@@ -214,11 +214,12 @@ func (s source) withKnownOptions(ctx context.Context, r SourceRequest) (_ source
 
 	isKnown := known.def.Source == s.def.Source && (known.at.Kind != "" || s.def.kind() == KindName)
 	if !isKnown && s.def.kind() == KindFolder {
-		if err := s.adoptPatterns(ctx, s.name, s.at.Path); err != nil {
+		patterns, _, err := s.patternsFor(ctx, PatternChange{Name: s.name, Path: s.at.Path})
+		if err != nil {
 			return s, nil, err
 		}
-		r.Folder.Ignore = r.patternChange().over(s.patternsOf(s.at.Path))
-		if err := cmp.Or(r.patternChange().check(s.patternsOf(s.at.Path)), known.checkHasPatterns(r)); err != nil {
+		r.Folder.Ignore = r.patternChange().over(patterns)
+		if err := cmp.Or(r.patternChange().check(patterns), known.checkHasPatterns(r)); err != nil {
 			return s, nil, err
 		}
 		r.Name = s.name

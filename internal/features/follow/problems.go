@@ -126,9 +126,17 @@ var (
 		Cure:   pinset.Advise("to get the earlier files: %s\nIf those in the folder are right: %s", pinset.DoGet.With("{cid}"), pinset.DoFollowSyncForce.With("{source}")),
 	})
 
+	kindTakesSecrets = health.Declare(health.Kind{
+		Code: "source-secrets", Severity: health.Note,
+		Title:  `source "{source}" saves hidden files that can be secrets`,
+		Detail: "everybody who can read the cluster gets {files}",
+		Cure: pinset.Advise("if that is right, add the folder again, which ends this note: %s\nTo leave them out of later versions: %s",
+			pinset.DoFollowAdd.With("{folder}"), pinset.DoFollowAdd.With("{folder}", "--no-secrets")),
+	})
+
 	kindsOmitted = map[folder.Reason]*health.Kind{
 		folder.Hidden:  omits(folder.Hidden, "hidden files"),
-		folder.Secret:  omits(folder.Secret, "known secrets, such as .ssh and .env"),
+		folder.Secret:  omits(folder.Secret, "secrets, such as .ssh and other private hidden files"),
 		folder.Link:    omits(folder.Link, "the targets of symbolic links"),
 		folder.Special: omits(folder.Special, "sockets, pipes and devices"),
 		folder.Own:     omits(folder.Own, "the files of pinfold or of an IPFS node"),

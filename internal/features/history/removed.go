@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"iter"
 	"slices"
 	"sort"
@@ -12,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -35,9 +37,10 @@ type removedPins struct {
 	index []removal // sorted by key, so the oldest removal comes first
 	count int       // number of pins in all records
 
-	numbering sync.Mutex
-	highest   map[pinset.ItemKey]uint64 // see HighestRemoved; guarded by numbering
-	numbered  string                    // key of the last record that highest has
+	numbering sync.Mutex                // guards the fields below
+	highest   map[pinset.ItemKey]uint64 // see HighestRemoved
+	uploads   map[uint64]int64          // when an upload was last removed, in Unix seconds, by uploadKey
+	numbered  string                    // key of the last record that both have
 }
 
 type removal struct {
@@ -56,7 +59,7 @@ type removalRecord struct {
 }
 
 func openRemovedPins(ctx context.Context, store ds.Datastore) (*removedPins, error) {
-	p := &removedPins{store: store, highest: map[pinset.ItemKey]uint64{}}
+	p := &removedPins{store: store, highest: map[pinset.ItemKey]uint64{}, uploads: map[uint64]int64{}}
 	rows, err := store.Query(ctx, query.Query{Prefix: removedPrefix})
 	if err != nil {
 		return nil, err
@@ -234,21 +237,48 @@ func (h *History) HighestRemoved(ctx context.Context, item pinset.ItemKey) (n ui
 	p.numbering.Lock()
 	defer p.numbering.Unlock()
 
-	// Each record is read once, and only when somebody makes a version.
+	_ = p.readNew(ctx) // the next call tries again
+	n, exists = p.highest[item]
+	return n, exists
+}
+
+// WasUploaded reports whether this peer remembers the removal of an upload that strangers do not know. In doubt, it does.
+func (h *History) WasUploaded(ctx context.Context, k cid.Cid) bool {
+	p := h.removed
+	p.numbering.Lock()
+	defer p.numbering.Unlock()
+
+	err := p.readNew(ctx)
+	return err != nil || p.uploads[uploadKey(k)] >= h.cfg.Clock.Now().Add(-h.retention()).Unix()
+}
+
+var uploadSeed = maphash.MakeSeed()
+
+func uploadKey(k cid.Cid) uint64 { return maphash.Bytes(uploadSeed, k.Hash()) }
+
+// readNew reads each record once, and only when somebody asks. p.numbering must be held.
+func (p *removedPins) readNew(ctx context.Context) error {
 	for _, row := range p.after(p.numbered) {
 		rec, err := p.read(ctx, row.key)
-		if err != nil && !errors.Is(err, ds.ErrNotFound) { // the next call tries again
-			break
+		if err != nil && !errors.Is(err, ds.ErrNotFound) {
+			return err
 		}
+
 		for _, g := range rec.Pins {
-			if v, err := pinset.Check(g.Key, g.Value); err == nil && v.MayFollowAnother() && !v.IsPlaceholder() {
+			v, err := pinset.Check(g.Key, g.Value)
+			if err != nil || v.IsPlaceholder() {
+				continue
+			}
+			if v.MayFollowAnother() {
 				p.highest[v.ItemKey()] = max(p.highest[v.ItemKey()], v.Number)
+			}
+			if v.IsUploaded() && !v.IsPublic() {
+				p.uploads[uploadKey(v.CID)] = row.at
 			}
 		}
 		p.numbered = row.key
 	}
-	n, exists = p.highest[item]
-	return n, exists
+	return nil
 }
 
 // FormerPins yields each recorded value of a removed pin, even if its CID is pinned again.

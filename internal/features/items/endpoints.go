@@ -78,7 +78,7 @@ func (s *Service) Routes() []api.Route {
 	return []api.Route{
 		api.Handle(ListVersions, s.Versions), api.Handle(ListFileVersions, s.FileVersions), api.Handle(ListDeleted, s.DeletedFiles),
 		api.Handle(ListOnlyFiles, s.OnlyFiles), api.HandleStream(FindFiles, s.FindFiles), api.Handle(DiffVersions, s.DiffVersions),
-		api.Handle(Resolve, s.Resolve), api.Handle(ListWithdrawals, s.Withdrawals), api.Handle(UndoWithdrawal, s.UndoWithdrawal),
+		api.Answer(PlanOpening, s.PlanOpening), api.Handle(Resolve, s.Resolve), api.Handle(ListWithdrawals, s.Withdrawals), api.Handle(UndoWithdrawal, s.UndoWithdrawal),
 		api.Handle(GetWithdrawal, s.LeftAt), api.Handle(WithdrawPath, s.WithdrawPath),
 		api.Handle(PlanAct, func(ctx context.Context, in api.Body[Act]) (Plan, error) { return s.Plan(ctx, in.Value) }),
 		api.HandleStream(DoAct, func(ctx context.Context, in api.Body[Act]) iter.Seq2[Done, error] { return s.Do(ctx, in.Value) }),

@@ -36,6 +36,8 @@ type Config struct {
 
 	// Status asks the members for their copies of a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// CheckPinset returns an error while this peer lacks a part of the pinset.
+	CheckPinset func() error
 	// MembersOnly reports whether no stranger can fetch the files.
 	MembersOnly func() bool
 	// LinksShowing names the fixed links of an item that show something, and returns the changes that end them.

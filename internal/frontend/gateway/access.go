@@ -291,6 +291,8 @@ func (g *Gateway) authorise(v *visit) error {
 	}
 
 	switch {
+	case sharedIn.Defined() && v.local: // she gets the hidden files, which no website that knows the link may read
+		v.access = forMembers
 	case sharedIn.Defined():
 		v.access = forLink
 	case pinned && g.public():

@@ -59,14 +59,27 @@ func (g *Gateway) newAlbum(v *visit, share madeShare, below []string) *album {
 	return &album{albums: g.albums, v: v, share: share, title: titleOf(share.Name), below: below, resolved: below}
 }
 
-// routeAlbum returns the handler for a request that may read p. That is boxo's, unless p begins
-// with a share, and the request is for a part of its album.
+// routeAlbum returns the handler for a request that authorise has allowed. A reader who needs no link gets
+// boxo's, unless p begins with a share, and the request is for a part of its album.
 func (g *Gateway) routeAlbum(v *visit, r *http.Request, p path.ImmutablePath) http.Handler {
-	share, version, _ := g.workingShare(v.ctx, cidPrefix, p.RootCid()) // the request may read p in any case
-	if !version.Defined() || v.root != p.RootCid() || v.onlyRoot {
+	share, version, err := g.workingShare(v.ctx, cidPrefix, v.root)
+	a := g.newAlbum(v, share, p.Segments()[2:])
+	isInside := v.root != p.RootCid()
+	if isInside {
+		a.title = ""
+	}
+
+	switch needsLink := v.access == forLink && !g.public(); {
+	case needsLink && version.Defined():
+		return a.linkHandler(p.RootCid(), "")
+	case needsLink && err != nil:
+		return g.refuseUnread(err)
+	case needsLink:
+		return v.refuseUnknown(http.StatusNotFound)
+	case !version.Defined() || isInside || v.onlyRoot:
 		return g.handler
 	}
-	return g.newAlbum(v, share, p.Segments()[2:]).route(r, g.handler)
+	return a.route(r, g.handler)
 }
 
 // route returns the handler for a request. It leaves to plain what is no part of the album.
@@ -149,8 +162,11 @@ const untitled = "Shared files"
 
 // checkNoWebsite returns errNoAlbum if there is a folder with an index.html at a path.
 func (a *album) checkNoWebsite(ctx context.Context, at string) error {
-	_, err := unixfs.Resolve(ctx, a.newReader(errAway, maxPageLinks), at+"/index.html")
+	index, err := unixfs.Resolve(ctx, a.newReader(errAway, maxPageLinks), at+"/index.html")
+	var about pinset.Link
 	switch {
+	case err == nil && unixfs.Describe(&about, index) && a.share.hides(about.Target): // boxo would send the target as the page
+		return nil
 	case err == nil:
 		return errNoAlbum
 	case pinset.KindOf(err) == pinset.KindNotFound:

@@ -133,6 +133,7 @@ func (a *album) isOlder(ctx context.Context) bool {
 // list returns a page of a folder. It marks the entries whose data is missing.
 func (a *album) list(ctx context.Context, folder api.Link, q unixfs.PageQuery) (api.FolderPage, error) {
 	q.Limit = fileview.PageSize
+	q.Skip = a.share.hides
 	page, err := a.folders.Page(ctx, a.newReader(pinset.ErrMissing, maxPageLinks), folder.CID, q)
 	out := api.FolderPage{Offset: page.Offset, Total: page.Total, Incomplete: page.Incomplete}
 	for _, e := range page.Entries {

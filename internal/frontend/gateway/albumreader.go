@@ -36,6 +36,7 @@ var (
 // with the share, or with a CID that the reader has found below it.
 type albumReader struct {
 	ipld.DAGService
+	hides   func(path string) bool
 	limited bool
 	left    atomic.Int64 // number of links that it may still read
 }
@@ -52,7 +53,7 @@ func (a *album) newReader(missing error, maxLinks int64) *albumReader {
 		}
 		return b.RawData(), nil
 	}
-	r := &albumReader{DAGService: unixfs.NewReader(readsPerFile, block), limited: stranger}
+	r := &albumReader{DAGService: unixfs.NewReader(readsPerFile, block), hides: a.share.hides, limited: stranger}
 	r.left.Store(maxLinks)
 	return r
 }
@@ -86,10 +87,13 @@ func (r *albumReader) folder(ctx context.Context, at string) (api.Link, error) {
 	return link, err
 }
 
-// List yields the entries of a folder.
+// List yields the entries of a folder that the link shows.
 func (r *albumReader) List(ctx context.Context, at string) iter.Seq2[api.Link, error] {
 	return func(yield func(api.Link, error) bool) {
 		for link, err := range unixfs.List(ctx, r, at) {
+			if err == nil && (r.hides(link.Name) || r.hides(link.Target)) {
+				continue
+			}
 			if !yield(api.NewLink(link), err) {
 				return
 			}

@@ -25,7 +25,7 @@ var (
 	OpenSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/open", Scope: pinset.ScopeAdmin,
 		Doc: "Let other computers reach the share links, and ask the router to forward the port. Only through the unix socket."}
 	CloseSharePort = api.Endpoint[api.None, Reach]{Method: "POST", Path: "/shares/close", Scope: pinset.ScopeAdmin,
-		Doc: "Close the port at which other computers reach the share links. Only through the unix socket."}
+		Doc: "Close the port of the share links, also for this computer. Only through the unix socket."}
 )
 
 // RemovedData contains the parameters of ListShowing.
@@ -43,6 +43,8 @@ type ShareRequest struct {
 	Latest bool    `json:"latest,omitempty"` // lead to the same path in the newest version of the pin's item
 	Owner  *string `json:"owner,omitempty"`  // owner of that pin. If several items have the CID, latest needs it, and another link has no name without it
 	Reuse  string  `json:"reuse,omitempty"`  // with latest, a link to the same item and path that has ended, and is to work again
+
+	Hidden bool `json:"hidden,omitempty"` // also give hidden files and folders, such as .git
 }
 
 // Shares contains share links, and says who can open them.
@@ -50,7 +52,7 @@ type Shares struct {
 	Shares []Share `json:"shares"`
 	Reach  Reach   `json:"reach"`
 
-	TooOld []string `json:"too_old,omitempty"` // members whose gateways are too old for the links that begin with /share/
+	TooOld []string `json:"too_old,omitempty"` // members whose gateways are too old for some of these links
 	Before *Share   `json:"before,omitempty"`  // after sharing something that had a link already, that link with its earlier end
 }
 
@@ -78,9 +80,32 @@ type Share struct {
 	Unpinned bool      `json:"unpinned,omitempty"` // whether the link does not work, because no version of its item contains the data any more
 	Older    bool      `json:"older,omitempty"`    // whether the newest version of its item has other data at that path, or none
 	Latest   bool      `json:"latest,omitempty"`   // whether the link always leads to the newest version
+	Hidden   bool      `json:"hidden,omitempty"`   // whether the link also gives hidden files and folders
+	Moved    bool      `json:"moved,omitempty"`    // with unpinned and latest: whether the item exists, but its newest version lacks the path
+
+	Items []SharedItem `json:"items,omitempty"` // the items that it shows
 
 	Maker     peer.ID `json:"maker,omitempty"` // the member who has made the link
 	MakerName string  `json:"maker_name"`
+}
+
+// SharedItem names an item.
+type SharedItem struct {
+	Owner string `json:"owner,omitempty"`
+	ID    string `json:"id"`
+}
+
+// Broken says why the link does not open, or returns "" if it does.
+func (s Share) Broken() string {
+	switch {
+	case s.Moved:
+		return "does not work any more, because the newest version has nothing at this path"
+	case s.Unpinned && s.Latest:
+		return "does not work any more, because the item was removed"
+	case s.Unpinned:
+		return "does not work any more, because no version has exactly this content"
+	}
+	return ""
 }
 
 // Reach says who can open links to this peer's gateway.
@@ -91,7 +116,7 @@ type Reach struct {
 	Missing     string   `json:"missing,omitempty"` // why nobody on the Internet can open the links
 	pinset.Todo          // how to change that
 	Public      bool     `json:"public,omitempty"` // whether the gateway serves all pins to everybody, so that links do not end
-	Open        bool     `json:"open,omitempty"`   // whether the user has opened the share port
+	Open        bool     `json:"open,omitempty"`   // whether the user has opened the share port to other computers
 	Note        string   `json:"note,omitempty"`   // what to know before sending a link
 }
 

@@ -80,7 +80,7 @@ type State interface {
 	Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error)
 	Policy() identity.Policy
 	IsEntitled(id peer.ID) bool
-	OldGateways() []string // returns the names of the members that do not serve /share/KEY
+	OldGateways() []string // returns the names of the members that do not serve new links
 }
 
 // Members knows this peer's role, and the names of the members; see package members.
@@ -112,6 +112,7 @@ func New(cfg Config) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, own: NewBlockstore(cfg.Blocks), forOthers: newSharedBlockstore(cfg.Blocks), strangers: newStrangers(cfg.Blocks)}
 	g.versions = newVersionSearch(g)
 	g.sharePort.addr = cfg.SharePort.Listen
+	g.sharePort.closed.Store(cfg.SharePort.IsClosed)
 	if cfg.Listen == "" {
 		return g, nil
 	}

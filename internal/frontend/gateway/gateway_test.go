@@ -54,9 +54,11 @@ func newSite(t *testing.T, change ...func(*Config)) *site {
 	s.pins[s.holiday] = pinset.Pin{CID: s.holiday, Name: "holiday", Mode: pinset.Recursive}
 	cfg := Config{Listen: "127.0.0.1:0", Public: true, NewestClear: newestCleared, State: s, Members: s, Blocks: s, Log: slog.New(slog.DiscardHandler),
 		Self: "alice", Clock: func() time.Time { return s.now },
-		IsLeaf:   func(c cid.Cid) bool { return c.Type() == cid.Raw },
-		IsPublic: func(context.Context, cid.Cid) bool { return false },
-		NoteRead: func(path string) { s.reads = append(s.reads, path) },
+		IsLeaf:    func(c cid.Cid) bool { return c.Type() == cid.Raw },
+		IsPublic:  func(context.Context, cid.Cid) bool { return false },
+		SharePort: SharePortConfig{FreeAddress: func() string { return "0.0.0.0:0" }, Save: func(string) error { return nil }},
+		LocalIP:   func() string { return "127.0.0.1" },
+		NoteRead:  func(path string) { s.reads = append(s.reads, path) },
 		Newest: func(_ context.Context, name string) (cid.Cid, error) {
 			return map[string]cid.Cid{"/ipns/example.org": s.holiday}[name], nil
 		}}

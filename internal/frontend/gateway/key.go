@@ -39,12 +39,24 @@ func (r record) prefix() string {
 	return cidPrefix
 }
 
-// keyWith returns the key for a salt. A record with Latest must have one item.
-func (r record) keyWith(salt []byte) cid.Cid {
-	data := slices.Concat([]byte("pinfold fixed "), salt, []byte(r.Data))
+// keyText returns the text with which the hash in a new key begins. It says which names the link shows, so a
+// gateway that does not know that rule serves no such link.
+func (r record) keyText() string {
+	if r.Hidden {
+		return "pinfold hidden "
+	}
+	return "pinfold visible "
+}
+
+// storedKeyText is that text in the stored keys that do not say so. Such a link shows no hidden names.
+const storedKeyText = "pinfold "
+
+// keyWith returns the key for a text and a salt. A record with Latest must have one item.
+func (r record) keyWith(text string, salt []byte) cid.Cid {
+	data := slices.Concat([]byte(text+"fixed "), salt, []byte(r.Data))
 	if r.Latest {
 		item := r.Items[0]
-		data = append([]byte("pinfold latest "), salt...)
+		data = append([]byte(text+"latest "), salt...)
 		data = binary.BigEndian.AppendUint64(data, uint64(item.ID))
 		data = binary.BigEndian.AppendUint64(data, uint64(len(item.User)))
 		data = append(data, item.User+r.Path...)
@@ -57,17 +69,21 @@ func (r record) keyWith(salt []byte) cid.Cid {
 
 // hasKey reports whether a key was made for what the record shows.
 func (r record) hasKey(key cid.Cid) bool {
+	return r.hasKeyWith(r.keyText(), key) || !r.Hidden && r.hasKeyWith(storedKeyText, key)
+}
+
+func (r record) hasKeyWith(text string, key cid.Cid) bool {
 	inline, err := multihash.Decode(key.Hash())
 	if err != nil || len(inline.Digest) < saltSize || r.Latest && len(r.Items) != 1 {
 		return false
 	}
-	return r.keyWith(inline.Digest[:saltSize]) == key
+	return r.keyWith(text, inline.Digest[:saltSize]) == key
 }
 
 // showsSame reports whether two records share the same thing. Equal bytes in another item or at
 // another path are not the same, because their link has another name.
 func (r record) showsSame(o record) bool {
-	return r.Latest == o.Latest && r.Data == o.Data && r.Path == o.Path && slices.Equal(r.Items, o.Items)
+	return r.Latest == o.Latest && r.Hidden == o.Hidden && r.Data == o.Data && r.Path == o.Path && slices.Equal(r.Items, o.Items)
 }
 
 // chosenItems returns the items that a request means, of those that have a version with a CID. There
@@ -118,7 +134,7 @@ func (g *Gateway) chooseKey(ctx context.Context, r record, old string) (cid.Cid,
 
 	salt := make([]byte, saltSize)
 	_, _ = rand.Read(salt) // never fails
-	return r.keyWith(salt), nil
+	return r.keyWith(r.keyText(), salt), nil
 }
 
 // dataOf returns the root of a version's data, or cid.Undef if the version does not keep all of it.

@@ -38,10 +38,19 @@ func (g *Gateway) routeKey(v *visit, r *http.Request, prefix string) http.Handle
 	}
 
 	v.access = forLink
+	start, path := share.data(), ""
+	if share.Latest { // the path of a record is cleaned, because ".." in it could name another CID
+		start, path = version, gopath.Clean("/"+share.Path)
+	}
+	return g.newAlbum(v, share, namesIn(below)).linkHandler(start, path)
+}
+
+// linkHandler answers the reader of a link, which shows what is at a path below start.
+func (a *album) linkHandler(start cid.Cid, path string) http.Handler {
+	v, g, share := a.v, a.v.g, a.share
 	v.byAddress = true
-	a := g.newAlbum(v, share, namesIn(below))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // reads blocks only when it is the request's turn
-		found, err := a.locate(r.Context(), version)
+		found, err := a.locate(r.Context(), start, path)
 		if err != nil && r.URL.Query().Get("album") == partThumbnail {
 			a.serveIcon(err)
 			return
@@ -52,24 +61,22 @@ func (g *Gateway) routeKey(v *visit, r *http.Request, prefix string) http.Handle
 			return
 		}
 
-		v.mask = newMask(share.cid, found.CID)
 		r = a.requestFor(r, found)
-		v.mask.reveal(r.Header)
+		if share.prefix() != cidPrefix {
+			v.mask = newMask(share.cid, found.CID)
+			v.mask.reveal(r.Header)
+		}
 		keepToOneVersion(r, found)
 		a.route(r, a.plainHandler(found)).ServeHTTP(w, r)
 	})
 }
 
-// locate finds the share and the path of the request in a version, and points the album at them.
-func (a *album) locate(ctx context.Context, version cid.Cid) (pinset.Link, error) {
+// locate finds the share and the path of the request, and points the album at them.
+func (a *album) locate(ctx context.Context, start cid.Cid, path string) (pinset.Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, albumTime)
 	defer cancel()
 	dag := a.newReader(errAway, maxPageLinks)
 
-	start, path := a.share.data(), ""
-	if a.share.Latest { // the path of a record is cleaned, because ".." in it could name another CID
-		start, path = version, gopath.Clean("/"+a.share.Path)
-	}
 	top, err := entryAt(ctx, dag, start, path)
 	if err != nil {
 		return top, err
@@ -78,7 +85,7 @@ func (a *album) locate(ctx context.Context, version cid.Cid) (pinset.Link, error
 		return top, errNoSuchPath
 	}
 
-	way, err := followLinks(ctx, dag, top, a.below)
+	way, err := a.share.followLinks(ctx, dag, top, a.below)
 	if err != nil {
 		return top, err
 	}
@@ -87,19 +94,20 @@ func (a *album) locate(ctx context.Context, version cid.Cid) (pinset.Link, error
 	a.resolved = nil
 	for _, entry := range way[1:] {
 		a.resolved = append(a.resolved, entry.Name)
+		a.opensCID(entry.CID)
 	}
 	return way[len(way)-1], nil
 }
 
 // followLinks returns the entries from top to the end of a path, none of which is a symbolic link.
-// It never leaves top.
-func followLinks(ctx context.Context, dag ipld.DAGService, top pinset.Link, names []string) ([]pinset.Link, error) {
+// It never leaves top, and passes no name that the link hides.
+func (r record) followLinks(ctx context.Context, dag ipld.DAGService, top pinset.Link, names []string) ([]pinset.Link, error) {
 	way := []pinset.Link{top}
 	for steps := 0; len(names) > 0; steps++ {
 		name := names[0]
 		names = names[1:]
 		leavesTop := name == ".." && len(way) == 1
-		if leavesTop || steps == maxSteps {
+		if leavesTop || steps == maxSteps || r.hides(name) {
 			return nil, errNoSuchPath
 		}
 		if name == ".." {

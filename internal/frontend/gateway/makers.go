@@ -55,7 +55,7 @@ func (r record) keyIn(id string) cid.Cid {
 	if err != nil || text != linkID(r.prefix(), key) {
 		return cid.Undef
 	}
-	if r.prefix() != cidPrefix && !r.hasKey(key) {
+	if r.prefix() != cidPrefix && !r.hasKey(key) || r.prefix() == cidPrefix && r.Hidden {
 		return cid.Undef
 	}
 	return key
@@ -111,6 +111,10 @@ func (g *Gateway) readShares(ctx context.Context, prefix string) ([]madeShare, e
 
 // listed returns shares as the API shows them.
 func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error) {
+	if len(shares) > 0 {
+		g.openOnLoopback()
+	}
+
 	out := Shares{Shares: []Share{}, Reach: g.reach()}
 	deadline := time.Now().Add(listTimeout)
 	for _, s := range shares {
@@ -123,6 +127,8 @@ func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error
 		if root.Defined() {
 			share.Root = root
 			share.Older = g.showsOlder(ctx, s, time.Until(deadline))
+			share.Moved = s.Latest && g.lacksPath(ctx, root, s.Path, time.Until(deadline))
+			share.Unpinned = share.Moved
 		}
 		if share.Names, err = g.namesOf(ctx, s); err != nil {
 			return Shares{}, err
@@ -134,7 +140,7 @@ func (g *Gateway) listed(ctx context.Context, shares []madeShare) (Shares, error
 		out.Shares = append(out.Shares, share)
 	}
 
-	if slices.ContainsFunc(shares, func(s madeShare) bool { return s.prefix() == fixedPrefix }) {
+	if slices.ContainsFunc(shares, func(s madeShare) bool { return s.hasKeyWith(s.keyText(), s.cid) }) {
 		out.TooOld = g.cfg.State.OldGateways()
 	}
 	return out, nil

@@ -58,7 +58,7 @@ func (m *mask) reveal(h http.Header) {
 // folder of its tar files is named after one.
 var formatsWithCIDs = []string{"raw", "car", "tar", "dag-json", "dag-cbor", "ipns-record"}
 
-// plainHandler serves a file, a website or a listing below a link with a key, without boxo's pages.
+// plainHandler serves a file, a website or a listing below a link, without boxo's pages.
 func (a *album) plainHandler(found pinset.Link) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
@@ -110,6 +110,10 @@ func (a *album) serveListing(ctx context.Context, folder cid.Cid) error {
 	a.setType("text/html; charset=utf-8")
 	_, _ = fmt.Fprintf(a.v, "<!doctype html>\n<meta charset=\"utf-8\">\n<title>%s</title>\n", html.EscapeString(a.name()))
 	for _, e := range entries {
+		if a.share.hides(e.Name) {
+			continue
+		}
+		a.opensCID(e.Cid)
 		_, _ = fmt.Fprintf(a.v, "<a href=\"./%s\">%s</a><br>\n", html.EscapeString(url.PathEscape(e.Name)), html.EscapeString(e.Name))
 	}
 	return nil

@@ -20,10 +20,14 @@ const routerTime = 10 * time.Second
 
 // SharePortConfig configures the share port. That is a second port of the gateway, on which every
 // reader is a stranger. So opening it does not change what the owner can read at the first one.
+//
+// Links name this port, because people forward the port that a link names. It opens on the loopback
+// address for the first link, and on all networks on request. After CloseSharePort, it stays closed.
 type SharePortConfig struct {
-	Listen      string                  // host:port at the start; "" if the port is closed
+	Listen      string                  // host:port at the start; "" if the port does not listen
+	IsClosed    bool                    // whether the user has closed it; counts only without Listen
 	FreeAddress func() string           // returns a host:port on all networks that nobody uses
-	Save        func(addr string) error // stores Listen for the next start
+	Save        func(addr string) error // stores Listen for the next start, or IsClosed for ""
 
 	// Forward is portmap.Forward, or nil if this peer must not ask the router.
 	Forward func(ctx context.Context, port uint16, report func(portmap.Forwarding))
@@ -31,9 +35,10 @@ type SharePortConfig struct {
 
 // sharePort is the state of the share port.
 type sharePort struct {
-	mu     sync.Mutex // is held while the port opens or closes
-	addr   string     // where it should listen; "" if it should be closed
-	ended  bool       // whether the gateway was closed
+	mu     sync.Mutex  // is held while the port opens or closes
+	addr   string      // where it should listen; "" if it should be closed
+	ended  bool        // whether the gateway was closed
+	closed atomic.Bool // see SharePortConfig.IsClosed
 	open   atomic.Pointer[openPort]
 	failed atomic.Pointer[error] // why it does not listen, although it should
 }
@@ -71,7 +76,49 @@ func (g *Gateway) openSharePort() error {
 	addr := p.addr
 	if addr == "" || p.failed.Load() != nil {
 		addr = g.cfg.SharePort.FreeAddress()
+	} else if isLoopback(addr) {
+		addr = withHost(addr, "0.0.0.0")
 	}
+	return g.moveSharePort(addr)
+}
+
+// openOnLoopback opens the share port for this computer, unless the links have a port or the user has closed it.
+func (g *Gateway) openOnLoopback() {
+	p := &g.sharePort
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isChosen := p.closed.Load() && p.addr == "" || p.addr != "" && !isLoopback(p.addr)
+	if isChosen || p.open.Load() != nil || !g.needsSharePort() || g.isolated() {
+		return
+	}
+
+	if p.addr != "" && g.moveSharePort(p.addr) == nil {
+		return
+	}
+	if err := g.moveSharePort(withHost(g.cfg.SharePort.FreeAddress(), "127.0.0.1")); err != nil {
+		p.failed.Store(&err)
+	}
+}
+
+// needsSharePort reports whether links must not name the gateway's own port. A tunnel to that would make
+// its readers count as the owner.
+func (g *Gateway) needsSharePort() bool {
+	return g.cfg.URL == "" && isLoopback(g.cfg.Listen) && g.cfg.Local == nil
+}
+
+func isLoopback(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr)
+	return audienceOf(host) == Computer
+}
+
+func withHost(addr, host string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return net.JoinHostPort(host, port)
+}
+
+// moveSharePort opens the share port at an address, and stores that. g.sharePort.mu must be held.
+func (g *Gateway) moveSharePort(addr string) error {
+	p := &g.sharePort
 	if err := g.listenForShares(addr); err != nil {
 		return err
 	}
@@ -87,13 +134,14 @@ func (g *Gateway) openSharePort() error {
 	return nil
 }
 
-// CloseSharePort undoes OpenSharePort, and ends the downloads at that port. The links stay.
+// CloseSharePort closes the share port for everybody, and ends its downloads. The links stay.
 func (g *Gateway) CloseSharePort(context.Context) (Reach, error) {
 	p := &g.sharePort
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stop() // close the port even if the disk is full
 	p.addr = ""
+	p.closed.Store(true)
 	p.failed.Store(nil)
 	return g.reach(), g.cfg.SharePort.Save("")
 }

@@ -18,7 +18,7 @@ import (
 // withSharePort gives a site a share port on this computer, whose setting is in saved.
 func withSharePort(saved *string) func(*Config) {
 	return func(c *Config) {
-		c.SharePort = SharePortConfig{Listen: *saved, FreeAddress: func() string { return "127.0.0.1:0" }, Save: func(addr string) error {
+		c.SharePort = SharePortConfig{Listen: *saved, FreeAddress: func() string { return "0.0.0.0:0" }, Save: func(addr string) error {
 			*saved = addr
 			return nil
 		}}
@@ -72,6 +72,31 @@ func TestSharePortServesOnlyLinks(t *testing.T) {
 		t.Errorf("after closing: saved = %q, want none", saved)
 	case statusOf(link.URL) != 0:
 		t.Error("after closing: the link answers, want no connection")
+	}
+}
+
+func TestLinkNamesThePortThatServesOnlyLinks(t *testing.T) {
+	var saved string
+	s := newSite(t, withSharePort(&saved))
+	link := s.share(s.holiday.String()+"/beach.txt", 0)
+	port := strings.TrimSuffix(link.URL, link.Path)
+	if port == s.URL() || statusOf(link.URL) != 200 || !strings.HasPrefix(saved, "127.0.0.1:") {
+		t.Fatalf("the link is %s, the gateway %s, and the saved address %q", link.URL, s.URL(), saved)
+	}
+	if got := statusOf(port + at(s.holiday, "/diary.txt")); got != 404 {
+		t.Errorf("a file that is not shared has the status %d", got)
+	}
+
+	if _, err := s.CloseSharePort(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if next := s.share(s.holiday.String(), 0); next.URL != "" || statusOf(link.URL) != 0 {
+		t.Errorf("after closing, a new link has the address %q, or the old one answers", next.URL)
+	}
+
+	s = newSite(t, func(c *Config) { c.Listen = "0.0.0.0:0" })
+	if link := s.share(s.holiday.String(), 0); !strings.HasPrefix(link.URL, s.URL()+"/") {
+		t.Errorf("the link %s does not name the gateway %s, which others can reach", link.URL, s.URL())
 	}
 }
 

@@ -28,22 +28,32 @@ func (g *Gateway) reach() Reach {
 	out := g.gatewayReach()
 	open, failed := g.sharePort.open.Load(), g.sharePort.failed.Load()
 	hasOwnName := g.cfg.URL != "" && out.Audience == Internet // such an address lasts longer than that of the router
+	isOnLoopback := open != nil && open.addr.Addr().IsLoopback()
 	switch {
-	case hasOwnName:
+	case hasOwnName, isOnLoopback && out.Audience != Nobody && !g.needsSharePort():
+	case isOnLoopback:
+		out = reachOf(open.addr.String(), "", nil)
 	case open != nil:
 		out = sharePortReach(g.hostOf(open), open.addr.Port(), open.router.Load(), g.cfg.SharePort.Forward != nil)
-	case failed != nil && out.Audience != Internet:
-		out.Missing = "the port for others has not opened: " + (*failed).Error()
+	case g.needsSharePort():
+		out = Reach{Audience: Nobody, Who: "nobody can open the share link on this computer", Missing: "its port for share links is closed", Todo: adviceToOpen}
+		if failed == nil && !g.sharePort.closed.Load() { // the first link opens it
+			out = reachOf(g.cfg.Listen, "", nil)
+			out.URL = ""
+		}
+	}
+	if failed != nil && out.Audience != Internet {
+		out.Missing = "the port for share links has not opened: " + (*failed).Error()
 	}
 	if g.cfg.InContainer && out.Audience == Computer {
 		out.Missing = "pinfold runs in a container, and does not know the address of this computer"
 		out.Todo = adviceForContainer
 	}
 	if g.cfg.HiddenPorts && out.URL != g.cfg.URL {
-		out = out.fromContainer(open != nil)
+		out = out.fromContainer(open != nil && !isOnLoopback)
 	}
 
-	out.Open = open != nil || failed != nil
+	out.Open = open != nil && !isOnLoopback || failed != nil
 	out.Public = g.public()
 	return out
 }

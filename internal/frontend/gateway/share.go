@@ -42,6 +42,8 @@ type record struct {
 	// A link with a key has one of these fields; see key.go.
 	Data   string `cbor:"data,omitempty"`   // CID of the shared data
 	Latest bool   `cbor:"latest,omitempty"` // whether the link leads to Path in the newest version of the only item
+
+	Hidden bool `cbor:"hidden,omitempty"` // whether the link also gives hidden names; see hidden.go
 }
 
 func (r record) expired(now time.Time) bool { return r.Expire != 0 && now.Unix() >= r.Expire }
@@ -192,7 +194,7 @@ func (g *Gateway) describe(ctx context.Context, q ShareRequest) (record, error) 
 		name = cmp.Or(items[0].Name, items[0].Newest().Address, name)
 	}
 
-	r := record{Root: recordID(root), Name: strings.Join(append([]string{name}, below...), "/"), Path: strings.Join(below, "/"), Latest: q.Latest}
+	r := record{Root: recordID(root), Name: strings.Join(append([]string{name}, below...), "/"), Path: strings.Join(below, "/"), Latest: q.Latest, Hidden: q.Hidden}
 	if len(r.Name) > maxShareName {
 		return record{}, pinset.Invalid("the path has %d bytes, and the limit is %d", len(r.Name), maxShareName)
 	}
@@ -288,8 +290,12 @@ func (g *Gateway) ListShares(ctx context.Context) (Shares, error) {
 }
 
 func (m madeShare) share(gatewayURL string, kept bool) Share {
-	s := Share{CID: m.cid, Data: m.data(), Name: m.Name, Path: m.prefix() + m.cid.String(), Latest: m.Latest, Unpinned: !kept}
+	s := Share{CID: m.cid, Data: m.data(), Name: m.Name, Path: m.prefix() + m.cid.String(), Latest: m.Latest, Hidden: m.Hidden, Unpinned: !kept}
 	s.Root, _ = cid.Decode(m.Root) // a share with an invalid root is not kept
+	for _, item := range m.Items {
+		s.Items = append(s.Items, SharedItem{item.User, item.ID.String()})
+	}
+
 	title := titleOf(m.Name)
 	if m.Dir {
 		s.Path += "/"

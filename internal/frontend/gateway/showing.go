@@ -121,6 +121,47 @@ func (g *Gateway) LinksNeeding(ctx context.Context, pins []pinset.Pin) (names []
 // LinksShowing returns the names of an item's fixed links that work and show something, and the changes that end them.
 // If shows cannot tell, the link counts.
 func (g *Gateway) LinksShowing(ctx context.Context, item pinset.Item, shows func(ctx context.Context, data cid.Cid, path string) (bool, error)) (names []string, ops []pinset.Op, err error) {
+	return g.linksShowing(ctx, item, func(s madeShare) (bool, error) { return shows(ctx, s.data(), s.Path) })
+}
+
+// LinksOutlasting is LinksShowing for the entry at a path of an item, which is about to be removed.
+func (g *Gateway) LinksOutlasting(ctx context.Context, item pinset.Item, path string, entry cid.Cid) (names []string, ops []pinset.Op, err error) {
+	return g.linksShowing(ctx, item, func(s madeShare) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, listTimeout)
+		defer cancel()
+		below, isBelow := strings.CutPrefix("/"+path, strings.TrimSuffix("/"+s.Path, "/")+"/")
+		switch {
+		case isBelow && s.hides(below):
+			return false, nil
+		case isBelow && !g.lacksPath(ctx, s.data(), below, listTimeout), !isBelow && Overlap(path, s.Path):
+			return true, nil
+		}
+
+		// The entry can have had another path when the link was made.
+		found, _ := g.versions.find(ctx, []pinset.Pin{{CID: s.data()}}, pinset.V1(entry), "")
+		return found.Defined(), nil
+	})
+}
+
+// LinksAt returns the names of the links that show the newest version of an item at or below a path.
+func (g *Gateway) LinksAt(ctx context.Context, item pinset.ItemKey, path string) (names []string, err error) {
+	shares, err := g.readShares(ctx, records.Prefix())
+	for _, s := range shares {
+		if s.Latest && slices.Contains(s.Items, sharedItem(item)) && strings.HasPrefix(s.Path+"/", path+"/") {
+			names = append(names, s.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+// HasLatestLink reports whether a link shows each new version of an item.
+func (g *Gateway) HasLatestLink(ctx context.Context, item pinset.ItemKey) (bool, error) {
+	shares, err := g.readShares(ctx, records.Prefix())
+	return slices.ContainsFunc(shares, func(s madeShare) bool { return s.Latest && slices.Contains(s.Items, sharedItem(item)) }), err
+}
+
+func (g *Gateway) linksShowing(ctx context.Context, item pinset.Item, shows func(madeShare) (bool, error)) (names []string, ops []pinset.Op, err error) {
 	shares, err := g.readShares(ctx, records.Prefix())
 	ended := cid.NewSet()
 	for _, s := range shares {
@@ -133,7 +174,7 @@ func (g *Gateway) LinksShowing(ctx context.Context, item pinset.Item, shows func
 		if kept, unsure := g.keptIn(ctx, s, listTimeout); !kept.Defined() && unsure == nil {
 			continue
 		}
-		if isShown, unsure := shows(ctx, s.data(), s.Path); !isShown && unsure == nil {
+		if isShown, unsure := shows(s); !isShown && unsure == nil {
 			continue
 		}
 		ends, err := g.removals(ctx, s.cid)

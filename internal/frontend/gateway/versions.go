@@ -165,6 +165,17 @@ func (g *Gateway) showsOlder(ctx context.Context, s madeShare, timeout time.Dura
 	return pinset.V1(link.CID) != s.data()
 }
 
+// lacksPath reports whether a version is known to have nothing that a link could show at a path.
+func (g *Gateway) lacksPath(ctx context.Context, version cid.Cid, path string, timeout time.Duration) bool {
+	if path == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	entry, err := entryAt(ctx, g.versions.dag, version, path)
+	return entry.Target != "" || errors.Is(err, pinset.ErrNoSuchPath)
+}
+
 // versionSearch finds shared data in folders. A folder never changes, so the results stay true, and
 // a new version costs only its new folders. One search runs at a time.
 type versionSearch struct {

@@ -256,8 +256,7 @@ func (s *Server) data(c *call) error {
 		return jsonLines(c, c.daemon.List(c.ctx(), path), api.NewLink)
 	}
 	if format == "stat" {
-		l, err := c.daemon.Stat(c.ctx(), path)
-		return c.json(api.NewLink(l), err)
+		return c.json(c.stat(at))
 	}
 
 	node, err := c.open(path, entry)
@@ -280,6 +279,22 @@ func (s *Server) data(c *call) error {
 		}
 	}
 	return c.tar(node, gopath.Base(path), path)
+}
+
+// stat describes the entry at an address. A root has the permissions and the date from its pins, unless it has its own.
+func (c *call) stat(at pinset.Address) (api.Link, error) {
+	l, err := c.daemon.Stat(c.ctx(), "/ipfs/"+at.String())
+	if err != nil || at.Path != "" || l.Dir {
+		return api.NewLink(l), err
+	}
+
+	pins, err := c.daemon.PinsOf(c.ctx(), at.Root)
+	kept := pinset.AttributesOf(c.caller().VisiblePins(pins))
+	own := pinset.Attributes{Mode: l.Mode, ModTime: l.ModTime}
+	l.Mode, l.ModTime = cmp.Or(own.Mode, kept.Mode), cmp.Or(own.ModTime, kept.ModTime)
+	link := api.NewLink(l)
+	link.InPin = own == pinset.Attributes{} && kept != own
+	return link, err
 }
 
 func (c *call) open(path string, entry cid.Cid) (files.Node, error) {

@@ -53,6 +53,7 @@ type Daemon interface {
 	OpenEntry(ctx context.Context, path string, k cid.Cid) (files.Node, error)
 	ListEntry(ctx context.Context, path string, k cid.Cid) iter.Seq2[pinset.Link, error]
 	Stat(ctx context.Context, path string) (pinset.Link, error)
+	PinsOf(ctx context.Context, k cid.Cid) ([]pinset.Pin, error)
 	Resolve(ctx context.Context, path string) (cid.Cid, error)
 	ResolveName(ctx context.Context, path string) (string, error) // turns /ipns/NAME/name into such a path
 	// ResolveKept does not wait for a search, and returns the CID of the address's alias instead.

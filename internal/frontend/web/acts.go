@@ -25,10 +25,22 @@ type question struct {
 	Action string     // address to which the form was sent
 	Back   string     // address of the page with that form
 	Copies bool       // whether the user can choose to withdraw the other files with the same content, too
+	Other  string     // label of a second button, which sends the field "other", or ""
 	Fields url.Values // of that form, with the answer in the field "agreed"
 }
 
 func (q *question) Error() string { return strings.Join(q.Texts, ". ") }
+
+// ask returns a question, unless the form has the answer.
+func ask(r *http.Request, button string, texts ...string) *question {
+	if r.PostForm.Has("agreed") {
+		return nil
+	}
+	q := &question{Texts: texts, Button: button, Action: r.URL.RequestURI(), Back: formPath(r), Fields: maps.Clone(r.PostForm)}
+	q.Fields.Set("agreed", "yes")
+	q.Fields.Del("form") // that form is closed by then, and could show no refusal
+	return q
+}
 
 // answered returns an act with the answer to its plan, or a *question. The field "yes" has codes that the form has asked about.
 func (s *Server) answered(r *http.Request, act items.Act) (items.Act, error) {

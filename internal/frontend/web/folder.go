@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"path"
@@ -160,7 +161,19 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := restclient.Call(r.Context(), s.API, folders.RemoveFromFolder, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
+	q := folders.RemoveQuery{CID: ref.CID, Owner: ref.Owner, Path: file}
+	if r.PostForm.Has("other") {
+		q.Links = folders.KeepLinks
+	} else if r.PostForm.Has("agreed") {
+		q.Links = folders.EndLinks
+	}
+
+	made, err := restclient.Call(r.Context(), s.API, folders.RemoveFromFolder, q)
+	if errors.Is(err, pinset.ErrStillShared) {
+		open := ask(r, "Remove, and end the link", sentence(pinset.Message(err)))
+		open.Other = "Remove, and keep the link"
+		return nil, open
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -164,10 +164,12 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 		return &notice{Text: "Already following " + isolate(name)}, nil
 	}
 
-	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name"))}
+	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name")), NewVersion: r.PostForm.Has("continue")}
 	switch folder.HiddenFiles(r.PostForm.Get("hidden")) {
 	case folder.NoSecrets:
-		request.Folder.KeepHidden = true
+		request.NoSecrets = true
+	case folder.AllHidden:
+		request.Folder.Hidden = new(true)
 	case folder.NoHidden:
 		request.Folder.Hidden = new(false)
 	}
@@ -182,8 +184,11 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 func (s *Server) startFollowing(request follow.SourceRequest, earlier, done string) (*notice, error) {
 	result := s.firstPasses.start(request.Source, earlier, func(ctx context.Context) error {
 		_, err := restclient.Call(ctx, s.API, follow.Add, api.BodyOf(request))
-		if errors.Is(err, pinset.ErrHiddenFiles) {
+		switch {
+		case errors.Is(err, pinset.ErrHiddenFiles), errors.Is(err, pinset.ErrSecrets):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("under “Hidden files”, choose whether to keep them")
+		case errors.Is(err, pinset.ErrOtherFolder):
+			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose another name, or tick “Continue the item of this name”")
 		}
 		return err
 	})

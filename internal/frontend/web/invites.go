@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -16,6 +17,8 @@ type invitesData struct {
 	Roles   []inviteRole // empty if this peer may not invite
 	Form    bool         // whether to show the form for a new invite
 	Problem *problem
+
+	OffersKubo bool // whether the form lets an admin allow Kubo
 
 	Former   []rights.FormerMember // those who can return without an invite
 	Excluded []rights.FormerMember // those who cannot, and have no new computer
@@ -44,6 +47,7 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 	d := &invitesData{Problem: v.Problem}
 	d.Former = list.Former
 	d.Admin = v.IsAdmin()
+	d.OffersKubo = d.Admin && v.Self.MembersOnly
 	d.Excluded = list.Replaceable
 	if i := slices.IndexFunc(d.Former, func(m rights.FormerMember) bool { return m.ID.String() == r.FormValue("former") }); i >= 0 && d.Admin {
 		d.Evict = &d.Former[i]
@@ -56,6 +60,7 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 	if len(d.Roles) > 0 {
 		d.Roles[0].Value = "" // without a role, the policy decides
 		d.Form = r.FormValue("form") == "invite" || r.Form.Has("invite")
+		d.Form = d.Form && v.Question == nil
 	}
 
 	for _, i := range slices.Backward(list.Invites) {
@@ -113,13 +118,31 @@ func (s *Server) createInvite(r *http.Request) (*notice, error) {
 	if err1 != nil || err2 != nil {
 		return nil, pinset.Invalid("say how many people can join, and for how long")
 	}
+	if err := s.confirmKubo(r); err != nil {
+		return nil, err
+	}
+
 	invite, err := restclient.Call(r.Context(), s.API, rights.Invite, rights.InviteOptions{
-		Uses: uses, ExpireIn: expireIn, Role: r.PostForm.Get("role"), Note: r.PostForm.Get("note"),
+		Uses: uses, ExpireIn: expireIn, Role: r.PostForm.Get("role"), Note: r.PostForm.Get("note"), Kubo: r.PostForm.Has("kubo"),
 	})
 	if err == nil {
 		s.invite.Store(&invite)
 	}
 	return nil, err
+}
+
+// confirmKubo asks before an invite lets Kubo into a cluster that only members can read.
+func (s *Server) confirmKubo(r *http.Request) error {
+	open := ask(r, "Create the invite anyway", rights.KuboOpens)
+	if open == nil || !r.PostForm.Has("kubo") {
+		return nil
+	}
+	o, err := restclient.Get(r.Context(), s.API, items.PlanOpening)
+	if err != nil {
+		return err
+	}
+	open.Texts = append(open.Texts, sentence(o.Text))
+	return open
 }
 
 func (s *Server) closeInvite(r *http.Request) (*notice, error) {

@@ -50,7 +50,7 @@ type itemRow struct {
 	Note                         string // such as "3 versions"
 	Copies                       copiesBar
 	Reason                       *itemReason
-	Selected                     bool
+	Selected, IsShared           bool
 	IsOlderRow                   bool // whether the row is about one version, and not about its item
 }
 
@@ -118,7 +118,15 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 		d.addRemoved(removed[ask.Offset:min(ask.Offset+pageSize, len(removed))], v.Members, icons, v.Now)
 	}
 
+	isShared, err := s.sharedRows(r)
+	if err != nil {
+		return "", err
+	}
+
 	d.addRows(&page, ask.Before, icons, v)
+	for i := range d.Rows {
+		d.Rows[i].IsShared = isShared(&page.Items[i])
+	}
 	d.addPages(ask.Offset, page.Total)
 	return "items", nil
 }

@@ -118,6 +118,14 @@ func (s *Server) moveFile(r *http.Request) (*notice, error) {
 		q.Into = &into
 	}
 
+	dry := q
+	dry.DryRun = true
+	plan, _ := restclient.Call(r.Context(), s.API, folders.MoveInFolder, dry) // the real run reports an error
+	broken := "The share link to " + pinset.NamePaths(plan.BrokenLinks, len(plan.BrokenLinks)) + " will no longer open."
+	if open := ask(r, "Move anyway", broken); open != nil && len(plan.BrokenLinks) > 0 {
+		return nil, open
+	}
+
 	made, err := restclient.Call(r.Context(), s.API, folders.MoveInFolder, q)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -36,7 +37,7 @@ type shareRow struct {
 type openData struct {
 	Path, Name string // the path is empty for the whole item
 	IsFolder   bool
-	Link       string // URL of a link to it that works, or ""
+	Link       *gateway.Share // a link to it that works, or the one that the user has just made; can be nil
 
 	cid cid.Cid
 }
@@ -55,34 +56,67 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []items.Version, now time.Time) (*sharesData, error) {
 	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
 	d := &sharesData{Open: open, TooOld: list.TooOld, reachData: s.newReachData(r, list.Reach)}
+	made := r.URL.Query().Get("link")
 	isVersion := map[cid.Cid]bool{pinset.V1(item.CID): true}
 	for _, v := range versions {
 		isVersion[pinset.V1(v.Pin.CID)] = true
 	}
 
 	for _, share := range list.Shares {
+		isOfItem := slices.Contains(share.Items, gateway.SharedItem{Owner: item.ItemKey().User, ID: item.ID().String()})
 		// After its version was removed, only the name says to which item a link belonged.
 		hasLostVersion := share.Unpinned && strings.HasPrefix(share.Name+"/", item.Name+"/")
-		if !isVersion[share.Root] && !isVersion[share.Data] && !hasLostVersion {
+		if !isOfItem && !isVersion[share.Root] && !isVersion[share.Data] && !hasLostVersion {
 			continue
 		}
 		hasName := item.Name == "" || slices.Contains(share.Names, path.Join(item.Name, open.Path)) // other items can have the same data
 		showsOpen := share.Data == open.cid || share.Latest && share.Root == pinset.V1(item.CID)
-		if hasName && showsOpen && !share.Unpinned {
-			open.Link = share.URL
+		isMade := share.CID.String() == made
+		if share.URL != "" && !share.Unpinned && (isMade || made == "" && hasName && showsOpen) {
+			open.Link = &share
 		}
-
-		row := shareRow{share, "No end"}
-		if share.Unpinned && share.Latest {
-			row.Ends = "Does not work any more, because its item was removed."
-		} else if share.Unpinned {
-			row.Ends = "Does not work any more, because no version has exactly this content. Share it again to get a new share link."
-		} else if !share.Expires.IsZero() {
-			row.Ends = "Until " + share.Expires.In(now.Location()).Format("2 Jan 2006 15:04")
-		}
-		d.Links = append(d.Links, row)
+		d.Links = append(d.Links, newShareRow(share, now))
 	}
 	return d, err
+}
+
+func newShareRow(share gateway.Share, now time.Time) shareRow {
+	switch {
+	case share.Unpinned && share.Latest:
+		return shareRow{share, sentence(share.Broken())}
+	case share.Unpinned:
+		return shareRow{share, sentence(share.Broken()) + " Share it again to get a new share link."}
+	case share.Expires.IsZero():
+		return shareRow{share, "No end"}
+	}
+	return shareRow{share, "Until " + share.Expires.In(now.Location()).Format("2 Jan 2006 15:04")}
+}
+
+// sharesPage lists all links.
+func (s *Server) sharesPage(r *http.Request, v *view) (string, error) {
+	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
+	d := &sharesData{TooOld: list.TooOld, reachData: s.newReachData(r, list.Reach)}
+	for _, share := range list.Shares {
+		d.Links = append(d.Links, newShareRow(share, v.Now))
+	}
+
+	v.Title = "Share links"
+	v.Data = d
+	return "shares", err
+}
+
+// sharedRows returns a function that reports whether a row of the page Items has a link that works.
+func (s *Server) sharedRows(r *http.Request) (func(*overview.Item) bool, error) {
+	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
+	return func(it *overview.Item) bool {
+		shows := func(item gateway.SharedItem) bool {
+			name, isRow := pinset.PurposeList.NameOf(item.Owner)
+			return it.List == nil && item.ID == it.Pin.ID().String() || it.List != nil && isRow && name == it.List.Name
+		}
+		return slices.ContainsFunc(list.Shares, func(share gateway.Share) bool {
+			return !share.Unpinned && (slices.ContainsFunc(share.Items, shows) || len(share.Items) == 0 && share.Root == pinset.V1(it.Pin.CID))
+		})
+	}, err
 }
 
 // changeShares makes or ends a link. The parameter "file" is the open file or folder, and the field
@@ -105,7 +139,7 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 	const day = 24 * 60 * 60
 	open := cleanPath(r.URL.Query().Get("file"))
 	typed := cleanPath(strings.TrimSpace(r.PostForm.Get("path")))
-	q := gateway.ShareRequest{Path: path.Join(it.Pin.CID.String(), open, typed), Owner: &it.Pin.Owner, DefaultExpireIn: 7 * day, Latest: r.PostForm.Get("shows") == "latest"}
+	q := gateway.ShareRequest{Path: path.Join(it.Pin.CID.String(), open, typed), Owner: &it.Pin.Owner, DefaultExpireIn: 7 * day, Latest: r.PostForm.Get("shows") == "latest", Hidden: r.PostForm.Has("hidden")}
 	if text := r.PostForm.Get("days"); text != "" {
 		days, err := strconv.ParseUint(text, 10, 15)
 		if err != nil {
@@ -115,6 +149,9 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 	}
 
 	made, err := restclient.Call(r.Context(), s.API, gateway.AddShare, api.BodyOf(q))
+	if err == nil {
+		r.PostForm.Set("then", fileAddress(refOf(&it.Pin), open, "link", made.Shares[0].CID.String()))
+	}
 	switch {
 	case made.Before == nil:
 		return &notice{Text: "Made the share link"}, err

@@ -4,6 +4,7 @@ package httpserver
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"os"
 
@@ -30,7 +31,7 @@ func isOwnSocket(ctx context.Context, client, server netip.AddrPort) (bool, erro
 		}
 		return isOwnProcess(ctx, s.Pid)
 	}
-	return false, nil // macOS hides the sockets of other users
+	return false, errors.New("the system does not list its connection") // macOS hides those of other users, but lsof can also have timed out
 }
 
 func isAt(a net.Addr, want netip.AddrPort) bool {

@@ -1,9 +1,6 @@
 package folder
 
 import (
-	"path"
-	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -29,28 +26,6 @@ func ChooseHidden(flag *bool) HiddenFiles {
 	return NoHidden
 }
 
-// secrets contains the patterns for the names of known secrets. choose.js has the same list.
-var secrets = []string{".ssh", ".gnupg", ".aws", ".kube", ".env*", ".secret*", ".netrc", ".pgpass", ".git-credentials", ".ipfs", ".ipfs-cluster"}
-
-// IsSecret reports whether a file or folder has the name of a known secret.
-func IsSecret(name string) bool {
-	return slices.ContainsFunc(secrets, func(pattern string) bool {
-		matches, _ := path.Match(pattern, strings.ToLower(name)) // the patterns are valid
-		return matches
-	})
-}
-
-// leadsToSecret reports whether a symbolic link leads to a known secret, or into one. The user has chosen
-// the tree's own path, so the names on that do not count.
-func (t *Tree) leadsToSecret(link *entry) bool {
-	root, _ := filepath.EvalSymlinks(t.path) // after an error, the whole target counts
-	target, _ := filepath.EvalSymlinks(t.onDisk(link.path))
-	if below, err := filepath.Rel(root, target); err == nil {
-		target = below
-	}
-	return slices.ContainsFunc(strings.Split(filepath.ToSlash(target), "/"), IsSecret)
-}
-
 // CheckHidden returns an error that wraps pinset.ErrHiddenFiles if a person must decide about the hidden entries
 // of the tree. That is so if strangers can read them, or if the last version has none of them.
 func (t *Tree) CheckHidden(strangersRead bool, last *Version) error {
@@ -72,16 +47,30 @@ func (t *Tree) CheckHidden(strangersRead bool, last *Version) error {
 		examples = o.add(e.path, e, examples)
 	}
 	return pinset.Errorf(pinset.KindConflict, "%s has hidden files, such as %s, and %s", t.path, strings.Join(examples, ", "), why).WithCause(pinset.ErrHiddenFiles).
-		WithHint("to leave them out, add --hidden=false. To store them all, even secrets such as .ssh, add --hidden")
+		WithHint("to leave them out, add --hidden=false. To store all but secrets, add --no-secrets. To store secrets such as .ssh, too, add --hidden")
 }
 
 // DropHidden leaves out the hidden entries after all. Call it before Open.
 func (t *Tree) DropHidden() {
-	for _, e := range t.hidden {
-		e.leftOut = Hidden
+	t.drop(Hidden, t.hidden)
+}
+
+// drop leaves out some entries after the scan.
+func (t *Tree) drop(why Reason, entries []*entry) {
+	if len(entries) == 0 {
+		return
+	}
+	for _, e := range entries {
+		e.leftOut = why
 		e.entries = nil
 	}
+
 	t.hidden = nil
+	for e := range t.all() {
+		if e.isHidden && e.leftOut == "" && e != t.root {
+			t.hidden = append(t.hidden, e)
+		}
+	}
 	t.resolveLinks()
 }
 

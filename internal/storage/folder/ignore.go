@@ -42,6 +42,21 @@ func (rs rules) ignores(e *entry, isDir, verdict bool) bool {
 	return verdict
 }
 
+// Ignore replaces Options.Ignore by patterns that leave out more. Call it before Open.
+func (t *Tree) Ignore(patterns []string) (err error) {
+	if t.flags, err = parseFlags(patterns); err != nil {
+		return err
+	}
+	var ignored []*entry
+	for e := range t.all() {
+		if e != t.root && t.flags.ignores(e, e.info != nil && e.info.IsDir(), false) {
+			ignored = append(ignored, e)
+		}
+	}
+	t.drop(Ignored, ignored)
+	return nil
+}
+
 func parseFlags(patterns []string) (rs rules, err error) {
 	for _, line := range patterns {
 		if rs, err = rs.add("", line); err != nil {

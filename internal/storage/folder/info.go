@@ -36,3 +36,20 @@ func isSameFile(opened, scanned fs.FileInfo) bool {
 	}
 	return os.SameFile(opened, scanned)
 }
+
+// StoredMode returns the mode that stands for one on the disk. A stored 0 means that there is none, and such
+// a file would come back readable for everybody.
+func StoredMode(mode fs.FileMode) fs.FileMode {
+	switch {
+	case mode.Perm() != 0:
+		return mode
+	case mode.IsDir():
+		return mode | 0o700
+	}
+	return mode | 0o400
+}
+
+// storedInfo describes a file with its StoredMode.
+type storedInfo struct{ fs.FileInfo }
+
+func (s storedInfo) Mode() fs.FileMode { return StoredMode(s.FileInfo.Mode()) }

@@ -164,7 +164,7 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 	case unreadable:
 		return im.Last(e.path)
 	case e.info.IsDir():
-		return newDirectory(ModeOf(e.info), e.info.ModTime(), len(e.entries), func(i int) (string, files.Node, error) {
+		return newDirectory(StoredMode(ModeOf(e.info)), e.info.ModTime(), len(e.entries), func(i int) (string, files.Node, error) {
 			node, err := t.open(ctx, e.entries[i], im)
 			return path.Base(e.entries[i].path), node, err
 		}), nil
@@ -187,7 +187,7 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 		if im.MayRetry && stampOf(r.info) != stampOf(e.info) {
 			r.awaitStill()
 		}
-		file := files.NewReaderStatFile(r, r.info)
+		file := files.NewReaderStatFile(r, storedInfo{r.info})
 		if im.Wrap != nil {
 			return im.Wrap(e.path, file), nil
 		}

@@ -17,7 +17,7 @@ const (
 	Unreadable Reason = "unreadable" // it keeps its content from the last version, if that has one
 	Changed    Reason = "changed"    // it has changed while it was read, so it can be a mix of old and new
 	Hidden     Reason = "hidden"     // see IsHidden
-	Secret     Reason = "secret"     // its name is that of a known secret, such as .ssh
+	Secret     Reason = "secret"     // it is a known secret, such as .ssh, or its owner has made it private
 	Link       Reason = "link"       // it is stored as a symbolic link, and leads to nothing that is stored with it
 	Special    Reason = "special"    // it is a socket, a pipe or a device
 	Own        Reason = "own"        // it belongs to pinfold or to an IPFS node

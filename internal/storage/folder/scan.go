@@ -53,6 +53,8 @@ type Tree struct {
 	own   ownData
 	root  *entry
 
+	hasCandidates bool // whether an entry is hidden or leads to one; see Private
+
 	hidden    []*entry          // the hidden entries that are included
 	firstLink map[string]string // see FirstLink
 	inodes    map[inode]string  // during the scan, the first path of each file with several hard links
@@ -76,8 +78,10 @@ type entry struct {
 	changed bool   // whether the file has changed while it was read
 	rereads uint8  // how often that has happened
 
-	leadsInside bool // whether a symbolic link leads to an entry that is stored, too
-	ignoresCase bool // whether the disk does so in this folder, or else in the one above
+	isHidden      bool
+	leadsToHidden bool // whether it is a symbolic link that was followed to a hidden entry, or into one
+	leadsInside   bool // whether a symbolic link leads to an entry that is stored, too
+	ignoresCase   bool // whether the disk does so in this folder, or else in the one above
 }
 
 func (e *entry) isFile() bool {
@@ -102,6 +106,10 @@ func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
 		t.root.leftOut = Own
 		return t, nil
 	}
+
+	full, _ := filepath.Abs(at)                                                // after an error, the root counts as hidden
+	t.root.isHidden = isHidden(Name(full), info) && filepath.Dir(full) != full // Windows hides the root of each disk
+	t.hasCandidates = t.root.isHidden
 
 	t.firstLink = map[string]string{}
 	t.inodes = map[inode]string{}
@@ -131,6 +139,8 @@ func (t *Tree) Err() error {
 	switch t.root.leftOut {
 	case Own:
 		return fmt.Errorf("%s belongs to pinfold or to an IPFS node, whose data and keys are never stored", t.path)
+	case Secret:
+		return fmt.Errorf("%s can be a secret, and is stored only with --hidden", t.path)
 	case Special:
 		return fmt.Errorf("%s is neither a file nor a folder", t.path)
 	}
@@ -259,7 +269,7 @@ func (t *Tree) list(ctx context.Context, dir *entry, ignored rules, parents []fs
 		if e.leftOut == "" && e.err == nil {
 			t.visit(ctx, e, ignored, append(parents, dir.info))
 		}
-		if e.leftOut == "" && isHidden(d.Name(), e.info) {
+		if e.leftOut == "" && e.isHidden {
 			t.hidden = append(t.hidden, e)
 		}
 	}
@@ -273,13 +283,18 @@ func (e *entry) isIgnoreFile(d fs.DirEntry) bool {
 // describe sets the info of an entry, and applies the rules that depend on its name.
 func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 	e.info, e.err = d.Info()
-	hides := isHidden(d.Name(), e.info) && t.opts.Hidden != NoSecrets && t.opts.Hidden != AllHidden
+	e.isHidden = isHidden(d.Name(), e.info)
+	hides := e.isHidden && t.opts.Hidden != NoSecrets && t.opts.Hidden != AllHidden
 	isDir := d.IsDir()
 	follows := t.opts.Dereference && e.err == nil && ModeOf(e.info)&fs.ModeSymlink != 0
+	var way []string
 	if follows {
+		way = t.targetNames(e)
+		e.leadsToHidden = slices.ContainsFunc(way, pinset.IsHiddenName)
 		e.info, e.err = os.Stat(t.onDisk(e.path))
 		isDir = e.err == nil && e.info.IsDir()
 	}
+	t.hasCandidates = t.hasCandidates || e.isHidden || e.leadsToHidden
 
 	switch {
 	case t.flags.ignores(e, isDir, ignored.ignores(e, isDir, false)), hides && e.isIgnoreFile(d):
@@ -289,7 +304,7 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 	case hides:
 		e.leftOut = Hidden
 	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && IsSecret(d.Name()),
-		t.opts.Hidden == NoSecrets && follows && t.leadsToSecret(e):
+		t.opts.Hidden == NoSecrets && slices.ContainsFunc(way, IsSecret):
 		e.leftOut = Secret
 	case follows && t.own.contains(t.onDisk(e.path)):
 		e.leftOut = Own

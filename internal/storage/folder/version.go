@@ -29,7 +29,7 @@ type Version struct {
 func (v *Version) Find(path string) (pinset.Link, error) {
 	root, err := v.Root()
 	at := pinset.Link{CID: root, Dir: root.Defined()}
-	for name := range strings.SplitSeq(gopath.Join(v.Dir, path), "/") {
+	for name := range strings.FieldsFuncSeq(gopath.Join(v.Dir, path), func(r rune) bool { return r == '/' }) {
 		if err != nil || !at.Dir {
 			return pinset.Link{}, keepError(path, err)
 		}
@@ -41,7 +41,7 @@ func (v *Version) Find(path string) (pinset.Link, error) {
 		}
 		at = links[i]
 	}
-	return at, nil
+	return at, keepError(path, err)
 }
 
 // Open returns the content at a path, or nil if the version has none.

@@ -123,12 +123,13 @@ func (ns *Nodes) connectOnce(ctx context.Context, k cid.Cid, holders []peer.ID) 
 	g := new(errgroup.Group)
 	g.SetLimit(connectLimit)
 	for _, id := range ns.Sources(ctx, k, holders) {
-		g.Go(func() error { ns.connectMember(ctx, id); return nil })
+		g.Go(func() error { ns.ConnectMember(ctx, id); return nil })
 	}
 	_ = g.Wait()
 }
 
-func (ns *Nodes) connectMember(ctx context.Context, id peer.ID) {
+// ConnectMember connects this peer's IPFS node to that of a member, unless it has done so lately.
+func (ns *Nodes) ConnectMember(ctx context.Context, id peer.ID) {
 	n := ns.known.get(id)
 	now := ns.cfg.Clock.Monotonic()
 	if now.Sub(n.connected) < reconnectInterval || now.Sub(n.tried) < RetryInterval {

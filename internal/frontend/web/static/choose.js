@@ -7,7 +7,10 @@ const ignoreFile = '.pinfoldignore'
 // ownMarks contains, for each kind of directory that is never stored, two names by which it is known.
 const ownMarks = [['identity.key', 'config.toml'], ['owner.json', 'owner.lock'], ['datastore_spec', 'config'], ['SHARDING', '_README']]
 
-const isSecret = (name) => /^\.(ssh|gnupg|aws|kube|env.*|secret.*|netrc|pgpass|git-credentials|ipfs|ipfs-cluster)$/is.test(name)
+const isSecret = (name) => /^\.(ssh|gnupg|aws|kube|env(rc)?([^a-z].*)?|secret.*|netrc|pgpass|git-credentials|ipfs|ipfs-cluster)$/is.test(name)
+
+// homeMarks has names by which a home folder is known.
+const homeMarks = ['.bashrc', '.bash_history', '.zshrc', '.zsh_history', '.profile', '.Xauthority', '.CFUserTextEncoding', 'NTUSER.DAT']
 
 // isSavedKey reports whether a file is a copy of a peer's key, under any name.
 const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ')
@@ -59,11 +62,16 @@ function chosenEntries(files, depth = 0) {
 }
 
 // choose returns the files to upload, each with its path, and a note about the rest. It asks
-// before strangers get hidden files.
+// before strangers get hidden files, and about those that can be secrets. A browser does not tell who may read a file.
 async function choose(roots, options) {
-	const chosen = await chooseBy(roots, options)
-	if (options.hidden || !chosen.hidden.length || 'membersOnly' in document.body.dataset) return chosen
-	return chooseBy(roots, { ...options, hidden: askAboutHidden(chosen, 'strangers can read the files of this cluster') })
+	const hiddenRoots = options.hidden === 'all' ? [] : roots.filter((root) => root.name[0] === '.' && root.name !== '.DS_Store')
+	const refused = hiddenRoots.filter((root) => !confirm(`“${root.name}” is hidden, so it can be a secret. Everybody who can read the cluster would get it. Add it?`))
+	roots = roots.filter((root) => !refused.includes(root))
+
+	let chosen = await chooseBy(roots, options)
+	const why = chosen.hasHome ? 'it has a home folder, where they hold passwords' : 'membersOnly' in document.body.dataset ? '' : 'strangers can read the files of this cluster'
+	if (!options.hidden && chosen.hidden.length && why) chosen = await chooseBy(roots, { ...options, hidden: askAboutHidden(chosen, why) })
+	return { ...chosen, note: `${chosen.note} ${noteAbout({ hidden: [], secret: refused.map((root) => root.name) })}`.trim() }
 }
 
 // askAboutHidden returns the user's choice for the option hidden.
@@ -75,6 +83,7 @@ function askAboutHidden({ hidden }, why) {
 // chooseBy is like choose, but asks nothing. In the result, hidden has the hidden entries that nobody has agreed to.
 async function chooseBy(roots, options) {
 	const files = [], folders = [], hidden = [], left = { unreadable: [], hidden: [], secret: [], own: [], garbled: [], ignored: [] }
+	let hasHome = false
 	const visit = async (entry, path, rules, flags) => {
 		if (entry.file) {
 			const file = await entry.file()
@@ -83,6 +92,7 @@ async function chooseBy(roots, options) {
 		}
 		const entries = (await entry.list()).sort((a, b) => a.name < b.name ? -1 : 1), named = new Map(entries.map((e) => [e.name, e]))
 		if (entry.name === 'pinfold-blocks' || ownMarks.some((mark) => mark.every((name) => named.has(name)))) return left.own.push(path)
+		hasHome ||= homeMarks.some((name) => named.has(name))
 		const saved = await named.get(ignoreFile)?.file(), patterns = saved ? await textOf(saved) : ''
 		const lostItsEnd = await saved?.slice(-1).text() === '\n' && !patterns.endsWith('\n') // ASCII was appended to UTF-16
 		if (lostItsEnd || linesOf(patterns).some((line) => /^(?!#).*[\0\ufffd]/s.test(line))) return left.garbled.push(path) // that pattern would not keep its files out
@@ -100,7 +110,7 @@ async function chooseBy(roots, options) {
 		}
 	}
 	for (const root of withDistinctNames(roots)) await visit(root, root.name, [], parseRules(root.name, options.ignore)).catch(() => left.unreadable.push(root.name))
-	return { files, folders, hidden, note: noteAbout(left) }
+	return { files, folders, hidden, hasHome, note: noteAbout(left) }
 }
 
 // withDistinctNames numbers entries that have the same name. Some phones call every photo image.jpg.
