@@ -31,7 +31,7 @@ func checkHiddenFlags(c *cli.Context) error {
 // folderQuestions has the end of each question that the cause of an error stands for.
 var folderQuestions = map[pinset.Cause]string{
 	pinset.ErrHiddenFiles: "Store them, except for secrets?",
-	pinset.ErrSecrets:     "Store that, too?",
+	pinset.ErrSecrets:     "Store that all the same?",
 	pinset.ErrOtherFolder: "Continue that item with this folder?",
 }
 

@@ -352,7 +352,7 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 func askAboutLinks(c *cli.Context, answers map[string]string, question string) string {
 	if answers[question] == "" {
 		answers[question] = folders.KeepLinks
-		if agrees(c, "Mind that "+oneLine(question)+". End that link?") {
+		if agrees(c, "Mind that "+oneLine(question)+". End each such link? With no, it is removed anyway; Ctrl-C removes nothing.") {
 			answers[question] = folders.EndLinks
 		}
 	}

@@ -80,6 +80,9 @@ func createInvite(c *cli.Context, running *restclient.Client) error {
 
 	fmt.Fprintln(c.App.ErrWriter)
 	printInviteNotes(c.App.ErrWriter, invite, invite.Role, advise(c, "%s", pinset.DoInviteRm.With(invite.ID)))
+	if c.Bool("kubo") {
+		fmt.Fprintln(c.App.ErrWriter, "It allows Kubo, also for a member who gives it to `pinfold join`.")
+	}
 	if self, err := running.Self(c.Context); err == nil && self.Role != "admin" {
 		fmt.Fprintln(c.App.ErrWriter, "Your friend is a guest until an admin confirms them: pinfold peers confirm NAME")
 	}

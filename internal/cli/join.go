@@ -133,10 +133,13 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		text += "; your other clusters stay as they are"
 	}
 	if joined.Known {
+		if joined.AllowsKubo { // the next line says what to do in place of --kubo
+			delete(options.Flags, "ipfs.node")
+		}
 		text = alreadyMember(c, options, dir, joined.Name)
 	}
 	if joined.AllowsKubo {
-		text += "\nthis invite lets you change to Kubo: " + dir.Do(pinset.DoConfigSet, "ipfs.node", "kubo").String()
+		text += "\nthis invite lets you change to Kubo. When pinfold runs again: " + dir.Do(pinset.DoConfigSet, "ipfs.node", "kubo").String()
 	}
 	if joined.Readers != "" {
 		text += "\n" + wrap("who can read its files: "+joined.Readers, 2)

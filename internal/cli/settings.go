@@ -108,7 +108,7 @@ func policyCommand() *cli.Command {
 			Description: "The change applies to all members. `pinfold policy show` lists the keys.\n" +
 				"KEY VALUE works like KEY=VALUE. For this computer, see `pinfold config set`.\n\n" +
 				"Example: pinfold policy set replication=2..3 grace=2d",
-			Flags:  []cli.Flag{yesFlag("do not ask before the cluster becomes public"), guestsFlag(&change.Guests), loseFlag(&change.Force)},
+			Flags:  []cli.Flag{yesFlag("make the cluster public; a person is still asked about hidden files"), guestsFlag(&change.Guests), loseFlag(&change.Force)},
 			Action: func(c *cli.Context) error { return setPolicy(c, change) },
 		}},
 	}

@@ -165,7 +165,7 @@ func TestHostileFolders(t *testing.T) {
 	tiertest.Second(t, "follows random folders through many changes")
 	t.Parallel()
 	p := testnettest.StartPeer(t, "alice", "")
-	choices := [][]string{{"--dereference-symlinks"}, {"--hidden", "--ignore", "*.tmp", "--ignore", "b c"}, {"--cid-version", "1", "--chunker", "size-100000"}, nil}
+	choices := [][]string{{"--dereference-symlinks", "--no-secrets"}, {"--hidden", "--ignore", "*.tmp", "--ignore", "b c"}, {"--cid-version", "1", "--chunker", "size-100000", "--hidden"}, {"--no-secrets"}}
 	for seed := range tiertest.Seeds(0, *seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			dice := rand.New(rand.NewPCG(uint64(seed), 0))
@@ -175,7 +175,8 @@ func TestHostileFolders(t *testing.T) {
 				for range 25 {
 					mutate(dice, dir, p.Dir)
 				}
-				if err := os.WriteFile(filepath.Join(dir, ".stays"), []byte(dir), 0o600); err != nil {
+				stays := filepath.Join(dir, ".stays")
+				if err := errors.Join(os.WriteFile(stays, []byte(dir), 0o600), os.Chmod(stays, 0o644)); err != nil {
 					t.Fatal(err)
 				}
 				last = checkPass(t, p, dir, choices[seed%len(choices)], last)

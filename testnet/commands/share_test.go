@@ -77,7 +77,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 	}
 
 	until("a stranger reads the film", answers("example.org", list.Shares[0].Path, 200, film))
-	until("bob reads the diary", answers("localhost", folder+"/diary.txt", 200, "dear diary"))
+	until("a tunnel to the port of the link does not give the diary", answers("localhost", folder+"/diary.txt", 404, ""))
 	until("a stranger cannot read the diary", answers("example.org", folder+"/diary.txt", 404, ""))
 	bob.Expect(
 		testnettest.Command{Args: "share ls", Text: []string{"holiday/film.txt (made by alice", "only this computer"}},
@@ -125,7 +125,7 @@ func TestLatestLinkDoesNotOpenALaterFolderWithTheSameName(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "a.txt"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return testnettest.Command{Args: "follow add --name Photos --every never " + dir, Text: []string{"only when you run"}}
+		return testnettest.Command{Args: "follow add --name Photos --new-version --every never " + dir, Text: []string{"only when you run"}}
 	}
 
 	alice.Expect(

@@ -54,26 +54,30 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		expectFiles(t, other, first, "d/"+own+" d/b.jpg")
 		awaitCopy(t, holder, first)
 
-		change := func(e api.Endpoint[api.FolderChange, api.NewVersion], k cid.Cid, path string) cid.Cid {
+		restore := func(k cid.Cid, path string) cid.Cid {
 			t.Helper()
-			made, err := restclient.Call(t.Context(), other, e, api.FolderChange{CID: k, Path: path})
+			made, err := restclient.Call(t.Context(), other, folders.RestoreFile, api.FolderChange{CID: k, Path: path})
 			if err != nil {
 				t.Fatal(err)
 			}
 			return cid.MustParse(made.CID)
 		}
 
-		fourth := change(folders.RestoreFile, first, "d/b.jpg")
+		remove := func(k cid.Cid, path string) {
+			daemontest.Must(restclient.Call(t.Context(), other, folders.RemoveFromFolder, folders.RemoveQuery{CID: k, Path: path}))
+		}
+
+		fourth := restore(first, "d/b.jpg")
 		expectFiles(t, other, fourth, "d/"+own+" d/b.jpg d/c.jpg") // the file that was added later stays
-		change(folders.RemoveFromFolder, fourth, "d/c.jpg")
-		change(folders.RestoreFile, fourth, "d/c.jpg")
+		remove(fourth, "d/c.jpg")
+		restore(fourth, "d/c.jpg")
 		if slices.ContainsFunc(awaitVersions(t, other, first, 3), func(v items.Version) bool { return v.Conflict }) {
 			t.Error("returning to the same files twice looks like concurrent changes")
 		}
 
 		addTo(t, other, fourth, "", own)
-		change(folders.RemoveFromFolder, fourth, "d")
-		expectFiles(t, other, change(folders.RestoreFile, first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
+		remove(fourth, "d")
+		expectFiles(t, other, restore(first, "d/b.jpg"), own+" d/b.jpg") // its folder returns, too
 	}
 }
 

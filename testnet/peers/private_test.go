@@ -261,18 +261,27 @@ func TestStrangerLearnsNothingOfUploads(t *testing.T) {
 			roots := addAll(append(waysInParts, waysOfAdding...), r.Peers)
 			stranger.guess(t, roots)
 
-			// The only holder leaves before the others have fetched anything.
+			// The others fetch a file by its own CID, which only a folder of hers has.
 			alice, others := r.Peers[0], r.Peers[1:]
+			hers := uploader{t, alice, random}
+			folder := hers.add(hers.folder(), "replication=1&user-allocations="+alice.ID(t).String())
+			inner := daemontest.Must(alice.Stat(ctx, folder.String()+"/a")).CID
+			uploader{t, others[0], random}.pin(inner, "replication=3&wait=pinned")
+
+			// The only holder leaves before the others have fetched anything.
 			for _, p := range others {
 				daemontest.NoError(t, p.Pause(ctx, time.Hour))
 			}
 			away := addAll(waysOfAdding, r.Peers[:1])
+			removed := hers.add(hers.folder(), "")
+			awaitAgreement(r)
+			daemontest.Must(alice.Unpin(ctx, pinset.Removal{CID: removed, Force: true}))
 			awaitAgreement(r)
 			r.End(alice)
 			for _, p := range others {
 				daemontest.NoError(t, p.Resume(ctx))
 			}
-			readInVain(t, others[0], append(roots, away...))
+			readInVain(t, others[0], append(append(roots, removed), away...))
 
 			// The stranger does hear what has been asked for.
 			public := cid.MustParse("bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy")

@@ -3,7 +3,9 @@
 package peers_test
 
 import (
+	"html"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -101,6 +103,12 @@ func TestUnseenChoicesStayWithTheirItem(t *testing.T) {
 		o.types("add -r DIR/other --name papers --new-version", "ignored 1 entry")
 		o.types("! cat papers/taxes/return", "")
 
+		o.write("work/plan", 0o644)
+		o.write("work/drafts/first", 0o644)
+		o.types("follow add DIR/work --ignore drafts", "")
+		daemontest.NoError(o.T, os.Rename(o.dir+"/work", o.dir+"/job"))
+		o.types("follow add DIR/job", "ignored 1 entry")
+
 		o.write("club/Photos/match.jpg", 0o644)
 		o.write("private/Photos/passport.jpg", 0o644)
 		o.types("follow add DIR/club/Photos", "")
@@ -167,5 +175,34 @@ func TestUnseenFilesComeBackNoMoreReadable(t *testing.T) {
 		o.types("add DIR/plain --preserve-mode=false", "")
 		o.types("get plain -o DIR/back --force", "")
 		o.expectMode("back", 0o600)
+	})
+}
+
+func TestUnseenPageShowsWhatIsShared(t *testing.T) {
+	asOwner(t, func(o owner) {
+		for _, name := range []string{"sea.jpg", "2019/a.jpg", ".git/config"} {
+			o.write("beach/"+name, 0o644)
+		}
+		o.types("add -r DIR/beach", "")
+		o.types("share beach/2019 --latest", "")
+		o.types("share beach", "")
+		item := "/web/items/" + versionsNamed(o.T, o.peer, "beach")[0].CID.String()
+		expect := func(method, path string, form url.Values, status int, want string) {
+			o.Helper()
+			page := browse(o.T, o.peer, method, path, form)
+			if text := html.UnescapeString(page.Body.String()) + page.Header().Get("Location"); page.Code != status || !strings.Contains(text, want) {
+				o.Errorf("%s %s: status %d, want %d and %q in %.300s", method, path, page.Code, status, want, text)
+			}
+		}
+
+		expect("GET", "/web/items", nil, 200, "shared by link")
+		expect("GET", "/web/shares", nil, 200, "beach/2019")
+		expect("POST", item+"/share", url.Values{"path": {"sea.jpg"}}, 303, "link=")
+		expect("POST", item+"/move?file=2019", url.Values{"name": {"2020"}}, 422, `"beach/2019" will no longer open`)
+		expect("POST", "/web/members/invite", url.Values{"uses": {"1"}, "expire": {"1h"}, "kubo": {"on"}}, 422, `such as "beach/.git"`)
+
+		expect("POST", item+"/remove-file?file=sea.jpg", url.Values{}, 422, "Remove, and keep the link")
+		expect("POST", item+"/remove-file?file=sea.jpg", url.Values{"agreed": {"yes"}}, 303, "")
+		o.types("! share rm beach/sea.jpg", "no share link of its own")
 	})
 }

@@ -74,7 +74,7 @@ func (s source) checkContinues(ctx context.Context) error {
 		if s.def.kind() != KindFolder || s.hasMostOf(ctx, s.at.Path, last) {
 			return nil
 		}
-		why = "this folder lacks most of its files"
+		why = "this folder lacks most of its files, as far as the members that are online have them"
 	}
 	return pinset.Errorf(pinset.KindConflict, "the item %q was saved from another folder, and %s", last.Name, why).WithCause(pinset.ErrOtherFolder).
 		WithHint("for a new item, choose another name with --name. To continue that one with this folder, add --new-version")
@@ -114,7 +114,7 @@ func (f *Follower) lastVersionOf(ctx context.Context, key string, at location, n
 	path, isPath := strings.CutPrefix(key, "\t")
 	switch {
 	case !isPath:
-		versions, err := source{Follower: f, name: key, def: at.definition(f.cfg.Self)}.pins(ctx)
+		versions, err := f.source(key, at.definition(f.cfg.Self)).pins(ctx)
 		return pinset.Item{Versions: versions}.Newest(), err
 	case at.Item != 0:
 		item, err := pinset.FindItem(ctx, f.cfg.State, pinset.ItemKey{ID: at.Item})

@@ -55,6 +55,7 @@ func TestAdviceToTakeOverFitsTheRole(t *testing.T) {
 	if got := pinset.TodoOf(err).Advice; !strings.Contains(got, "follow add") || strings.Contains(got, "follow rm") {
 		t.Errorf("a writer who cannot remove the stopped source gets %q", got)
 	}
+	request.NewVersion = true // the nodes of this rig exchange no blocks, so the writer cannot compare the folder
 	if s, err := writer.AddSource(writer.ctx, request); err != nil || !strings.Contains(s.ReadsAll, "no record of an earlier scan") {
 		t.Errorf("after the advice: %+v, %v", s, err)
 	}

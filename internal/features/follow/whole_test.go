@@ -21,6 +21,7 @@ func (m member) has(s Source, name string) bool {
 func touch(t *testing.T, dir string, names ...string) {
 	for _, name := range names {
 		memberstest.Must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600))
+		memberstest.Must(t, 0, os.Chmod(filepath.Join(dir, name), 0o644)) // a private hidden file is a secret
 	}
 }
 

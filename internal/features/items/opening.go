@@ -81,7 +81,11 @@ func (s *Service) PlanOpening(ctx context.Context) (o Opening, err error) {
 		o.Text = openingText + ", such as " + pinset.NamePaths(o.Hidden, len(o.Hidden))
 	}
 	if o.Unsearched > 0 {
-		o.Text += fmt.Sprintf(". Not searched in full: %d of %s", o.Unsearched, english.Plural(all, "item", ""))
+		why := "the time was over, or data is out of reach"
+		if len(o.Hidden) == openingExamples {
+			why = "the search ends at three examples"
+		}
+		o.Text += fmt.Sprintf(". Not searched in full: %d of %s, because %s", o.Unsearched, english.Plural(all, "item", ""), why)
 	}
 	return o, nil
 }

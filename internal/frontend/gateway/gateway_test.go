@@ -364,10 +364,10 @@ func TestLinksEnd(t *testing.T) {
 			link := s.storedLink(s.holiday, 3600)
 			s.expect(visitor, link.Path, 200, "Download all")
 			s.expect(stranger, link.Path, 200, "diary.txt")
-			s.expect(stranger, at(s.diary, "?format=raw"), 200, "dear diary")
+			s.expect(stranger, at(s.diary, ""), 200, "dear diary")
 			end(s)
 			s.expect(stranger, link.Path, 404, notServed)
-			s.expect(stranger, at(s.diary, "?format=raw"), 404, notServed)
+			s.expect(stranger, at(s.diary, ""), 404, notServed)
 		})
 	}
 }

@@ -72,8 +72,9 @@ func (h *hiddenTree) tells(link Share) string {
 				r := httptest.NewRequest("GET", address+"?"+query, nil)
 				r.Header.Set("Accept", accept)
 				serveUntilAbort(handler, w, r)
+				body := strings.ReplaceAll(w.Body.String(), query, "") // a redirect repeats the request
 				for _, name := range append([]string{"MARK"}, hiddenNames...) {
-					if strings.Contains(w.Body.String(), name) {
+					if strings.Contains(body, name) {
 						return fmt.Sprintf("%s with Accept %q tells %q", r.URL, accept, name)
 					}
 				}

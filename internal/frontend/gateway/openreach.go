@@ -35,12 +35,11 @@ func (g *Gateway) reach() Reach {
 		out = reachOf(open.addr.String(), "", nil)
 	case open != nil:
 		out = sharePortReach(g.hostOf(open), open.addr.Port(), open.router.Load(), g.cfg.SharePort.Forward != nil)
-	case g.needsSharePort():
+	case !g.needsSharePort():
+	case failed != nil || g.sharePort.closed.Load():
 		out = Reach{Audience: Nobody, Who: "nobody can open the share link on this computer", Missing: "its port for share links is closed", Todo: adviceToOpen}
-		if failed == nil && !g.sharePort.closed.Load() { // the first link opens it
-			out = reachOf(g.cfg.Listen, "", nil)
-			out.URL = ""
-		}
+	default: // the first link opens the port
+		out.URL = ""
 	}
 	if failed != nil && out.Audience != Internet {
 		out.Missing = "the port for share links has not opened: " + (*failed).Error()

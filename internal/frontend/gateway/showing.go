@@ -148,7 +148,11 @@ func (g *Gateway) LinksAt(ctx context.Context, item pinset.ItemKey, path string)
 	shares, err := g.readShares(ctx, records.Prefix())
 	for _, s := range shares {
 		if s.Latest && slices.Contains(s.Items, sharedItem(item)) && strings.HasPrefix(s.Path+"/", path+"/") {
-			names = append(names, s.Name)
+			now, err := g.namesOf(ctx, s)
+			if err != nil {
+				return nil, err
+			}
+			names = append(names, now[0])
 		}
 	}
 	slices.Sort(names)
@@ -181,7 +185,11 @@ func (g *Gateway) linksShowing(ctx context.Context, item pinset.Item, shows func
 		if err != nil {
 			return nil, nil, err
 		}
-		names, ops = append(names, s.Name), append(ops, ends...)
+		now, err := g.namesOf(ctx, s)
+		if err != nil {
+			return nil, nil, err
+		}
+		names, ops = append(names, now[0]), append(ops, ends...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names), ops, err

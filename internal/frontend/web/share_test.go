@@ -14,10 +14,16 @@ func TestShareButtonSaysWhoCanOpenTheLink(t *testing.T) {
 	b.views("share")
 	b.press("Make link")
 	b.sees("http://127.0.0.1:8081/share/")
-	b.sees("too old for links with /share/: attic")
+	b.sees("too old for new share links: attic")
 	b.sees("Copy link")
 	b.sees("Made by attic.")
 	b.views("shared")
+
+	b = open(t, a, "/web/shares", desktop)
+	b.sees("Made by attic.")
+	b.views("share-links")
+	b.press("End link")
+	b.sees("Nothing is shared")
 }
 
 func TestOneClickLetsOthersOpenLinks(t *testing.T) {
