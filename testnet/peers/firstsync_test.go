@@ -39,7 +39,7 @@ func stateDirOf(p *daemontest.Peer) string {
 
 // withoutPinset has the paths that say nothing about pins, or say themselves that they are not current.
 var withoutPinset = regexp.MustCompile(`^/(agreement|capacity|clusters|computer|config|data|disk|events|health|history|id|invites|links|` +
-	`metrics|monitor|network|new-computers|newcomers|node|overview|peers|policy|progress|queue|replacement|steward|tokens|tree|version|volunteer|` +
+	`metrics|monitor|network|new-computers|newcomers|node|opening|overview|peers|policy|progress|queue|replacement|steward|tokens|tree|version|volunteer|` +
 	`cluster|state/(about|fetch|published))(/|$)|^/state$`)
 
 func TestPeerWithoutThePinsetDoesNotAnswerForIt(t *testing.T) {

@@ -139,7 +139,7 @@ func TestEveryFrontEndReadsACodedPinWithTwoMembersOff(t *testing.T) {
 		}
 	}
 
-	download("the owner's gateway", shares.Reach.URL+"/ipfs/"+c.root.String(), nil)
+	download("the owner's gateway", c.Peers[0].Daemon.StartInfo(t.Context()).Gateway+"/ipfs/"+c.root.String(), nil)
 	download("a share link", shares.Shares[0].URL, http.Header{"X-Forwarded-For": {"192.0.2.1"}})
 
 	c.SetPolicy("public", "true")

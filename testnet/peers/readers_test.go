@@ -83,6 +83,7 @@ func TestKuboIsUsedOnlyIfChosen(t *testing.T) {
 		return func(t *testing.T, o daemon.Options) (api.Joined, error) {
 			invite := daemontest.Must(identity.ParseInvite(daemontest.NewOverTCP(t, 1, nil).Invite()))
 			invite.MembersOnly, invite.StrangersRead = membersOnly, strangersRead
+			invite.NoKubo = false
 			return daemon.Join(t.Context(), o, invite.String())
 		}
 	}

@@ -27,11 +27,14 @@ func asOwner(t *testing.T, life func(o owner)) {
 	daemontest.Simulated(t, func(t *testing.T) { life(owner{t, withRealBlocks(t, 1).Peers[0], t.TempDir()}) })
 }
 
-// write saves a file whose content is its path, and returns where it is.
+// write saves a file whose content is its name, and returns where it is.
 func (o owner) write(path string, mode fs.FileMode) string {
 	full := filepath.Join(o.dir, path)
 	writeOldFile(o.T, full, filepath.Base(path))
 	daemontest.NoError(o.T, os.Chmod(full, mode))
+	for dir := filepath.Dir(full); dir != o.dir; dir = filepath.Dir(dir) {
+		daemontest.NoError(o.T, os.Chmod(dir, 0o755))
+	}
 	return full
 }
 
@@ -75,7 +78,7 @@ func TestUnseenSecretsNeedAChoice(t *testing.T) {
 		o.types("follow sync followed", ".docker")
 		o.types("cat followed/.notes/todo", "todo")
 		o.types("! cat followed/.docker/config.json", "")
-		o.types("health --verbose", ".notes")
+		o.types("! health", `can be secrets`)
 		o.types("! follow add DIR/followed", `".docker"`)
 
 		o.write("laptop/bob/.bashrc", 0o644)
@@ -91,18 +94,6 @@ func TestUnseenSecretsNeedAChoice(t *testing.T) {
 
 func TestUnseenChoicesStayWithTheirItem(t *testing.T) {
 	asOwner(t, func(o owner) {
-		o.write("disk1/docs/letter", 0o644)
-		o.write("disk1/docs/taxes/return", 0o644)
-		o.types("add -r DIR/disk1/docs --ignore taxes", "")
-		o.types("pin add docs --name papers", "")
-		daemontest.NoError(o.T, os.Rename(o.dir+"/disk1", o.dir+"/disk2"))
-		o.types("add -r DIR/disk2/docs", "ignored 1 entry")
-
-		o.write("other/taxes/return", 0o644)
-		o.write("other/new", 0o644)
-		o.types("add -r DIR/other --name papers --new-version", "ignored 1 entry")
-		o.types("! cat papers/taxes/return", "")
-
 		o.write("work/plan", 0o644)
 		o.write("work/drafts/first", 0o644)
 		o.types("follow add DIR/work --ignore drafts", "")

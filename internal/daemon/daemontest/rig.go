@@ -142,7 +142,12 @@ func (r *Rig) Add(p *Peer, link string) *Peer {
 	r.T.Helper()
 	switch {
 	case len(r.Peers) > 0:
-		inv, err := restclient.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
+		o := rights.DefaultInvite()
+		cfg := Must(p.Options().Dir.LoadConfig(p.Options().Flags))
+		policy := Must(restclient.Get(r.T.Context(), r.Peers[0], rights.GetPolicy))
+		isOpen := link != "" || cfg.NodeKind().IgnoresPolicy || cfg.IPFS.API != ""
+		o.Kubo = isOpen && !slices.ContainsFunc(policy, func(rule pinset.Rule) bool { return rule.Key == "isolated" })
+		inv, err := restclient.Call(r.T.Context(), r.Peers[0], rights.Invite, o)
 		if err != nil {
 			r.T.Fatal(err)
 		}

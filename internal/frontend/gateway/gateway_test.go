@@ -75,6 +75,9 @@ func newSite(t *testing.T, change ...func(*Config)) *site {
 	return s
 }
 
+// withoutSharePort is for a test in virtual time, which a real port would stop.
+func withoutSharePort(c *Config) { c.SharePort.IsClosed = true }
+
 func (s *site) store(n ipld.Node) cid.Cid {
 	s.data[pinset.V1(n.Cid())] = n.RawData()
 	return pinset.V1(n.Cid())

@@ -8,12 +8,14 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -85,8 +87,12 @@ func (h *hiddenTree) tells(link Share) string {
 }
 
 func TestLinkGivesNoHiddenName(t *testing.T) {
-	for seed := range uint64(8) {
-		h := &hiddenTree{site: newSite(t), dice: rand.New(rand.NewPCG(seed, 0))}
+	synctest.Test(t, checkLinksGiveNoHiddenName) // refusals wait for a limit
+}
+
+func checkLinksGiveNoHiddenName(t *testing.T) {
+	for seed := range tiertest.Seeds[uint64](0, 6) {
+		h := &hiddenTree{site: newSite(t, withoutSharePort), dice: rand.New(rand.NewPCG(seed, 0))}
 		h.holiday = h.grow("", false)
 		h.pins = map[cid.Cid]pinset.Pin{h.holiday: {CID: h.holiday, Name: "holiday", Mode: pinset.Recursive}}
 

@@ -27,7 +27,8 @@ func withSharePort(saved *string) func(*Config) {
 
 // statusOf returns the status of a response, or 0 if there is none.
 func statusOf(url string) int {
-	resp, err := http.Get(url)
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Get(url)
 	if err != nil {
 		return 0
 	}

@@ -36,7 +36,7 @@ func throughProxy(addr string) reader {
 
 func TestRequestsWithoutALinkHaveTheirOwnLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t)
+		s := newSite(t, withoutSharePort)
 		began := time.Now()
 		s.expect(stranger, "/ipfs/nonsense", 400, "")
 		s.expect(stranger, at(boxo.EmptyIdentityCID, ""), 200, "")
@@ -64,7 +64,7 @@ func (s stalled) Write([]byte) (int, error) {
 func TestStalledDownloadsOfOneAddressKeepNobodyOut(t *testing.T) {
 	for name, at := range map[string]func(string) reader{"directly": from, "behind a reverse proxy": throughProxy} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newSite(t)
+			s := newSite(t, withoutSharePort)
 			link := s.share(s.holiday.String()+"/beach.txt", 0).Path
 			ctx, stop := context.WithCancel(t.Context())
 			var downloads sync.WaitGroup
@@ -109,7 +109,7 @@ func TestEachAddressGetsTheSamePartOfALimit(t *testing.T) {
 }
 
 func TestIdleConnectionsKeepNobodyOut(t *testing.T) {
-	s := newSite(t)
+	s := newSite(t, withoutSharePort)
 	ctx, stop := context.WithCancel(t.Context())
 	var serving sync.WaitGroup
 	defer serving.Wait()
