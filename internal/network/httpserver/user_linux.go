@@ -68,7 +68,9 @@ func findInList(client, server netip.AddrPort) (uid uint32, err error) {
 	if err != nil {
 		return 0, err
 	}
+	//lint:ignore SA1019 what it advises has just failed
 	sockets, err := proc.NetTCP()
+	//lint:ignore SA1019 the same
 	more, _ := proc.NetTCP6() // the kernel can lack IPv6
 
 	isAt := func(ip net.IP, port uint64, want netip.AddrPort) bool {
