@@ -325,7 +325,7 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 		q := folders.RemoveQuery{CID: at.CID, Path: at.Path, Owner: at.Owner, Links: o.links, DryRun: true}
 		_, err = restclient.Call(c.Context, running, folders.RemoveFromFolder, q)
 		if errors.Is(err, pinset.ErrStillShared) && asker(c) != nil {
-			q.Links, err = askAboutLinks(c, answers, pinset.Message(err)), c.Context.Err()
+			q.Links, err = askAboutLinks(c, answers, pinset.Message(err)), c.Err()
 		}
 		if err != nil {
 			return err

@@ -180,7 +180,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		o.Logger().Warn("until now, only members could fetch this cluster's files", "detail", "this computer's IPFS node will give them to strangers")
 	}
 
-	joined.Readers = readersAfterJoin(invite, f.Founding.Isolated(), joined.ServesStrangers)
+	joined.Readers = readersAfterJoin(invite, f.Isolated(), joined.ServesStrangers)
 	maps.Copy(files, kuboFiles(invite))
 	files["joining"] = nil
 	files["peers"] = peers

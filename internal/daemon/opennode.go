@@ -79,7 +79,7 @@ func (o Options) checkNextNode(ctx context.Context, next config.Config) error {
 	if err != nil {
 		return nil
 	}
-	defer state.Close()
+	defer func() { _ = state.Close() }()
 	return checkOpenNode(clusters[0], state.Authority(), key.ID(), next)
 }
 

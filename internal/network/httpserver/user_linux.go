@@ -69,9 +69,9 @@ func findInList(client, server netip.AddrPort) (uid uint32, err error) {
 		return 0, err
 	}
 	//lint:ignore SA1019 what it advises has just failed
-	sockets, err := proc.NetTCP()
+	sockets, err := proc.NetTCP() //nolint:staticcheck // as above
 	//lint:ignore SA1019 the same
-	more, _ := proc.NetTCP6() // the kernel can lack IPv6
+	more, _ := proc.NetTCP6() //nolint:staticcheck // as above; the kernel can lack IPv6
 
 	isAt := func(ip net.IP, port uint64, want netip.AddrPort) bool {
 		return ip.Equal(want.Addr().AsSlice()) && port == uint64(want.Port())
