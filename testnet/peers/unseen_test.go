@@ -94,10 +94,10 @@ func TestUnseenSecretsNeedAChoice(t *testing.T) {
 
 func TestUnseenChoicesStayWithTheirItem(t *testing.T) {
 	asOwner(t, func(o owner) {
-		o.write("work/plan", 0o644)
-		o.write("work/drafts/first", 0o644)
-		o.types("follow add DIR/work --ignore drafts", "")
-		daemontest.NoError(o.T, os.Rename(o.dir+"/work", o.dir+"/job"))
+		o.write("desk/plan", 0o644)
+		o.write("desk/drafts/first", 0o644)
+		o.types("follow add DIR/desk --ignore drafts", "")
+		daemontest.NoError(o.T, os.Rename(o.dir+"/desk", o.dir+"/job"))
 		o.types("follow add DIR/job", "ignored 1 entry")
 
 		o.write("club/Photos/match.jpg", 0o644)

@@ -44,7 +44,7 @@ func (s *saver) keep(e *entry, old fs.FileInfo, isReplaced bool) {
 // prepareDir lets the owner write to a directory, and closes it to the others before it gets a file.
 // If it stays open to them, its entries are closed instead.
 func (s *saver) prepareDir(e *entry, st fs.FileInfo) {
-	if st.Mode()&fs.ModeSticky != 0 && e.kept != nil { // a directory such as /tmp belongs to all users
+	if st.Mode()&fs.ModeSticky != 0 && e.kept != nil { // such a directory belongs to all users
 		e.kept = new(st.Mode().Perm())
 	}
 	now := e.chmod(st, e.perm(st.Mode().Perm())|0o700).Perm()

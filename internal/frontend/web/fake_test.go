@@ -628,6 +628,9 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				}
 			}
 		}
+		if key, found := strings.CutPrefix(path, "DELETE /shares/"); found {
+			a.shares = slices.DeleteFunc(a.shares, func(s gateway.Share) bool { return s.CID.String() == key })
+		}
 		if strings.HasPrefix(path, "DELETE /shares/") || strings.HasPrefix(path, "POST /clusters/") {
 			lines = append(lines, struct{}{})
 		}
