@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -20,6 +21,26 @@ func optionalDurationFlag(name, otherwise, usage string) *cli.GenericFlag {
 	f := durationFlag(name, 0, usage)
 	f.DefaultText = otherwise
 	return f
+}
+
+// expiryFlag returns the option --expire-in. cli.Context.Duration reads it.
+func expiryFlag(value time.Duration, otherwise, usage string) *cli.GenericFlag {
+	return &cli.GenericFlag{Name: "expire-in", Value: &expiryValue{durationValue{&value}}, DefaultText: otherwise, Usage: usage}
+}
+
+type expiryValue struct{ durationValue }
+
+var bareMinutes = regexp.MustCompile(`^\s*([\d.]+) *m\s*$`)
+
+// Set refuses a lone m, because people mean months by it, and an early end deletes things.
+func (v *expiryValue) Set(text string) error {
+	if m := bareMinutes.FindStringSubmatch(text); m != nil {
+		return pinset.Invalid("that is ambiguous; write %[1]smin or %[1]smonths", m[1])
+	}
+	if v.durationValue.Set(text) != nil {
+		return pinset.Invalid("want a time such as 15min, 12h or 30d")
+	}
+	return nil
 }
 
 type durationValue struct{ d *time.Duration }
@@ -46,7 +67,7 @@ func readableValue(value string) string {
 	return value
 }
 
-// endText returns the time of an end, and how far away it is. That shows a wrong unit, such as 6m for months.
+// endText returns the time of an end, and how far away it is. That shows a wrong unit.
 func endText(end time.Time) string {
 	if end.IsZero() {
 		return "never"

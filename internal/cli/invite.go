@@ -14,7 +14,7 @@ import (
 )
 
 func inviteCommand() *cli.Command {
-	lasts := pinset.FormatDuration(rights.DefaultInvite().ExpireIn)
+	lasts := rights.DefaultInvite().ExpireIn
 	return &cli.Command{
 		Name:  "invite",
 		Usage: "print an invite for a friend; list and close invites",
@@ -25,7 +25,7 @@ func inviteCommand() *cli.Command {
 			"For scripts and containers: pinfold invite --uses 0 --expire-in 0",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "uses", Value: rights.DefaultInvite().Uses, Usage: "let `N` members join; 0 means any number"},
-			&cli.StringFlag{Name: "expire-in", Value: lasts, DefaultText: lasts, Usage: "end the invite after `TIME`, as in 30d or 12h; 0 means never"},
+			expiryFlag(lasts, pinset.FormatDuration(lasts), "end the invite after `TIME`, as in 30d or 12h; 0 means never"),
 			&cli.StringFlag{Name: "role", Usage: "`ROLE` of those who join: writer, keeper or observer"},
 			emptiable{&cli.StringFlag{Name: "note", Usage: "`TEXT` that says what the invite is for"}},
 			&cli.StringFlag{Name: "replace", Usage: "invite the new computer of the member `NAME`"},
@@ -52,11 +52,6 @@ func inviteCommand() *cli.Command {
 }
 
 func createInvite(c *cli.Context, running *restclient.Client) error {
-	expireIn, err := pinset.ParseDuration(c.String("expire-in"))
-	if err != nil {
-		return pinset.Invalid("--expire-in %q: want a time such as 30d or 12h, or 0 for never", c.String("expire-in"))
-	}
-
 	if err := confirmKubo(c, running); err != nil {
 		return err
 	}
@@ -65,11 +60,11 @@ func createInvite(c *cli.Context, running *restclient.Client) error {
 		fmt.Fprintln(c.App.ErrWriter, "pinfold is still looking for its public address; this takes up to ten seconds")
 	}
 	if c.IsSet("replace") {
-		return inviteReplacement(c, running, expireIn)
+		return inviteReplacement(c, running, c.Duration("expire-in"))
 	}
 
 	invite, err := restclient.Call(c.Context, running, rights.Invite, rights.InviteOptions{
-		Uses: c.Int("uses"), ExpireIn: expireIn, Role: c.String("role"), Note: c.String("note"), Kubo: c.Bool("kubo"),
+		Uses: c.Int("uses"), ExpireIn: c.Duration("expire-in"), Role: c.String("role"), Note: c.String("note"), Kubo: c.Bool("kubo"),
 	})
 	if err != nil {
 		return err

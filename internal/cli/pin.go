@@ -87,7 +87,7 @@ func pinFlags() []cli.Flag {
 		emptiable{&cli.StringFlag{Name: "on", Usage: "always keep copies on these `MEMBERS` (names or peer IDs)"}},
 		&cli.StringSliceFlag{Name: "meta", Usage: "store `KEY=VALUE` with the item; can be repeated"},
 		emptiable{&cli.StringFlag{Name: "priority", Usage: "`PRIORITY` for fetching the data: high, normal or bulk", DefaultText: "normal"}},
-		optionalDurationFlag("expire-in", "never", "unpin after this `TIME`, as in 12h or 30d"),
+		expiryFlag(0, "never", "unpin after this `TIME`, as in 12h or 30d"),
 		&cli.BoolFlag{Name: "split", Usage: "keep the data in parts, even if it fits on one member"},
 		emptiable{&cli.StringFlag{Name: "raid", Usage: "use an erasure `CODE` instead of copies: 4+2 needs six members and survives the loss of two"}},
 		ownerFlag(),

@@ -26,7 +26,7 @@ func shareCommand() *cli.Command {
 			"For an item that has the name of a command below, type: pinfold share -- open\n\n" +
 			"Example: pinfold share holiday/beach.jpg --expire-in 30d",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "expire-in", Value: "7d", DefaultText: "7 days for a new link", Usage: "end the share link after `TIME`, as in 12h or 30d; 0 means never"},
+			expiryFlag(7*24*time.Hour, "7 days for a new link", "end the share link after `TIME`, as in 12h or 30d; 0 means never"),
 			versionFlag(),
 			&cli.BoolFlag{Name: "latest", Usage: "always show the newest version"},
 			&cli.BoolFlag{Name: "hidden", Usage: "also give hidden files and folders, such as .git"},
@@ -53,9 +53,9 @@ func shareCommand() *cli.Command {
 }
 
 func addShare(c *cli.Context, running *restclient.Client) error {
-	d, err := pinset.ParseDuration(c.String("expire-in"))
-	if err != nil || d != 0 && d < time.Second || d/time.Second > math.MaxUint32 {
-		return pinset.Invalid("--expire-in %q: want a time such as 12h or 30d, or 0 for never", c.String("expire-in"))
+	d := c.Duration("expire-in")
+	if d != 0 && d < time.Second || d/time.Second > math.MaxUint32 {
+		return pinset.Invalid("--expire-in %s: want a time such as 12h or 30d, or 0 for never", pinset.FormatDuration(d))
 	}
 
 	if c.Bool("latest") && c.IsSet("version") {

@@ -41,7 +41,7 @@ func tokenCommand() *cli.Command {
 				&cli.StringFlag{Name: "quota", Usage: "with --psa, allow items of this `SIZE` in total, as in 10GB", DefaultText: "no limit"},
 				&cli.StringFlag{Name: "owner", Usage: "allow only items of `OWNER`"},
 				&cli.StringFlag{Name: "prefix", Usage: "allow changes only to items whose name begins with `TEXT`"},
-				optionalDurationFlag("expire-in", "never", "expire after this `TIME`, as in 30d"),
+				expiryFlag(0, "never", "expire after this `TIME`, as in 30d"),
 				&cli.StringFlag{Name: "secret", Usage: "use this `SECRET`, in the form bearer:TEXT or basic:USER:TEXT", EnvVars: []string{"PINFOLD_TOKEN_SECRET"}},
 			},
 			Action: withPeer(tokenAdd),

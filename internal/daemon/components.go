@@ -283,6 +283,9 @@ func (l *coreLayer) openRepair(ctx context.Context) (err error) {
 		cfg.TrustsBlocks = true
 		cfg.SampleOften = true
 	case *ipfsnode.Node:
+		if node.Stale() || node.MayLackBlocks() {
+			_ = node.CheckPins(ctx) // after an error, the running node checks again
+		}
 		cfg.CheckDisk = node.CheckDisk
 		cfg.FindsLosses = true
 		cfg.BlocksOutside = node.BlocksOutside
@@ -306,9 +309,6 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 
 	embedded, _ := l.node.Node.(*ipfsnode.Node)
 	stale := embedded != nil && embedded.Stale()
-	if stale {
-		_ = embedded.CheckPins(ctx) // the folder may lack blocks; after an error, the running node checks again
-	}
 
 	var eraser tracker.Eraser
 	if embedded != nil {

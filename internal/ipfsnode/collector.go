@@ -8,6 +8,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
+	"github.com/pinfold/pinfold/internal/storage/packs"
 	"github.com/pinfold/pinfold/internal/wait"
 )
 
@@ -68,7 +69,7 @@ func (c *collector) collectIfDue(ctx context.Context, now time.Time) error {
 	if taken := n.store.Taken(); taken > n.cfg.StorageMax() || taken > 0 && n.isDiskFull() {
 		n.makeSpace(ctx)
 	}
-	if err := n.store.Reclaim(ctx); err != nil && !store.IsDiskError(err) { // a health check reports those
+	if err := n.store.Reclaim(ctx); err != nil && !store.IsDiskError(err) && !errors.Is(err, packs.ErrNotFreed) { // a health check reports those
 		return err
 	}
 

@@ -80,7 +80,11 @@ func (n *Node) convert(ctx context.Context) error {
 
 func (n *Node) storeFindings() []health.Finding {
 	if left := n.store.Unread(); left > 0 {
-		return []health.Finding{kindRebuilding.Found(health.Args{"left": pinset.FormatSize(left)})}
+		found := kindRebuilding.Found(health.Args{"left": pinset.FormatSize(left)})
+		if err := n.store.RecoverError(); err != nil {
+			found = found.Because("it makes no progress: " + err.Error())
+		}
+		return []health.Finding{found}
 	}
 
 	all := n.unconverted.Load()

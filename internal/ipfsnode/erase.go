@@ -29,7 +29,7 @@ func (n *Node) Erase(ctx context.Context, dags, wanted []pinset.NodePin) (freed 
 		return isGarbage, err
 	})
 	if err == nil {
-		err = n.store.Erase(ctx)
+		err = n.eraseDead(ctx)
 	}
 	if err == nil && (!isComplete || n.blockage.Load() != nil) {
 		err = errHiddenBlocks

@@ -1,6 +1,7 @@
 package ipfsnode
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -76,7 +77,7 @@ func (n *Node) prepareDeletion(ctx context.Context) error {
 			return err
 		}
 	}
-	return n.searchUnlisted(ctx)
+	return cmp.Or(n.searchUnlisted(ctx), n.pruneUnlisted(ctx))
 }
 
 func (n *Node) gapsInUnlisted(ctx context.Context) ([]gap, error) {

@@ -29,10 +29,16 @@ func (n *Node) GC(ctx context.Context) iter.Seq2[cid.Cid, error] {
 				return
 			}
 		}
-		if err := n.store.Erase(ctx); err != nil {
+		if err := n.eraseDead(ctx); err != nil {
 			yield(cid.Undef, err)
 		}
 	}
+}
+
+// eraseDead removes all bytes of deleted blocks from the files.
+func (n *Node) eraseDead(ctx context.Context) error {
+	n.giveUpBadSectors(ctx)
+	return n.store.Erase(ctx)
 }
 
 // collect deletes the blocks that are not in the set that needed returns.

@@ -1,6 +1,7 @@
 package ipfsnode
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -60,8 +61,9 @@ type Config struct {
 	Privacy    Privacy                             // if nil, only a context can keep strangers from being asked; see pinset.MembersOnly
 	Log        *slog.Logger
 
-	FewConnections bool   // keep fewer connections to strangers, for a weak router
-	FS             vfs.FS // for the packs; nil for the real disk
+	FewConnections bool          // keep fewer connections to strangers, for a weak router
+	FS             vfs.FS        // for the packs; nil for the real disk
+	FreeingTime    time.Duration // see packs.Config
 }
 
 // Tracker decides what the node pins.
@@ -96,6 +98,10 @@ type Node struct {
 	searching chan struct{} // held while searchUnlisted runs
 
 	blockage atomic.Pointer[blockage] // nil unless a pin had a gap at the last garbage collection
+
+	isLacking atomic.Bool // see lackingKey
+	wasAway   atomic.Bool // see noteDisk
+	isPruned  atomic.Bool // whether pruneUnlisted has run since the start and the last repair
 
 	unconverted atomic.Uint64 // size of the block files when their conversion began, or 0 while none runs
 
@@ -143,14 +149,21 @@ func New(cfg Config) (n *Node, err error) {
 		return n, err
 	}
 
+	listed, err := n.pins.listedPacks()
+	if err != nil {
+		return n, err
+	}
+	n.isLacking.Store(n.pins.has(lackingKey))
 	n.store, err = store.Open(store.Config{
 		Dir: cfg.Blocks, PinsFile: n.pins.db.Path(), Limit: cfg.StorageMax, KeepFree: cfg.KeepFree, FS: cfg.FS,
 		OnNewBlock: func(ctx context.Context, b blocks.Block) { n.swarm.notifyNewBlock(ctx, b) },
-		OnDamaged:  n.recordDamage, OnChanged: n.noteChangedBlocks, MakeSpace: n.makeSpaceForBlock,
+		OnDamaged:  n.recordDamage, MakeSpace: n.makeSpaceForBlock, FreeingTime: cfg.FreeingTime,
+		Listed: listed, Record: n.pins.recordPacks, OnChanged: n.noteChangedPacks, OnForeign: n.pins.orderSearch,
 	})
 	if err != nil {
 		return n, err
 	}
+	n.pins.packs = n.store.Packs()
 	if err := n.ownFolder(); err != nil {
 		return n, err
 	}
@@ -234,6 +247,7 @@ func (n *Node) Close() error {
 	}
 	if n.store != nil {
 		errs = append(errs, n.store.Close(), n.closeFolder())
+		_ = n.pins.recordPacks() // the next start follows the renames
 	}
 	if n.folder.lock != nil {
 		errs = append(errs, n.folder.lock.Close())
@@ -271,9 +285,10 @@ func (n *Node) Run(ctx context.Context) error {
 			n.cfg.Log.Debug("cannot write the list of pins next to the blocks, will retry", "err", err)
 		}
 
-		err := n.store.Checkpoint()
-		if start := time.Now(); err == nil && start.After(nextCheck) {
-			err = n.checkPins(ctx)
+		err := cmp.Or(n.store.Checkpoint(), n.pins.recordPacks())
+		if start := time.Now(); (err == nil || n.isLacking.Load()) && start.After(nextCheck) {
+			err = cmp.Or(n.checkPins(ctx), n.pruneUnlisted(ctx))
+			n.giveUpBadSectors(ctx)
 			// If some pins cannot be checked, each call of checkPins checks all pins again. So call
 			// it only rarely.
 			nextCheck = time.Now().Add(20 * time.Since(start))
@@ -285,12 +300,14 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // CheckDisk returns pinset.ErrDiskAway if the disk with the blocks was unmounted or has failed,
-// or if another disk has taken its place.
+// or if another disk has taken its place. It includes checkPacks.
 func (n *Node) CheckDisk() error {
-	if err := n.store.ProbeDisk(); err != nil {
-		return err
+	err := n.store.ProbeDisk()
+	if err == nil {
+		err = n.checkOwner()
 	}
-	return n.checkOwner()
+	n.noteDisk(err)
+	return cmp.Or(err, n.checkPacks())
 }
 
 // checkOwner is like CheckOwnerFile, but the error wraps pinset.ErrDiskAway.

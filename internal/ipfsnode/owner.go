@@ -103,10 +103,6 @@ func (n *Node) noticeNewBlocks(last folderRecord) error {
 	if last.Shards == "" || !n.store.HasBlocks() || last.Shards == n.store.Fingerprint() {
 		return nil
 	}
-	return n.noteChangedBlocks()
-}
-
-func (n *Node) noteChangedBlocks() error {
 	n.cfg.Log.Info("the blocks have changed while pinfold was stopped; it keeps all of them", "blocks", n.cfg.Blocks)
 	return errors.Join(n.pins.orderSearch(), n.checkPinsLater())
 }
@@ -116,15 +112,9 @@ var staleKey = []byte("stale")
 
 // Stale reports whether the block folder has been used without this data directory, for example
 // because the directory comes from a backup. That lasts until ForgetStale, also after a restart.
-func (n *Node) Stale() (stale bool) {
-	_ = n.pins.view(func(tx *bolt.Tx) error { // fails only after Close or damage
-		stale = tx.Bucket(stateBucket).Get(staleKey) != nil
-		return nil
-	})
-	return stale
-}
+func (n *Node) Stale() bool { return n.pins.has(staleKey) }
 
-// CheckPins finds the pins whose blocks are missing. Call it on a Stale node before anybody counts
+// CheckPins finds the pins whose blocks are missing. Call it on a node that is Stale or MayLackBlocks before anybody counts
 // its copies, because Run does that only later. It reads the structure of all pins.
 func (n *Node) CheckPins(ctx context.Context) error {
 	n.cfg.Log.Info("checking which pins still have all their blocks; this can take some minutes")

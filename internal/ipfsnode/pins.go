@@ -19,12 +19,16 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/blockdir"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
+	"github.com/pinfold/pinfold/internal/storage/packs"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // pins is the database of the node. It contains the direct and recursive pins, the root
 // of the MFS, and information about damaged blocks. It is safe for concurrent use.
-type pins struct{ db *bolt.DB }
+type pins struct {
+	db    *bolt.DB
+	packs *packs.Store // see listPacks
+}
 
 // Buckets of the database.
 var (
@@ -32,7 +36,7 @@ var (
 	unlistedBucket = []byte("found")  // roots of unlisted data, in the same form as pins
 	labelsBucket   = []byte("labels") // see Label; the keys are CIDs
 	gapsBucket     = []byte("gaps")   // the gaps that the unlisted data had after the last search; the keys are CIDs
-	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, staleKey and unpinnedKey
+	stateBucket    = []byte("state")  // other data, under the keys mfsKey, uncheckedKey, folderKey, searchKey, staleKey, lackingKey and unpinnedKey
 )
 
 const pinsFile = "pins.db"
@@ -53,9 +57,9 @@ func openPins(dir string) (*pins, error) {
 	}
 
 	db.MaxBatchDelay = time.Millisecond
-	p := &pins{db}
+	p := &pins{db: db}
 	err = p.change(func(tx *bolt.Tx) error {
-		for _, name := range [][]byte{pinsBucket, unlistedBucket, labelsBucket, gapsBucket, stateBucket} {
+		for _, name := range [][]byte{pinsBucket, unlistedBucket, labelsBucket, gapsBucket, packsBucket, stateBucket} {
 			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 				return err
 			}
@@ -71,7 +75,21 @@ func openPins(dir string) (*pins, error) {
 // change runs f in a database transaction, and returns when the changes are on disk.
 // Concurrent calls share one write to disk.
 func (p *pins) change(f func(*bolt.Tx) error) error {
-	return store.DiskError(filepath.Dir(p.db.Path()), p.db.Batch(p.guarded(f)))
+	return store.DiskError(filepath.Dir(p.db.Path()), p.db.Batch(p.guarded(func(tx *bolt.Tx) error {
+		if err := f(tx); err != nil {
+			return err
+		}
+		return p.listPacks(tx)
+	})))
+}
+
+// has reports whether stateBucket has a key.
+func (p *pins) has(key []byte) (found bool) {
+	_ = p.view(func(tx *bolt.Tx) error { // fails only after Close or damage
+		found = tx.Bucket(stateBucket).Get(key) != nil
+		return nil
+	})
+	return found
 }
 
 // view runs f in a transaction that only reads.
@@ -304,6 +322,9 @@ func (n *Node) storePin(session *store.Session, r pinRecord) error {
 	}
 
 	n.listLine(n.pins.lineOf(r))
+	if session.IsRepair {
+		n.isPruned.Store(false)
+	}
 	if b := n.blockage.Load(); b != nil && b.pin == r.cid {
 		n.garbage.Add(1) // garbage collection has waited for this repair
 	}
@@ -390,7 +411,7 @@ func (n *Node) Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error {
 
 // PinOf implements ipfsclient.Pinner. It confirms no pin while the store does not know which blocks it has.
 func (n *Node) PinOf(ctx context.Context, c cid.Cid) (pinset.NodePin, error) {
-	if err := n.store.CheckIndex(); err != nil {
+	if err := n.checkPacks(); err != nil {
 		return pinset.NodePin{}, err
 	}
 	return n.pinOf(ctx, c)

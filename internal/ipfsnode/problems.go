@@ -34,6 +34,19 @@ var (
 		Cure:  pinset.Advise("let pinfold run. It deletes nothing meanwhile"),
 	})
 
+	kindUnreadablePacks = health.Declare(health.Kind{
+		Code: "unreadable-packs", Severity: health.Warning,
+		Title: "pinfold cannot read {files} with data; all other files count",
+		Cure:  pinset.Advise("give the files to the user who runs pinfold, or check the disk, and then restart pinfold. It fetches what other members have. To give up a file that it could not read at all: %s", pinset.DoUnlistedDelete),
+	})
+
+	kindSpaceNotFreed = health.Declare(health.Kind{
+		Code: "space-not-freed", Severity: health.Warning,
+		Title:  "removed data stays on the disk, because deleting files there frees no space",
+		Detail: "the likely cause are snapshots of {dir}",
+		Cure:   pinset.Advise("delete old snapshots, or free other space on that disk. pinfold then continues by itself"),
+	})
+
 	kindDamagedBlocks = health.Declare(health.Kind{
 		Code: "damaged-blocks", Severity: health.Note,
 		Title:  "damaged data was found on the disk of the IPFS node; pinfold fetches it again",

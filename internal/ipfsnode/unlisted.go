@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -96,6 +98,11 @@ func (n *Node) Unlisted(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 				return
 			}
 		}
+		for c, path := range n.unlistedPacks() {
+			if !yield(pinset.NodePin{CID: c, Name: "unreadable file " + filepath.Base(path), Incomplete: true}, nil) {
+				return
+			}
+		}
 	}
 }
 
@@ -105,6 +112,15 @@ func (n *Node) ForgetUnlisted(ctx context.Context, roots []cid.Cid) error {
 	if err := n.searchUnlisted(ctx); err != nil { // a later search would find the blocks again
 		return err
 	}
+	for c, path := range n.unlistedPacks() {
+		if slices.Contains(roots, c) {
+			n.store.Packs().GiveUp(path)
+		}
+	}
+	return n.forget(roots)
+}
+
+func (n *Node) forget(roots []cid.Cid) error {
 	err := n.pins.change(func(tx *bolt.Tx) error {
 		for _, c := range roots {
 			if err := tx.Bucket(unlistedBucket).Delete(c.Bytes()); err != nil {
@@ -118,6 +134,55 @@ func (n *Node) ForgetUnlisted(ctx context.Context, roots []cid.Cid) error {
 	n.folder.outdated.Store(true)
 	_ = n.renewList() // Run tries again
 	return err
+}
+
+// pruneUnlisted forgets the nameless roots that do not exist, or lie inside a complete pin. A search takes the
+// blocks below a gap for roots, and the pin's repair takes them back.
+func (n *Node) pruneUnlisted(ctx context.Context) (err error) {
+	if n.checkPacks() != nil || n.isPruned.Swap(true) {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			n.isPruned.Store(false)
+		}
+	}()
+
+	inPins := sync.OnceValue(func() *store.BlockSet { return n.blocksOfCompletePins(ctx) })
+	var needless []cid.Cid
+	for r, err := range n.pins.allIn(ctx, unlistedBucket) {
+		if err != nil {
+			return err
+		}
+		if _, err := n.pinOf(ctx, r.cid); r.name != "" || err == nil { // the tracker decides about a pin
+			continue
+		}
+		if n.store.IsGone(r.cid) || !inPins().Add(r.cid) {
+			needless = append(needless, r.cid)
+		}
+	}
+
+	if len(needless) == 0 {
+		return nil
+	}
+	if err := n.CheckOwnerFile(); err != nil { // a disk that is away seems to have no blocks
+		return err
+	}
+	return n.forget(needless)
+}
+
+// blocksOfCompletePins returns none if it cannot read them all.
+func (n *Node) blocksOfCompletePins(ctx context.Context) *store.BlockSet {
+	blocks := store.NewBlockSet()
+	for r, err := range n.pins.all(ctx) {
+		if err == nil && !r.incomplete {
+			_, err = n.markPin(ctx, blocks, r)
+		}
+		if err != nil {
+			return store.NewBlockSet()
+		}
+	}
+	return blocks
 }
 
 // searchUnlisted records the blocks that no pin lists as unlisted data, if that was ordered.

@@ -113,10 +113,14 @@ func (n *Node) checkPins(ctx context.Context) error {
 		since = bytes.Clone(tx.Bucket(stateBucket).Get(uncheckedKey))
 		return nil
 	})
-	if err != nil || since == nil {
+	if err != nil || since == nil && !n.isLacking.Load() {
 		return err
 	}
+	if n.store.CheckIndex() != nil { // the next call checks
+		return nil
+	}
 
+	wasLacking := n.isLacking.Load()
 	lost := false
 	failed := false
 	defer func() {
@@ -142,11 +146,22 @@ func (n *Node) checkPins(ctx context.Context) error {
 		}
 	}
 
-	if failed {
-		return nil // some pins could not be checked, so the next call checks all pins again
+	if failed && n.store.ProbeDisk() != nil {
+		return nil
+	}
+	if wasLacking {
+		n.isLacking.Store(false)
 	}
 	return n.pins.change(func(tx *bolt.Tx) error {
 		state := tx.Bucket(stateBucket)
+		if wasLacking {
+			if err := state.Delete(lackingKey); err != nil {
+				return err
+			}
+		}
+		if failed { // some pins could not be checked, so the next call checks all again
+			return nil
+		}
 		if !bytes.Equal(state.Get(uncheckedKey), since) { // another damaged block was found in the meantime, perhaps in a pin that was already checked
 			return nil
 		}
@@ -156,7 +171,7 @@ func (n *Node) checkPins(ctx context.Context) error {
 
 // Health returns findings if the node has found damage on its disk.
 func (n *Node) Health() []health.Finding {
-	return slices.Concat(n.damageFindings(), n.blockageFindings(), n.rebuildFindings(), n.storeFindings())
+	return slices.Concat(n.damageFindings(), n.blockageFindings(), n.rebuildFindings(), n.storeFindings(), n.packFindings())
 }
 
 func (n *Node) damageFindings() []health.Finding {

@@ -129,6 +129,11 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 		wanted: make(chan cid.Cid, maxSuspects), checkNow: make(chan struct{}, 1), gcFailed: rate.Sometimes{Interval: freshTime},
 		lost: map[cid.Cid]bool{}, searchNow: make(chan struct{}, 1),
 	}
+	if cfg.CheckDisk != nil { // before the first report counts a copy
+		if err := n.askNode(ctx); errors.Is(err, pinset.ErrDiskAway) {
+			n.away = err
+		}
+	}
 	generation, _ := n.storedGeneration().Load(ctx) // after an error, the copies are read once more
 	n.generation.Store(generation)
 

@@ -71,7 +71,7 @@ func (c *conversion) move(hash multihash.Multihash) error {
 	}
 
 	// Without room, only one block at a time is there twice. Far above a lowered limit, that would help nobody.
-	sh := s.shortageFor(info.Size()+packs.MaxCost, true)
+	sh := s.shortageFor(info.Size()+s.packs.MaxCost(), true)
 	lacksRoom := sh.lent > 0 && sh.lent < 2*maxBatchBytes || sh.free < maxBatchBytes
 	if lacksRoom || c.bytes >= maxBatchBytes || len(c.copied) >= maxBatchFiles {
 		if err := c.removeFiles(); err != nil {
@@ -108,6 +108,7 @@ func (c *conversion) copy(hash multihash.Multihash) (bool, error) {
 
 	s.admission.Lock()
 	defer s.admission.Unlock()
+	s.yieldScratch(info.Size()+s.packs.MaxCost(), s.free())
 	err = s.packs.Append(hash, data, packs.Moved, info.ModTime())
 	if pinset.KindOf(err) == pinset.KindInvalid { // it keeps its file
 		return false, nil

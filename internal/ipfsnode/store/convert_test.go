@@ -18,7 +18,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/blockdir"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/storage/packs"
 	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 )
 
@@ -86,7 +85,7 @@ func TestConversionAtTheLimit(t *testing.T) {
 	}
 
 	check(t, m.Convert(t.Context(), inOrder()))
-	m.lent.Add(size + 2*packs.MaxCost)
+	m.lent.Add(size + 2*8192)
 	m.checkAll()
 	if left := slices.Collect(folder.Hashes()); len(left) > 0 || m.Used() != 100*size {
 		t.Errorf("%d files are left, and %d bytes used", len(left), m.Used())

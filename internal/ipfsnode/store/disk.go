@@ -85,17 +85,12 @@ func (s *Store) checkFolder() error {
 }
 
 func (s *Store) diskAway(err error) error {
-	if isOverload(err) {
+	if disk.IsBusy(err) {
 		return pinset.Wrap(pinset.KindUnavailable, err, "open the blocks")
 	}
 	return pinset.Errorf(pinset.KindUnavailable, "%w: %v", pinset.ErrDiskAway, err).
 		WithHint("connect and mount the disk with %s, and pinfold continues by itself. If the disk is broken, stop pinfold, remove %s, and choose another disk: %s",
 			s.cfg.Dir, s.cfg.PinsFile, pinset.DoConfigSet.With("ipfs.path", "DIR"))
-}
-
-// isOverload reports whether an error comes from a busy computer, and not from its disk.
-func isOverload(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
 // notIndexed has the effects of a disk that is away, and its own text.
@@ -105,6 +100,10 @@ func (notIndexed) Error() string   { return packs.ErrRebuilding.Error() }
 func (notIndexed) Unwrap() []error { return []error{packs.ErrRebuilding, pinset.ErrDiskAway} }
 
 func (s *Store) rebuilding() error {
+	if cause := s.RecoverError(); cause != nil {
+		return pinset.Errorf(pinset.KindUnavailable, "%w, but makes no progress: %v", notIndexed{}, cause).
+			WithHint("remove that cause, and pinfold continues by itself. Nothing is deleted meanwhile")
+	}
 	return pinset.Errorf(pinset.KindUnavailable, "%w", notIndexed{}).
 		WithHint("wait, and pinfold continues by itself. Nothing is deleted meanwhile")
 }
@@ -116,6 +115,8 @@ func (s *Store) writeError(doing string, err error) error {
 		return nil
 	case errors.Is(err, packs.ErrRebuilding):
 		err = s.rebuilding()
+	case errors.Is(err, packs.ErrNotFreed):
+		err = pinset.Errorf(pinset.KindUnavailable, "%w", err).WithHint("delete old snapshots of %s, or free other space on that disk. Until then, removed data stays in the files", s.cfg.Dir)
 	case pinset.KindOf(err) != pinset.KindRefused:
 		err = DiskError(s.cfg.Dir, err)
 	}
@@ -139,7 +140,7 @@ func DiskError(dir string, err error) error {
 	case pinset.IsOutOfSpace(err):
 		return pinset.Errorf(pinset.KindUnavailable, "%w: %w", pinset.ErrDiskFull, err).
 			WithHint("free some disk space for %s", dir)
-	case isAny(syscall.EROFS, syscall.EIO, fs.ErrPermission):
+	case disk.IsReadOnly(err) || isAny(syscall.EIO, fs.ErrPermission):
 		return pinset.Errorf(pinset.KindUnavailable, "%w: %w", pinset.ErrReadOnly, err).
 			WithHint("make %s writable for pinfold: check its owner, how it is mounted, and %q", dir, pinset.DoOtherProgram.With("dmesg"))
 	}

@@ -17,31 +17,39 @@ import (
 
 var errStopped = errors.New("the caller has stopped the iteration")
 
+// withMarks calls use with the result of mark. Meanwhile nobody else deletes blocks, and sessions protect theirs even
+// after their end, because mark can have missed their pins.
+func withMarks[T any](ctx context.Context, s *Store, mark func(context.Context) (T, error), use func(T) error) error {
+	unlock, err := s.LockDeletions(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	s.setCollecting(true)
+	defer s.setCollecting(false)
+	marks, err := mark(ctx)
+	if err != nil {
+		return err
+	}
+	return use(marks)
+}
+
 // Collect deletes the blocks that are neither in the set that mark returns nor protected by
 // a session. It yields their CIDs, converted to version 1 with codec raw. Their bytes can stay until
 // their space is needed; see Erase.
 func (s *Store) Collect(ctx context.Context, mark func(context.Context) (*BlockSet, error)) iter.Seq2[cid.Cid, error] {
 	return func(yield func(cid.Cid, error) bool) {
-		unlock, err := s.lockDeletions(ctx)
-		if err != nil {
-			yield(cid.Undef, err)
-			return
-		}
-		defer unlock()
-
-		s.setCollecting(true)
-		defer s.setCollecting(false)
-		needed, err := mark(ctx)
-		if err != nil {
-			yield(cid.Undef, err)
-			return
-		}
-
-		if err = s.sweep(ctx, needed, yield); err == nil {
-			err = s.packs.RemoveEmpty(ctx)
-		}
+		err := withMarks(ctx, s, mark, func(needed *BlockSet) error {
+			isGarbage := func(h multihash.Multihash) bool { return !needed.Has(h) }
+			err := s.sweep(ctx, isGarbage, func(b packs.Info) bool { return yield(cid.NewCidV1(cid.Raw, b.Hash), nil) })
+			if err != nil {
+				return err
+			}
+			return s.writeError("delete blocks", s.packs.RemoveEmpty(ctx))
+		})
 		if err != nil && !errors.Is(err, errStopped) {
-			yield(cid.Undef, s.writeError("delete blocks", err))
+			yield(cid.Undef, err)
 		}
 	}
 }
@@ -58,28 +66,18 @@ func (s *Store) Erase(ctx context.Context) error {
 
 // Unneeded returns the blocks that Collect would delete.
 func (s *Store) Unneeded(ctx context.Context, mark func(context.Context) (*BlockSet, error)) (blocks []cid.Cid, err error) {
-	unlock, err := s.lockDeletions(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
-
-	s.setCollecting(true)
-	defer s.setCollecting(false)
-	needed, err := mark(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	for c, err := range s.All(ctx) {
-		if err != nil {
-			return nil, err
+	err = withMarks(ctx, s, mark, func(needed *BlockSet) error {
+		for c, err := range s.All(ctx) {
+			if err != nil {
+				return err
+			}
+			if !needed.Has(c.Hash()) && !s.protected(c.Hash()) {
+				blocks = append(blocks, c)
+			}
 		}
-		if !needed.Has(c.Hash()) && !s.protected(c.Hash()) {
-			blocks = append(blocks, c)
-		}
-	}
-	return blocks, nil
+		return nil
+	})
+	return blocks, err
 }
 
 // AddYoung adds the blocks to a set that were stored within the given time of now, also for a second
@@ -104,66 +102,34 @@ var ErrNeeded = errors.New("the block is needed")
 // them: nil if it was deleted, ErrNeeded, ipld.ErrNotFound, or an error of the disk. If err is
 // not nil, nothing was deleted.
 func (s *Store) Remove(ctx context.Context, mark func(context.Context) (*BlockSet, error), blocks []cid.Cid) (results []error, err error) {
-	unlock, err := s.lockDeletions(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
-
-	s.setCollecting(true)
-	defer s.setCollecting(false)
-	needed, err := mark(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	results = make([]error, len(blocks))
-	for i, c := range blocks {
-		deleted := false
-		if !needed.Has(c.Hash()) {
-			deleted, results[i] = s.deleteUnprotected(c.Hash())
+	err = withMarks(ctx, s, mark, func(needed *BlockSet) error {
+		results = make([]error, len(blocks))
+		for i, c := range blocks {
+			deleted := false
+			if !needed.Has(c.Hash()) {
+				deleted, results[i] = s.deleteUnprotected(c.Hash())
+			}
+			if !deleted {
+				results[i] = ErrNeeded
+			} else if errors.Is(results[i], packs.ErrNotFound) {
+				results[i] = ipld.ErrNotFound{Cid: c}
+			}
 		}
-		if !deleted {
-			results[i] = ErrNeeded
-		} else if errors.Is(results[i], packs.ErrNotFound) {
-			results[i] = ipld.ErrNotFound{Cid: c}
-		}
-	}
-	return results, nil
+		return nil
+	})
+	return results, err
 }
 
 // RemoveIf is like Collect, but deletes only the blocks that the result of mark calls garbage. It returns
 // their size.
 func (s *Store) RemoveIf(ctx context.Context, mark func(context.Context) (isGarbage func(multihash.Multihash) bool, err error)) (freed uint64, err error) {
-	unlock, err := s.lockDeletions(ctx)
-	if err != nil {
-		return 0, err
-	}
-	defer unlock()
-
-	s.setCollecting(true)
-	defer s.setCollecting(false)
-	isGarbage, err := mark(ctx)
-	if err != nil {
-		return 0, err
-	}
-
-	for b, err := range s.list(ctx) {
-		if err != nil {
-			return freed, err
-		}
-		if !isGarbage(b.Hash) {
-			continue
-		}
-		deleted, err := s.deleteUnprotected(b.Hash)
-		if err != nil && !errors.Is(err, packs.ErrNotFound) { // see sweep
-			return freed, s.writeError("delete blocks", err)
-		}
-		if deleted && err == nil {
+	err = withMarks(ctx, s, mark, func(isGarbage func(multihash.Multihash) bool) error {
+		return s.sweep(ctx, isGarbage, func(b packs.Info) bool {
 			freed += uint64(b.Size)
-		}
-	}
-	return freed, nil
+			return true
+		})
+	})
+	return freed, err
 }
 
 // SizeOf returns the size of the blocks for which isChosen is true.
@@ -172,7 +138,7 @@ func (s *Store) SizeOf(ctx context.Context, isChosen func(multihash.Multihash) b
 		if err != nil {
 			return 0, err
 		}
-		if isChosen(b.Hash) {
+		if !b.IsGone && isChosen(b.Hash) {
 			bytes += uint64(b.Size)
 		}
 	}
@@ -180,14 +146,8 @@ func (s *Store) SizeOf(ctx context.Context, isChosen func(multihash.Multihash) b
 }
 
 // LockDeletions waits until no garbage collection runs, and prevents new ones until the caller calls
-// unlock. The caller must not store blocks in the meantime.
+// unlock. The caller must not store blocks in the meantime. It fails while the store does not know all its blocks.
 func (s *Store) LockDeletions(ctx context.Context) (unlock func(), err error) {
-	return s.lockDeletions(ctx)
-}
-
-// lockDeletions prevents garbage collections until the caller calls unlock. It fails while the store does
-// not know all its blocks.
-func (s *Store) lockDeletions(ctx context.Context) (unlock func(), err error) {
 	if err := s.CheckIndex(); err != nil {
 		return nil, err
 	}
@@ -208,7 +168,7 @@ func (s *Store) All(ctx context.Context) iter.Seq2[cid.Cid, error] {
 				yield(cid.Undef, err)
 				return
 			}
-			if !yield(cid.NewCidV1(cid.Raw, b.Hash), nil) {
+			if !b.IsGone && !yield(cid.NewCidV1(cid.Raw, b.Hash), nil) {
 				return
 			}
 		}
@@ -249,23 +209,24 @@ func (s *Store) setCollecting(on bool) {
 	}
 }
 
-func (s *Store) sweep(ctx context.Context, needed *BlockSet, yield func(cid.Cid, error) bool) error {
-	for c, err := range s.All(ctx) {
+// sweep deletes the garbage that no session protects, and passes the blocks that existed to onDelete.
+func (s *Store) sweep(ctx context.Context, isGarbage func(multihash.Multihash) bool, onDelete func(packs.Info) (more bool)) error {
+	for b, err := range s.list(ctx) {
 		if err != nil {
 			return err
 		}
-		if needed.Has(c.Hash()) {
+		if !isGarbage(b.Hash) {
 			continue
 		}
 
-		deleted, err := s.deleteUnprotected(c.Hash())
+		deleted, err := s.deleteUnprotected(b.Hash)
 		if errors.Is(err, packs.ErrNotFound) { // it was listed in both layouts, or found damaged
 			continue
 		}
 		if err != nil {
-			return err
+			return s.writeError("delete blocks", err)
 		}
-		if deleted && !yield(c, nil) {
+		if deleted && !b.IsGone && !onDelete(b) {
 			return errStopped
 		}
 	}

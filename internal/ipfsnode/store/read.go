@@ -13,6 +13,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/progress"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/packs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -62,7 +63,7 @@ func (s *Store) read(hash multihash.Multihash) ([]byte, error) {
 // readFailed finds out what an error in reading a block means. It returns packs.ErrNotFound, packs.ErrDamaged,
 // ErrUnreadable if only this block is affected, and otherwise a KindUnavailable.
 func (s *Store) readFailed(hash multihash.Multihash, err error) error {
-	if isOverload(err) {
+	if disk.IsBusy(err) {
 		return pinset.Errorf(pinset.KindUnavailable, "%w", err)
 	}
 	if away := s.CheckDisk(); away != nil {
@@ -125,6 +126,13 @@ func (s *Store) Has(ctx context.Context, c cid.Cid) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// IsGone reports whether no readable pack or file has had a block. It is false for one that is only damaged.
+func (s *Store) IsGone(c cid.Cid) bool {
+	_, isInline := inlineData(c)
+	_, err := s.read(c.Hash())
+	return !isInline && errors.Is(err, packs.ErrNotFound) && !errors.Is(err, packs.ErrLost)
 }
 
 // IsLeaf reports whether a block is known to have no links. It need not be on disk.

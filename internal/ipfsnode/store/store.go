@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/multiformats/go-multihash"
 
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/packs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,8 +37,10 @@ type Config struct {
 	// OnDamaged is called when a block cannot be read, and before the store gives up a damaged
 	// block. An error prevents that.
 	OnDamaged func(multihash.Multihash) error
-	// OnChanged is called by Open if somebody else has added, changed or removed packs.
-	OnChanged func() error
+	// These are the fields of packs.Config.
+	Listed                       map[string]int64
+	OnChanged, OnForeign, Record func() error
+	FreeingTime                  time.Duration
 	// MakeSpace must collect garbage. It is called if a session has no space for a block.
 	// isUpload is true if the session comes from NewUpload.
 	MakeSpace func(ctx context.Context, isUpload bool)
@@ -47,10 +51,13 @@ type Store struct {
 	cfg        Config
 	packs      *packs.Store
 	files      *blockFiles
+	unit       int64 // see disk.Unit
 	checkOwner atomic.Pointer[func() error]
+	recoverErr atomic.Pointer[error] // of the last call of Recover
 
 	blockLocks [64]sync.Mutex // locks for writing or deleting a block; the hash of the block determines which one
 	admission  sync.Mutex     // held from the check of the space until the block takes it
+	scratch    scratch
 
 	unreadable sync.Map // the multihashes of the blocks whose last read has failed
 
@@ -76,8 +83,11 @@ func Open(cfg Config) (s *Store, err error) {
 	}
 
 	s.files = findBlockFiles(cfg.Dir)
+	s.unit = max(disk.Unit(filepath.Join(cfg.Dir, markFile)), packs.MinUnit)
+	s.findScratch()
 	s.packs, err = packs.Open(packs.Config{
-		Dir: cfg.Dir, FS: cfg.FS, PackSize: s.packSize, Check: s.checkFolder, OnChanged: cfg.OnChanged,
+		Dir: cfg.Dir, FS: cfg.FS, PackSize: s.packSize, Check: s.checkFolder, Unit: s.unit, Reserve: s.reserve(), FreeingTime: cfg.FreeingTime,
+		Listed: cfg.Listed, OnChanged: cfg.OnChanged, OnForeign: cfg.OnForeign, Record: cfg.Record, BeforeRewrite: s.beforeRewrite,
 		OnBadBlock: func(hash multihash.Multihash) { _, _ = s.verify(hash) }, // after an error, the block stays
 	})
 	if err != nil {
@@ -100,8 +110,21 @@ func (s *Store) Flush() error { return s.writeError("sync blocks", s.packs.Flush
 
 // Recover reads the packs that the index lacks, and counts the block files. It is quick if that is done.
 func (s *Store) Recover(ctx context.Context) error {
-	return cmp.Or(s.files.count(ctx), s.writeError("read the packs", s.packs.Rebuild(ctx)))
+	err := s.packs.Rebuild(ctx)
+	s.recoverErr.Store(&err)
+	return cmp.Or(s.files.count(ctx), s.writeError("read the packs", err))
 }
+
+// RecoverError returns why Recover makes no progress, or nil.
+func (s *Store) RecoverError() error {
+	if err := s.recoverErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Packs gives access to the list and the problems of the packs. Do not store or delete blocks through it.
+func (s *Store) Packs() *packs.Store { return s.packs }
 
 // Put stores a block without protecting it from garbage collection. If there is no space,
 // Put drops the block without an error, so that reads from other nodes still work.
@@ -149,7 +172,7 @@ func (s *Store) write(ctx context.Context, hash multihash.Multihash, data []byte
 
 	s.admission.Lock()
 	defer s.admission.Unlock()
-	if err := s.checkRoom(int64(len(data))+packs.MaxCost, isRepair || replaces); err != nil {
+	if err := s.checkRoom(int64(len(data))+s.packs.MaxCost(), isRepair || replaces); err != nil {
 		return false, err
 	}
 	if errors.Is(lacking, packs.ErrNotFound) && !replaces { // first, because a pin can include the block as soon as it is there

@@ -28,13 +28,15 @@ type testStore struct {
 	closing sync.Once
 }
 
+func nothing() error { return nil }
+
 func openStore(t *testing.T, dir string, edit ...func(*Config)) *testStore {
 	t.Helper()
 	cfg := Config{
 		Dir:   filepath.Join(dir, "blocks"),
 		Limit: func() uint64 { return 1 << 50 }, OnNewBlock: func(context.Context, blocks.Block) {},
 		OnDamaged: func(multihash.Multihash) error { return nil }, MakeSpace: func(context.Context, bool) {},
-		OnChanged: func() error { return nil },
+		OnChanged: nothing, OnForeign: nothing, Record: nothing,
 	}
 
 	for _, e := range edit {

@@ -16,9 +16,13 @@ import (
 const (
 	maxPack   = 256 << 20
 	packShare = 64 // a pack takes at most this part of what is lent, and so do the dead bytes of a full store
+
+	otherFiles = 12 // small files and directories in the folder, which matter on a disk with large units
 )
 
 func (s *Store) limit() int64 { return int64(min(s.cfg.Limit(), math.MaxInt64/2)) }
+
+func (s *Store) reserve() int64 { return int64(min(s.cfg.KeepFree, math.MaxInt64/4)) }
 
 func packSizeIn(space int64) int64 { return min(maxPack, space/packShare) }
 
@@ -38,7 +42,7 @@ func (s *Store) Spare() uint64 {
 func (s *Store) usage() packs.Usage {
 	u := s.packs.Usage()
 	u.Data += s.files.data.Load()
-	u.Files += s.files.taken.Load()
+	u.Files += s.files.taken.Load() + otherFiles*(s.unit-packs.MinUnit)
 	return u
 }
 
@@ -68,6 +72,9 @@ func (s *Store) Free() (uint64, error) {
 	free, err := disk.Free(s.cfg.Dir)
 	if err != nil {
 		return 0, err
+	}
+	if s.packs.IsStalled() {
+		return free, nil
 	}
 	return free + uint64(s.packs.Usage().Reclaimable), nil
 }
@@ -101,7 +108,7 @@ func (s *Store) shortageFor(bytes int64, isRepair bool) shortage {
 
 	sh.living = sh.Files - sh.Dead + spare + bytes - sh.limit
 	sh.lent = sh.Files + scratch + bytes - sh.limit
-	sh.disk = max(int64(min(s.cfg.KeepFree, math.MaxInt64/2)), min(scratch, sh.Scratch)) + bytes - sh.free
+	sh.disk = max(s.reserve(), min(scratch, sh.Scratch)) + bytes - sh.free
 	return sh
 }
 
@@ -114,7 +121,7 @@ type crowdedError struct {
 
 func (e crowdedError) Unwrap() error { return e.error }
 
-// checkRoom returns KindRefused if some more bytes do not fit.
+// checkRoom returns KindRefused if some more bytes do not fit. s.admission must be held.
 func (s *Store) checkRoom(bytes int64, isRepair bool) error {
 	var err error
 	sh := s.shortageFor(bytes, isRepair)
@@ -129,6 +136,8 @@ func (s *Store) checkRoom(bytes int64, isRepair bool) error {
 		err = pinset.NoSpace("%w: %s free, and pinfold leaves %s for other programs", pinset.ErrDiskFull, pinset.FormatSize(uint64(sh.free)), pinset.FormatSize(s.cfg.KeepFree)).
 			WithHint("free some disk space, or remove something and then run: %s", pinset.DoGC)
 	default:
+		s.scratch.hasWork = true
+		s.yieldScratch(bytes, sh.free)
 		return nil
 	}
 
@@ -148,8 +157,10 @@ func (s *Store) reclaimFor(ctx context.Context, refusal error) bool {
 }
 
 // Reclaim rewrites as many packs as it takes to get below a limit that was lowered, or to leave enough of the disk free.
+// It also looks after the scratch file, so call it now and then.
 func (s *Store) Reclaim(ctx context.Context) error {
 	_, err := s.reclaim(ctx, 0, false)
+	s.keepScratch(ctx)
 	return s.writeError("free space", err)
 }
 

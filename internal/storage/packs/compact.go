@@ -45,7 +45,7 @@ func (s *Store) Erase(ctx context.Context) error {
 
 	var kept []string
 	for _, p := range s.snapshot() {
-		if p.hasHoles || p.dead() > 0 && !p.canShrink() {
+		if errors.Is(p.scanErr, ErrDamaged) || p.scanErr != nil && !p.IsForeign || p.dead() > 0 && !p.canShrink() {
 			kept = append(kept, s.path(p.Name))
 		}
 	}
@@ -64,7 +64,7 @@ func (s *Store) compact(ctx context.Context, enough func() bool, isChosen func(p
 	if enough() {
 		return nil
 	}
-	if err := s.removeEmpty(); err != nil || enough() {
+	if err := s.removeEmpty(func(*pack) {}); err != nil || enough() {
 		return err
 	}
 
@@ -72,6 +72,10 @@ func (s *Store) compact(ctx context.Context, enough func() bool, isChosen func(p
 	if len(chosen) == 0 {
 		return nil
 	}
+	if err := s.awaitSpace(ctx); err != nil || enough() {
+		return err
+	}
+
 	share := func(p pack) float64 { return float64(p.dead()) / float64(p.Size) }
 	slices.SortFunc(chosen, func(a, b pack) int { return cmp.Or(cmp.Compare(share(b), share(a)), cmp.Compare(a.number, b.number)) })
 
@@ -84,11 +88,18 @@ func (s *Store) compact(ctx context.Context, enough func() bool, isChosen func(p
 	failures, _ := s.Failures()
 	var noRoom error
 	err := s.eachPack(ctx, chosen, func(p pack, entries []located) (bool, error) {
-		if u, err := s.fs.GetDiskUsage(s.cfg.Dir); err == nil && u.TotalBytes > 0 && u.AvailBytes < uint64(p.Live) {
+		s.cfg.BeforeRewrite(onDisk(p.Live+int64(len(header)), p.unit))
+		if free, ok := s.free(); ok && free < p.Live {
 			noRoom = fmt.Errorf("the rewrite of %s needs %s: %w", s.path(p.Name), pinset.FormatSize(uint64(p.Live)), syscall.ENOSPC)
 			return true, nil
 		}
-		err := s.rewrite(ctx, p, entries, failures)
+		if err := s.rewrite(ctx, p, entries, failures); err != nil {
+			return false, err
+		}
+		if s.checkDebt().Rise > 0 {
+			_ = s.Save() // so that a restart does not try the next pack; after an error, a later save has the debt
+		}
+		err := s.awaitSpace(ctx)
 		return !enough(), err
 	})
 	return cmp.Or(err, noRoom)
@@ -97,8 +108,9 @@ func (s *Store) compact(ctx context.Context, enough func() bool, isChosen func(p
 // rewrite moves the blocks of a sealed pack, and removes it. failures is the result of Failures from
 // before the entries were listed.
 func (s *Store) rewrite(ctx context.Context, from pack, entries []located, failures uint64) error {
+	before, _ := s.free()
 	var unread []located
-	for b := range s.readPack(from.Name, entries) {
+	for b := range s.readPack(from.number, entries) {
 		if b.data == nil {
 			unread = append(unread, b.located)
 		} else if err := cmp.Or(ctx.Err(), s.move(b)); err != nil {
@@ -126,7 +138,11 @@ func (s *Store) rewrite(ctx context.Context, from pack, entries []located, failu
 			s.edit(p, func() { p.stuckAt = p.Live })
 		}
 	})
-	return cmp.Or(err, s.removeEmpty())
+	return cmp.Or(err, s.removeEmpty(func(p *pack) {
+		if p.number == from.number {
+			s.watchRemoval(from, before)
+		}
+	}))
 }
 
 // move appends a block again with its age, unless its entry has changed. A block without data is deleted.
@@ -148,7 +164,7 @@ func (s *Store) move(b readBlock) error {
 
 // removeEmpty removes the packs that no entry names, once the packs that replace them and the index are synced.
 // s.compactMu must be held.
-func (s *Store) removeEmpty() error {
+func (s *Store) removeEmpty(onRemove func(*pack)) error {
 	isEmpty := func(p *pack) bool { return p.Blocks == 0 && p.isIndexed() }
 	var empty []*pack
 	s.locked(func() {
@@ -173,11 +189,21 @@ func (s *Store) removeEmpty() error {
 		empty = slices.DeleteFunc(empty, func(p *pack) bool { return !isEmpty(p) || s.packs[p.number] == nil })
 	})
 	empty = slices.DeleteFunc(empty, func(p *pack) bool { // somebody is copying it; the next start reads the rest
-		return s.checkLength(p.Name, p.Size+1) == nil
+		return s.checkLength(p.number, p.Size+1) == nil
 	})
 
+	s.locked(func() {
+		for _, p := range empty {
+			p.synced, s.unrecorded[p.Name] = 0, 0
+		}
+	})
+	if err := s.cfg.Record(); err != nil && !pinset.IsOutOfSpace(err) { // at worst, the next start checks too much
+		return err
+	}
+
 	for _, p := range empty {
-		err := disk.WhileInUse(func() error { return s.fs.Remove(s.path(p.Name)) })
+		onRemove(p)
+		err := disk.WhileInUse(func() error { return s.withPath(p.number, s.fs.Remove) })
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -9,17 +9,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/pebbledb"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // The first byte of a key says what it is.
@@ -79,6 +76,7 @@ func decodeEntry(raw []byte) (entry, error) {
 type saveRecord struct {
 	Run      string // the beginning of the names of the packs that can have grown since; "" after Close
 	LastPack uint64 // numbers are never used again, because entries can outlive a pack that is missing
+	Debt     debt   `json:",omitzero"`
 }
 
 var errIndexDamaged = errors.New("the index of the packs is damaged")
@@ -89,6 +87,7 @@ type index struct {
 	fs    vfs.FS
 	dir   string
 	check func() error
+	unit  int64
 
 	mu    sync.RWMutex // held for writing while db changes
 	db    *pebbledb.DB // nil if it could not be opened
@@ -99,11 +98,8 @@ type index struct {
 	isDamaged  atomic.Bool
 }
 
-// isPassing reports whether an error says nothing about the content of files.
-func isPassing(err error) bool {
-	causes := []error{syscall.EROFS, fs.ErrPermission, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
-	return pinset.IsOutOfSpace(err) || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
-}
+// isPassing reports whether an error says nothing about the content of the index.
+func isPassing(err error) bool { return disk.IsPassing(err) || errors.Is(err, fs.ErrPermission) }
 
 // judge records that the index is damaged, unless something else explains an error.
 func (x *index) judge(err error) error {
@@ -409,7 +405,7 @@ func (x *index) measure(attempts int) (bytes int64) {
 			return x.measure(attempts - 1)
 		}
 		if err == nil {
-			bytes += 2 * onDisk(info.Size())
+			bytes += 2 * onDisk(info.Size(), x.unit)
 		}
 	}
 	return bytes

@@ -34,6 +34,7 @@ type powerCut struct {
 	disk     *vfs.MemFS
 	step     string
 	promises map[int]promise
+	list     map[string]int64
 }
 
 // model runs a store on a disk that fails at times, and whose power it cuts at each step.
@@ -47,10 +48,12 @@ type model struct {
 	mu        sync.Mutex
 	tears     *rand.Rand
 	promises  map[int]promise
+	list      map[string]int64 // the user's list of the packs, which no cut harms
 	cuts      []powerCut
-	failIn    int   // number of steps until the disk fails, or 0
-	failure   error // of each further step
-	hasFailed bool  // after that, a cut can shorten a pack, or leave entries of one that has gone
+	copies    []*vfs.MemFS // backups from any moment
+	failIn    int          // number of steps until the disk fails, or 0
+	failure   error        // of each further step
+	hasFailed bool         // after that, a cut can shorten a pack, or leave entries of one that has gone
 }
 
 // onStep is called before each operation of the disk.
@@ -72,7 +75,21 @@ func (m *model) onStep(op errorfs.Op) error {
 // cut keeps none of the unsynced sectors and names, some, or all. m.mu must be held.
 func (m *model) cut(step string) {
 	disk := m.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * m.tears.IntN(3), RNG: m.tears})
-	m.cuts = append(m.cuts, powerCut{disk, step, maps.Clone(m.promises)})
+	m.makeRenamesAtomic(disk)
+	m.cuts = append(m.cuts, powerCut{disk, step, maps.Clone(m.promises), maps.Clone(m.list)})
+	if m.tears.IntN(20) == 0 {
+		m.copies = append(m.copies, m.copyOfDisk())
+	}
+}
+
+// makeRenamesAtomic leaves one name of a pack, where a clone of pebble's has both.
+func (m *model) makeRenamesAtomic(disk *vfs.MemFS) {
+	names, _ := listPacks(disk, "blocks/packs") // an early disk has no such folder
+	for i, name := range names {
+		if i > 0 && isOpenName(name) && strings.HasPrefix(names[i-1], strings.TrimSuffix(name, "open.car")) {
+			check(m.t, disk.Remove("blocks/packs/"+names[i-m.tears.IntN(2)]))
+		}
+	}
 }
 
 func (m *model) promise(i int, p promise) {
@@ -99,6 +116,7 @@ func smallPacks(c *Config) { c.PackSize = func() int64 { return 30_000 } }
 
 func (m *model) start() {
 	m.store = open(m.t, "blocks", smallPacks, on(errorfs.Wrap(m.disk, errorfs.InjectorFunc(m.onStep))), func(c *Config) {
+		c.Listed, c.Record = maps.Clone(m.list), m.record
 		c.Check = func() error { // a disk that gives only errors is away
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -108,6 +126,16 @@ func (m *model) start() {
 			return nil
 		}
 	})
+}
+
+func (m *model) record() error {
+	changes := m.store.Unrecorded()
+	m.mu.Lock()
+	maps.Copy(m.list, changes)
+	maps.DeleteFunc(m.list, func(_ string, length int64) bool { return length == 0 })
+	m.mu.Unlock()
+	m.store.Recorded(changes)
+	return nil
 }
 
 // step makes one random call.
@@ -144,6 +172,7 @@ func (m *model) step() {
 		return
 	}
 	if isSynced {
+		check(m.t, m.record())
 		m.turn(unsynced, durable)
 	}
 	if isSaved {
@@ -211,9 +240,9 @@ func (m *model) checkCuts() {
 	m.mu.Unlock()
 
 	for _, c := range cuts {
-		s := open(m.t, "blocks", smallPacks, on(c.disk))
+		s := open(m.t, "blocks", smallPacks, on(c.disk), listing(c.list))
 		m.compare(s, c.promises, "cut before "+c.step)
-		if s.isChanged && !m.hasFailed && m.failIn != 1 {
+		if (s.isChanged || s.isForeign) && !m.hasFailed && m.failIn != 1 {
 			m.t.Fatalf("cut before %s: the store takes its packs for those of another", c.step)
 		}
 		s.close()
@@ -227,6 +256,7 @@ func (m *model) kill() {
 	m.store.close()
 	m.setFailure(0, nil)
 	m.start()
+	check(m.t, m.record())
 	for i, b := range m.blocks {
 		_, err := m.store.Get(b.hash())
 		if m.promises[i] == deleted || m.promises[i] == unsynced {
@@ -239,7 +269,7 @@ func TestStoreAgainstAMap(t *testing.T) {
 	for seed := range uint64(*modelSeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			m := &model{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), tears: rand.New(rand.NewPCG(seed, 1)), disk: vfs.NewCrashableMem(), promises: map[int]promise{}}
+			m := &model{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), tears: rand.New(rand.NewPCG(seed, 1)), disk: vfs.NewCrashableMem(), promises: map[int]promise{}, list: map[string]int64{}}
 			for i := range 24 {
 				m.blocks = append(m.blocks, noise(i, 100+m.rnd.IntN(12_000)))
 			}
@@ -256,6 +286,10 @@ func TestStoreAgainstAMap(t *testing.T) {
 				m.step()
 				m.compare(m.store, m.promises, fmt.Sprint("call ", n))
 				m.checkCuts()
+				if n%3 == 0 {
+					m.checkBackups()
+					m.checkSnapshots()
+				}
 			}
 		})
 	}

@@ -24,26 +24,25 @@ var errLost = fmt.Errorf("%w: %w", ErrNotFound, ErrLost)
 type Info struct {
 	Hash   multihash.Multihash
 	Size   int
-	IsLeaf bool      // whether the block has no links if it is dag-pb; false says nothing
-	Stored time.Time // only All sets this
+	IsLeaf bool // whether the block has no links if it is dag-pb; false says nothing
+
+	// Only All sets these.
+	Stored time.Time
+	IsGone bool // whether its pack is missing or too short
 }
 
 func (l located) info() Info {
-	return Info{multihash.Multihash(l.hash), int(l.size), l.isLeaf, time.Unix(l.stored, 0)}
+	return Info{multihash.Multihash(l.hash), int(l.size), l.isLeaf, time.Unix(l.stored, 0), false}
 }
 
 // Get returns a block. If the error is none of this package's and none of Config.Check, the disk cannot read it.
 func (s *Store) Get(hash multihash.Multihash) (data []byte, err error) {
 	start := s.cfg.Now()
 	err = s.withEntry(string(hash), func(e entry) error {
-		name, err := s.nameOf(e)
-		if err != nil {
-			return err
-		}
 		if s.followStream(e) {
 			start = s.cfg.Now()
 		}
-		file, err := s.fs.Open(s.path(name))
+		file, err := s.openPack(e.pack)
 		if err != nil {
 			return s.explain(err)
 		}
@@ -126,35 +125,23 @@ func (s *Store) withEntry(hash string, f func(entry) error) error {
 	}
 }
 
-// nameOf returns the name of an entry's pack.
-func (s *Store) nameOf(e entry) (string, error) {
-	s.mu.RLock()
-	p := s.packs[e.pack]
-	s.mu.RUnlock()
-	if p == nil {
-		return "", s.explain(ErrNotFound)
-	}
-	return p.Name, nil
-}
-
 func (s *Store) checkPresent(e entry) error {
-	name, err := s.nameOf(e)
-	if err != nil {
-		return err
+	err := s.checkLength(e.pack, e.end())
+	if err == nil && e.isDamaged {
+		err = errLost
 	}
-	if e.isDamaged {
-		return s.explain(errLost)
-	}
-	return s.explain(s.checkLength(name, e.end()))
+	return s.explain(cmp.Or(err, s.openErrOf(e.pack)))
 }
 
 // checkLength returns an error unless a pack has at least the given size.
-func (s *Store) checkLength(name string, size int64) error {
-	info, err := s.fs.Stat(s.path(name))
-	if err == nil && info.Size() < size {
-		return fmt.Errorf("%s is too short: %w", s.path(name), io.EOF)
-	}
-	return err
+func (s *Store) checkLength(number uint64, size int64) error {
+	return s.withPath(number, func(path string) error {
+		info, err := s.fs.Stat(path)
+		if err == nil && info.Size() < size {
+			return fmt.Errorf("%s is too short: %w", path, io.EOF)
+		}
+		return err
+	})
 }
 
 // explain says what it means that a block could not be found or read.
@@ -174,10 +161,32 @@ func (s *Store) explain(err error) error {
 // that of the hashes.
 func (s *Store) All(ctx context.Context) iter.Seq2[Info, error] {
 	return func(yield func(Info, error) bool) {
-		if err := s.eachEntry(ctx, func(l located) bool { return yield(l.info(), nil) }); err != nil {
+		sizes := map[uint64]int64{}
+		visit := func(l located) bool {
+			if sizes[l.pack] < l.end() { // the pack can be new, or have grown
+				sizes[l.pack] = s.sizeOf(l.pack)
+			}
+			info := l.info()
+			if sizes[l.pack] < l.end() {
+				now, err := s.find(l.hash) // a rewrite can have moved the block
+				info.IsGone = err == nil && now.isAt(l.entry)
+			}
+			return yield(info, nil)
+		}
+		if err := s.eachEntry(ctx, visit); err != nil {
 			yield(Info{}, err)
 		}
 	}
+}
+
+// sizeOf returns 0 for a pack that is gone.
+func (s *Store) sizeOf(number uint64) int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if p := s.packs[number]; p != nil {
+		return p.Size
+	}
+	return 0
 }
 
 func (s *Store) eachEntry(ctx context.Context, visit func(located) bool) error {
@@ -261,9 +270,9 @@ type readBlock struct {
 const hashedAtOnce = 16
 
 // readPack reads some blocks of a pack in order through one file, so that the system reads ahead.
-func (s *Store) readPack(name string, entries []located) iter.Seq[readBlock] {
+func (s *Store) readPack(number uint64, entries []located) iter.Seq[readBlock] {
 	return func(yield func(readBlock) bool) {
-		file, err := s.fs.Open(s.path(name))
+		file, err := s.openPack(number)
 		if err == nil {
 			defer func() { _ = file.Close() }()
 		}
@@ -306,7 +315,7 @@ func (s *Store) Verify(ctx context.Context, visit func(b Info, isIntact bool) (m
 	packs := s.snapshot()
 	slices.SortFunc(packs, func(a, b pack) int { return cmp.Compare(a.number, b.number) })
 	return s.eachPack(ctx, packs, func(p pack, entries []located) (bool, error) {
-		for b := range s.readPack(p.Name, entries) {
+		for b := range s.readPack(p.number, entries) {
 			if b.data != nil && (!b.hasGoodHead || b.isDamaged) {
 				_ = s.move(b) // after an error, the block stays where the index finds it
 			}

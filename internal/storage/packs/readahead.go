@@ -175,13 +175,9 @@ func (s *Store) run(st *stream) {
 
 // step reads some bytes of a pack, and returns the sections that begin in them. An error fails no block.
 func (s *Store) step(number uint64, from, size int64) (passed []located) {
-	name, err := s.nameOf(entry{pack: number})
-	if err != nil {
-		return nil
-	}
 	s.ahead.diskMu.Lock()
 	defer s.ahead.diskMu.Unlock()
-	file, err := s.fs.Open(s.path(name))
+	file, err := s.openPack(number)
 	if err != nil {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -30,7 +31,7 @@ func (s *Store) recover() (err error) {
 	if err := errors.Join(s.fs.MkdirAll(s.path(""), 0o700), s.fs.MkdirAll(s.index.dir, 0o700), syncDir(s.fs, s.cfg.Dir)); err != nil {
 		return err
 	}
-	s.changes, s.unsaved = map[string]change{}, map[uint64]*pack{}
+	s.changes, s.unsaved, s.unrecorded = map[string]change{}, map[uint64]*pack{}, map[string]int64{}
 	s.last, s.packs, err = s.index.load()
 	if s.index.isDamaged.Load() {
 		s.last, s.packs, err = saveRecord{}, map[uint64]*pack{}, s.index.clear()
@@ -40,6 +41,9 @@ func (s *Store) recover() (err error) {
 		return err
 	}
 
+	for _, p := range s.packs {
+		p.unit = s.cfg.Unit
+	}
 	s.recount()
 	own, isChanged, err := s.survey()
 	if err == nil && isChanged {
@@ -50,6 +54,7 @@ func (s *Store) recover() (err error) {
 	}
 
 	s.last.Run = newRun()
+	s.renewList()
 	for _, p := range s.unread() {
 		if own[p.number] || s.Usage().Unread <= quickRebuild {
 			err = cmp.Or(err, s.scan(context.Background(), p))
@@ -58,45 +63,106 @@ func (s *Store) recover() (err error) {
 	return cmp.Or(err, s.save(saveAtOpen))
 }
 
-// survey gives each pack the size of its file. It returns those that the last run has appended to since
-// its last save, and reports whether any others have changed.
+// survey gives each pack the name and size of its file. It returns those that the last run has appended to since
+// its last save, and reports whether anything else differs from the index or the list.
 func (s *Store) survey() (own map[uint64]bool, isChanged bool, err error) {
-	names, err := listPacks(s.fs, s.path(""))
+	files, err := s.readFolder()
 	if err != nil {
 		return nil, false, err
 	}
-	unseen := map[string]*pack{}
-	for _, p := range s.packs {
-		unseen[p.Name] = p
+
+	listed := map[string]int64{} // by today's names
+	names := files.follow(s.cfg.Listed)
+	for old, length := range s.cfg.Listed {
+		name := names[old]
+		isChanged = isChanged || files[name] < length
+		if isOpenName(old) || files[name] <= length {
+			listed[name] = min(length, files[name])
+		}
 	}
 
+	known, isLost := s.followIndex(files)
+	isChanged = isChanged || isLost
 	own = map[uint64]bool{}
-	for _, name := range names {
-		p := unseen[name]
-		delete(unseen, name)
-		info, err := s.fs.Stat(s.path(name))
-		if err != nil || info.IsDir() || p != nil && p.Size == info.Size() { // a read reports the error for each block
-			continue
-		}
-
+	last := s.last
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		p, size := known[name], files[name]
+		isOwn := last.isOfLastRun(name)
 		if p == nil {
 			p = s.addPack(name)
+			p.IsForeign = !isOwn && listed[name] == 0
+		} else if size > p.Size {
+			isOwn = last.Run != "" && strings.HasPrefix(name, last.Run) && isOpenName(p.Name)
+			p.IsForeign = !isOwn
 		}
-		own[p.number] = s.last.Run != "" && strings.HasPrefix(name, s.last.Run) && info.Size() >= p.Size
-		isChanged = isChanged || !own[p.number]
-		s.edit(p, func() {
-			if !own[p.number] && info.Size() > p.Size { // a copy can have stopped in the middle of a section
-				p.Indexed = 0
-			}
-			p.Size, p.Indexed = info.Size(), min(p.Indexed, info.Size())
-		})
-	}
 
-	for _, p := range unseen {
-		isChanged = isChanged || p.Blocks > 0
-		s.dropPack(p)
+		own[p.number] = isOwn
+		isChanged = isChanged || !isOwn && size != p.Size
+		s.adopt(p, name, size, isOwn)
+		p.synced = max(p.Indexed, listed[name])
+		isChanged = p.Blocks > 0 && !s.canOpen(p) || isChanged
 	}
 	return own, isChanged, nil
+}
+
+// readFolder leaves no pack out, so that an error about a file stays with that file.
+func (s *Store) readFolder() (folder, error) {
+	names, err := listPacks(s.fs, s.path(""))
+	known := map[string]int64{}
+	for _, p := range s.packs {
+		known[p.Name] = p.Size
+	}
+
+	files := folder{}
+	for _, name := range names {
+		switch info, err := s.fs.Stat(s.path(name)); {
+		case disk.IsPassing(err):
+			return nil, err
+		case err != nil:
+			files[name] = cmp.Or(known[name], s.cfg.Listed[name], 1)
+		case !info.IsDir():
+			files[name] = info.Size()
+		}
+	}
+	return files, err
+}
+
+// followIndex returns the packs of the index by the names of their files, and drops those that have none.
+func (s *Store) followIndex(files folder) (known map[string]*pack, isLost bool) {
+	sizes := map[string]int64{}
+	for _, p := range s.packs {
+		sizes[p.Name] = p.Size
+	}
+
+	known = map[string]*pack{}
+	names := files.follow(sizes)
+	for _, p := range s.packs {
+		if name := names[p.Name]; name != "" {
+			known[name] = p
+			continue
+		}
+		isLost = isLost || p.Blocks > 0
+		s.dropPack(p)
+	}
+	return known, isLost
+}
+
+// adopt makes the record of a pack fit its file.
+func (s *Store) adopt(p *pack, name string, size int64, isOwn bool) {
+	if name == p.Name && size == p.Size {
+		return
+	}
+	s.edit(p, func() {
+		if !isOwn && size > p.Size { // a copy can have stopped in the middle of a section
+			p.Indexed = 0
+		}
+		p.Name, p.Size, p.Indexed = name, size, min(p.Indexed, size)
+	})
+}
+
+func (s *Store) canOpen(p *pack) bool {
+	file, err := s.openPack(p.number)
+	return err == nil && file.Close() == nil
 }
 
 // listPacks returns the sorted names of the packs in a directory. macOS puts hidden files beside them.
@@ -108,7 +174,7 @@ func listPacks(fs vfs.FS, dir string) ([]string, error) {
 
 // unread returns the packs that must be scanned, in the order in which they became known.
 func (s *Store) unread() []pack {
-	packs := slices.DeleteFunc(s.snapshot(), func(p pack) bool { return p.isIndexed() || p.hasHoles })
+	packs := slices.DeleteFunc(s.snapshot(), func(p pack) bool { return p.isIndexed() || p.scanErr != nil })
 	slices.SortFunc(packs, func(a, b pack) int { return cmp.Compare(a.number, b.number) })
 	return packs
 }
@@ -153,7 +219,7 @@ func (s *Store) resetIndex() error {
 	for _, p := range s.packs {
 		s.edit(p, func() {
 			p.Indexed, p.Blocks, p.Live, p.Data, p.Damaged = 0, 0, 0, 0, 0
-			p.hasHoles = false
+			p.scanErr = nil
 		})
 	}
 	s.index.isDamaged.Store(false)
@@ -162,11 +228,20 @@ func (s *Store) resetIndex() error {
 
 // scan adds the sections at the end of a pack to the index. They are intact, so they replace other entries.
 func (s *Store) scan(ctx context.Context, from pack) error {
-	file, err := s.openSynced(from.Name)
+	var file vfs.File
+	err := s.withPath(from.number, func(path string) (err error) {
+		file, err = s.openSynced(path)
+		return err
+	})
 	if err != nil {
 		return s.endScan(from.number, err)
 	}
 	defer func() { _ = file.Close() }()
+	if from.IsForeign {
+		if err := s.cfg.OnForeign(); err != nil {
+			return err
+		}
+	}
 
 	sc := scanner{file: file, size: from.Size}
 	for hash, found := range sc.sections(from.Indexed) {
@@ -192,7 +267,7 @@ func (s *Store) scan(ctx context.Context, from pack) error {
 
 // endScan records that a pack was read. If that has failed and the pack is to blame, it stays as it is.
 func (s *Store) endScan(number uint64, failed error) error {
-	if isPassing(failed) {
+	if disk.IsPassing(failed) {
 		return failed
 	}
 	if err := s.cfg.Check(); err != nil {
@@ -202,21 +277,22 @@ func (s *Store) endScan(number uint64, failed error) error {
 	s.locked(func() {
 		p := s.packs[number]
 		s.edit(p, func() {
-			p.hasHoles = failed != nil
+			p.scanErr = failed
 			if failed == nil {
-				p.Indexed = p.Size
+				p.Indexed, p.synced, p.IsForeign = p.Size, p.Size, false
 			}
 		})
+		s.list(p)
 	})
 	return nil
 }
 
 // openSynced opens a pack that a crashed process or another program has written. What is read from it is durable.
-func (s *Store) openSynced(name string) (file vfs.File, err error) {
+func (s *Store) openSynced(path string) (file vfs.File, err error) {
 	if runtime.GOOS == "windows" { // which syncs only files that are open for writing
-		file, err = s.fs.OpenReadWrite(s.path(name), vfs.WriteCategoryUnspecified)
+		file, err = s.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	} else {
-		file, err = s.fs.Open(s.path(name))
+		file, err = s.fs.Open(path)
 	}
 	if err != nil {
 		return nil, err

@@ -2,11 +2,9 @@ package packs
 
 import (
 	"cmp"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,6 +38,11 @@ type Config struct {
 	Dir string // must exist
 	FS  vfs.FS // nil for the real disk
 
+	Listed      map[string]int64 // the user's list of the packs; see Unrecorded
+	Unit        int64            // a file takes a multiple of this; at least MinUnit is assumed
+	Reserve     int64            // bytes of the disk that should stay free
+	FreeingTime time.Duration    // how long the disk may take to free the space of a file; 0 for a minute
+
 	// Now measures how long reads take. It is nil for the real clock.
 	Now func() time.Time
 
@@ -47,8 +50,14 @@ type Config struct {
 	PackSize func() int64
 	// Check returns an error if Dir is not the folder that was opened, or belongs to somebody else now.
 	Check func() error
-	// OnChanged is called if somebody else has added, changed or removed packs. An error ends Open.
+	// OnChanged is called if blocks can be missing, because packs or the index are not as the store has left them. An error ends Open.
 	OnChanged func() error
+	// OnForeign is called before the blocks of a foreign pack enter the index. An error prevents that.
+	OnForeign func() error
+	// Record must store Unrecorded in the list.
+	Record func() error
+	// BeforeRewrite is called with the bytes that a rewrite is about to take.
+	BeforeRewrite func(bytes int64)
 	// OnBadBlock is called for a block that a rewrite cannot read. Its pack stays unless the block is lost, deleted or replaced.
 	OnBadBlock func(multihash.Multihash)
 }
@@ -65,18 +74,22 @@ type packRecord struct {
 
 	Damaged int  // how many of these sections are marked as damaged
 	HasDead bool // whether a section has died; the sizes do not show that if somebody has shortened the file
+
+	IsForeign bool // whether the bytes beyond Indexed come from somebody else
 }
 
 type pack struct {
 	packRecord
 	number uint64
 
-	hasHoles bool  // whether the scan has met unreadable sectors; the next start tries again
-	stuckAt  int64 // value of Live when a rewrite has left unreadable blocks
+	unit    int64 // see Config.Unit
+	synced  int64 // bytes that would survive a power cut
+	scanErr error // why the scan has left bytes unread; the next start tries again
+	openErr error // why the file cannot be opened; guarded only by Store.mu
+	stuckAt int64 // value of Live when a rewrite has left unreadable blocks
 
 	// For a pack of this run.
 	file      vfs.File // open while the pack has unsynced bytes
-	synced    int64
 	limit     int64
 	hasFailed bool
 }
@@ -101,21 +114,23 @@ type Store struct {
 	flushMu   sync.Mutex // held while packs are synced
 	isSyncing atomic.Bool
 
-	writeMu  sync.Mutex // held for each change; guards the next fields, and is enough to read those below mu
-	last     saveRecord
-	lanes    map[Lane]*pack
-	open     []*pack
-	unsynced int64            // bytes that were appended since the last sync began
-	unsaved  map[uint64]*pack // nil for a pack that is gone
-	buffer   []byte
+	writeMu   sync.Mutex // held for each change; guards the next fields, and is enough to read those below mu
+	last      saveRecord // its Debt is changed with mu held, too
+	savedDebt debt
+	lanes     map[Lane]*pack
+	open      []*pack
+	unsynced  int64            // bytes that were appended since the last sync began
+	unsaved   map[uint64]*pack // nil for a pack that is gone
+	buffer    []byte
 
-	mu        sync.RWMutex
-	changes   map[string]change
-	packs     map[uint64]*pack
-	usage     Usage
-	indexSize int64
-	failures  uint64
-	failure   error
+	mu         sync.RWMutex
+	changes    map[string]change
+	packs      map[uint64]*pack
+	unrecorded map[string]int64
+	usage      Usage
+	indexSize  int64
+	failures   uint64
+	failure    error
 }
 
 // Open opens or creates a store, and finds the blocks that a crash has kept out of the index. If more than a
@@ -125,6 +140,7 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.Now == nil {
 		s.cfg.Now = time.Now
 	}
+	s.cfg.Unit, s.cfg.FreeingTime = max(cfg.Unit, MinUnit), cmp.Or(cfg.FreeingTime, freeingTime)
 	s.cfg.Check = func() error {
 		if s.isClosed.Load() {
 			return fs.ErrClosed
@@ -133,7 +149,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 
 	s.fs = guardedFS{cmp.Or(cfg.FS, vfs.Default), s.cfg.Check}
-	s.index = index{fs: s.fs, dir: s.fs.PathJoin(cfg.Dir, indexDir), check: s.cfg.Check}
+	s.index = index{fs: s.fs, dir: s.fs.PathJoin(cfg.Dir, indexDir), check: s.cfg.Check, unit: s.cfg.Unit}
 	if err := s.recover(); err != nil {
 		s.index.close()
 		return nil, err
@@ -141,10 +157,7 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// newRun returns the beginning of names that no other store uses. FAT does not tell upper from lower case.
-func newRun() string { return strings.ToLower(rand.Text()[:16]) + "-" }
-
-// Close saves the index. Call it only once.
+// Close gives all packs their final names, and saves the index. Call it only once.
 func (s *Store) Close() error {
 	s.running.Lock()
 	err := s.save(saveAtClose)
@@ -253,8 +266,12 @@ func (s *Store) save(why occasion) error {
 
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+	if why == saveAtClose {
+		clear(s.lanes)
+	}
 	syncErr := s.finishSync(s.sync(s.beginSync()))
-	if why == saveChanges && len(s.changes) == 0 && len(s.unsaved) == 0 {
+	s.nameFinished()
+	if why == saveChanges && len(s.changes) == 0 && len(s.unsaved) == 0 && s.last.Debt.Due == s.savedDebt.Due {
 		return cmp.Or(earlyErr, syncErr)
 	}
 	record := s.last
@@ -269,7 +286,7 @@ func (s *Store) save(why occasion) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changes, s.unsaved = map[string]change{}, map[uint64]*pack{}
-	s.indexSize = size
+	s.indexSize, s.savedDebt = size, record.Debt
 	s.recount()
 	return cmp.Or(earlyErr, syncErr)
 }
@@ -278,6 +295,8 @@ func (s *Store) save(why occasion) error {
 func (s *Store) snapshot() (packs []pack) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
 	for _, p := range s.packs {
 		packs = append(packs, *p)
 	}

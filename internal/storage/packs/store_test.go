@@ -53,9 +53,9 @@ func (b block) cid() cid.Cid { return cid.NewCidV1(cid.Raw, b.hash()) }
 
 type testStore struct {
 	*Store
-	t         testing.TB
-	isChanged bool
-	closing   sync.Once
+	t                    testing.TB
+	isChanged, isForeign bool
+	closing              sync.Once
 }
 
 func open(t testing.TB, dir string, edit ...func(*Config)) *testStore {
@@ -64,6 +64,7 @@ func open(t testing.TB, dir string, edit ...func(*Config)) *testStore {
 	cfg := Config{
 		Dir: dir, PackSize: func() int64 { return 1 << 20 }, Check: func() error { return nil },
 		OnChanged: func() error { s.isChanged = true; return nil }, OnBadBlock: func(multihash.Multihash) {},
+		OnForeign: func() error { s.isForeign = true; return nil }, Record: func() error { return nil }, BeforeRewrite: func(int64) {},
 	}
 	for _, e := range edit {
 		e(&cfg)

@@ -11,17 +11,19 @@ type Usage struct {
 }
 
 const (
-	unit      = 4096 // a file takes a multiple of this on most disks
-	entryCost = 256  // more than an entry takes in the index, twice; see index.size
+	// MinUnit is the unit of most disks.
+	MinUnit = 4096
 
-	// MaxCost is the most by which Append raises Usage.Files, besides the block's size.
-	MaxCost = unit + maxHead + entryCost
+	entryCost = 256 // more than an entry takes in the index, twice; see index.size
 
 	// Reclaim writes at most this many bytes for each one that it frees.
 	maxAmplification = 256
 )
 
-func onDisk(size int64) int64 { return (size + unit - 1) / unit * unit }
+func onDisk(size, unit int64) int64 { return (size + unit - 1) / unit * unit }
+
+// MaxCost returns the most by which Append raises Usage.Files, besides the block's size.
+func (s *Store) MaxCost() int64 { return s.cfg.Unit + maxHead + entryCost }
 
 // Usage is quick.
 func (s *Store) Usage() Usage {
@@ -29,6 +31,9 @@ func (s *Store) Usage() Usage {
 	defer s.mu.RUnlock()
 	u := s.usage
 	u.Files += s.indexSize + entryCost*int64(len(s.changes))
+	if s.isOverdue(s.last.Debt) {
+		u.Reclaimable = 0
+	}
 	return u
 }
 
@@ -41,7 +46,7 @@ func (p *pack) dead() int64 {
 	case !p.isIndexed():
 		return 0
 	case p.Blocks == 0:
-		return onDisk(p.Size)
+		return onDisk(p.Size, p.unit)
 	case p.HasDead:
 		return max(1, p.Size-p.Live-int64(len(header)))
 	}
@@ -56,12 +61,12 @@ func (p *pack) isWorthRewriting() bool { return p.canShrink() && p.dead()*maxAmp
 // add adds a pack, or subtracts it.
 func (u *Usage) add(p *pack, sign int64) {
 	u.Data += sign * min(p.Size, p.Data+p.Size-p.Indexed)
-	u.Files += sign * onDisk(p.Size)
+	u.Files += sign * onDisk(p.Size, p.unit)
 	u.Dead += sign * p.dead()
 	if p.isWorthRewriting() {
 		u.Reclaimable += sign * p.dead()
 	}
-	if !p.hasHoles {
+	if p.scanErr == nil {
 		u.Unread += sign * (p.Size - p.Indexed)
 	}
 	if p.canShrink() && p.Blocks > 1 { // a single block leaves nothing to copy when it dies
@@ -80,7 +85,7 @@ func (s *Store) edit(p *pack, change func()) {
 // addPack adds an empty pack. s.writeMu and s.mu must be held.
 func (s *Store) addPack(name string) *pack {
 	s.last.LastPack++
-	p := &pack{packRecord: packRecord{Name: name}, number: s.last.LastPack}
+	p := &pack{packRecord: packRecord{Name: name}, number: s.last.LastPack, unit: s.cfg.Unit}
 	s.packs[p.number], s.unsaved[p.number] = p, p
 	return p
 }
@@ -90,6 +95,7 @@ func (s *Store) dropPack(p *pack) {
 	s.usage.add(p, -1)
 	delete(s.packs, p.number)
 	s.unsaved[p.number] = nil
+	s.unrecorded[p.Name] = 0
 }
 
 // recount lets Usage.Scratch fall. s.mu must be held.

@@ -101,7 +101,7 @@ func (s *Store) packFor(lane Lane, bytes int64) (*pack, error) {
 		return p, nil
 	}
 
-	name := fmt.Sprintf("%s%06d%s", s.last.Run, s.last.LastPack+1, suffix)
+	name := fmt.Sprintf("%s%06d%s", s.last.Run, s.last.LastPack+1, openSuffix)
 	limit := s.cfg.PackSize()
 	file, err := s.fs.Create(s.path(name), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -192,7 +192,6 @@ func (s *Store) flushLocked() error {
 type syncJob struct {
 	pack  *pack
 	file  vfs.File
-	name  string
 	size  int64
 	isNew bool
 	err   error
@@ -202,7 +201,7 @@ type syncJob struct {
 func (s *Store) beginSync() (jobs []syncJob) {
 	s.unsynced = 0
 	for _, p := range s.open {
-		jobs = append(jobs, syncJob{pack: p, file: p.file, name: p.Name, size: p.Size, isNew: p.synced == 0})
+		jobs = append(jobs, syncJob{pack: p, file: p.file, size: p.Size, isNew: p.synced == 0})
 	}
 	return jobs
 }
@@ -227,7 +226,7 @@ func (s *Store) sync(jobs []syncJob) []syncJob {
 func (s *Store) syncPack(j syncJob) error {
 	err := j.file.Sync()
 	if err == nil {
-		err = s.checkLength(j.name, j.size) // the open file can have been deleted, or be on a disk that was unmounted
+		err = s.checkLength(j.pack.number, j.size) // the open file can have been deleted, or be on a disk that was unmounted
 	}
 	if err != nil {
 		return cmp.Or(s.cfg.Check(), err)
@@ -247,6 +246,7 @@ func (s *Store) finishSync(jobs []syncJob) (err error) {
 			err = errors.Join(err, j.err)
 		default:
 			p.synced = j.size
+			s.list(p)
 		}
 		s.mu.Unlock()
 

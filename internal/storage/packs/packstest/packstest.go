@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -108,7 +109,7 @@ type BadDisk struct {
 }
 
 type fault struct {
-	path string
+	path string // without the end that changes when the pack is full
 	at   int64
 	err  error
 }
@@ -118,7 +119,7 @@ func NewBadDisk(fs vfs.FS) *BadDisk { return &BadDisk{FS: fs} }
 
 // Fail makes each read of the middle of a section fail, until the result is called.
 func (d *BadDisk) Fail(s Section, err error) (heal func()) {
-	f := &fault{s.Path, s.Data + int64(len(s.Bytes)/2), err}
+	f := &fault{strings.TrimSuffix(s.Path, "open.car"), s.Data + int64(len(s.Bytes)/2), err}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faults = append(d.faults, f)
@@ -149,7 +150,7 @@ func (f badFile) ReadAt(to []byte, at int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	for _, bad := range f.disk.faults {
-		if bad.path == f.path && at <= bad.at && bad.at < at+int64(len(to)) {
+		if strings.HasPrefix(f.path, bad.path) && at <= bad.at && bad.at < at+int64(len(to)) {
 			return 0, bad.err
 		}
 	}

@@ -153,7 +153,8 @@ func (Listed) apply(s *Stored) {
 	}
 }
 
-// Protected means that others may rely on the copy: this peer has confirmed it, or the data is older than its pin.
+// Protected means that others may rely on the copy: this peer has confirmed it, the data is older than its pin,
+// or a person has added it from files.
 type Protected struct{}
 
 func (Protected) apply(s *Stored) { s.Protected = true }

@@ -42,6 +42,9 @@ func (t *Trash) NotePins(e *ledger.Entry, view *allocation.View, pins []pinset.P
 		IsPart: pins[0].IsPart(), IsOld: slices.ContainsFunc(pins, isOld), IsRescued: slices.ContainsFunc(pins, isRescued),
 		IsAssigned: e.Desired > ledger.Nothing, HasOneAdder: t.haveOneAdder(pins),
 	})
+	if slices.ContainsFunc(pins, isOriginal) {
+		e.Apply(retention.Protected{})
+	}
 }
 
 // NoteItem records in the entry of a remnant what the trash needs to know about its item. It does not
@@ -74,12 +77,20 @@ func IsRemoved(e *ledger.Entry, pins []pinset.Pin) bool {
 
 func isOld(p pinset.Pin) bool { return time.Since(p.Created).Abs() >= retention.FreshTime }
 
+// isOriginal reports whether a person has added an item from files, and so may have deleted them since.
+func isOriginal(p pinset.Pin) bool {
+	return p.IsFromFiles() && !p.IsFollowedFolder() && !p.IsPlaceholder()
+}
+
 func isRescued(p pinset.Pin) bool { return p.Rescued }
 
 // HasNoted reports whether NotePins has seen these pins, and the policy with this hash.
 func HasNoted(e ledger.Entry, policy uint32, pins []pinset.Pin) bool {
 	pins = usingTrash(pins)
 	if !e.Retention.IsRescued() && slices.ContainsFunc(pins, isRescued) {
+		return false
+	}
+	if !e.Retention.Stored().Protected && slices.ContainsFunc(pins, isOriginal) {
 		return false
 	}
 	return len(pins) > 0 && e.Retention.IsPinnedWith(optionsHash(pins), policy)

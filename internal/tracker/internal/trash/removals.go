@@ -22,7 +22,7 @@ import (
 
 // Trash can be fresh only if nobody has lost data through another member: each removed pin of the CID had
 // expired, or nobody but the author of the removal had added it. The pinset no longer shows that, so this
-// file reads it from the log.
+// file reads it from the log. What a person has added from files is never fresh.
 //
 // Any member can remove the pins of parts and targets, and long after their item. So the removal of an item
 // leaves a verdict for them, too, and theirs hands it on to their own CIDs.
@@ -160,10 +160,14 @@ func (t *Trash) judgeDelta(ctx context.Context, entry pinset.LogEntry) error {
 }
 
 func (t *Trash) isOwnRemoval(p pinset.Pin, author peer.ID) bool {
+	if isOriginal(p) {
+		return false
+	}
 	if p.Expired(time.Now().Add(expirySlack)) {
 		return true
 	}
-	return len(p.By) > 0 && t.cfg.AreOneMember(p.By.With(pinset.AddersOf(author)))
+	isBackup := p.IsFollowedFolder() && !p.IsPlaceholder() // a source ends its versions by their expiry
+	return !isBackup && len(p.By) > 0 && t.cfg.AreOneMember(p.By.With(pinset.AddersOf(author)))
 }
 
 // record adds a removal to the verdicts on all that a pin has kept. A later removal never makes up for one
