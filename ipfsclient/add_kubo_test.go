@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -214,4 +215,28 @@ func TestKuboPreservesTimes(t *testing.T) {
 	if lastAdded(t, c, dated(), opts, "").CID == lastAdded(t, c, dated(), pinset.AddOptions{}, "").CID {
 		t.Error("Kubo has not stored the time")
 	}
+}
+
+func TestReferenceToAFileIsNoCopy(t *testing.T) {
+	kubo := kubotest.Start(t, kubotest.Set("Experimental.FilestoreEnabled", true))
+	c, err := ipfsclient.New(ipfsclient.Config{API: kubo.API, HasOwner: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	film, path := bytes.Repeat([]byte("frames "), 100_000), filepath.Join(filepath.Dir(kubo.Repo), "film")
+	if err := os.WriteFile(path, film, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	root := cid.MustParse(strings.TrimSpace(kubo.Run("add", "-Q", "--nocopy", "--cid-version=1", path)))
+	before := pinsOf(t, c)
+
+	const mark = "0123456789abcdef"
+	var addErr error
+	for _, addErr = range c.Add(t.Context(), fileOf(film), pinset.AddOptions{CIDVersion: 1}, "pinfold:"+mark+" film") {
+	}
+	pinErr := c.Pin(t.Context(), wrapper.Wrapper{Mark: mark, Item: root}.CID(), pinset.PinOptions{})
+	if after := pinsOf(t, c); !errors.Is(addErr, pinset.ErrReference) || !errors.Is(pinErr, pinset.ErrReference) || len(after) != len(before) {
+		t.Errorf("the add gives %v, and the pin %v; the pins are %v", addErr, pinErr, after)
+	}
+	lastAdded(t, c, fileOf([]byte("another film")), pinset.AddOptions{CIDVersion: 1}, "pinfold:"+mark+" other")
 }

@@ -37,7 +37,8 @@ const (
 // a day later. That is also what happens after an error.
 //
 // With the strategy "roots", Kubo announces only the CIDs of its pins. For each wrapper that this peer has
-// pinned, the Announcer then announces the item, at once and for as long as the pin exists.
+// pinned, the Announcer then announces the item, at once and for as long as the pin exists. With "pinned", Kubo reaches
+// the item only at its next round, so the Announcer does that once.
 // An Announcer is safe for concurrent use.
 type Announcer struct {
 	client *Client
@@ -113,7 +114,10 @@ func (a *Announcer) announceSome(ctx context.Context) error {
 		return err // routing/provide would ignore the owner's Provide.Strategy
 	}
 	if !exposure.OnlyRoots {
-		a.backlog, a.nextListing = nil, time.Time{}
+		a.nextListing = time.Time{}
+	}
+	if !exposure.OnlyPins {
+		a.backlog = nil
 		return a.client.provide(ctx, roots)
 	}
 
@@ -122,7 +126,7 @@ func (a *Announcer) announceSome(ctx context.Context) error {
 			roots = append(roots, w.Item)
 		}
 	}
-	if len(a.backlog) == 0 && !time.Now().Before(a.nextListing) {
+	if exposure.OnlyRoots && len(a.backlog) == 0 && !time.Now().Before(a.nextListing) {
 		a.nextListing = time.Now().Add(reannounceAfter)
 		err = a.client.listPins(ctx, args("type", "recursive"), func(pin pinset.NodePin) bool {
 			if pin.CID.Type() == cid.DagCBOR && !slices.Contains(pins, pin.CID) {

@@ -139,7 +139,7 @@ func TestItemsAreAnnouncedWhileTheirWrappersArePinned(t *testing.T) {
 					defer mu.Unlock()
 					var want []string
 					for _, k := range items {
-						if announces {
+						if announces || strings.Contains(config, "pinned") && when == "after a pin" { // later, Kubo's own round has it
 							want = append(want, k.String())
 						}
 					}

@@ -449,20 +449,20 @@ func TestPinOfRawBlockTakesOneRequest(t *testing.T) {
 			all = append(all, call)
 		}
 
-		if want := []string{"pin/add", "sync [" + testCID.String() + "]", "block/stat"}; !slices.Equal(all, want) {
+		if want := []string{"config/show", "pin/add", "sync [" + testCID.String() + "]", "block/stat"}; !slices.Equal(all, want) {
 			t.Errorf("calls %v, want %v", all, want)
 		}
 	})
 }
 
-// Sync cannot help if Kubo runs on another machine, or if this machine does not run Linux.
+// Sync cannot help if Kubo runs on another machine, to which a loopback address can lead, too.
 func TestKuboLosesDataInPowerCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sync := false
 		c, _ := served(t, Config{}, kubo(func(w http.ResponseWriter, r *http.Request) {
 			says(200, "application/json", fmt.Sprintf(`{"Datastore":{"Spec":{"mounts":[{"sync":%v}]}}}`, sync))(w, r)
 		}))
-		for host, want := range map[string]bool{"kubo": true, "127.0.0.1:5001": runtime.GOOS != "linux"} {
+		for host, want := range map[string]bool{"kubo": true, "127.0.0.1:5001": true} {
 			c.baseURL = "http://" + host + "/api/v0/"
 			if got, err := c.Risks(t.Context()); err != nil || got.LosesDataInPowerCut != want {
 				t.Errorf("Kubo at %s: %+v, %v, want %v", host, got, err, want)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -49,6 +50,17 @@ type importSettings struct {
 	UnixFSHAMTDirectorySizeThreshold  json.RawMessage // a number of bytes, or a text such as "256KiB"
 }
 
+// hasUnknown reports whether a section Import sets something that pinfold does not know.
+func hasUnknown(section map[string]any) bool {
+	for name, value := range section {
+		_, isKnown := reflect.TypeFor[importSettings]().FieldByName(name)
+		if value != nil && !isKnown && !strings.HasPrefix(name, "BatchMax") && !strings.HasPrefix(name, "FastProvide") {
+			return true
+		}
+	}
+	return false
+}
+
 // matchedReleases are those of Kubo whose defaults and blocks unixfs.Importer has.
 var matchedReleases = []string{"0.40", "0.41", "0.42", "0.43"}
 
@@ -66,13 +78,22 @@ func WithImportSettings(ctx context.Context, node Node, opts pinset.AddOptions) 
 		return opts, nil
 	}
 
-	var config struct{ Import importSettings }
+	var config struct{ Import json.RawMessage }
 	err := c.call(ctx, request{command: "config/show", idle: c.cfg.IdleTimeout}, &config)
 	if errors.Is(err, ErrUnauthorized) || isKuboError(err) {
 		return opts, nil
 	}
+
+	var settings importSettings
+	var section map[string]any
+	if err == nil && config.Import != nil {
+		err = errors.Join(json.Unmarshal(config.Import, &settings), json.Unmarshal(config.Import, &section))
+	}
+	if err == nil && opts.Kubo != nil && hasUnknown(section) { // it may decide CIDs
+		return opts, nil
+	}
 	if err == nil {
-		opts, err = config.Import.complete(opts)
+		opts, err = settings.complete(opts)
 	}
 	if err != nil {
 		return opts, fmt.Errorf("read Kubo's import settings: %w", err)

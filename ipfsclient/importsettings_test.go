@@ -1,6 +1,7 @@
 package ipfsclient
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"testing"
@@ -36,5 +37,17 @@ func TestRequestsDoNotDependOnKubosConfiguration(t *testing.T) {
 				t.Errorf("query of %s (-want +got):\n%s", tc.command, diff)
 			}
 		})
+	}
+}
+
+func TestOnlyUnknownImportSettingsLeaveTheAddToKubo(t *testing.T) {
+	for section, want := range map[string]bool{
+		`{"CidVersion":1,"BatchMaxSize":5,"FastProvideRoot":true,"UnixFSPBNodeFieldOrder":null}`: false,
+		`{"UnixFSPBNodeFieldOrder":"data-first"}`:                                                true,
+	} {
+		var settings map[string]any
+		if err := json.Unmarshal([]byte(section), &settings); err != nil || hasUnknown(settings) != want {
+			t.Errorf("%s: %v, want %t", section, err, want)
+		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 type Exposure struct {
 	Public     bool   // whether Kubo is part of the public IPFS network, and gives its blocks to everybody there; false if in doubt
 	SilencedBy string // setting that keeps Kubo from announcing its pins, such as "Provide.Enabled"; "" if there is none
+	OnlyPins   bool   // whether Kubo announces at once only the CID of a new pin, and no new block
 	OnlyRoots  bool   // whether Kubo announces the CIDs of its pins, but not the blocks below them
 }
 
@@ -30,7 +31,7 @@ func (c *Client) Exposure(ctx context.Context) (Exposure, error) {
 	}
 
 	isCluster := c.isCluster() || c.ipfsCluster.Load()
-	return Exposure{Public: k.isPublic() && !isCluster, SilencedBy: k.silencedBy(), OnlyRoots: k.provides("roots") && !k.provides("pinned")}, nil
+	return Exposure{Public: k.isPublic() && !isCluster, SilencedBy: k.silencedBy(), OnlyPins: k.provides("roots") || k.provides("pinned"), OnlyRoots: k.provides("roots") && !k.provides("pinned")}, nil
 }
 
 // LacksNetwork reports whether Kubo is set to use the public IPFS network, but is connected to nobody on the

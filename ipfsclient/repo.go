@@ -10,11 +10,9 @@ import (
 	"io"
 	"iter"
 	"math"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -310,7 +308,7 @@ func (c *Client) Sync(context.Context) error {
 
 // Risks are the settings of a Kubo that endanger data.
 type Risks struct {
-	LosesDataInPowerCut bool // a power cut can destroy new blocks, because neither Kubo nor this client syncs them
+	LosesDataInPowerCut bool // see IsKnownToSync
 	ReturnsDamagedData  bool // Kubo does not check the blocks that it reads
 
 	// WatchedInstead is the folder on Kubo's computer whose disk RepoStat measures, because the client cannot
@@ -322,26 +320,16 @@ type Risks struct {
 // between two requests.
 func (c *Client) Risks(ctx context.Context) (Risks, error) {
 	c.versionOK.Store(false)
+	c.stores.forget()
 	store, err := c.datastore(ctx)
 	if err != nil {
 		return Risks{}, err
 	}
-	isUnsynced := bytes.Contains(store.Spec, []byte(`"sync":false`))
-	risks := Risks{LosesDataInPowerCut: isUnsynced && !c.syncsKubosDisk(), ReturnsDamagedData: !store.HashOnRead}
+	risks := Risks{LosesDataInPowerCut: !c.IsKnownToSync(ctx), ReturnsDamagedData: !store.HashOnRead}
 	if c.BlockFolder() == "" {
 		risks.WatchedInstead, _, err = c.reportedDisk(ctx)
 	}
 	return risks, err
-}
-
-// syncsKubosDisk reports whether Kubo runs on this computer, and this system can sync its files.
-func (c *Client) syncsKubosDisk() bool {
-	u, err := url.Parse(c.baseURL)
-	if err != nil {
-		return false
-	}
-	isLocal := slices.Contains([]string{"unix", "localhost"}, u.Hostname()) || net.ParseIP(u.Hostname()).IsLoopback()
-	return isLocal && runtime.GOOS == "linux"
 }
 
 // IsIPFSCluster reports whether the server is the IPFS proxy of an ipfs-cluster.

@@ -268,6 +268,7 @@ func TestErrorsOfResponses(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, _ := served(t, Config{IdleTimeout: time.Minute, SlowIdleTimeout: time.Hour}, tc.h)
+				c.stores.until = time.Now().Add(time.Hour) // so that the first request is the one under test
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 				defer cancel()
 				err := tc.call(ctx, c)

@@ -219,6 +219,9 @@ var (
 	ErrReadOnly = errors.New("the repository cannot be written")
 )
 
+// ErrReference means that Kubo has a block only as a reference to somebody's file.
+var ErrReference = errors.New("Kubo has only a reference to a file with this data, from ipfs add --nocopy, and that is no copy") //nolint:staticcheck // a name
+
 // ErrDiskAway means that an IPFS node can read none of its blocks.
 var ErrDiskAway = errors.New("the disk with the data is not mounted, or has failed")
 

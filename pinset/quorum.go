@@ -23,6 +23,19 @@ func (s *Summary) Minimum() int {
 // Stored reports whether the CID has its Minimum of copies.
 func (s *Summary) Stored() bool { return s.Copies >= s.Minimum() }
 
+// Arrived returns the summary as it will be when the copies count whose data is there. It is for those who only
+// hand data on, and who promise nothing.
+func (s Summary) Arrived() Summary {
+	s.Holdings = slices.Clone(s.Holdings)
+	for i, h := range s.Holdings {
+		if h.HasData() && h.Status != StatusPinned {
+			s.Holdings[i].Status = StatusPinned
+			s.Copies++
+		}
+	}
+	return s
+}
+
 // HasSloppyQuorum reports whether the CID is Stored, or has a copy online and no other is coming.
 // Another member's External copy is not enough, because the owner of its IPFS node may remove it at any time.
 func (s *Summary) HasSloppyQuorum(self peer.ID) bool {

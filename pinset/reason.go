@@ -6,7 +6,7 @@ import "slices"
 // decides sets the reason. Views print it, and never derive one from a status or from the text of an error.
 type Reason uint8
 
-// Status reports contain the numbers up to ReasonDiskAway, so these must not change. For the meanings, see reasons.
+// Status reports contain the numbers up to ReasonFilestore, so these must not change. For the meanings, see reasons.
 const (
 	NoReason Reason = iota
 
@@ -30,6 +30,8 @@ const (
 	ReasonNodeError
 	ReasonNodeDown
 	ReasonDiskAway
+	ReasonFilestore
+	ReasonSyncing // reports call it ReasonQueued
 
 	// The tracker of a member that keeps a temporary copy gives these.
 	ReasonAwaitsCopies
@@ -100,6 +102,9 @@ var reasons = [numReasons]reasonInfo{
 		cure: "start the IPFS node"},
 	ReasonDiskAway: {name: "disk_away", member: "has an IPFS node whose disk is missing or has failed",
 		cure: "connect or replace the disk"},
+	ReasonFilestore: {name: "filestore", member: "has a Kubo that only refers to a file with this data",
+		cure: "look at the error", action: DoQueue.With()},
+	ReasonSyncing: {name: "syncing", member: "has the data, and waits a minute until Kubo has written it to its disk"},
 
 	ReasonAwaitsCopies: {name: "awaits_copies", member: "keeps a temporary copy, until enough others have confirmed theirs"},
 	ReasonNewMembers:   {name: "new_members", member: "keeps a temporary copy, because the word of guests and new members is not enough"},
@@ -204,4 +209,6 @@ func (r Reason) NeedsLentSpace() bool { return r == ReasonLentSpace || r == Reas
 func (r Reason) IsHeldBack() bool { return r == ReasonPaused || r == ReasonHours || r == ReasonTraffic }
 
 // IsTrouble reports whether the reason says more than that the copy is on its way.
-func (r Reason) IsTrouble() bool { return r > ReasonFetching && r != ReasonUnreported }
+func (r Reason) IsTrouble() bool {
+	return r > ReasonFetching && r != ReasonUnreported && r != ReasonSyncing
+}

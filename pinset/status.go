@@ -88,6 +88,9 @@ type Local struct {
 	NoNetwork bool `json:"no_network,omitempty"` // whether the peer has searched in vain, but could not reach the public IPFS network
 }
 
+// HasData reports whether the peer has all blocks, even if its copy does not count yet.
+func (l Local) HasData() bool { return l.Status == StatusPinned || l.Reason == ReasonSyncing }
+
 // Holding is the state of one CID on a member, as far as the responding peer knows.
 type Holding struct {
 	Local

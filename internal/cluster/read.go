@@ -133,7 +133,7 @@ func (c *Cluster) Suspect(ctx context.Context, path string) {
 // HasCopy reports whether this peer holds all of a DAG.
 func (c *Cluster) HasCopy(ctx context.Context, root cid.Cid) bool {
 	l, err := c.tracker.Local(ctx, root)
-	return err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive
+	return err == nil && l.HasData() && l.Mode == pinset.Recursive
 }
 
 // rootOf returns the CID with which a path begins, or cid.Undef.

@@ -229,6 +229,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "IPFS node", run: l.node.run, health: l.node.health},
 		{name: "blocks for strangers", run: func(ctx context.Context) error { return l.pinnedBlocks.Run(ctx, l.tracker) }, health: l.checkAnnouncements},
 		announcer,
+		{name: "wrappers", health: l.cluster.WrapperHealth},
 		{name: "lost batches", health: lost.health},
 		{name: "settings", health: l.settings.Health},
 		{name: "key", health: l.checkSteward},
@@ -316,8 +317,10 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 	}
 
 	var sawBatches func(context.Context, []pinset.NodePin) error
-	if _, isKubo := l.node.kubo(); isKubo { // other nodes lose their pins together with a directory, or show none of others
-		sawBatches = lost.update
+	var mayNotSync tracker.Kubo
+	if kubo, isKubo := l.node.kubo(); isKubo {
+		sawBatches = lost.update // other nodes lose their pins together with a directory, or show none of others
+		mayNotSync = kubo
 	}
 
 	reports := l.members.Reports()
@@ -331,6 +334,8 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		Splits:         &l.late.parts,
 		Remnants:       &l.late.parts,
 		Eraser:         eraser,
+		Kubo:           mayNotSync,
+		IsIntact:       l.repair.IsIntact,
 		Keep:           l.keep(),
 		Stale:          stale,
 		Dedicated:      l.cfg.IPFS.Dedicated && !l.node.BuiltIn && !l.node.Remote,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -61,8 +62,7 @@ func TestAlarmsEndWhenTheIPFSNodeIsSetUpWell(t *testing.T) {
 	}))
 	defer node.Close()
 
-	// This address reaches the server too, but looks like another computer, whose disk pinfold cannot sync.
-	client, err := ipfsclient.New(ipfsclient.Config{API: strings.Replace(node.URL, "127.0.0.1", "0.0.0.0", 1)})
+	client, err := ipfsclient.New(ipfsclient.Config{API: node.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,12 @@ func TestAlarmsEndWhenTheIPFSNodeIsSetUpWell(t *testing.T) {
 	isKubo.Store(true)
 	alarm.Ended(check())
 
-	alarm = healthtest.Raised(t, "ipfs-sync", check())
+	isNoted := func() bool {
+		return slices.ContainsFunc(check(), func(f health.Finding) bool { return f.Code == "ipfs-sync" })
+	}
+	before := isNoted()
 	syncs.Store(true)
-	alarm.Ended(check())
+	if !before || isNoted() {
+		t.Error("the note ipfs-sync must last until Kubo syncs")
+	}
 }

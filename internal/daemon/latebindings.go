@@ -99,7 +99,7 @@ func (lb *lateBindings) room() (bytes uint64) {
 func (lb *lateBindings) holds(ctx context.Context, k cid.Cid) (is bool) {
 	lb.withCore(func(c *coreLayer) {
 		l, err := c.tracker.Local(ctx, k)
-		is = err == nil && l.Status == pinset.StatusPinned && l.Mode == pinset.Recursive
+		is = err == nil && l.HasData() && l.Mode == pinset.Recursive
 	})
 	return is
 }

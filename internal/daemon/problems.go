@@ -54,8 +54,8 @@ var (
 	})
 
 	kindIPFSSync = health.Declare(health.Kind{
-		Code: "ipfs-sync", Severity: health.Warning,
-		Title: "a power cut on the IPFS node's computer can destroy new files",
+		Code: "ipfs-sync", Severity: health.Note,
+		Title: "a power cut on the IPFS node's computer can destroy new files, so they count as copies only after a minute",
 		Cure:  pinset.Advise(`on that computer, set "sync" to true in Datastore.Spec, and restart Kubo. To edit its settings: %s`, pinset.DoOtherProgram.With("ipfs", "config", "edit")),
 	})
 

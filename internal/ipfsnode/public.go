@@ -79,7 +79,7 @@ func newDHT(ctx context.Context, h host.Host, cfg Config) (*dht.IpfsDHT, error) 
 	}
 
 	d, err := dht.New(h, dht.Mode(dht.ModeAuto), dht.BootstrapPeersFunc(connect), dht.Concurrency(concurrency),
-		dht.Datastore(namespace.Wrap(cfg.Records, ds.NewKey("dht"))),
+		dht.Datastore(namespace.Wrap(cfg.Records, ds.NewKey("dht"))), dht.RoutingTablePersistence(0), // only Config.Nodes decides whom the node calls
 		dht.QueryFilter(dht.PublicQueryFilter), dht.RoutingTableFilter(dht.PublicRoutingTableFilter),
 		dht.RoutingTablePeerDiversityFilter(dht.NewRTPeerDiversityFilter(h, amino.DefaultMaxPeersPerIPGroupPerCpl, amino.DefaultMaxPeersPerIPGroup)),
 		dht.AddressFilter(func(addrs []ma.Multiaddr) []ma.Multiaddr { return ma.FilterAddrs(addrs, publicaddr.Is) }))

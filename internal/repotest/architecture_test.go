@@ -179,7 +179,7 @@ func isTestSupport(dir string) bool {
 func TestTrackerPartsKeepTheirOrder(t *testing.T) {
 	order := []string{
 		"retention", "quota", "queue", "ledger",
-		"holders", "node", "account", "scheduler", "trash", "planner", "attempt", "reconciler", "reclaimer", "tracker",
+		"holders", "node", "account", "unsynced", "scheduler", "trash", "planner", "attempt", "reconciler", "reclaimer", "tracker",
 	}
 	for _, s := range sources(t) {
 		if s.test || isTestSupport(s.dir) || !isIn(s.dir, "internal/tracker") {

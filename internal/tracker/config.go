@@ -2,6 +2,7 @@ package tracker
 
 import (
 	"context"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"iter"
 	"log/slog"
 	"time"
@@ -61,6 +62,10 @@ type Config struct {
 	Remnants Remnants // without it, this peer makes none
 	Eraser   Eraser   // without it, the data of emptied trash stays until the node collects garbage
 
+	// Kubo is the node if it may not sync, and IsIntact then reads all blocks of a copy; see package unsynced. Kubo can be nil.
+	Kubo     Kubo
+	IsIntact func(context.Context, cid.Cid) bool
+
 	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
 	// called. It can be nil.
 	KeepCopies func(root cid.Cid) (end func())
@@ -103,6 +108,9 @@ type Splits interface {
 
 // Remnants knows what is kept of incomplete data; see package remnants.
 type Remnants = reconciler.Remnants
+
+// Kubo is a node that may not sync; see package ipfsclient.
+type Kubo = unsynced.Node
 
 // Eraser deletes the blocks of single DAGs; see package ipfsnode.
 type Eraser = trash.Eraser

@@ -12,7 +12,7 @@ import (
 // Kept answers another member that wants to delete its copies. It returns those of the given
 // CIDs that the IPFS node holds, and that this peer intends to keep. So two members that both
 // want to delete a copy never rely on each other. A copy has StatusPinned only if this peer has
-// shown that it can read it. While it is still reading, the status is StatusQueued.
+// shown that it can read it. While it is still reading, or the copy does not count yet, the status is StatusQueued.
 func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, error) {
 	if t.node.IdentityError() != nil {
 		// Answer "none", and not with an error. After an error, the member that asks would keep this peer's
@@ -37,6 +37,11 @@ func (t *Tracker) Kept(ctx context.Context, cids []cid.Cid) ([]pinset.Local, err
 	if t.cfg.Checks != nil {
 		kept = t.cfg.Checks.Readable(ctx, kept)
 	}
+	for i, l := range kept {
+		if t.unsynced.Has(pinset.V1(l.CID)) {
+			kept[i].Status = pinset.StatusQueued
+		}
+	}
 	if err := t.trash.Protect(ctx, kept); err != nil {
 		return nil, err
 	}
@@ -50,7 +55,7 @@ func (t *Tracker) KeptInTrash(ctx context.Context, c cid.Cid) (bool, error) {
 	stays := func() (ledger.Entry, bool) {
 		e, _ := t.account.Get(ctx, k) // after an error, it is not in the trash
 		mayGo := e.Inherited || e.Retention.IsAccepted() || e.Retention.IsRequested()
-		return e, e.InTrash() && e.State == pinset.StatusPinned && e.Actual == ledger.WholeDAG && !mayGo
+		return e, e.InTrash() && e.State == pinset.StatusPinned && e.Actual == ledger.WholeDAG && !mayGo && !t.unsynced.Has(k)
 	}
 	e, ok := stays()
 	if !ok || t.node.IdentityError() != nil {

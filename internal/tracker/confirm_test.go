@@ -237,3 +237,30 @@ func (c fakeChecks) Readable(_ context.Context, copies []pinset.Local) []pinset.
 }
 
 func (fakeChecks) DiskError() error { return nil }
+
+// unsyncedKubo gives no sign of life, so its copies are read.
+type unsyncedKubo struct{}
+
+func (unsyncedKubo) IsKnownToSync(context.Context) bool                { return false }
+func (unsyncedKubo) Beat(context.Context, time.Duration, func()) error { return errors.ErrUnsupported }
+
+func TestUnsyncedCopyCountsNowhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, self)
+		r.cfg.Kubo, r.cfg.IsIntact = unsyncedKubo{}, func(context.Context, cid.Cid) bool { return true }
+		r.start()
+		defer r.stop()
+		p := newPin(testCID(1))
+		r.sets.pin(p)
+
+		for _, counts := range []bool{false, true} {
+			settle(40 * time.Second)
+			l, _ := r.Local(t.Context(), p.CID)
+			kept, _ := r.Kept(t.Context(), []cid.Cid{p.CID})
+			got := []bool{l.Status == pinset.StatusPinned, len(r.Report().Missing) == 0, kept[0].Status == pinset.StatusPinned}
+			if slices.Contains(got, !counts) || !l.HasData() {
+				t.Errorf("status, report and confirmation count the copy: %v, want %t; has the data: %t", got, counts, l.HasData())
+			}
+		}
+	})
+}

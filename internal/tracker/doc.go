@@ -17,6 +17,8 @@
 //	  │      │
 //	scheduler (queue) ─── leases, workers and the report: why does this fetch wait?
 //	  │      │
+//	  │   unsynced ────── the new copies that do not count yet
+//	  │      │
 //	  │   account (quota) the only writer of the ledger: how many bytes are free?
 //	  │      │
 //	  │   node ────────── the IPFS node, and whether it works

@@ -49,8 +49,9 @@ func TestOnlyFreshTrashGivesWay(t *testing.T) {
 		before func(*rig, pinset.Pin)
 		stays  bool
 	}{
-		"a pin of today":  {pin, false},
-		"after a restart": {func(r *rig, p pinset.Pin) { pin(r, p); restart(r, time.Hour) }, false},
+		"a pin of today":   {pin, false},
+		"added from files": {func(r *rig, p pinset.Pin) { pin(r, p.WithNotes(func(n *pinset.Notes) { n.From = "a folder" })) }, true},
+		"after a restart":  {func(r *rig, p pinset.Pin) { pin(r, p); restart(r, time.Hour) }, false},
 		"a pin of yesterday, although the peer was off": {func(r *rig, p pinset.Pin) { pin(r, p); restart(r, oneDay) }, true},
 		"an old pin that is new on this peer":           {func(r *rig, p pinset.Pin) { pin(r, pinAt(p.CID, "x", self)) }, true},
 		"confirmed to another member": {func(r *rig, p pinset.Pin) {

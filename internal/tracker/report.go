@@ -3,12 +3,14 @@ package tracker
 import (
 	"context"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
@@ -26,7 +28,28 @@ func (t *Tracker) Report() pinset.HoldingReport {
 	r.Overhead = t.account.Overhead()
 	r.Trash = totals.Trash.Bytes - t.account.FreshRoom(totals.Fresh.Bytes, r.Shared)
 	r.RefusedItems = totals.Items[pinset.StatusRefused]
+	t.leaveOutUnsynced(&r)
 	return r
+}
+
+// leaveOutUnsynced reports the copies that do not count yet as ones that are still to come.
+func (t *Tracker) leaveOutUnsynced(r *pinset.HoldingReport) {
+	waiting := t.unsynced.All()
+	if !r.Ready || len(waiting) == 0 {
+		return
+	}
+	r.Temporary, r.Surplus = slices.DeleteFunc(r.Temporary, t.unsynced.Has), slices.DeleteFunc(r.Surplus, t.unsynced.Has)
+
+	listed := dagwalk.Set{}
+	for _, k := range slices.Concat(r.Missing, r.Refused) {
+		listed.Visit(k)
+	}
+	for _, k := range waiting {
+		if e, err := t.account.Get(context.Background(), k); (err != nil || e.Desired > ledger.Nothing) && !listed.Has(k) {
+			r.Missing = append(r.Missing, k)
+			r.Items -= min(r.Items, 1)
+		}
+	}
 }
 
 // Usage returns a summary of the disk space and traffic that this cluster uses on the IPFS node.

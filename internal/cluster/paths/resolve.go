@@ -31,7 +31,7 @@ type awaited struct{ root, linked cid.Cid }
 // hasCopy reports whether a connected member reports the block, or a pin that contains it.
 func (ct *Controller) hasCopy(ctx context.Context, a awaited) bool {
 	isThere := func(h pinset.Holding) bool {
-		return h.Status == pinset.StatusPinned && (h.Peer == ct.cfg.Self || ct.members.Connected()[h.Peer])
+		return h.HasData() && (h.Peer == ct.cfg.Self || ct.members.Connected()[h.Peer])
 	}
 	for _, c := range slices.Compact([]cid.Cid{pinset.BlockCID(a.linked), a.linked, a.root}) {
 		if s, err := ct.cfg.Status.ReportedCopies(ctx, c); err == nil && slices.ContainsFunc(s.Holdings, isThere) {

@@ -39,6 +39,8 @@ type Goal struct {
 	Quorum Quorum
 	Copies int           // for the quorum Count
 	Limit  time.Duration // 0 for none but that of the context
+
+	MayBeUnsynced bool // whether it is enough that the data has arrived; see pinset.Summary.Arrived
 }
 
 // copies returns how many copies a goal asks of a CID.
@@ -265,6 +267,9 @@ func (pn *Pinner) askedCopies(of Result, s pinset.Summary) (asked int) {
 }
 
 func (pn *Pinner) isReached(ctx context.Context, of Result, goal Goal, s pinset.Summary) bool {
+	if goal.Quorum == Sloppy || goal.MayBeUnsynced {
+		s = s.Arrived()
+	}
 	if goal.Quorum == Sloppy {
 		if of.Repeated && !s.HasCopyOnline() {
 			return pn.cfg.Status.CountsAsPinned(ctx, s)

@@ -14,6 +14,13 @@ var (
 		Cure:     pinset.Advise("check the disk and its cable, and restart the IPFS node"),
 	})
 
+	kindRepairBlocked = health.Declare(health.Kind{
+		Code: "repair-blocked", Severity: health.Warning,
+		Title: "Kubo has damaged data that no member can replace, and a repair of pinfold's copies would delete it",
+		Cure: pinset.Advise("check the disk, and save what you can with %q. Then let Kubo delete all damaged blocks, and pinfold repairs its copies: %s",
+			pinset.DoOtherProgram.With("ipfs", "get", "CID"), pinset.DoOtherProgram.With("ipfs", "repo", "verify", "--drop")),
+	})
+
 	kindRepairedCopies = health.Declare(health.Kind{
 		Code: "repaired-copies", Severity: health.Info,
 		Title: "data on this computer was damaged or missing, and has been repaired",

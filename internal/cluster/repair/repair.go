@@ -19,6 +19,7 @@ import (
 	"iter"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -104,8 +105,9 @@ type Node struct {
 	checkNow  chan struct{} // wakes the background check
 	searchNow chan struct{} // wakes markSharers
 	gcFailed  rate.Sometimes
-	reading   stall.Watch        // the running checks and repairs
-	diskCall  singleflight.Group // the running call of CheckDisk
+	obstacle  atomic.Pointer[irreplaceable] // what dropAll has found, or nil
+	reading   stall.Watch                   // the running checks and repairs
+	diskCall  singleflight.Group            // the running call of CheckDisk
 
 	epoch      atomic.Uint64 // a random number that changes with each start and each call of nextGeneration
 	generation atomic.Uint64 // a random number that changes with each call of nextGeneration, and outlasts a restart
@@ -369,58 +371,6 @@ func notReplaced(k cid.Cid, cause error) error {
 	return fmt.Errorf("block %s is lost, and could not be fetched again: %v", k, cause)
 }
 
-// drop is a call of Config.DropDamaged.
-type drop struct {
-	done chan struct{}
-	err  error
-}
-
-// dropDamaged makes the node delete a damaged block, if the members can replace it. The node
-// reads all its blocks for that, so it continues in the background if ctx ends.
-func (n *Node) dropDamaged(ctx context.Context, root, k cid.Cid) error {
-	if _, err := n.cfg.Block(ctx, root, k); err != nil || n.cfg.DropDamaged == nil {
-		return err
-	}
-	if n.dropReference(ctx, k) {
-		return nil
-	}
-
-	n.mu.Lock()
-	d := n.dropping
-	running := n.dropping != nil
-	if !running {
-		d = &drop{done: make(chan struct{})}
-		n.dropping = d
-	}
-
-	n.mu.Unlock()
-	if !running {
-		n.tasks.Go(n.tasks.Context(), func(ctx context.Context) {
-			defer close(d.done)
-			d.err = n.cfg.DropDamaged(ctx)
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.dropping = nil
-		})
-	}
-
-	select {
-	case <-d.done:
-		return d.err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// dropReference reports whether a block was in a file of the node's owner, and is forgotten now.
-func (n *Node) dropReference(ctx context.Context, k cid.Cid) bool {
-	if n.cfg.DropReference == nil || n.cfg.DropReference(ctx, k) != nil { // most nodes have no such blocks, and refuse
-		return false
-	}
-	_, err := n.read(ctx, k)
-	return pinset.KindOf(err) == pinset.KindNotFound
-}
-
 // Unpin implements ipfsclient.Pinner.
 func (n *Node) Unpin(ctx context.Context, pinned cid.Cid, mode pinset.Mode) error {
 	c := n.itemOf(ctx, pinned)
@@ -436,7 +386,9 @@ func (n *Node) Unpin(ctx context.Context, pinned cid.Cid, mode pinset.Mode) erro
 }
 
 // Health reports damaged copies, recent repairs, and checks and repairs that have stopped.
-func (n *Node) Health() []health.Finding { return append(n.damageHealth(), n.reading.Findings()...) }
+func (n *Node) Health() []health.Finding {
+	return slices.Concat(n.damageHealth(), n.obstacleHealth(), n.reading.Findings())
+}
 
 func (n *Node) damageHealth() []health.Finding {
 	n.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -250,4 +251,62 @@ func TestVerifyNamesWhatTheNodeHasFoundLostBefore(t *testing.T) {
 			t.Errorf("with the status %v, Verify names %d blocks, want %d", status, found, want)
 		}
 	}
+}
+
+// verifying is a node that finds some damaged blocks.
+type verifying struct {
+	*ipfsclienttest.Fake
+	damaged []cid.Cid
+}
+
+func (v verifying) Verify(context.Context) iter.Seq2[cid.Cid, error] {
+	return func(yield func(cid.Cid, error) bool) {
+		_ = slices.IndexFunc(v.damaged, func(k cid.Cid) bool { return !yield(k, nil) })
+	}
+}
+
+func TestRepairDeletesNothingThatMembersCannotReplace(t *testing.T) {
+	r := newRig(t)
+	r.fake.SetOwner(true)
+	var film cid.Cid
+	for e := range r.fake.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte("her film"))}), pinset.AddOptions{CIDVersion: 1}, "film") {
+		film = e.CID
+	}
+	leaf, _ := r.fake.LocalBlock(t.Context(), r.leaf)
+	r.fake.BadSector(r.leaf)
+	r.fake.BadSector(film)
+
+	drops, hasFilm := 0, false
+	r.change = func(c *repair.Config) {
+		c.Node = verifying{r.fake, []cid.Cid{r.leaf, film}}
+		c.DropDamaged = func(ctx context.Context) error {
+			drops++
+			defer r.add()
+			return r.fake.DropDamaged(ctx)
+		}
+		c.Block = func(_ context.Context, _, k cid.Cid) ([]byte, error) {
+			switch {
+			case k.Hash().String() == r.leaf.Hash().String():
+				return leaf, nil
+			case hasFilm:
+				return []byte("her film"), nil
+			}
+			return nil, pinset.NotFound("nobody has it")
+		}
+	}
+	n := r.open()
+	for range n.Verify(t.Context()) {
+	}
+
+	err := n.Pin(t.Context(), r.root, pinset.PinOptions{Name: "ours"})
+	alarm := healthtest.Raised(t, "repair-blocked", n.Health())
+	if err == nil || drops > 0 || !strings.Contains(alarm.Detail, film.String()+" film") {
+		t.Fatalf("the repair gives %v after %d drops, and health says %q", err, drops, alarm.Detail)
+	}
+
+	hasFilm = true
+	if err := n.Pin(t.Context(), r.root, pinset.PinOptions{Name: "ours"}); err != nil || !r.fake.Has(film) {
+		t.Errorf("with a replacement, the repair gives %v; her film is there: %t", err, r.fake.Has(film))
+	}
+	alarm.Ended(n.Health())
 }

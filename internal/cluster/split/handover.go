@@ -412,7 +412,7 @@ func (h *handover) awaitPart(ctx context.Context, k cid.Cid, maySkip bool) (arri
 	refusals := 0
 	var fetched uint64 // the most bytes of the part that a holder has had
 	for s, err := range h.cfg.Status.Watch(ctx, k) {
-		switch {
+		switch s = s.Arrived(); {
 		case err != nil:
 			return false, err
 		case len(s.Pins) == 0:

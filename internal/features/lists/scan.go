@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -48,7 +49,10 @@ func hitOf(a pinset.Address) hit {
 	h := hit{address: a, text: addressText(a)}
 	h.address.Path = path.Clean("/" + a.Path)[1:]
 
+	w, isWrapper := wrapper.Parse(a.Root)
 	switch codec := a.Root.Type(); {
+	case isWrapper:
+		h.leaveOut(NoData, "is a wrapper with which pinfold pins "+w.Item.String())
 	case codec == cid.Libp2pKey:
 		h.leaveOut(NoData, "is an IPNS name or the ID of a peer")
 	case codec == cid.FilCommitmentSealed || codec == cid.FilCommitmentUnsealed:

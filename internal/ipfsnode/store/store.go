@@ -112,6 +112,7 @@ func (s *Store) Flush() error { return s.writeError("sync blocks", s.packs.Flush
 func (s *Store) Recover(ctx context.Context) error {
 	err := s.packs.Rebuild(ctx)
 	s.recoverErr.Store(&err)
+	s.growScratch()
 	return cmp.Or(s.files.count(ctx), s.writeError("read the packs", err))
 }
 

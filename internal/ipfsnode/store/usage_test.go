@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -248,5 +249,21 @@ func TestDiskIsMountedAgain(t *testing.T) {
 				check(t, err)
 			}
 		})
+	}
+}
+
+func TestScratchFileIsRealAndGivesWay(t *testing.T) {
+	dir := t.TempDir()
+	m := newMeter(t, dir, 4_000_000)
+	check(t, m.Recover(t.Context()))
+	raw, err := os.ReadFile(m.scratchPath())
+	if err != nil || int64(len(raw)) < m.packSize() || bytes.Count(raw, []byte{0}) > len(raw)/100 {
+		t.Fatalf("the file has %d bytes, or they are not random: %v", len(raw), err)
+	}
+
+	m.fill(30_000)
+	m.checkAll()
+	if m.Used() < 3_500_000 {
+		t.Errorf("blocks fill only %d bytes", m.Used())
 	}
 }

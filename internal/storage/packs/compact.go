@@ -130,7 +130,6 @@ func (s *Store) rewrite(ctx context.Context, from pack, entries []located, failu
 		p := s.packs[from.number]
 		switch {
 		case s.failures != failures:
-			err = s.failure
 		case p != nil && p.Blocks > len(unread): // the index has lost entries, and only the pack has these blocks
 			s.index.isDamaged.Store(true)
 			err = ErrRebuilding
@@ -138,11 +137,15 @@ func (s *Store) rewrite(ctx context.Context, from pack, entries []located, failu
 			s.edit(p, func() { p.stuckAt = p.Live })
 		}
 	})
-	return cmp.Or(err, s.removeEmpty(func(p *pack) {
+	err = cmp.Or(err, s.removeEmpty(func(p *pack) {
 		if p.number == from.number {
 			s.watchRemoval(from, before)
 		}
 	}))
+	if now, cause := s.Failures(); now != failures { // the moved blocks are back in the old pack
+		return cmp.Or(err, cause)
+	}
+	return err
 }
 
 // move appends a block again with its age, unless its entry has changed. A block without data is deleted.

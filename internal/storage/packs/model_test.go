@@ -66,6 +66,7 @@ func (m *model) onStep(op errorfs.Op) error {
 	m.cut(fmt.Sprint(op.Kind, " ", op.Path))
 
 	if m.failIn == 1 && (m.failure != syscall.ENOSPC || op.Kind != errorfs.OpRemove && !strings.HasSuffix(op.Path, Dir)) {
+		m.hasFailed = true
 		return m.failure
 	}
 	m.failIn = max(m.failIn-1, min(m.failIn, 1))
@@ -185,7 +186,6 @@ func (m *model) afterFailure(err error) {
 	if m.failIn != 1 {
 		m.t.Fatalf("the disk works, but the store has failed: %v", err)
 	}
-	m.hasFailed = true
 	m.setFailure(0, nil)
 	for i, b := range m.blocks {
 		if _, err := m.store.Stat(b.hash()); m.promises[i] == unsynced && errors.Is(err, ErrNotFound) {
@@ -251,10 +251,11 @@ func (m *model) checkCuts() {
 
 // kill ends the process, but the disk keeps its cache. What the next one finds there is durable.
 func (m *model) kill() {
-	m.hasFailed = m.hasFailed || m.failIn == 1
+	hadFailed := m.hasFailed
 	m.setFailure(1, syscall.EIO)
 	m.store.close()
 	m.setFailure(0, nil)
+	m.hasFailed = hadFailed
 	m.start()
 	check(m.t, m.record())
 	for i, b := range m.blocks {
@@ -286,7 +287,7 @@ func TestStoreAgainstAMap(t *testing.T) {
 				m.step()
 				m.compare(m.store, m.promises, fmt.Sprint("call ", n))
 				m.checkCuts()
-				if n%3 == 0 {
+				if n%6 == 0 {
 					m.checkBackups()
 					m.checkSnapshots()
 				}

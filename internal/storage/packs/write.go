@@ -263,7 +263,7 @@ func (s *Store) closePack(p *pack) {
 	p.file = nil
 	s.open = slices.DeleteFunc(s.open, func(other *pack) bool { return other == p })
 
-	if p.synced == 0 && s.fs.Remove(s.path(p.Name)) == nil {
+	if p.synced == 0 && s.fs.Remove(s.path(p.Name)) == nil && syncDir(s.fs, s.path("")) == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.dropPack(p)

@@ -115,7 +115,7 @@ func (x Exceptions) Why(hash uint64) pinset.Reason {
 		return pinset.ReasonUnreported
 	case entry == Waiting.Entry(hash):
 		return pinset.ReasonQueued
-	case why > pinset.ReasonDiskAway: // from a newer version
+	case why > pinset.ReasonFilestore: // from a newer version
 		return pinset.NoReason
 	}
 	return why

@@ -3,6 +3,7 @@ package attempt
 import (
 	"context"
 	"errors"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -26,7 +27,7 @@ func runOnce(t *testing.T, p *partstest.Parts, k cid.Cid, meanwhile func(*schedu
 	pins, w, err := p.Holders.Read(ctx, p.Holders.View(), k)
 	partstest.Check(t, err)
 
-	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
+	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Unsynced: new(unsynced.Copies), Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
 	l, err := s.Acquire(ctx, k)
 	partstest.Check(t, err)
 	partstest.Check(t, l.Write(ctx, w.Plan(time.Now(), l.Entry(), len(pins))))

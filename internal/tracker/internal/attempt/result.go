@@ -25,7 +25,7 @@ const (
 	OverQuota                 // the data does not fit into the lent space
 	DiskLow                   // the disk has reached its reserve
 	OverTraffic               // a traffic limit is reached, or the hours for large downloads are over
-	Refused                   // the cluster that serves as the node has refused the pin
+	Refused                   // the cluster that serves as the node has refused the pin, or Kubo has only references
 	BlockLost                 // a repair has not got a lost block
 
 	Fetched     // the node has confirmed the pin
@@ -107,6 +107,9 @@ func (f failure) record(now time.Time, k cid.Cid, e ledger.Entry) ledger.Entry {
 	case OverTraffic:
 		return scheduler.WaitForTraffic(now, k, e, f.traffic)
 	case Refused:
+		if errors.Is(f.err, pinset.ErrReference) {
+			return scheduler.Refuse(now, k, e, pinset.ReasonFilestore, scheduler.Details(f.err))
+		}
 		return scheduler.Refuse(now, k, e, pinset.ReasonLowerCluster, scheduler.Details(f.err))
 	case OverQuota, DiskLow:
 		e.Expected = max(e.Expected, f.received, f.size)

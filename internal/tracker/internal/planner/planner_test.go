@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"slices"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ const trashPeriod = time.Hour
 
 func newPlanner(t *testing.T) (*Planner, *partstest.Parts) {
 	p := partstest.New(t, 1<<20)
-	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
+	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Unsynced: new(unsynced.Copies), Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
 	s.NoteResync()
 	tr, err := trash.Open(t.Context(), trash.Config{
 		Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, State: p.Cluster, History: p.Ledger, Store: p.Store,

@@ -1,6 +1,7 @@
 package reclaimer
 
 import (
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -22,7 +23,7 @@ const trashPeriod = time.Hour
 
 func newReclaimer(t *testing.T, lent uint64) (*Reclaimer, *partstest.Parts) {
 	p := partstest.New(t, lent)
-	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
+	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Unsynced: new(unsynced.Copies), Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
 	tr, err := trash.Open(t.Context(), trash.Config{
 		Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, State: p.Cluster, History: p.Ledger, Store: p.Store,
 		TrashPeriod: func() time.Duration { return trashPeriod }, Log: p.Log,

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,7 +36,7 @@ type oneCID struct {
 
 func newOneCID(t *testing.T) oneCID {
 	p := partstest.New(t, 1<<20)
-	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
+	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Unsynced: new(unsynced.Copies), Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
 	tr, err := trash.Open(t.Context(), trash.Config{
 		Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, State: p.Cluster, History: p.Ledger, Store: p.Store,
 		TrashPeriod: func() time.Duration { return trashPeriod }, Log: p.Log,

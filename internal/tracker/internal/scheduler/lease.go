@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -242,6 +243,13 @@ func (s *Scheduler) Write(ctx context.Context, d account.Durability, updates ...
 		return nil
 	}
 
+	for _, u := range updates {
+		if isNewCopy(u.Lease.entry, u.Entry) {
+			if err := s.cfg.Unsynced.Begin(ctx, u.Lease.CID(), cmp.Or(u.Lease.began, time.Now())); err != nil {
+				return err
+			}
+		}
+	}
 	if err := s.account.Write(ctx, d, changes...); err != nil {
 		return err
 	}
@@ -249,6 +257,11 @@ func (s *Scheduler) Write(ctx context.Context, d account.Durability, updates ...
 		u.Lease.entry = u.Entry
 	}
 	return nil
+}
+
+// isNewCopy reports whether a change records blocks that the node may have written just now.
+func isNewCopy(from, to ledger.Entry) bool {
+	return to.State == pinset.StatusPinned && to.Actual > ledger.Nothing && !to.Beside && (from.State != pinset.StatusPinned || from.Actual < to.Actual)
 }
 
 // Release ends the lease. The outcome decides what the report says, and when the job runs again.

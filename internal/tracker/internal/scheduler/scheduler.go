@@ -3,6 +3,7 @@ package scheduler
 import (
 	"context"
 	"errors"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"log/slog"
 	"sync"
 	"time"
@@ -27,9 +28,10 @@ const (
 
 // Config is what a Scheduler needs. tracker.Config describes the fields of the same name.
 type Config struct {
-	Holders *holders.Holders
-	Node    *node.Node
-	Account *account.Account
+	Holders  *holders.Holders
+	Node     *node.Node
+	Account  *account.Account
+	Unsynced *unsynced.Copies
 
 	Fetches         int
 	RecheckInterval time.Duration

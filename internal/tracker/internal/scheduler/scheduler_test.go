@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -19,7 +20,7 @@ var testCID = ipfsclienttest.CID
 
 func newScheduler(t *testing.T) *Scheduler {
 	p := partstest.New(t, 1<<30)
-	s := New(Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
+	s := New(Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Unsynced: new(unsynced.Copies), Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
 	s.BeginEvaluation(p.Holders.View().Digest(), nil)
 	s.EndEvaluation(nil)
 	s.NoteResync()

@@ -128,6 +128,10 @@ func (s *Scheduler) describe(ctx context.Context, k cid.Cid, e ledger.Entry, wor
 	if worker != nil {
 		l = worker.describe(l, e)
 	}
+	isUnrecorded := l.Status == pinset.StatusPinned && e.State != pinset.StatusPinned // see activity.confirmed
+	if l.Status == pinset.StatusPinned && (s.cfg.Unsynced.Has(k) || isUnrecorded && s.cfg.Unsynced.MustWait(ctx)) {
+		l.Status, l.Reason, l.Progress.Bytes = pinset.StatusPinning, pinset.ReasonSyncing, l.Size
+	}
 	l.NoNetwork = l.Status == pinset.StatusWaiting && (e.NoNetwork || s.network.isLacking())
 	if l.NoNetwork {
 		l.Reason = pinset.ReasonNoNetwork

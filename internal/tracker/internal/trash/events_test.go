@@ -2,6 +2,7 @@ package trash
 
 import (
 	"context"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,7 +20,7 @@ import (
 
 func newTrash(t *testing.T) (*Trash, *partstest.Parts) {
 	p := partstest.New(t, 1<<20)
-	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
+	s := scheduler.New(scheduler.Config{Holders: p.Holders, Node: p.Node, Account: p.Account, Unsynced: new(unsynced.Copies), Fetches: 1, RecheckInterval: time.Minute, Log: p.Log})
 	tr, err := Open(t.Context(), Config{
 		Holders: p.Holders, Node: p.Node, Account: p.Account, Scheduler: s, State: p.Cluster, History: p.Ledger, Store: p.Store,
 		TrashPeriod: func() time.Duration { return 7 * time.Hour }, Keep: 3 * time.Hour, Log: p.Log,
