@@ -1,4 +1,4 @@
-//go:build secondtier
+//go:build secondtier && unix
 
 package peers_test
 
@@ -18,7 +18,7 @@ func TestWrapperBecomesNoItem(t *testing.T) {
 		o.types("! pin add "+w, "pins "+item.String())
 
 		daemontest.NoError(o.T, os.WriteFile(o.dir+"/pins.txt", []byte(w+"\n"+item.String()+"\n"), 0o600))
-		o.types("list add DIR/pins.txt", "no fetchable data")
+		o.types("list add pins DIR/pins.txt", "no fetchable data")
 		if said, _ := typeInProcess(o.T, o.peer, "pin", "ls", "-q"); strings.Contains(said, w) {
 			o.Errorf("the wrapper is an item:\n%s", said)
 		}
