@@ -23,6 +23,12 @@ type FolderChange struct {
 	Owner string  `query:"owner"` // owner of the pin, if several items have this CID
 }
 
+// FolderAdd says where uploaded files go.
+type FolderAdd struct {
+	FolderChange
+	Replace bool // whether they take the place of files with the same paths
+}
+
 // NewVersion is the result of a change to a folder.
 type NewVersion struct {
 	CID         string    `json:"cid"`                    // the newest version; the same as before if nothing had to change
@@ -33,6 +39,8 @@ type NewVersion struct {
 	Number      int       `json:"number,omitempty"`       // of the newest version, if it is new
 	WasNumber   int       `json:"was_number,omitempty"`   // the number that it had, if its content has returned
 	Renamed     []string  `json:"renamed,omitempty"`      // paths of added files that got another name, because their own was taken
+	Replaced    []string  `json:"replaced,omitempty"`     // paths of the files that added ones have replaced
+	WaitsFor    string    `json:"waits_for,omitempty"`    // for a followed folder: the member that has yet to accept the files; cid is then the item in which they wait
 	LeftOut     []string  `json:"left_out,omitempty"`     // paths of files that it lacks, because they were withdrawn
 	BrokenLinks []string  `json:"broken_links,omitempty"` // after a move: names of the share links that no longer open
 }

@@ -23,6 +23,7 @@ const (
 	DoFollowLs             ActionKind = "follow ls"
 	DoFollowRm             ActionKind = "follow rm"
 	DoFollowRmUnpin        ActionKind = "follow rm --unpin"
+	DoFollowAccept         ActionKind = "follow accept"
 	DoFollowSync           ActionKind = "follow sync"
 	DoFollowSyncForce      ActionKind = "follow sync --force"
 	DoGC                   ActionKind = "gc"

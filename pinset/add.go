@@ -40,6 +40,8 @@ type AddOptions struct {
 	VersionOf cid.Cid
 	// NoVersion keeps the new pin apart from earlier ones with the same name and From.
 	NoVersion bool
+	// Exact makes a new version without the files that have come into its item from elsewhere.
+	Exact bool
 
 	// NodePin returns the name and the base for the pin of a root on the IPFS node. If it is nil,
 	// all pins get the name that Add has received.

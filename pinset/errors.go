@@ -94,6 +94,9 @@ const (
 	ErrHiddenFiles Cause = "hidden-files" // a person must decide whether the hidden files of a folder are stored
 	ErrSecrets     Cause = "secrets"      // the same for hidden files that their owner has made private
 	ErrOtherFolder Cause = "other-folder" // a person must confirm that another folder continues an item
+	ErrOthersFiles Cause = "others-files" // a person must agree that a version in parts lacks the files of others
+	ErrRiskyFiles  Cause = "risky-files"  // a person must agree that hidden files or symbolic links of others are saved
+	ErrLacksPins   Cause = "lacks-pins"   // a person must decide whether a new Kubo gets the saved pins
 	ErrStillShared Cause = "still-shared" // a person must decide whether the share links to a removed file end
 	ErrNoSuchPath  Cause = "no-such-path" // a folder has no entry of this name
 	ErrNotPinned   Cause = "not-pinned"   // the owner has no pin of this CID
@@ -220,7 +223,7 @@ var (
 )
 
 // ErrReference means that Kubo has a block only as a reference to somebody's file.
-var ErrReference = errors.New("Kubo has only a reference to a file with this data, from ipfs add --nocopy, and that is no copy") //nolint:staticcheck // a name
+var ErrReference = errors.New("this Kubo has only a reference to a file with this data, from ipfs add --nocopy, and that is no copy")
 
 // ErrDiskAway means that an IPFS node can read none of its blocks.
 var ErrDiskAway = errors.New("the disk with the data is not mounted, or has failed")

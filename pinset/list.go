@@ -44,6 +44,7 @@ const (
 	PathPins                    // targets and folder pins
 	RulePins                    // the pins of all rules
 	ReplacedPins                // pins that wait for their successor; see Notes.ReplacedBy
+	DropPins                    // pins that wait in an inbox; see Drop
 )
 
 // Includes reports whether a pin is of this kind.
@@ -57,6 +58,8 @@ func (k PinKind) Includes(p *Pin) bool {
 		return p.IsRemnant()
 	case ReplacedPins:
 		return p.ReplacedBy() != ""
+	case DropPins:
+		return p.Drop().For != 0 && p.Type().Listed()
 	case RulePins:
 		return PurposeOf(p.Owner) == PurposeRule
 	case PathPins:

@@ -106,6 +106,11 @@ func (all Withdrawals) Of(item ItemKey) Withdrawals {
 	return slices.DeleteFunc(slices.Clone(all), func(w Withdrawal) bool { return w.Item != item })
 }
 
+// For returns those that apply to a pin.
+func (all Withdrawals) For(p Pin) Withdrawals {
+	return slices.DeleteFunc(slices.Clone(all), func(w Withdrawal) bool { return !p.BelongsTo(w.Item) })
+}
+
 // HasSize reports whether a file is worth hashing.
 func (all Withdrawals) HasSize(size uint64) bool {
 	for i := range all {

@@ -30,11 +30,14 @@ func addCommand() *cli.Command {
 			"A directory keeps its dates, permissions and hidden files, except secrets such\n" +
 			"as .ssh. It asks about hidden files that you have made private.\nA single file gets the same CID as with `ipfs add`.\n\nData that is too large for one member goes to the members in parts. The command\n" +
 			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
-			"So does adding files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
+			"It keeps the files that others have added to the item.\n" +
+			"To add files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
 			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
 		Flags: slices.Concat(pinFlags(), importFlags(), readFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
-			&cli.StringFlag{Name: "to", Usage: "put the files into the folder `NAME[/PATH]`, as a new version of that item; overwrites nothing"},
+			&cli.StringFlag{Name: "to", Usage: "put the files into the folder `NAME[/PATH]`, which is made if it is missing; a followed folder gets them in its inbox"},
+			&cli.BoolFlag{Name: "replace", Usage: "with --to, replace files with the same names; the older versions keep them"},
+			&cli.BoolFlag{Name: "exact", Usage: "make a version with only what is on the disk, without the files that others have added"},
 			&cli.BoolFlag{Name: "new-version", Usage: "make a new version without asking, even if another member or folder has used the name"},
 			&cli.StringFlag{Name: "wait", Usage: "wait for this `STATE`: pinned (enough copies; the same as --wait alone) or pinned:N (N copies)"},
 			durationFlag("wait-timeout", time.Hour, "with --wait, give up after this `TIME`, as in 10m"),
@@ -108,6 +111,10 @@ func add(c *cli.Context) error {
 		return addToFolder(c, running, ins, copies)
 	}
 
+	if c.Bool("replace") {
+		return pinset.Invalid("--replace works only with --to").WithHint("to make a new version of an item, add the same path again")
+	}
+
 	options, err := pinOptions(c, running)
 	if err != nil {
 		return err
@@ -118,6 +125,9 @@ func add(c *cli.Context) error {
 		options.Set("progress", "true")
 	}
 	options.Set("report-waits", "true")
+	if c.Bool("exact") || c.Bool("like-ipfs") {
+		options.Set("exact", "true")
+	}
 
 	uploads, err := planUploads(c, running, ins, options)
 	if err != nil {

@@ -39,8 +39,8 @@ func diffVersions(c *cli.Context, running *restclient.Client, s selection, args 
 	if err != nil {
 		return err
 	}
-	return show(c, diff.Files, func(c *cli.Context, files []items.FileChange) {
-		for _, f := range files {
+	return show(c, diff.Files, func(c *cli.Context, _ []items.FileChange) {
+		for _, f := range diff.Lines() {
 			name := cmp.Or(f.File.Name, args[0]) // a file has no name if it is the whole version
 			if f.From != "" {
 				name = f.From + " -> " + name

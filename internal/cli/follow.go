@@ -59,6 +59,9 @@ func followCommand() *cli.Command {
 				&cli.StringFlag{Name: "from", Usage: "on a new computer, bring back the version with this `CID`", DefaultText: "the newest"},
 				&cli.BoolFlag{Name: "new-version", Usage: "continue a stopped item without asking, even from another folder"},
 				&cli.BoolFlag{Name: "yes", Usage: "do not ask before files are brought back"},
+				&cli.BoolFlag{Name: "accept", Usage: "save the visible files that confirmed members send for the folder, without asking"},
+				&cli.BoolFlag{Name: "files", Usage: "for a node: also follow what it has under Files (its MFS)", DefaultText: "ask"},
+				&cli.BoolFlag{Name: "repin", Usage: "for a new Kubo: first pin again what the cluster has saved of the earlier one", DefaultText: "ask"},
 				timeoutFlag(), force, renews,
 			}, slices.Concat(folderFlags(), options)...),
 			Action: withPeer(followAdd),
@@ -69,10 +72,10 @@ func followCommand() *cli.Command {
 			Name: "sync", Usage: "scan a source now", ArgsUsage: "NAME",
 			Flags:  []cli.Flag{force, renews, &cli.BoolFlag{Name: "reread", Usage: "read all files of a folder, also those that seem unchanged"}},
 			Action: withPeer(followSync),
-		}, {
+		}, acceptCommand(), {
 			Name: "rm", Usage: "stop following a source", ArgsUsage: "NAME",
 			Description: "Its items stay, unless you give --unpin. Only an admin can stop the source of\nanother member.",
-			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its items"},
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "unpin", Usage: "also remove its items"}, dropsFlag(),
 				&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items"}},
 			Action: withPeer(followRemove),
 		}},
@@ -158,6 +161,7 @@ func folderOptions(c *cli.Context) follow.FolderOptions {
 	o := follow.FolderOptions{Hidden: hiddenFlag(c), Dereference: given("dereference-symlinks", true), Ignore: ignorePatterns(c),
 		NoMtime: given("preserve-mtime", false), NoMode: given("preserve-mode", false), Chunker: c.String("chunker"),
 		RawLeaves: given("raw-leaves", true), IgnoreCtime: given("ignore-ctime", true), IgnoreInode: given("ignore-inode", true)}
+	o.Accept = given("accept", true)
 	o.LikeIPFS = c.Bool("like-ipfs")
 	o.NoMtime = cmp.Or(o.NoMtime, given("like-ipfs", true))
 	o.NoMode = cmp.Or(o.NoMode, given("like-ipfs", true))
@@ -201,6 +205,10 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 		}
 		s, err = send()
 	}
+	if err == nil && s.OmitsFiles && asker(c) != nil {
+		r.Files = new(asker(c)("This Kubo also has data under Files (ipfs files), without a pin. Follow that, too?"))
+		s, err = send()
+	}
 	if err != nil {
 		if !r.Once {
 			sayThatScanGoesOn(c, running, r.LikelyName())
@@ -235,6 +243,9 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 	if len(s.Freed) > 0 {
 		has += "\n" + follow.DescribeFreed(s.Freed)
 	}
+	if s.FilesSource != "" {
+		has += fmt.Sprintf("\nits ipfs files are followed as %q", s.FilesSource)
+	}
 	if s.IsFirst && s.Kind == follow.KindFolder {
 		has += "\nit does not keep hard links, extended attributes or owners"
 	}
@@ -252,6 +263,9 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 		printProblem(c.App.ErrWriter, "note", s.Kept.Detail)
 	}
 
+	if s.OmitsFiles {
+		printProblem(c.App.ErrWriter, "warning", "only the pins are kept, and not the ipfs files of this Kubo; to follow them too, add --files")
+	}
 	printOmissions(c, s.Omitted)
 	if err := printResult(c, s, text); err != nil || !r.Once {
 		return err
@@ -319,6 +333,12 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 		NoSecrets: c.Bool("no-secrets"), NewVersion: c.Bool("new-version")}
 	if err := checkHiddenFlags(c); err != nil {
 		return r, err
+	}
+	if c.IsSet("files") {
+		r.Files = new(c.Bool("files"))
+	}
+	if c.IsSet("repin") {
+		r.Repin = new(c.Bool("repin"))
 	}
 
 	switch prefix, _, _ := strings.Cut(r.Source, ":"); {
@@ -433,7 +453,10 @@ func followRemove(c *cli.Context, running *restclient.Client) error {
 	if err := checkSourceName(c.Args().First()); err != nil {
 		return err
 	}
-	q := follow.RemoveQuery{Name: storedSourceName(c, running, c.Args().First()), Unpin: c.Bool("unpin"), Force: c.Bool("force")}
+	q := follow.RemoveQuery{Name: storedSourceName(c, running, c.Args().First()), Unpin: c.Bool("unpin"), Force: c.Bool("force"), Drops: c.Bool("drops")}
+	if q.Unpin && !q.Drops {
+		q.Drops = askAboutInbox(c, running, q.Name)
+	}
 	if err := restclient.Do(c.Context, running, follow.Remove, q); err != nil {
 		return err
 	}
@@ -510,6 +533,9 @@ func sourceNotes(app *cli.App, s follow.Source) (notes []string) {
 	add := func(text string) { notes = append(notes, inCluster(app, s.Name+": "+text)) }
 	if s.Kind == volunteer.Kind && s.Keeps != "" {
 		add("keeping " + s.Keeps)
+	}
+	if s.Inbox != nil && s.Inbox.Text != "" {
+		add(s.Inbox.Text)
 	}
 	if s.Detail != "" {
 		add(s.Detail)

@@ -33,6 +33,9 @@ var folderQuestions = map[pinset.Cause]string{
 	pinset.ErrHiddenFiles: "Store them, except for secrets?",
 	pinset.ErrSecrets:     "Store that all the same?",
 	pinset.ErrOtherFolder: "Continue that item with this folder?",
+	pinset.ErrOthersFiles: "Make it without them? The older versions keep them.",
+	pinset.ErrRiskyFiles:  "Save these, too?",
+	pinset.ErrLacksPins:   "Pin them there again? With no, they count as removed.",
 }
 
 // askAboutFolder returns the user's answer if an error is one of folderQuestions. It returns any other
@@ -56,6 +59,8 @@ func answerFor(c *cli.Context, r *follow.SourceRequest, refusal error) error {
 	switch {
 	case err != nil:
 		return err
+	case errors.Is(refusal, pinset.ErrLacksPins):
+		r.Repin = &yes
 	case errors.Is(refusal, pinset.ErrSecrets):
 		r.Secrets = &yes
 	case errors.Is(refusal, pinset.ErrHiddenFiles) && yes:

@@ -30,10 +30,14 @@ import (
 // says so if a change will first merge a conflict.
 func findInFolder(c *cli.Context, running *restclient.Client, s selection, arg string) (api.FolderChange, error) {
 	at, item, err := findFolder(c, running, s, arg)
+	noteMerge(c, item)
+	return at, err
+}
+
+func noteMerge(c *cli.Context, item pinset.Item) {
 	for _, i := range item.Conflicts {
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a change of %q also brings in the files of version %d, which was made at the same time as the newest", item.Name, item.Versions[i].VersionNumber()))
 	}
-	return at, err
 }
 
 // findFolder is like findInFolder, but prints nothing. It returns the item if arg has its name.
@@ -89,7 +93,7 @@ func statInFolder(c *cli.Context, running *restclient.Client, arg string, at api
 	entry, err := running.Stat(c.Context, at.CID.String()+"/"+at.Path)
 	if errors.Is(err, pinset.ErrNoSuchPath) {
 		item := strings.TrimSuffix(strings.TrimRight(arg, "/"), "/"+at.Path)
-		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithHint("list its files with: %s", pinset.DoLs.With("-r", shell.Quote(item)))
+		return entry, pinset.NotFound("%q has no file or folder %q", item, at.Path).WithCause(pinset.ErrNoSuchPath).WithHint("list its files with: %s", pinset.DoLs.With("-r", shell.Quote(item)))
 	}
 	return entry, err
 }
@@ -100,17 +104,15 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 		return err
 	}
 	target := c.String("to")
-	at, err := findInFolder(c, running, selectionOf(c), target)
+	at, item, err := findFolder(c, running, selectionOf(c), target)
+	if item.Newest().IsFollowedFolder() && at.CID.Defined() { // its inbox needs no data of it, and changes no other item
+		err = nil
+	} else if err == nil {
+		noteMerge(c, item)
+		err = checkIsNoFileAt(c, running, target, at)
+	}
 	if err != nil {
 		return err
-	}
-
-	entry, err := statInFolder(c, running, target, at)
-	if err != nil {
-		return err
-	}
-	if !entry.Dir {
-		return pinset.Invalid("%s is a file, and --to needs a folder", target)
 	}
 
 	isNew := &folder.Version{Root: func() (cid.Cid, error) { return cid.Undef, nil }}
@@ -133,6 +135,12 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 
 	printRenamed(c, made)
 	text := fmt.Sprintf("added to %s; the new version is %s", target, made.CID)
+	if len(made.Replaced) > 0 {
+		text += "\nreplaced " + oneLine(pinset.NamePaths(made.Replaced, len(made.Replaced))) + "; the version before is " + made.Before
+	}
+	if made.WaitsFor != "" {
+		text = fmt.Sprintf("sent to the inbox of %s, where the cluster keeps it until %s accepts it: %s", oneLine(item.Name), oneLine(made.WaitsFor), made.CID)
+	}
 	if made.CID == made.Before {
 		text = target + map[bool]string{false: " already has these files", true: " has not changed"}[len(made.LeftOut) > 0]
 	}
@@ -144,6 +152,21 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 	copies.note(&api.Added{CID: &made.CID})
 	copies.query.Set("owner", made.Owner)
 	return cmp.Or(copies.await(c, running), err)
+}
+
+// checkIsNoFileAt returns an error if the target of --to is a file, or below one. It may be missing.
+func checkIsNoFileAt(c *cli.Context, running *restclient.Client, target string, at api.FolderChange) error {
+	for {
+		entry, err := statInFolder(c, running, target, at)
+		switch {
+		case errors.Is(err, pinset.ErrNoSuchPath) && at.Path != "":
+			at.Path = strings.TrimPrefix(path.Dir("/"+at.Path), "/")
+		case err == nil && !entry.Dir:
+			return pinset.Invalid("%s is a file, and --to needs a folder", cmp.Or(at.Path, target))
+		default:
+			return err
+		}
+	}
 }
 
 // renamedPath returns the path that an added file has got, such as "a (2).jpg" for "a.jpg".
@@ -161,6 +184,9 @@ func printRenamed(c *cli.Context, made api.NewVersion) {
 	for _, path := range made.Renamed {
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("a name was taken, so the new file is %q", path))
 	}
+	if len(made.Renamed) > 0 && c.IsSet("to") && !c.Bool("replace") {
+		printProblem(c.App.ErrWriter, "hint", "to correct a file, use --replace")
+	}
 }
 
 // checkAddToFolder refuses what makes sense only for a new pin.
@@ -168,7 +194,7 @@ func checkAddToFolder(c *cli.Context, ins inputs) error {
 	if ins.hasStdin() {
 		return pinset.Invalid("--to needs files with names, and the standard input has none").WithHint("save the data in a file first")
 	}
-	refused := []string{"new-version", "like-ipfs"}
+	refused := []string{"new-version", "like-ipfs", "exact"}
 	for _, f := range slices.Concat(pinFlags(), importFlags()) {
 		refused = append(refused, f.Names()[0])
 	}
@@ -190,7 +216,7 @@ func sendToFolder(c *cli.Context, running *restclient.Client, at api.FolderChang
 		return countedFile{f, bar}
 	}}
 	for {
-		made, err := running.AddToFolder(c.Context, at, folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
+		made, err := running.AddToFolder(c.Context, api.FolderAdd{FolderChange: at, Replace: c.Bool("replace")}, folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
 			node, err := ins[i].tree.Open(c.Context, counting)
 			return ins[i].name, node, err
 		}))

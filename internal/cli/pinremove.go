@@ -40,6 +40,7 @@ func removeCommand() *cli.Command {
 		Flags: []cli.Flag{o.ownerFlag(), o.versionFlag(),
 			&cli.BoolFlag{Name: "all-versions", Usage: "remove all versions, or a path from all versions", Destination: &o.allVersions},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask what a script need not answer, or before a path leaves all versions", Destination: &o.yes},
+			dropsFlag(),
 			&cli.StringFlag{Name: "links", Usage: "`end|keep` the share links that would go on showing a removed path", DefaultText: "ask", Destination: &o.links},
 			&cli.BoolFlag{Name: "force", Usage: "remove even a large part of all items, or a version with files that no other one has", Destination: &o.force}},
 		Action: withPeer(func(c *cli.Context, running *restclient.Client) error { return pinRemove(c, running, o) }),
@@ -59,7 +60,7 @@ func pinRemove(c *cli.Context, running *restclient.Client, o removeOptions) erro
 		return removeFromFolders(c, running, o, args)
 	}
 
-	act := items.Act{Action: items.Remove, Force: o.force}
+	act := items.Act{Action: items.Remove, Force: o.force, Drops: c.Bool("drops")}
 	if o.force {
 		act.Yes = []pinset.QuestionCode{items.OwnFiles, items.OwnEdits}
 	}

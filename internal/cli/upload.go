@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -312,6 +313,13 @@ func uploadAll(c *cli.Context, running *restclient.Client, uploads []upload) ite
 			for a, err := range running.Add(c.Context, u.open(c, running), u.options) {
 				if err == nil && a.CID != nil {
 					err = u.reportChanged(c, running, a)
+				}
+				if errors.Is(err, pinset.ErrOthersFiles) {
+					if isAgreed, _ := askAboutFolder(c, err); isAgreed { // otherwise the refusal stands
+						uploads[next].options.Set("exact", "true")
+						next--
+						break
+					}
 				}
 				if err != nil && u.mayRetry() {
 					next--

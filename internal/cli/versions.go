@@ -58,7 +58,11 @@ func listVersions(c *cli.Context, running *restclient.Client) error {
 			}
 
 			fmt.Fprintf(c.App.Writer, "%3d  %s  %10s  %s\n     %s\n", v.Pin.VersionNumber(), v.Pin.Created.Local().Format("2006-01-02 15:04"), cmp.Or(size(v.Size), "-"), what, v.Pin.CID)
-			_, _ = fmt.Fprintf(c.App.Writer, "     %s\n", v.Cost())
+			cost := v.Cost()
+			if v.By != "" {
+				cost = "made by " + oneLine(v.By) + "; " + cost
+			}
+			_, _ = fmt.Fprintf(c.App.Writer, "     %s\n", cost)
 			if v.Conflict && versions[len(versions)-1].Pin.Type().Purpose == pinset.PurposeSource {
 				fmt.Fprintln(c.App.Writer, "     the newest version lacks these changes; copy them to the source to keep both")
 			} else if v.Conflict {

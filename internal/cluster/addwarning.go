@@ -19,14 +19,15 @@ const warningTime = 10 * time.Second // for comparing the versions; somebody wai
 // It also says if an older version gets a new number. It returns "" if there is nothing to say.
 func (a *adder) warningFor(ctx context.Context, root pinset.Added) string {
 	item, found := a.itemToContinue(a.newPin(root).Name)
-	if !found || pinset.SameCID(item.Newest().CID, root.CID) {
-		return ""
+	carried := a.fromDisk[pinset.V1(root.CID)]
+	if !found || carried.IsPartial || pinset.SameCID(item.Newest().CID, root.CID) {
+		return carried.Warning
 	}
-	warnings := []string{a.foreignFilesWarning(ctx, item, root)}
+	warnings := []string{carried.Warning, a.foreignFilesWarning(ctx, item, root)}
 	if was := item.NumberOf(root.CID); was > 0 {
 		warnings = append(warnings, Renumbered(was, a.asVersion(a.newPin(root)).VersionNumber()))
 	}
-	return strings.Trim(strings.Join(warnings, ". "), ". ")
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), ". ")
 }
 
 // Renumbered says that the content of an older version has returned.
@@ -41,7 +42,11 @@ func (a *adder) foreignFilesWarning(ctx context.Context, item pinset.Item, root 
 
 	ctx, cancel := context.WithTimeout(ctx, warningTime)
 	defer cancel()
-	paths, err := a.c.foreignPathsMissingIn(ctx, root.CID, item)
+	var contributed []string // these can have other paths than in the versions that have added them
+	if a.opts.Exact && a.c.carrier != nil {
+		contributed, _ = a.c.carrier.Contributed(ctx, item) // the comparison fails as well
+	}
+	paths, err := a.c.foreignPathsMissingIn(ctx, root.CID, item, contributed)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("the new version of %q could not be compared with the older ones, and may lack files that other members have added", item.Name)
@@ -57,7 +62,7 @@ func (c *Cluster) isForeign(version pinset.Pin) bool {
 
 // foreignPathsMissingIn returns the sorted paths of the files that other members have added to an item,
 // that it still has, and that next lacks.
-func (c *Cluster) foreignPathsMissingIn(ctx context.Context, next cid.Cid, item pinset.Item) (paths []string, err error) {
+func (c *Cluster) foreignPathsMissingIn(ctx context.Context, next cid.Cid, item pinset.Item, contributed []string) (paths []string, err error) {
 	missing := map[string]bool{}
 	for _, i := range append(slices.Clone(item.Conflicts), len(item.Versions)-1) {
 		found, _, err := dagwalk.OnlyIn(ctx, c.TreeOf(ctx, item.Versions[i].CID), c.TreeOf(ctx, next))
@@ -66,6 +71,13 @@ func (c *Cluster) foreignPathsMissingIn(ctx context.Context, next cid.Cid, item 
 		}
 		for _, path := range found {
 			missing[path] = true
+		}
+	}
+
+	for _, path := range contributed {
+		if missing[path] {
+			delete(missing, path)
+			paths = append(paths, path)
 		}
 	}
 

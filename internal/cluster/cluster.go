@@ -26,7 +26,8 @@ import (
 
 // Config contains the components that a Cluster uses.
 type Config struct {
-	TempDir string // for files that no restart needs
+	TempDir    string // for files that no restart needs
+	CarriedDir string // for the lists of the files that versions have carried along; see Carrier
 
 	Clock wait.Clock
 	Log   *slog.Logger
@@ -78,6 +79,7 @@ type Cluster struct {
 
 	onRead         atomic.Pointer[func(root cid.Cid, path string)]
 	splitter       Splitter                                                      // nil in a peer that cannot split pins
+	carrier        Carrier                                                       // can be nil
 	paths          Paths                                                         // can be nil
 	sources        func(ctx context.Context, name string) (pinset.Keeper, error) // can be nil
 	highestRemoved func(context.Context, pinset.ItemKey) (uint64, bool)          // can be nil

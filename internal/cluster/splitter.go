@@ -191,6 +191,10 @@ func (a *adder) addSplit(ctx context.Context, dir files.Directory, yield func(pi
 
 func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string, f files.Node, report func(pinset.Handover)) (root pinset.Added, err error) {
 	options, _, err := a.splitOptions(ctx, name)
+	_, isFolder := f.(files.Directory)
+	if err == nil && isFolder {
+		err = a.checkNothingToCarry(ctx, options.Name)
+	}
 	if err != nil {
 		return root, err
 	}
@@ -202,6 +206,9 @@ func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string,
 			return err
 		},
 		Write: func(ctx context.Context, describe func(pinset.Pin) pinset.Pin) (pinset.Pin, error) {
+			if isFolder {
+				a.noteFromDisk(root.CID, Carried{})
+			}
 			pins := []pinset.Pin{a.newPin(root)}
 			err := a.write(ctx, pins, func(p pinset.Pin) pinset.Pin { return asUploaded(describe(p)) })
 			return pins[0], err

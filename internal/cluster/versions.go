@@ -263,7 +263,7 @@ func (a *adder) overtake(ctx context.Context, p pinset.Pin) (pinset.Pin, error) 
 	}
 
 	unseen := pinset.Pin{Item: known.Key.ID, Number: now.Newest().Number}
-	return p.After(append(slices.Clone(known.Versions), unseen), a.c.self, a.c.cfg.Clock.Now()), nil
+	return p.After(append(slices.Clone(a.before[known.Key]), unseen), a.c.self, a.c.cfg.Clock.Now()), nil
 }
 
 // asVersion returns the pin to store for an added root p. If the add continues an item (see itemToContinue) with other

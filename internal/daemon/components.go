@@ -192,7 +192,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 
 	announce, announcer := l.openAnnouncer()
 	core := cluster.Config{
-		Clock: l.clock, Log: l.clusterLog, TempDir: l.clusterDir.Path(),
+		Clock: l.clock, Log: l.clusterLog, TempDir: l.clusterDir.Path(), CarriedDir: l.clusterDir.Path("carried"),
 		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers, MembersOnly: l.membersOnly,
 		Status: l.reporter.Status, Settings: l.node.Node, HasUpload: l.node.hasUpload, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
 	}
@@ -209,6 +209,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		Block: l.fetcher.Blocks().Get, LocalBlock: l.fetcher.Blocks().Local, RemovedSplit: l.splitter.Removed,
 	})
 	l.folders = folders.New(ms, l.cluster, core)
+	l.cluster.SetCarrier(l.folders)
 	l.pinner = pinner.New(pinner.Config{Self: l.self, Cluster: l.cluster, Status: l.reporter, Tracker: l.tracker, Now: l.clock.Now})
 
 	l.late.bindCore(l)
@@ -500,7 +501,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		l.openUnlisted(),
 		{name: "take-over", routes: taker.Routes(), health: taker.Health},
 		{name: "link", run: linkWatch.Run, routes: link.Routes(l.linker), health: linkWatch.Health},
-		{name: "follow", run: l.follower.Run, routes: append(follow.Routes(l.allSources()), l.follower.PatternRoute()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
+		{name: "follow", run: l.follower.Run, routes: append(append(follow.Routes(l.allSources()), l.follower.InboxRoutes()...), l.follower.PatternRoute()), health: l.follower.Health, metrics: l.follower.Metrics(l.volunteer.Counts)},
 		{name: "volunteer", run: l.volunteer.Run, routes: volunteer.FollowerRoutes(l.volunteer), health: l.volunteer.Health},
 	}...)
 	return l, nil

@@ -146,7 +146,7 @@ func TestSilentInputEndsWithTheContext(t *testing.T) {
 			return last
 		},
 		"AddToFolder": func(ctx context.Context, c *restclient.Client, in io.Reader) error {
-			_, err := c.AddToFolder(ctx, api.FolderChange{}, files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(in)}))
+			_, err := c.AddToFolder(ctx, api.FolderAdd{}, files.NewMapDirectory(map[string]files.Node{"f": files.NewReaderFile(in)}))
 			return err
 		},
 		"Import": func(ctx context.Context, c *restclient.Client, in io.Reader) error {

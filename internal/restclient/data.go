@@ -79,12 +79,15 @@ func (c *Client) PreviewFrom(ctx context.Context, path string, offset int64) (io
 }
 
 // AddToFolder adds the entries of dir to a folder, as a new version of its item.
-func (c *Client) AddToFolder(ctx context.Context, at api.FolderChange, dir files.Directory) (v api.NewVersion, err error) {
+func (c *Client) AddToFolder(ctx context.Context, at api.FolderAdd, dir files.Directory) (v api.NewVersion, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	tree := files.NewMultiFileReader(dir, true, false)
 	query := ownerQuery(at.Owner)
 	query.Set("path", at.Path)
+	if at.Replace {
+		query.Set("replace", "true")
+	}
 	err = c.doJSON(ctx, request{method: http.MethodPost, path: "/folders/" + at.CID.String(), query: query,
 		body: upload{tree, cancel}, kind: "multipart/form-data; boundary=" + tree.Boundary()}, &v)
 	if err != nil && ctx.Err() != nil {

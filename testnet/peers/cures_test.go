@@ -141,7 +141,7 @@ func TestAlarmEndsWhenTheVersionsAreMerged(t *testing.T) {
 
 		alice.Daemon.Network().Cut(bob.ID(t))
 		bob.Daemon.Network().Cut(alice.ID(t))
-		daemontest.Must(alice.AddToFolder(t.Context(), api.FolderChange{CID: album}, daemontest.NamedFiles("b")))
+		daemontest.Must(alice.AddToFolder(t.Context(), api.FolderAdd{CID: album}, daemontest.NamedFiles("b")))
 		daemontest.Must(restclient.Call(t.Context(), bob, folders.RemoveFromFolder, folders.RemoveQuery{CID: album, Path: "a"}))
 		alice.Daemon.Network().Heal()
 		bob.Daemon.Network().Heal()

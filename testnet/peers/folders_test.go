@@ -83,7 +83,7 @@ func expectFiles(t *testing.T, p *daemontest.Peer, k cid.Cid, want string) {
 
 func addTo(t *testing.T, p *daemontest.Peer, k cid.Cid, path string, names ...string) cid.Cid {
 	t.Helper()
-	made, err := p.AddToFolder(t.Context(), api.FolderChange{CID: k, Path: path}, daemontest.NamedFiles(names...))
+	made, err := p.AddToFolder(t.Context(), api.FolderAdd{CID: k, Path: path}, daemontest.NamedFiles(names...))
 	if err != nil {
 		t.Errorf("add %q: %v", names, err)
 		return k
@@ -183,7 +183,7 @@ func TestOnlyConcurrentAdditionsAreMergedWithoutACommand(t *testing.T) {
 	}
 	addsOtherB := func(t *testing.T, p *daemontest.Peer, k cid.Cid) {
 		other := files.NewMapDirectory(map[string]files.Node{"b.jpg": files.NewBytesFile([]byte("another photo"))})
-		daemontest.Must(p.AddToFolder(t.Context(), api.FolderChange{CID: k}, other))
+		daemontest.Must(p.AddToFolder(t.Context(), api.FolderAdd{CID: k}, other))
 	}
 
 	for name, tc := range map[string]struct {
@@ -330,7 +330,7 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 			}
 		}
 
-		_, err = a.AddToFolder(ctx, api.FolderChange{CID: root, Owner: second.Pin.Owner}, daemontest.NamedFiles("3.jpg"))
+		_, err = a.AddToFolder(ctx, api.FolderAdd{CID: root, Owner: second.Pin.Owner}, daemontest.NamedFiles("3.jpg"))
 		daemontest.NoError(t, err)
 		expect(root, "", "Photos", 1)
 		made, err := restclient.Call(ctx, a, folders.RemoveFromFolder, folders.RemoveQuery{CID: root, Path: "1.jpg"})

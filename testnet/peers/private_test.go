@@ -191,7 +191,7 @@ var waysOfAdding = []func(u uploader) cid.Cid{
 	},
 	func(u uploader) cid.Cid {
 		more := files.NewMapDirectory(map[string]files.Node{"c": files.NewBytesFile(u.data())})
-		return cid.MustParse(daemontest.Must(u.AddToFolder(u.Context(), api.FolderChange{CID: u.add(u.folder(), "")}, more)).CID)
+		return cid.MustParse(daemontest.Must(u.AddToFolder(u.Context(), api.FolderAdd{CID: u.add(u.folder(), "")}, more)).CID)
 	},
 	func(u uploader) cid.Cid { return u.pin(u.add(u.folder(), "").String()+"/a", "") },
 	func(u uploader) cid.Cid { // another pin outlives the uploaded one

@@ -101,7 +101,7 @@ func (f *family) writeFile() string {
 
 func (f *family) addToAlbum(p *daemontest.Peer) {
 	name := f.newName()
-	_, err := p.AddToFolder(f.t.Context(), api.FolderChange{CID: f.album}, daemontest.NamedFiles(name))
+	_, err := p.AddToFolder(f.t.Context(), api.FolderAdd{CID: f.album}, daemontest.NamedFiles(name))
 	daemontest.NoError(f.t, err)
 	f.files["Album"] = append(f.files["Album"], name)
 }

@@ -75,7 +75,7 @@ func (f *Folders) awaitWork(ctx context.Context, feed cluster.Feed, all pinset.W
 		}
 		for _, k := range changes.CIDs {
 			pins, _ := f.cfg.State.PinsOf(ctx, k) // after an error, it is time to look
-			if len(pins) == 0 || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return len(all.Of(p.ItemKey())) > 0 }) {
+			if len(pins) == 0 || slices.ContainsFunc(pins, func(p pinset.Pin) bool { return len(all.For(p)) > 0 }) {
 				return nil
 			}
 		}
@@ -84,7 +84,7 @@ func (f *Folders) awaitWork(ctx context.Context, feed cluster.Feed, all pinset.W
 
 // keepItemClear does this peer's part for the withdrawals of one item, and returns the warnings about it.
 func (f *Folders) keepItemClear(ctx context.Context, all pinset.Withdrawals) (findings []health.Finding, err error) {
-	item, err := pinset.FindItem(ctx, f.cfg.State, all[0].Item)
+	item, versions, err := f.withDrops(ctx, all[0].Item)
 	source, _, sourceErr := f.cluster.SourceOf(ctx, item.Versions...)
 	if err := cmp.Or(err, sourceErr); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (f *Folders) keepItemClear(ctx context.Context, all pinset.Withdrawals) (fi
 	// Searching what others hold costs traffic. But the maker must learn of a version that nobody can read.
 	_, isAsked := f.asked.LoadAndDelete(item.Key)
 	searchesAll := isAsked || slices.ContainsFunc(all, func(w pinset.Withdrawal) bool { return w.By == f.cfg.Key.ID() })
-	versions := slices.DeleteFunc(item.Versions, func(v pinset.Pin) bool { return !searchesAll && !f.cluster.HasCopy(ctx, v.CID) })
+	versions = slices.DeleteFunc(versions, func(v pinset.Pin) bool { return !searchesAll && !f.cluster.HasCopy(ctx, v.CID) })
 
 	var having, unread []int
 	isDue := false
@@ -107,9 +107,10 @@ func (f *Folders) keepItemClear(ctx context.Context, all pinset.Withdrawals) (fi
 		}
 	}
 
-	if isDue && source.Follower == "" && !source.IsRunning && f.members.CheckWriter() == nil {
-		unlock := f.cluster.LockItems(versions[0])
-		_, err = f.Clear(ctx, all, false)
+	if isDue && f.members.CheckWriter() == nil {
+		unlock := f.cluster.LockItems(pinset.Pin{Item: item.Key.ID})
+		isFollowers := func(v pinset.Pin) bool { return v.ItemKey() == item.Key && (source.Follower != "" || source.IsRunning) }
+		_, err = f.clear(ctx, all, item, slices.DeleteFunc(versions, isFollowers), false)
 		unlock()
 	}
 
@@ -161,4 +162,14 @@ func (f *Folders) WithdrawnIn(ctx context.Context, v pinset.Pin) []string {
 		f.asked.Store(v.ItemKey(), true)
 	}
 	return t.Paths()
+}
+
+// SearchWithdrawn returns the withdrawals that take something out of a drop, each with the path at which the drop has that.
+func (f *Folders) SearchWithdrawn(ctx context.Context, drop pinset.Pin) (found pinset.Withdrawals, err error) {
+	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+	t := f.Search(ctx, all.For(drop), []pinset.Pin{drop})[0]
+	for _, path := range t.Paths() {
+		found = append(found, pinset.Withdrawal{Path: path})
+	}
+	return found, cmp.Or(err, t.Err)
 }

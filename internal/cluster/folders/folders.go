@@ -87,7 +87,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	}
 	switch source, isFollowed := pinset.PurposeSource.NameOf(p.Owner); {
 	case isFollowed:
-		return refuse(pinset.Advise("add or remove the files at the source"), "this folder is a version of the source %q, and only the source changes it", source)
+		return refuse(pinset.Advise("make this change at the source"), "this folder is a version of the source %q, and only the source changes it", source)
 	case p.Type().Purpose == pinset.PurposeList:
 		list, _ := pinset.PurposeList.NameOf(p.Owner)
 		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this folder is in the list %q, whose addresses always lead to the same files", list)
@@ -106,13 +106,26 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 }
 
 // AddToFolder adds the entries of dir to a folder of an item, and returns once the new version is
-// pinned. It overwrites nothing; see unixfs.Editor.Add. If this peer does not hold the item, it
+// pinned. It makes the folder if the given version lacks it. It overwrites nothing (see unixfs.Editor.Add), except that
+// at.Replace replaces the files of the given version. If this peer does not hold the item, it
 // first fetches all of it. The error is KindRefused if that does not fit, or if CheckChangeable
-// refuses.
-func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error) {
+// refuses. For a followed folder, see drop.go.
+func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderAdd, dir files.Directory) (api.NewVersion, error) {
 	path, err := PathToChange(at.Path)
 	if err != nil {
 		return api.NewVersion{}, err
+	}
+
+	switch item, follower, err := f.inboxOf(ctx, by, at.FolderChange); {
+	case err != nil:
+		return api.NewVersion{}, err
+	case follower != "" && at.Replace:
+		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "%q is a followed folder, in which only %s replaces files", item.Name, follower).
+			WithHint("leave out --replace, and the file arrives with a number in its name")
+	case follower != "":
+		made, err := f.drop(ctx, item, path, dir)
+		made.WaitsFor = follower
+		return made, f.cluster.ExplainAddError(err)
 	}
 
 	var added cid.Cid
@@ -123,6 +136,15 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderC
 			}
 		}
 		e.MatchAccents = true
+		e.Replaces = func(path string, old cid.Cid) bool { // not what somebody has put there since
+			seen, _ := f.entryOf(ctx, at.CID, path) // after an error, the file gets a number
+			return at.Replace && seen.CID == old
+		}
+
+		// A folder that the client has seen may have been moved, and the files then belong there.
+		if _, err := f.entryOf(ctx, at.CID, path); errors.Is(err, pinset.ErrNoSuchPath) {
+			return e.Put(ctx, item.Newest().CID, path, added)
+		}
 		return e.Add(ctx, item.Newest().CID, path, added, cid.Undef)
 	})
 }
@@ -267,21 +289,27 @@ func overOlder(p, older pinset.Pin) pinset.Pin {
 	return p
 }
 
-// lockItem returns the item that a client wants to change. Other
-// changes of the item on this peer wait until unlock is called.
-func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item pinset.Item, unlock func(), err error) {
+// pinToChange returns the pin of a CID that a client means, if it may change that.
+func (f *Folders) pinToChange(ctx context.Context, by api.Caller, k cid.Cid) (pinset.Pin, error) {
 	pins, err := f.cfg.State.PinsOf(ctx, k)
 	if err != nil {
-		return item, nil, err
+		return pinset.Pin{}, err
 	}
 
 	pins = by.VisiblePins(pins)
 	own := slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return p.Owner != by.Owner })
 	if len(pins) == 0 || len(own) == 0 && pinset.IsFurtherOwner(by.Owner) {
-		return item, nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+		return pinset.Pin{}, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
 	}
 	p := slices.Concat(own, pinset.DefaultPins(pins), pins)[0]
-	if err := cmp.Or(by.CheckName(p.Name), f.members.CheckWriter()); err != nil {
+	return p, cmp.Or(by.CheckName(p.Name), f.members.CheckWriter())
+}
+
+// lockItem returns the item that a client wants to change. Other
+// changes of the item on this peer wait until unlock is called.
+func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item pinset.Item, unlock func(), err error) {
+	p, err := f.pinToChange(ctx, by, k)
+	if err != nil {
 		return item, nil, err
 	}
 
@@ -306,7 +334,7 @@ func (f *Folders) changeableItem(ctx context.Context, p pinset.Pin, owner string
 	if len(item.Versions) == 0 {
 		return item, pinset.NotFound("%q was removed in the meantime", p.Name)
 	}
-	return item, CheckChangeable(item.Newest(), owner)
+	return item, cmp.Or(CheckChangeable(item.Newest(), owner), f.checkIsNoDrop(ctx, item.Newest()))
 }
 
 // folderEditor makes one version of a folder.
@@ -316,6 +344,11 @@ type folderEditor struct {
 
 	withdrawn pinset.Withdrawals // those of the item
 	leftOut   *[]string
+}
+
+func (f *Folders) newEditor(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item) (folderEditor, error) {
+	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+	return folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, item.Newest().CID)), uploads, all.Of(item.Key), new([]string)}, err
 }
 
 // folderEdit returns the root of the next version. It is called again if another member has made a
@@ -380,12 +413,11 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 // size of the new version in bytes. The error is errOvertaken if the item has changed meanwhile.
 func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
 	last := item.Newest()
-	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+	e, err := f.newEditor(ctx, uploads, item)
 	if err != nil {
 		return api.NewVersion{}, 0, err
 	}
 
-	e := folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, last.CID)), uploads, all.Of(item.Key), new([]string)}
 	root, err := edit(ctx, e, item)
 	if err == nil {
 		root, err = f.withoutWithdrawn(ctx, e, last, root)
@@ -394,7 +426,7 @@ func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads,
 		return api.NewVersion{}, 0, err
 	}
 
-	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, ExpireAt: last.ExpireAt, Renamed: e.Renamed, LeftOut: *e.leftOut}
+	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, ExpireAt: last.ExpireAt, Renamed: e.Renamed, Replaced: e.Replaced, LeftOut: *e.leftOut}
 	if root.Equals(last.CID) && len(item.Conflicts) == 0 {
 		return result, 0, nil
 	}
@@ -529,7 +561,7 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 		if !exists {
 			return p, nil
 		}
-		return overOlder(p, old), cluster.CheckSameItem(p, old)
+		return overOlder(p, old).WithRolesOf(old), cluster.CheckSameItem(p, old)
 	})
 	if err != nil {
 		return "", err

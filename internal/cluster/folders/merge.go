@@ -117,19 +117,26 @@ func (m merger) mergeWatched(ctx context.Context) (waits bool, failed error) {
 	return waits, failed
 }
 
-// mergeIfHeld merges the additions to an item if this peer may write, and holds all sides.
+// mergeIfHeld merges the additions to an item if this peer may write, and holds all sides. For its user's own folder, it fetches them.
 func (f *Folders) mergeIfHeld(ctx context.Context, seen pinset.Item) error {
 	last := seen.Newest()
 	// A client that has pinned CIDs would not know the new one, and never remove it.
 	if !last.IsUploaded() || CheckChangeable(last, last.Owner) != nil {
 		return errNeedsPerson
 	}
-	isElsewhere := func(v pinset.Pin) bool { return !f.cluster.HasCopy(ctx, v.CID) }
+	_, missedDisk := f.splitAtDisk(seen)
+	isElsewhere := func(v pinset.Pin) bool {
+		if f.cluster.HasCopy(ctx, v.CID) || len(missedDisk) == 0 {
+			return !f.cluster.HasCopy(ctx, v.CID)
+		}
+		sources, _ := f.cfg.Fetcher.CopySources(ctx, v.CID, pinset.PinOptions{}, f.cluster.Allocate(v)) // no other peer can merge this
+		return len(sources) == 0
+	}
 	if f.members.CheckWriter() != nil || slices.ContainsFunc(seen.Sides(), isElsewhere) {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
+	ctx, cancel := context.WithTimeout(FromMembers(ctx), mergeTimeout)
 	defer cancel()
 	item, unlock, err := f.lockItem(ctx, api.Caller{Owner: last.Owner}, last.CID)
 	if err != nil {
@@ -142,6 +149,9 @@ func (f *Folders) mergeIfHeld(ctx context.Context, seen pinset.Item) error {
 
 	uploads := new(pinset.PendingUploads)
 	_, size, err := f.applyEdit(ctx, uploads, item, f.mergeOnlyAdditions)
+	if errors.Is(err, errNeedsPerson) {
+		_, size, err = f.applyEdit(ctx, uploads, item, f.mergeOntoDisk)
+	}
 	uploads.Done(size)
 	if errors.Is(err, errOvertaken) {
 		return nil
@@ -160,12 +170,8 @@ func (f *Folders) mergeOnlyAdditions(ctx context.Context, e folderEditor, item p
 			}
 
 			for _, base := range bases {
-				d, err := dagwalk.Compare(ctx, f.cluster.TreeOf(ctx, base.CID), f.cluster.TreeOf(ctx, side.CID))
-				if pinset.KindOf(err) == pinset.KindInvalid || len(d.Removed)+len(d.Changed)+d.RemovedFolders > 0 {
-					return cid.Undef, errNeedsPerson
-				}
-				if err != nil {
-					return cid.Undef, fmt.Errorf("compare the versions of %q: %w", item.Name, err)
+				if err := f.checkOnlyAdded(ctx, base, side); err != nil {
+					return cid.Undef, err
 				}
 			}
 		}
@@ -188,4 +194,16 @@ func (f *Folders) mergeOnlyAdditions(ctx context.Context, e folderEditor, item p
 		}
 	}
 	return root, err
+}
+
+// checkOnlyAdded returns errNeedsPerson unless a side has all that an earlier version has.
+func (f *Folders) checkOnlyAdded(ctx context.Context, base, side pinset.Pin) error {
+	d, err := dagwalk.Compare(ctx, f.cluster.TreeOf(ctx, base.CID), f.cluster.TreeOf(ctx, side.CID))
+	if pinset.KindOf(err) == pinset.KindInvalid || len(d.Removed)+len(d.Changed)+len(d.RemovedFolders) > 0 {
+		return errNeedsPerson
+	}
+	if err != nil {
+		return fmt.Errorf("compare the versions of %q: %w", side.Name, err)
+	}
+	return nil
 }

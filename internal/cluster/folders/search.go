@@ -5,11 +5,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
-	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
@@ -116,7 +114,7 @@ func (f *Folders) Search(ctx context.Context, all pinset.Withdrawals, versions [
 
 	for i, v := range versions {
 		for _, w := range all {
-			if w.Item != v.ItemKey() || !w.Knew(v) || found[i].Err != nil {
+			if !v.BelongsTo(w.Item) || !w.Knew(v) || found[i].Err != nil {
 				continue
 			}
 			key := searched{path: w.Path, root: pinset.V1(v.CID)}
@@ -224,18 +222,7 @@ func (f *Folders) contentOf(ctx context.Context, trees []unixfs.Tree, e *unixfs.
 		tree++
 	}
 
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	node, err := unixfs.Open(ctx, trees[tree].DAG.(ipld.DAGService), e.CID.String())
-	file := files.ToFile(node)
-	if file == nil {
-		return c, err
-	}
-
-	hash := sha256.New()
-	size, err := io.Copy(hash, file)
-	c = pinset.Content{Size: uint64(size), Sum: [sha256.Size]byte(hash.Sum(nil))}
-	if err = cmp.Or(err, file.Close()); err == nil {
+	if c, err = unixfs.SumOf(ctx, trees[tree].DAG.(ipld.DAGService), e.CID); err == nil {
 		f.contents.Add(e.Content, c)
 	}
 	return c, err

@@ -80,11 +80,16 @@ func (f *Folders) Clear(ctx context.Context, all pinset.Withdrawals, isAsked boo
 	if len(all) == 0 {
 		return nil, nil
 	}
-	item, err := pinset.FindItem(ctx, f.cfg.State, all[0].Item)
+	item, versions, err := f.withDrops(ctx, all[0].Item)
 	if err != nil {
 		return nil, err
 	}
-	versions := slices.DeleteFunc(slices.Clone(item.Versions), func(v pinset.Pin) bool {
+	return f.clear(ctx, all, item, versions, isAsked)
+}
+
+// clear is Clear for some versions or drops of an item.
+func (f *Folders) clear(ctx context.Context, all pinset.Withdrawals, item pinset.Item, versions []pinset.Pin, isAsked bool) (replaced map[cid.Cid]pinset.Pin, failed error) {
+	versions = slices.DeleteFunc(versions, func(v pinset.Pin) bool {
 		isOurs := f.cluster.HasCopy(ctx, v.CID) && (v.IsPersonal() || v.IsRewritten() || v.Type().Purpose == pinset.PurposeSource)
 		return !isAsked && !isOurs || CheckReplaceable(item, v) != nil || v.ReplacedBy() != "" || v.Expired(f.cfg.Clock.Now())
 	})
@@ -215,6 +220,9 @@ func replacementOf(old pinset.Pin, root cid.Cid, paths []string) pinset.Pin {
 	changed.Paths = slices.DeleteFunc(changed.Paths, func(other string) bool {
 		return slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(other+"/", path+"/") })
 	})
+	drop := old.Drop()
+	drop.Files -= min(drop.Files, uint64(len(paths)))
+	p = p.WithRolesOf(old).AsDrop(drop)
 	return p.WithOmitted(old.Omitted()).WithChanged(changed).WithWithdrawn(old.Withdrawn()...).WithUploaded(true).AsRewritten()
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
@@ -61,6 +62,23 @@ func (ms *Members) AsAdder() pinset.Adders {
 // IsOwnComputer reports whether a peer is this one, or an earlier computer of its user.
 func (ms *Members) IsOwnComputer(id peer.ID) bool {
 	return id == ms.self || slices.Contains(membership.EarlierComputers(ms.state.Authority(), ms.self), id)
+}
+
+// MakerOf returns the name of the member that has made a version. A first version knows only who has added or renamed it.
+func (ms *Members) MakerOf(v pinset.Pin) string {
+	var names []string
+	for _, id := range ms.IDs() {
+		if slices.ContainsFunc(append(membership.EarlierComputers(ms.state.Authority(), id), id), func(computer peer.ID) bool {
+			return v.IsMadeBy(computer, nil) || len(v.Seen) == 0 && v.By.Overlaps(pinset.AddersOf(computer))
+		}) {
+			names = append(names, ms.NameOf(id))
+		}
+	}
+	if len(names) == 0 && len(v.Seen)+len(v.By) > 0 {
+		return "a former member"
+	}
+	slices.Sort(names)
+	return english.WordSeries(names, "or")
 }
 
 // adderGroups contains the sets of peers that count as one member.

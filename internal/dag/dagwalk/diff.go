@@ -21,9 +21,9 @@ type File struct {
 // Difference lists the files in which two trees differ, sorted by path. A file of which only the
 // time or the mode has changed is in no list.
 type Difference struct {
-	Added, Changed []File // as they are afterwards
-	Removed        []File // as they were before
-	RemovedFolders int    // number of directories that are gone, also empty ones
+	Added, Changed []File   // as they are afterwards
+	Removed        []File   // as they were before
+	RemovedFolders []string // the directories that are gone, also empty ones; not sorted
 }
 
 // Diff counts the files in which two trees differ. It reads as Compare does.
@@ -119,11 +119,16 @@ const (
 // Compare lists the files in which two trees differ. It reads nothing below entries with equal CIDs,
 // and only the first block of a file. Everything that is not a directory counts as a file.
 func Compare(ctx context.Context, before, after Tree) (Difference, error) {
+	return compare(ctx, []Tree{before, after}, 0, 1)
+}
+
+// compare takes the positions of the two trees. A negative one stands for a tree without entries.
+func compare(ctx context.Context, trees []Tree, before, after int) (Difference, error) {
 	var d Difference
 	memory := 0
-	w := unixfs.Walk{Trees: []Tree{before, after}}
+	w := unixfs.Walk{Trees: trees}
 	w.Want = func(entries []*unixfs.Entry) bool {
-		old, next := entryIn(0, entries), entryIn(1, entries)
+		old, next := entryIn(before, entries), entryIn(after, entries)
 		return old == nil || next == nil || old != next && !pinset.V1(old.CID).Equals(pinset.V1(next.CID))
 	}
 	w.Visit = func(entries []*unixfs.Entry) error {
@@ -136,7 +141,7 @@ func Compare(ctx context.Context, before, after Tree) (Difference, error) {
 		if memory > maxDiffMemory {
 			return pinset.Invalid("too many files differ")
 		}
-		d.note(entryIn(0, entries), entryIn(1, entries))
+		d.note(entryIn(before, entries), entryIn(after, entries))
 		return nil
 	}
 	if err := w.Run(ctx); err != nil {
@@ -152,7 +157,7 @@ func Compare(ctx context.Context, before, after Tree) (Difference, error) {
 // entryIn returns the entry that a tree has, or nil.
 func entryIn(tree int, entries []*unixfs.Entry) *unixfs.Entry {
 	for _, e := range slices.Backward(entries) {
-		if e.In(tree) {
+		if tree >= 0 && e.In(tree) {
 			return e
 		}
 	}
@@ -164,7 +169,7 @@ func (d *Difference) note(before, after *unixfs.Entry) {
 	isFile := func(e *unixfs.Entry) bool { return e != nil && !e.Dir }
 	isDir := func(e *unixfs.Entry) bool { return e != nil && e.Dir }
 	if isDir(before) && !isDir(after) {
-		d.RemovedFolders++
+		d.RemovedFolders = append(d.RemovedFolders, before.Name)
 	}
 
 	switch {
@@ -177,4 +182,10 @@ func (d *Difference) note(before, after *unixfs.Entry) {
 	case isFile(after):
 		d.Added = append(d.Added, File{after.Link, after.Content})
 	}
+}
+
+// FilesIn lists all files of a tree, sorted by path, within the limits of Compare.
+func FilesIn(ctx context.Context, t Tree) ([]File, error) {
+	d, err := compare(ctx, []Tree{t}, -1, 0)
+	return d.Added, err
 }

@@ -25,17 +25,35 @@ type Loss struct {
 	Bytes  uint64 // size of the files
 	Capped uint64 // the same, but no file counts more than LargeFile
 	Gone   uint64 // like Bytes, but a changed file counts only as far as it has shrunk
+
+	Content uint64 // like Bytes, without what describes the files in their blocks
 }
+
+// Minus returns a loss without a part of it.
+func (l Loss) Minus(part Loss) Loss {
+	rest := func(a, b uint64) uint64 { return a - min(a, b) }
+	return Loss{rest(l.Files, part.Files), rest(l.Bytes, part.Bytes), rest(l.Capped, part.Capped), rest(l.Gone, part.Gone), rest(l.Content, part.Content)}
+}
+
+// Part says which files of two trees are compared.
+type Part bool
+
+// With VisibleFiles, a file that has moved into a hidden folder is lost; see pinset.IsHiddenName.
+const (
+	AllFiles     Part = false
+	VisibleFiles Part = true
+)
 
 func (l Loss) plus(other Loss) Loss {
 	sum := func(a, b uint64) uint64 { return min(a+b, maxCount) }
-	return Loss{Files: sum(l.Files, other.Files), Bytes: sum(l.Bytes, other.Bytes), Capped: sum(l.Capped, other.Capped), Gone: sum(l.Gone, other.Gone)}
+	return Loss{sum(l.Files, other.Files), sum(l.Bytes, other.Bytes), sum(l.Capped, other.Capped), sum(l.Gone, other.Gone), sum(l.Content, other.Content)}
 }
 
 // Losses collects the entries in which two trees differ. It looks at each directory only once,
 // because a publisher can make a few blocks stand for any number of files.
 type Losses struct {
 	old, next ipld.NodeGetter
+	part      Part
 	root      link                   // of the old tree
 	top       *change                // nil if the trees are equal
 	changes   map[[2]cid.Cid]*change // by the old and the next CID
@@ -44,7 +62,7 @@ type Losses struct {
 
 	lost    map[*change]Loss
 	missing map[cid.Cid]Loss
-	files   map[cid.Cid]uint64 // number of files in the directories that were counted in full
+	counted map[cid.Cid]Loss // the directories that were counted in full
 }
 
 // link is an entry of a directory.
@@ -61,10 +79,10 @@ type change struct {
 }
 
 // FindLosses compares two trees. It reads nothing below entries with equal CIDs.
-func FindLosses(ctx context.Context, old, next Tree) (d *Losses, err error) {
+func FindLosses(ctx context.Context, old, next Tree, part Part) (d *Losses, err error) {
 	d = &Losses{
-		old: old.DAG, next: next.DAG,
-		changes: map[[2]cid.Cid]*change{}, present: map[string]bool{}, files: map[cid.Cid]uint64{},
+		old: old.DAG, next: next.DAG, part: part,
+		changes: map[[2]cid.Cid]*change{}, present: map[string]bool{}, counted: map[cid.Cid]Loss{},
 	}
 	if d.root, err = rootLink(ctx, d.old, old.Root); err != nil {
 		return nil, err
@@ -121,12 +139,12 @@ func (d *Losses) compare(ctx context.Context, old, next link, at level) (*change
 		return c, nil
 	}
 
-	before, err := readEntry(ctx, d.old, old.cid, at)
+	before, err := d.readEntry(ctx, d.old, old.cid, at)
 	if err != nil {
 		return nil, err
 	}
 
-	after, err := readEntry(ctx, d.next, next.cid, level{at.depth, before.below.held})
+	after, err := d.readEntry(ctx, d.next, next.cid, level{at.depth, before.below.held})
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +192,7 @@ func (d *Losses) notePresent(ctx context.Context, k cid.Cid, at level) error {
 	if d.present[k.KeyString()] {
 		return nil
 	}
-	e, err := readEntry(ctx, d.next, k, at)
+	e, err := d.readEntry(ctx, d.next, k, at)
 	if err != nil {
 		return err
 	}
@@ -232,12 +250,12 @@ func (d *Losses) missingOf(ctx context.Context, of link, at level) (sum Loss, er
 	if l, known := d.missing[of.cid]; known || d.present[of.cid.KeyString()] {
 		return l, nil
 	}
-	e, err := readEntry(ctx, d.old, of.cid, at)
+	e, err := d.readEntry(ctx, d.old, of.cid, at)
 	if err != nil {
 		return sum, err
 	}
 	if e.entries == nil && !d.present[e.content] {
-		sum = Loss{Files: 1, Bytes: of.size, Capped: min(of.size, LargeFile), Gone: of.size}
+		sum = e.lossAs(of)
 	}
 
 	for _, child := range e.entries {
@@ -255,31 +273,30 @@ func (d *Losses) missingOf(ctx context.Context, of link, at level) (sum Loss, er
 // Size returns the declared size of the old tree, in bytes.
 func (d *Losses) Size() uint64 { return d.root.size }
 
-// CountFiles counts the files in the old tree. It stops when it has found enough.
-func (d *Losses) CountFiles(ctx context.Context, enough uint64) (uint64, error) {
-	return d.countFiles(ctx, d.root.cid, enough, level{})
+// Count returns what losing all of the old tree would be. It stops when it has found enough files and bytes.
+func (d *Losses) Count(ctx context.Context, enough Loss) (Loss, error) {
+	return d.count(ctx, d.root, enough, level{})
 }
 
-// countFiles counts the files in a tree. It stops when it has found enough.
-func (d *Losses) countFiles(ctx context.Context, k cid.Cid, enough uint64, at level) (n uint64, err error) {
-	if n, known := d.files[k]; known {
-		return n, nil
+func (d *Losses) count(ctx context.Context, of link, enough Loss, at level) (sum Loss, err error) {
+	if l, known := d.counted[of.cid]; known {
+		return l, nil
 	}
-	e, err := readEntry(ctx, d.old, k, at)
+	e, err := d.readEntry(ctx, d.old, of.cid, at)
 	if e.entries == nil {
-		return 1, err
+		return e.lossAs(of), err
 	}
 
 	for _, child := range e.entries {
-		more, err := d.countFiles(ctx, child.cid, enough-n, e.below)
-		n = min(n+more, maxCount)
-		if err != nil || n >= enough {
-			return n, err
+		more, err := d.count(ctx, child, enough.Minus(sum), e.below)
+		sum = sum.plus(more)
+		if err != nil || enough.Minus(sum) == (Loss{}) {
+			return sum, err
 		}
 	}
 
-	d.files[k] = n
-	return n, nil
+	d.counted[of.cid] = sum
+	return sum, nil
 }
 
 // treeEntry is a directory or a file.
@@ -287,6 +304,15 @@ type treeEntry struct {
 	entries map[string]link // by their names; nil for a file
 	content string          // the same for files that differ only in date and mode; "" for a directory
 	below   level           // of the entries
+	size    uint64          // of a file's content, unless it is a raw block
+}
+
+// lossAs returns the loss of a file.
+func (e treeEntry) lossAs(of link) Loss {
+	if of.cid.Type() != cid.DagProtobuf {
+		e.size = of.size
+	}
+	return Loss{Files: 1, Bytes: of.size, Capped: min(of.size, LargeFile), Gone: of.size, Content: min(e.size, maxCount)}
 }
 
 // level is the position of a walk in a tree.
@@ -295,7 +321,7 @@ type level struct {
 	held  dagblock.Held
 }
 
-func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, at level) (treeEntry, error) {
+func (d *Losses) readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, at level) (treeEntry, error) {
 	if at.depth > maxDepth {
 		return treeEntry{}, pinset.Invalid("it has more than %d levels of directories", maxDepth)
 	}
@@ -314,7 +340,7 @@ func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, at level) (t
 	var described pinset.Link
 	unixfs.Describe(&described, nd)
 	if !described.Dir {
-		return treeEntry{content: file + unixfs.ContentOf(nd), below: at}, nil
+		return treeEntry{content: file + unixfs.ContentOf(nd), below: at, size: described.Size}, nil
 	}
 
 	links, err := unixfs.EntriesOf(ctx, dag, nd)
@@ -328,7 +354,9 @@ func readEntry(ctx context.Context, dag ipld.NodeGetter, k cid.Cid, at level) (t
 
 	entries := make(map[string]link, len(links))
 	for _, l := range links {
-		entries[l.Name] = link{l.Cid, min(l.Size, maxCount)}
+		if d.part == AllFiles || !pinset.IsHiddenName(l.Name) {
+			entries[l.Name] = link{l.Cid, min(l.Size, maxCount)}
+		}
 	}
 	return treeEntry{entries: entries, below: level{at.depth + 1, held}}, nil
 }

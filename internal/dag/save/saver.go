@@ -453,3 +453,14 @@ func inParallel(entries []entry, do func(*entry)) {
 	}
 	_ = g.Wait()
 }
+
+// PathOf returns where an entry is whose path would have been the given one, if the disk had taken all names.
+func (r Result) PathOf(wanted string) string {
+	const separator = string(filepath.Separator)
+	for _, other := range r.Renamed { // a folder comes before its entries
+		if rest, isBelow := strings.CutPrefix(wanted+separator, filepath.Dir(other.Path)+separator+other.Name+separator); isBelow {
+			wanted = filepath.Join(other.Path, rest)
+		}
+	}
+	return wanted
+}

@@ -30,8 +30,15 @@ type Editor struct {
 	// Merges leave it off, because all members must get the same result, whichever Unicode they know.
 	MatchAccents bool
 
+	// Replaces reports whether an added file takes the place of the file at a path. It can be nil.
+	Replaces func(path string, old cid.Cid) bool
+	Replaced []string
+
 	dag *overlay
 }
+
+// EmptyFolder is the CID of a folder without entries.
+var EmptyFolder = ft.EmptyDirNode().Cid()
 
 // NewEditor returns an Editor that reads from a DAG service, and never writes to it.
 func NewEditor(dag ipld.DAGService) *Editor { return &Editor{dag: &overlay{DAGService: dag}} }
@@ -65,6 +72,15 @@ func (e *Editor) Add(ctx context.Context, root cid.Cid, path string, from, base 
 // Put is like Add for a single file or folder, which gets the given path. It makes the folders
 // above it if they are missing.
 func (e *Editor) Put(ctx context.Context, root cid.Cid, path string, entry cid.Cid) (cid.Cid, error) {
+	nested, err := e.Nest(ctx, path, entry, root.Prefix())
+	if err != nil {
+		return cid.Undef, err
+	}
+	return e.Add(ctx, root, "", nested, cid.Undef)
+}
+
+// Nest returns a folder that has nothing but an entry, at a path.
+func (e *Editor) Nest(ctx context.Context, path string, entry cid.Cid, format cid.Prefix) (cid.Cid, error) {
 	nd, err := e.dag.Get(ctx, entry)
 	if err != nil {
 		return cid.Undef, err
@@ -72,7 +88,7 @@ func (e *Editor) Put(ctx context.Context, root cid.Cid, path string, entry cid.C
 
 	for _, name := range slices.Backward(strings.Split(path, "/")) {
 		empty := ft.EmptyDirNode()
-		if err := empty.SetCidBuilder(root.Prefix()); err != nil {
+		if err := empty.SetCidBuilder(format); err != nil {
 			return cid.Undef, err
 		}
 		inner := nd
@@ -80,7 +96,7 @@ func (e *Editor) Put(ctx context.Context, root cid.Cid, path string, entry cid.C
 			return cid.Undef, err
 		}
 	}
-	return e.Add(ctx, root, "", nd.Cid(), cid.Undef)
+	return nd.Cid(), nil
 }
 
 // Remove returns a copy of root without the entry at a path. The error is KindConflict if the
@@ -116,12 +132,7 @@ func (e *Editor) without(ctx context.Context, nd ipld.Node, paths []string) (ipl
 	if !isDir(nd) || len(paths) == 0 {
 		return nd, nil
 	}
-	below := map[string][]string{} // "" stands for the entry itself
-	for _, path := range paths {
-		name, rest, _ := strings.Cut(path, "/")
-		below[name] = append(below[name], rest)
-	}
-
+	below := byFirstName(paths)
 	hasChanged := false
 	changed, err := e.changeBelow(ctx, nd, nil, func(dir uio.Directory) error {
 		for _, name := range slices.Sorted(maps.Keys(below)) {
@@ -146,6 +157,53 @@ func (e *Editor) without(ctx context.Context, nd ipld.Node, paths []string) (ipl
 		return nd, err
 	}
 	return changed, err
+}
+
+// byFirstName returns the rest of some paths by their first name. "" stands for the entry with that name.
+func byFirstName(paths []string) map[string][]string {
+	below := map[string][]string{}
+	for _, path := range paths {
+		name, rest, _ := strings.Cut(path, "/")
+		below[name] = append(below[name], rest)
+	}
+	return below
+}
+
+// Only returns a copy of root with nothing but the entries at some paths, and the folders above them.
+func (e *Editor) Only(ctx context.Context, root cid.Cid, paths ...string) (cid.Cid, error) {
+	others, err := e.beside(ctx, root, paths)
+	if err != nil {
+		return cid.Undef, err
+	}
+	return e.Without(ctx, root, others...)
+}
+
+// beside returns the topmost entries of a folder that lead to none of some paths.
+func (e *Editor) beside(ctx context.Context, folder cid.Cid, paths []string) (others []string, err error) {
+	nd, err := e.dag.Get(ctx, folder)
+	if err != nil {
+		return nil, err
+	}
+	links, err := EntriesOf(ctx, e.dag, nd)
+	if err != nil {
+		return nil, err
+	}
+
+	below := byFirstName(paths)
+	for _, l := range links {
+		if rest := below[l.Name]; rest == nil {
+			others = append(others, l.Name)
+		} else if !slices.Contains(rest, "") {
+			inside, err := e.beside(ctx, l.Cid, rest)
+			if err != nil {
+				return nil, err
+			}
+			for _, path := range inside {
+				others = append(others, l.Name+"/"+path)
+			}
+		}
+	}
+	return others, nil
 }
 
 // change applies f to the folder at a path, and returns the new root.
@@ -245,9 +303,8 @@ func (e *Editor) mergeEntry(ctx context.Context, dir uio.Directory, path string,
 		return err
 	}
 
-	name := l.Name
-	extension := gopath.Ext(l.Name)
-	for n := 2; ; n++ {
+	for n := 1; ; n++ {
+		name := Numbered(l.Name, n)
 		existing, err := find(ctx, dir, name)
 		switch {
 		case err != nil:
@@ -259,6 +316,9 @@ func (e *Editor) mergeEntry(ctx context.Context, dir uio.Directory, path string,
 			return link(ctx, dir, name, added)
 		case ContentOf(existing) == ContentOf(added):
 			return nil
+		case n == 1 && !isDir(existing) && !isDir(added) && e.Replaces != nil && e.Replaces(gopath.Join(path, name), existing.Cid()):
+			e.Replaced = append(e.Replaced, gopath.Join(path, name))
+			return link(ctx, dir, name, added)
 		case isDir(existing) && isDir(added):
 			var earlier ipld.Node
 			if base.Defined() {
@@ -272,8 +332,16 @@ func (e *Editor) mergeEntry(ctx context.Context, dir uio.Directory, path string,
 			}
 			return link(ctx, dir, name, both)
 		}
-		name = fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(l.Name, extension), n, extension)
 	}
+}
+
+// Numbered returns the name for the nth file that wants a name, such as "a (2).jpg" for the second "a.jpg".
+func Numbered(name string, n int) string {
+	if n == 1 {
+		return name
+	}
+	extension := gopath.Ext(name)
+	return fmt.Sprintf("%s (%d)%s", strings.TrimSuffix(name, extension), n, extension)
 }
 
 // find returns nil if a folder has no entry with the name.

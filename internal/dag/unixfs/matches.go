@@ -1,11 +1,13 @@
 package unixfs
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"io"
 
 	chunk "github.com/ipfs/boxo/chunker"
+	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/boxo/ipld/unixfs/importer/helpers"
 	"github.com/ipfs/go-cid"
@@ -79,4 +81,19 @@ func ContentOf(nd ipld.Node) string {
 		return "link " + string(hash)
 	}
 	return string(hash)
+}
+
+// SumOf reads a file. Unlike ContentOf, the result does not depend on how it is cut into blocks. It is zero for a folder.
+func SumOf(ctx context.Context, dag ipld.DAGService, k cid.Cid) (pinset.Content, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	node, err := Open(ctx, dag, k.String())
+	file := files.ToFile(node)
+	if file == nil {
+		return pinset.Content{}, err
+	}
+
+	hash := sha256.New()
+	size, err := io.Copy(hash, file)
+	return pinset.Content{Size: uint64(size), Sum: [sha256.Size]byte(hash.Sum(nil))}, cmp.Or(err, file.Close())
 }

@@ -35,9 +35,14 @@ type suspicion struct {
 	rate uint64 // how many files it has taken a day
 }
 
+// allowedIn returns how many files a source may replace in some days.
+func (r Pass) allowedIn(days uint64) uint64 {
+	return max(days, 1) * uint64(cmp.Or(r.Renews, defaultRenews))
+}
+
 func (r Pass) judge(c change) suspicion {
 	days := max(c.days, 1)
-	allowed := days * uint64(cmp.Or(r.Renews, defaultRenews))
+	allowed := r.allowedIn(days)
 	isMuch := func(lost, had uint64) bool { return float64(min(lost, had))*100 > float64(had)*float64(r.Percent) }
 	perDay := func(files uint64) uint64 { return (files + days - 1) / days }
 
@@ -106,10 +111,16 @@ func (st *settlement) compareVersions(ctx context.Context) error {
 		if err := st.lockBeforeLoss(ctx, append([]int{i}, older...), next); err != nil {
 			return err
 		}
+		switch hasLost, err := st.hasLostHidden(ctx, versions[i].CID, versions[next].CID); {
+		case err != nil:
+			return fmt.Errorf("compare version %s with a later one: %w", versions[i].CID, err)
+		case hasLost:
+			st.lockForHidden(i)
+		}
 
 		versions[i] = versions[i].WithNotes(func(n *pinset.Notes) { n.Compared = true })
 		for locked, v := range versions[:i+1] {
-			if IsLockedByAnomaly(v) && st.copiesOf(ctx, locked).exist && st.hasReturned(ctx, v.CID, versions[next].CID) {
+			if IsLockedByAnomaly(v) && st.copiesOf(ctx, locked).exist && st.hasReturned(ctx, v, versions[next].CID) {
 				versions[locked] = withRetentionLock(v, HasShrunk) // until the returned files have reached their holders
 			}
 		}

@@ -72,7 +72,16 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 		return Source{}, fmt.Errorf("follow %q: %w", s.name, err)
 	}
 
+	var filesSource string
+	if isOn(r.Files) {
+		if filesSource, err = s.followFiles(ctx, r); err != nil {
+			return Source{}, err
+		}
+	}
+
 	described, err := s.describe(ctx)
+	described.FilesSource = filesSource
+	described.OmitsFiles = described.OmitsFiles && filesSource == ""
 	described.Freed = freed()
 	described.IsFirst = added.IsFirst
 	described.Earlier = added.Earlier
@@ -230,10 +239,16 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 	if def.kind() != KindFolder && !reflect.ValueOf(r.Folder).IsZero() {
 		return source{}, pinset.Invalid("options such as --hidden, --ignore and --chunker work only for a folder")
 	}
+	if def.kind() != KindNode && (r.Files != nil || r.Repin != nil) {
+		return source{}, pinset.Invalid("--files and --repin work only for a node")
+	}
 	if def.kind() != KindName {
 		def.Peer = f.cfg.Self
 	}
 
+	at.API = r.api
+	at.NoFiles = r.Files != nil && !*r.Files
+	at.Repin.Yes = r.Repin
 	at.FolderOptions = r.Folder
 	if r.NoSecrets && at.Kind == KindFolder {
 		at.Hidden, at.KeepHidden = nil, true
@@ -329,25 +344,37 @@ func errUnknown(name string) error {
 	return pinset.NotFound("no source has the name %q", name).WithHint("%s", pinset.DoFollowLs)
 }
 
-// SyncSource makes a pass now.
-func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) {
+// named returns the source that has a name, or whose item has it.
+func (f *Follower) named(ctx context.Context, name string) (source, error) {
 	defs, err := f.definitions(ctx)
-	q.Name = f.sourceNamed(ctx, defs, q.Name)
-	def, exists := defs[q.Name]
+	name = f.sourceNamed(ctx, defs, name)
+	def, exists := defs[name]
 	if !exists {
-		return Source{}, cmp.Or(err, errUnknown(q.Name))
+		return source{}, cmp.Or(err, errUnknown(name))
 	}
+	return f.source(name, def), nil
+}
 
-	s := f.source(q.Name, def)
+// checkWatchedHere returns an error unless this peer may do something that needs a pass.
+func (s source) checkWatchedHere(verb string) error {
 	switch why := s.abandoned(); {
 	case why != "":
-		return Source{}, pinset.Errorf(pinset.KindConflict, "source %q is inactive: %s", s.name, why).WithHint("%s", s.reviveAdvice())
-	case def.kind() != KindName && !s.isWatchedHere():
-		return Source{}, pinset.Errorf(pinset.KindConflict, "only %s can scan source %q", f.members.NameOf(def.Peer), s.name).
+		return pinset.Errorf(pinset.KindConflict, "source %q is inactive: %s", s.name, why).WithHint("%s", s.reviveAdvice())
+	case s.def.kind() != KindName && !s.isWatchedHere():
+		return pinset.Errorf(pinset.KindConflict, "only %s can %s source %q", s.members.NameOf(s.def.Peer), verb, s.name).
 			WithHint("run this command on that computer\n%s", s.takeOverAdvice())
 	}
+	return s.members.CheckWriter()
+}
 
-	if err := cmp.Or(f.members.CheckWriter(), q.Check()); err != nil {
+// SyncSource makes a pass now.
+func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) {
+	s, err := f.named(ctx, q.Name)
+	if err != nil {
+		return Source{}, err
+	}
+	q.Name = s.name
+	if err := cmp.Or(s.checkWatchedHere("scan"), q.Check()); err != nil {
 		return Source{}, err
 	}
 	unlock, err := s.lock(ctx)
@@ -443,7 +470,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 	if _, err := f.reload(ctx); err != nil || !q.Unpin {
 		return err
 	}
-	if err := s.unpinAll(ctx); err != nil {
+	if err := s.unpinAll(ctx, q.Drops); err != nil {
 		return err
 	}
 	s.local.forgetMemory(s.name)
@@ -451,7 +478,7 @@ func (f *Follower) RemoveSource(ctx context.Context, q RemoveQuery) error {
 }
 
 // unpinAll removes the pins of the source, after a running pass has ended.
-func (s source) unpinAll(ctx context.Context) error {
+func (s source) unpinAll(ctx context.Context, withDrops bool) error {
 	unlock, err := s.lock(ctx)
 	if err != nil {
 		return err
@@ -462,5 +489,11 @@ func (s source) unpinAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.cfg.Pins.UnpinAll(ctx, append(pins, unfinished...), true)
+	var drops []pinset.Pin
+	if withDrops && len(pins) > 0 {
+		if drops, err = pinset.FindDrops(ctx, s.cfg.State, pins[len(pins)-1].ItemKey()); err != nil {
+			return err
+		}
+	}
+	return s.cfg.Pins.UnpinAll(ctx, slices.Concat(pins, unfinished, drops), true)
 }

@@ -74,6 +74,13 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		d.Earlier = s.describeEarlier(ctx, pins)
 	}
 
+	in, err := s.findInbox(ctx)
+	if err != nil {
+		return Source{}, err
+	}
+
+	d.Inbox = in.describe()
+	d.OmitsFiles = s.omitsFiles()
 	d.WaitsFor = s.waitsFor()
 	d.Omitted = s.omitted()
 	d.Renews = s.def.Renews
@@ -224,7 +231,9 @@ func (s source) takeOverAdvice() pinset.Todo {
 
 // problems returns what is wrong with a source, the most urgent problem first.
 func (s source) problems(ctx context.Context) []health.Finding {
-	return slices.DeleteFunc(s.findings(ctx), func(f health.Finding) bool { return f.Kind == kindShrunk || f.Kind == kindDiffering || f.Kind.IsWork })
+	return slices.DeleteFunc(s.findings(ctx), func(f health.Finding) bool {
+		return f.Kind == kindShrunk || f.Kind == kindLostHidden || f.Kind == kindDiffering || f.Kind.IsWork
+	})
 }
 
 // findings is like problems. It also has the note about a source that has shrunk, which does not change its state.
@@ -392,6 +401,9 @@ func (s source) leftOut() (out []health.Finding) {
 		args := health.Args{"source": s.name, "files": cmp.Or(strings.TrimPrefix(listFiles(paths), `""`), "the whole folder"), "folder": s.at.Path}
 		out = append(out, kindTakesSecrets.Found(args).About(s.name))
 	}
+	if s.omitsFiles() && s.isWatchedHere() {
+		out = append(out, s.omittedFilesNote())
+	}
 	for _, o := range s.omitted() {
 		if kind := kindsOmitted[o.Reason]; kind != nil {
 			out = append(out, kind.Found(health.Args{"source": s.name}).About(s.name).Because(o.Text).WithCure(o.Todo))
@@ -427,6 +439,7 @@ func (f *Follower) Health() (out []health.Finding) {
 	for _, s := range f.defined() {
 		out = append(out, s.findings(context.Background())...)
 		out = append(out, s.leftOut()...)
+		out = append(out, s.inboxFindings(context.Background())...)
 		if old := s.observed().old; old.bytes > 0 && s.isWatchedHere() {
 			out = append(out, old.finding(s.title(context.Background())))
 		}

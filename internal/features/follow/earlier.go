@@ -301,7 +301,7 @@ func listFiles(names []string) string {
 func (s source) lockFetched(ctx context.Context, v pinset.Pin) error {
 	return s.cfg.Pins.ChangePins(ctx, []pinset.Pin{v}, func(_ int, current pinset.Pin, exists bool) (pinset.Pin, bool) {
 		current.ExpireAt = time.Time{}
-		return withRetentionLock(current, HasShrunk), exists && !isLocked(current)
+		return withRetentionLock(current, HasShrunk), exists && !isLockedForGood(current)
 	})
 }
 

@@ -22,6 +22,10 @@ var (
 		Doc: "Scan a source now."}
 	Remove = api.Endpoint[RemoveQuery, api.None]{Method: "DELETE", Path: "/sources/{name...}", Scope: pinset.ScopeAdmin,
 		Doc: "Stop following a source. Only an admin can stop that of another member."}
+	ListInbox = api.Endpoint[InboxQuery, []InboxFile]{Method: "GET", Path: "/inbox/{name...}", Scope: pinset.ScopeRead,
+		Doc: "List the files that members have sent for a followed folder."}
+	Accept = api.Endpoint[api.Body[AcceptRequest], []InboxFile]{Method: "POST", Path: "/inbox", Scope: pinset.ScopeAdmin,
+		Doc: "Save files of an inbox in the followed folder and scan it, or decline them. Nothing is overwritten. This needs the unix socket of the peer that follows the folder."}
 )
 
 // SourceRequest describes a source to follow. An option that it does not name stays as it is, or has its default.
@@ -49,6 +53,11 @@ type SourceRequest struct {
 	NewVersion bool  `json:"new_version,omitempty"` // the yes to a refusal with the cause other-folder
 
 	From cid.Cid `json:"from,omitzero"` // for a folder of an earlier computer: the version to bring back, instead of the newest
+
+	Files *bool `json:"files,omitempty"` // for a node: whether its `ipfs files` are followed too, as a second source
+	Repin *bool `json:"repin,omitempty"` // for a node: the answer to a refusal with the cause lacks-pins
+
+	api string // see location.API
 }
 
 // SyncQuery contains the parameters of Sync.
@@ -66,6 +75,7 @@ type RemoveQuery struct {
 	Name  string `path:"name"`   // name of the source
 	Unpin bool   `query:"unpin"` // also remove its pins
 	Force bool   `query:"force"` // remove them even if they are a large part of the pinset
+	Drops bool   `query:"drops"` // with unpin: also remove the files that wait in its inbox
 }
 
 // Source describes a followed source and its pins.
@@ -100,6 +110,11 @@ type Source struct {
 
 	Earlier  *Earlier `json:"earlier,omitempty"`   // set if adding the folder here brings its files back, and in the answer to that
 	WaitsFor peer.ID  `json:"waits_for,omitempty"` // the new computer of another member, which has yet to go on with the source
+
+	Inbox *Inbox `json:"inbox,omitempty"` // the files that members have sent for a folder
+
+	OmitsFiles  bool   `json:"omits_files,omitempty"`  // whether a node has `ipfs files` that are not followed; only on the peer that watches it
+	FilesSource string `json:"files_source,omitempty"` // name of the source that follows them; only in the answer to a request with files
 
 	RecordEnds time.Time `json:"record_ends,omitzero"` // when the IPNS record stops being valid
 
@@ -161,6 +176,19 @@ func Routes(s service) []api.Route {
 					WithHint("to follow a folder or a node, run %q on the computer where pinfold runs, without --api", pinset.DoFollowAdd)
 			}
 			return s.AddSource(ctx, in.Value)
+		}),
+	}
+}
+
+// InboxRoutes returns the endpoints for the inboxes of folders.
+func (f *Follower) InboxRoutes() []api.Route {
+	return []api.Route{api.Handle(ListInbox, f.ListInbox),
+		api.Handle(Accept, func(ctx context.Context, in api.Body[AcceptRequest]) ([]InboxFile, error) {
+			if !api.CallerOf(ctx).Local {
+				return nil, pinset.Forbidden("%s may not write to the folders of this computer", api.CallerOf(ctx).Name).
+					WithHint("run %q on the computer where pinfold runs, without --api", pinset.DoFollowAccept)
+			}
+			return f.Accept(ctx, in.Value)
 		}),
 	}
 }

@@ -1,24 +1,26 @@
 package follow
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"io"
 	"io/fs"
 	"iter"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ipfs/boxo/files"
 	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -40,6 +42,8 @@ type FolderOptions struct {
 
 	LikeIPFS   bool `json:"like_ipfs,omitempty"`   // keep the date of a small file in the block with its content, as `ipfs add` does
 	KeepHidden bool `json:"keep_hidden,omitempty"` // without hidden: agree to the default where it would fail with the cause hidden-files
+
+	Accept *bool `json:"accept,omitempty"` // save the visible plain files that confirmed members send, without a question
 
 	IgnoreCtime *bool `json:"ignore_ctime,omitempty"` // do not read a file again only because its ctime or its permissions have changed
 	IgnoreInode *bool `json:"ignore_inode,omitempty"` // like ignore_ctime, and also if the inode has changed
@@ -75,6 +79,7 @@ type folderPass struct {
 	opts     pinset.AddOptions
 	versions []pinset.Pin
 	last     index
+	listed   folder.Listing // of the newest version, even if the pass does not rely on the index
 	stale    staleFiles
 	base     cid.Cid // the version from which unreadable entries keep their content; can be undefined
 
@@ -127,9 +132,11 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 
 	omitted := p.report()
 	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
-	readable, _ := p.tree.Count()
-	faults := countFaults(omitted)
-	return content{root: next.Root, omitted: faults, changed: p.changedFiles(), files: uint64(readable + faults)}, nil
+	found := content{root: next.Root, omitted: countFaults(omitted), changed: p.changedFiles()}
+	if found.omitted == 0 { // otherwise the version has other entries than the disk
+		found.extent.Files, found.extent.Bytes = p.tree.CountVisible()
+	}
+	return found, nil
 }
 
 // changedFiles returns the files that may be a mix of old and new. An unreadable one stays as it was in the last version.
@@ -237,7 +244,21 @@ func (p *folderPass) report() []folder.Omission {
 
 func (p *folderPass) isUnchanged() bool {
 	isVersion := slices.ContainsFunc(p.versions, func(v pinset.Pin) bool { return isRoot(v, p.last.Root) })
-	return isVersion && p.last.Listing != nil && bytes.Equal(p.last.Listing, p.tree.Listing())
+	return isVersion && p.last.Listing.IsUnchangedIn(p.tree.Listing())
+}
+
+// keptDates returns a function for folder.Import.FolderDate, or nil. A program that makes a file and removes it again
+// changes only the date of its folder, which must not make a version.
+func (p *folderPass) keptDates(ctx context.Context) func(string) time.Time {
+	if !p.listed.HasSameEntries(p.tree.Listing()) {
+		return nil
+	}
+	root := p.newest().CID
+	dag := p.cfg.Reader(folders.FromMembers(ctx), root)
+	return func(at string) time.Time {
+		stored, _ := unixfs.Stat(folders.FromMembers(ctx), dag, path.Join("/ipfs", root.String(), at)) // after an error, the date is zero
+		return stored.ModTime
+	}
 }
 
 // storeWithRetries calls store until it succeeds, or until another attempt would fail in the same way.
@@ -371,7 +392,7 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	opts.RenameExisting = true
 	next.Recorded = opts.Layout.Inline == 0
 	version, _ := p.lastVersion(ctx)
-	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next), MayRetry: true})
+	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next), FolderDate: p.keptDates(ctx), MayRetry: true})
 	if err != nil {
 		return index{}, err
 	}
@@ -470,7 +491,7 @@ func (p *folderPass) storeWhole(ctx context.Context, opts ipfsclient.ImportOptio
 		return index{}, err
 	}
 
-	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next), MayRetry: true})
+	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next), FolderDate: p.keptDates(ctx), MayRetry: true})
 	if err != nil {
 		return index{}, err
 	}

@@ -15,7 +15,8 @@
 //   - All that stays beyond the source is reported, with its reason; see surplus.go.
 //   - A pass that is interrupted goes on where it was; see checkpoint.go.
 //   - A pass stores a folder again if the members have lost data of its newest version; see mend.go.
-//   - A folder is written to only when a new computer adds it, and no file is replaced; see earlier.go.
+//   - A folder is written to only when a new computer adds it, or its user accepts files of others. No file is
+//     replaced; see earlier.go and accept.go.
 //   - Paths and addresses of APIs never come from the replicated state; see local.go.
 package follow
 
@@ -221,6 +222,12 @@ type observation struct {
 
 	omitted []folder.Omission // see Source.Omitted
 	unasked []string          // private entries that are taken although the user has not chosen them
+
+	hasFiles bool // whether a node has `ipfs files`
+
+	decided   map[pinset.ItemID]int // by drop, the number of its files that no longer wait; the map never changes
+	leftOut   []string              // paths of the accepted files that no version has
+	acceptErr error                 // why files were not saved without a question
 
 	readsAll string // see Source.ReadsAll
 }

@@ -29,7 +29,7 @@ type index struct {
 	Root       cid.Cid
 	Split      bool                    // whether the version is kept in parts; the IPFS node then lacks its files
 	Recorded   bool                    // whether the files have their inner blocks
-	Listing    []byte                  // see folder.Tree.Listing; nil if a file must be read again
+	Listing    folder.Listing          // nil if the folder must be imported again
 	Files      map[string]*indexedFile // by their paths in the folder
 	Unreadable map[string]bool         // see folder.Tree.Unreadable
 	Batches    []cid.Cid               // only in a checkpoint: the batches with the files that Root lacks
@@ -110,12 +110,20 @@ func (p *folderPass) format() string {
 
 // loadIndex sets p.last to the index of the last import, if the pass can rely on it.
 func (p *folderPass) loadIndex(ctx context.Context) {
-	if p.reread || p.resume(ctx) {
+	if !p.reread && p.resume(ctx) {
 		return
 	}
 
 	var err error
-	if p.last, err = openIndex(p.local.indexPath(p.name)); err != nil {
+	p.last, err = openIndex(p.local.indexPath(p.name))
+	if isRoot(p.newest(), p.last.Root) {
+		p.listed = p.last.Listing
+	}
+
+	if p.reread {
+		p.last.close()
+		p.last = index{}
+	} else if err != nil {
 		p.distrustIndex("this computer has no record of an earlier scan")
 	} else if why := p.whyUnusable(ctx, p.last); why != "" {
 		p.distrustIndex(why)

@@ -24,6 +24,10 @@ type location struct {
 	Kind string `json:"kind"`
 	Path string `json:"path,omitempty"` // path of a folder or in the MFS, or address of a node's API; "" for the own node
 	Auth string `json:"auth,omitempty"` // secret for that API
+	API  string `json:"api,omitempty"`  // for the MFS: address of its node's API; "" for the own node
+
+	NoFiles bool        `json:"no_files,omitempty"` // whether the user has declined to follow the MFS of a node
+	Repin   repinAnswer `json:"repin,omitzero"`
 
 	FolderOptions
 	NoSecrets  bool `json:"no_secrets,omitempty"`  // whether a missing Hidden means folder.NoSecrets, and not folder.NoHidden
@@ -72,6 +76,7 @@ func (l location) readsLike(other location) bool {
 		rest := at.FolderOptions
 		rest.Hidden = nil
 		rest.LikeIPFS = false
+		rest.Accept = nil
 		return []any{at.hidden(), at.RawContent, rest}
 	}
 	return reflect.DeepEqual(meaning(l), meaning(other))

@@ -44,7 +44,7 @@ func withTenth(n uint64) uint64 { return n + n/10 }
 func (st *settlement) largeLoss(ctx context.Context, old, later int) (loss, error) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	d, err := st.differenceOf(ctx, st.versions[old].CID, st.versions[later].CID)
+	d, err := st.differenceOf(ctx, st.versions[old].CID, st.versions[later].CID, st.judged())
 	if err != nil {
 		return loss{}, err
 	}
@@ -66,7 +66,7 @@ func (st *settlement) largeLoss(ctx context.Context, old, later int) (loss, erro
 func (st *settlement) exactLoss(ctx context.Context, old, later int) (loss, error) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	d, err := st.differenceOf(ctx, st.versions[old].CID, st.versions[later].CID)
+	d, err := st.differenceOf(ctx, st.versions[old].CID, st.versions[later].CID, st.judged())
 	if err != nil {
 		return loss{}, err
 	}
@@ -79,20 +79,31 @@ func (st *settlement) exactLoss(ctx context.Context, old, later int) (loss, erro
 // judgeLoss asks the anomaly check about a difference that has come about on some days.
 func (r Pass) judgeLoss(ctx context.Context, d *dagwalk.Losses, days uint64) (loss, error) {
 	total, err := d.Total(ctx)
-	if err != nil || total.Files == 0 {
+	if err != nil {
 		return loss{}, err
 	}
+	return r.judgeTotal(ctx, d, total, days)
+}
 
-	enough := uint64(math.MaxUint64)
-	if r.Percent > 0 {
-		enough = total.Files*100/r.Percent + 1
+// judgeTotal is like judgeLoss for any loss of the old tree. It counts only as much of that tree as it needs.
+func (r Pass) judgeTotal(ctx context.Context, d *dagwalk.Losses, total dagwalk.Loss, days uint64) (loss, error) {
+	if total.Files == 0 {
+		return loss{}, nil
 	}
-	files, err := d.CountFiles(ctx, enough)
+
+	enough := dagwalk.Loss{Files: math.MaxUint64}
+	if r.Percent > 0 {
+		enough.Files = total.Files*100/r.Percent + 1
+	}
+	if r.Percent > 0 && total.Capped/dagwalk.LargeFile > r.allowedIn(days) {
+		enough.Bytes = total.Bytes*100/r.Percent + 1
+	}
+	had, err := d.Count(ctx, enough)
 	if err != nil {
 		return loss{Loss: total}, err
 	}
 
-	c := change{had: Extent{files, d.Size()}, lost: Extent{total.Files, total.Bytes}, capped: total.Capped, days: days, noun: "files"}
+	c := change{had: Extent{had.Files, had.Bytes}, lost: Extent{total.Files, total.Bytes}, capped: total.Capped, days: days, noun: "files"}
 	return loss{total, r.judge(c)}, nil
 }
 
@@ -108,7 +119,7 @@ func (st *settlement) daysOfLoss(ctx context.Context, old, later int) uint64 {
 			continue
 		}
 
-		if l, err := st.lossBetween(ctx, versionPair{old: st.versions[old].CID, next: v.CID}); err == nil && l.Files > 0 {
+		if l, err := st.lossBetween(ctx, versionPair{old: st.versions[old].CID, next: v.CID, part: st.judged()}); err == nil && l.Files > 0 {
 			first = cmp.Or(first, v.Created)
 			days[dayOf(v.Created, first)] = true
 		}
@@ -117,17 +128,11 @@ func (st *settlement) daysOfLoss(ctx context.Context, old, later int) uint64 {
 	return uint64(len(days))
 }
 
-// hasReturned reports whether a later version has each file of a locked one, unchanged and at the same path.
-// After an error it returns false, so that the old version stays.
-func (s source) hasReturned(ctx context.Context, locked, next cid.Cid) bool {
-	l, err := s.lossBetween(ctx, versionPair{old: locked, next: next, countsMoved: true})
-	return err == nil && l.Files == 0
-}
-
 // versionPair names a comparison of two versions.
 type versionPair struct {
 	old, next   cid.Cid
 	countsMoved bool // whether a file that has only got another path counts as lost
+	part        dagwalk.Part
 }
 
 // maxCompared is the number of results that a watcher remembers.
@@ -142,7 +147,7 @@ func (s source) lossBetween(ctx context.Context, pair versionPair) (dagwalk.Loss
 	defer stall.Progress(ctx)
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	d, err := s.differenceOf(ctx, pair.old, pair.next)
+	d, err := s.differenceOf(ctx, pair.old, pair.next, pair.part)
 	if err == nil && !pair.countsMoved {
 		err = d.FindMoved(ctx)
 	}
@@ -161,30 +166,32 @@ func (s source) lossBetween(ctx context.Context, pair versionPair) (dagwalk.Loss
 	return l, nil
 }
 
-func (s source) differenceOf(ctx context.Context, old, next cid.Cid) (*dagwalk.Losses, error) {
-	return dagwalk.FindLosses(ctx, dagwalk.Tree{DAG: s.cfg.Reader(ctx, old), Root: old}, dagwalk.Tree{DAG: s.cfg.Reader(ctx, next), Root: next})
+func (s source) differenceOf(ctx context.Context, old, next cid.Cid, part dagwalk.Part) (*dagwalk.Losses, error) {
+	return dagwalk.FindLosses(ctx, dagwalk.Tree{DAG: s.cfg.Reader(ctx, old), Root: old}, dagwalk.Tree{DAG: s.cfg.Reader(ctx, next), Root: next}, part)
 }
 
-// countFiles returns the number of files in a version. It reads all of it only if the other version,
-// whose files were counted before, is undefined or cannot be compared with it.
-func (s source) countFiles(ctx context.Context, root cid.Cid, other Scan) (uint64, error) {
-	if other.Root == root {
-		return other.Files, nil
+// count measures the files of a version that source.judged names. It reads all of it only if the other version,
+// which was measured before, is undefined or cannot be compared with it.
+func (s source) count(ctx context.Context, root cid.Cid, other Scan) (Extent, error) {
+	if other.Root == root && other.Files > 0 {
+		return other.Extent, nil
 	}
-	if other.Root.Defined() {
-		gone, goneErr := s.lossBetween(ctx, versionPair{old: other.Root, next: root, countsMoved: true})
-		come, comeErr := s.lossBetween(ctx, versionPair{old: root, next: other.Root, countsMoved: true})
+	if other.Files > 0 {
+		gone, goneErr := s.lossBetween(ctx, versionPair{old: other.Root, next: root, countsMoved: true, part: s.judged()})
+		come, comeErr := s.lossBetween(ctx, versionPair{old: root, next: other.Root, countsMoved: true, part: s.judged()})
 		if goneErr == nil && comeErr == nil {
-			other.Subtract(Extent{Files: gone.Files})
-			return other.Files + come.Files, nil
+			other.Subtract(Extent{gone.Files, gone.Content})
+			other.Add(Extent{come.Files, come.Content})
+			return other.Extent, nil
 		}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	d, err := s.differenceOf(ctx, root, root)
+	d, err := s.differenceOf(ctx, root, root, s.judged())
 	if err != nil {
-		return 0, err
+		return Extent{}, err
 	}
-	return d.CountFiles(ctx, math.MaxUint64)
+	all, err := d.Count(ctx, dagwalk.Loss{Files: math.MaxUint64})
+	return Extent{all.Files, all.Content}, err
 }

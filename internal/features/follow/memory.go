@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipfs/go-cid"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -17,6 +18,7 @@ import (
 // memory is what a watcher stores about the scans of one source.
 type memory struct {
 	HighWaterMarks HighWaterMarks `json:"marks,omitzero"`
+	IsVisible      bool           `json:"visible,omitempty"` // whether they count only visible files; see recountMarks
 
 	// For a source with versions. Both are values of Pin.Number.
 	Next     uint64 `json:"next,omitempty"`     // the high-water marks are done with the versions before this one
@@ -25,6 +27,7 @@ type memory struct {
 	Late []cid.Cid `json:"late,omitempty"` // versions before Next that had not arrived when the high-water marks passed them
 
 	// For a node.
+	Node     peer.ID         `json:"node,omitempty"`    // the Kubo that was scanned last
 	Waiting  time.Time       `json:"waiting,omitzero"`  // since when no scan has been complete; zero if the last one is
 	Unjudged time.Time       `json:"unjudged,omitzero"` // when the first pin left that the anomaly check has not seen; zero if there is none
 	Excused  map[string]bool `json:"excused,omitempty"` // keys of the pins that had no copy when a person accepted the losses

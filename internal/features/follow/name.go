@@ -150,21 +150,11 @@ func recordEnd(v pinset.Pin) (end time.Time) {
 	return end
 }
 
-// mfsNode is an IPFS node with a mutable file system.
-type mfsNode interface {
-	MFSRoot(context.Context) (cid.Cid, error)
-}
-
 // readMFS returns what is at the source's path in the mutable file system.
 func (s source) readMFS(ctx context.Context, versions []pinset.Pin) (content, error) {
-	node, ok := s.cfg.Node.(mfsNode)
-	if !ok {
-		return content{}, pinset.Errorf(pinset.KindRefused, "the IPFS node of this computer has no mutable file system")
-	}
-
 	lookup, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	root, err := node.MFSRoot(lookup)
+	root, err := s.mfsRoot(lookup)
 	if err == nil {
 		root, err = s.resolvePath(lookup, path.Join("/ipfs", root.String(), s.at.Path))
 	}

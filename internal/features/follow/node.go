@@ -27,12 +27,20 @@ const (
 	maxOrigins   = 4                // number of a node's addresses that each of its pins contains
 )
 
+// nodeAPI returns the address of the followed node, or "" for this peer's own.
+func (s source) nodeAPI() string {
+	if s.at.Kind == KindNode {
+		return s.at.Path
+	}
+	return s.at.API
+}
+
 // openNode returns the followed node, and a function that closes it.
 func (s source) openNode() (ipfsclient.Node, func() error, error) {
-	if s.at.Path == "" {
+	if s.nodeAPI() == "" {
 		return s.cfg.Node, func() error { return nil }, nil
 	}
-	client, err := ipfsclient.New(ipfsclient.Config{API: s.at.Path, Auth: s.at.Auth})
+	client, err := ipfsclient.New(ipfsclient.Config{API: s.nodeAPI(), Auth: s.at.Auth})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -77,19 +85,23 @@ func (s source) passNode(ctx context.Context, force bool) error {
 		return err
 	}
 
-	if len(listed)+len(existing) == 0 {
+	if hasFiles := s.noteFiles(ctx); len(listed)+len(existing) == 0 && !hasFiles {
 		return pinset.NotFound("the IPFS node has no pins, except those of pinfold").WithHint("pin something there: ipfs pin add CID")
 	}
 
-	if err := s.defineIfAsked(ctx); err != nil {
-		return err
-	}
 	if len(existing) == 0 {
 		s.local.forgetMemory(s.name) // they are those of an earlier source
 		s.scans = nodeScans{}
 	}
 
 	m := s.local.loadMemory(s.name)
+	if err := s.meetNode(ctx, &m, existing, listed, force); err != nil {
+		return err
+	}
+	if err := s.defineIfAsked(ctx); err != nil {
+		return err
+	}
+
 	facts := s.newFileFacts(ctx, existing)
 	changed := s.scans.plan(existing, listed, template, s.goodPass(force), &m, facts)
 	if err := s.commitWithMemory(ctx, existing, changed, m, facts.err); err != nil {
@@ -241,7 +253,7 @@ func (s source) readNode(ctx context.Context) (listed map[string]pinset.NodePin,
 
 // nodeTemplate returns the options for the pins of a node. They tell the holders where the data is.
 func (s source) nodeTemplate(ctx context.Context, node ipfsclient.Node) (pinset.Pin, error) {
-	if s.at.Path == "" {
+	if s.nodeAPI() == "" {
 		return s.template(true)
 	}
 	id, err := node.Identity(ctx)

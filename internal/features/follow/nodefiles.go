@@ -51,7 +51,8 @@ func (f fileFacts) count(p pinset.Pin) (files uint64, isKnown bool) {
 		return 1, false
 	}
 
-	n, err := f.countFiles(f.ctx, p.CID, Scan{})
+	extent, err := f.source.count(f.ctx, p.CID, Scan{})
+	n := extent.Files
 	if err != nil && pinset.KindOf(err) != pinset.KindInvalid {
 		f.unread[p.CID] = true
 		return 1, false

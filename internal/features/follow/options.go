@@ -96,6 +96,7 @@ func (d Definition) AsOptions(o FolderOptions) (all Options) {
 	add(d.Hidden == folder.AllHidden || isOn(o.Hidden), "hidden", "")
 	add(d.Hidden == folder.NoHidden, "hidden", "false")
 	add(isOn(o.Dereference), "dereference-symlinks", "")
+	add(isOn(o.Accept), "accept", "")
 	add(isOn(o.IgnoreCtime), "ignore-ctime", "")
 	add(isOn(o.IgnoreInode), "ignore-inode", "")
 	for _, pattern := range o.Ignore {
@@ -150,6 +151,7 @@ func (r SourceRequest) Over(d Definition, o FolderOptions) SourceRequest {
 	}
 	f.KeepHidden = f.KeepHidden || o.KeepHidden
 	f.Dereference = cmp.Or(f.Dereference, o.Dereference)
+	f.Accept = cmp.Or(f.Accept, o.Accept)
 	f.IgnoreCtime = cmp.Or(f.IgnoreCtime, o.IgnoreCtime)
 	f.IgnoreInode = cmp.Or(f.IgnoreInode, o.IgnoreInode)
 
@@ -234,10 +236,16 @@ func (s source) withKnownOptions(ctx context.Context, r SourceRequest) (_ source
 	}
 
 	r.Name = s.name
-	if known.at.Path == s.at.Path { // another address must not get the secret
+	if known.at.NoFiles {
+		r.Files = cmp.Or(r.Files, new(false))
+	}
+	if known.at.Path == s.at.Path && known.at.API == s.at.API { // another address must not get the secret
 		r.Auth = cmp.Or(r.Auth, known.at.Auth)
 	}
 	next, err := s.newSource(ctx, r.Over(known.def, known.at.FolderOptions))
+	if r.Repin == nil {
+		next.at.Repin = known.at.Repin
+	}
 	if err != nil || r.Once {
 		return next, nil, err
 	}
@@ -275,7 +283,7 @@ func (s source) knownName(ctx context.Context) (name string, isRenamed bool, err
 			return defs[name].Source == s.def.Source
 		}
 		at := locations[name]
-		return at.Kind == s.at.Kind && at.Path == s.at.Path && !at.Unpinned.Defined()
+		return at.Kind == s.at.Kind && at.Path == s.at.Path && at.API == s.at.API && !at.Unpinned.Defined()
 	}
 
 	names := slices.Concat([]string{s.name}, slices.Sorted(maps.Keys(locations)), slices.Sorted(maps.Keys(defs)))

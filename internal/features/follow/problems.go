@@ -6,6 +6,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// InboxCode is the code of the findings about files that wait in an inbox.
+const InboxCode = "inbox"
+
 // The problems that this package reports; see docs/problems.md.
 var (
 	kindStopped = health.Declare(health.Kind{
@@ -119,6 +122,13 @@ var (
 	})
 	kindShrunk = kindShrunkLocked.Milder(health.Note, "a source has shrunk, so nothing of it expires")
 
+	kindLostHidden = health.Declare(health.Kind{
+		Code: "source-shrunk", Severity: health.Note,
+		Title:   `source "{source}" has lost many hidden files{stays}`,
+		Cure:    pinset.Advise("nothing, if a program has tidied up. To let that version go: %s", pinset.DoFollowSyncForce.With("{source}")),
+		Meaning: "a folder has lost many hidden files, and the cluster keeps the latest version before such a loss",
+	})
+
 	kindDiffering = health.Declare(health.Kind{
 		Code: "source-shrunk", Severity: health.Note,
 		Title:  `some files of source "{source}" differ from those of your earlier computer`,
@@ -132,6 +142,37 @@ var (
 		Detail: "everybody who can read the cluster gets {files}",
 		Cure: pinset.Advise("if that is right, add the folder again, which ends this note: %s\nTo leave them out of later versions: %s",
 			pinset.DoFollowAdd.With("{folder}"), pinset.DoFollowAdd.With("{folder}", "--no-secrets")),
+	})
+
+	kindOmitsFiles = health.Declare(health.Kind{
+		Code: "source-omits-files", Severity: health.Note,
+		Title:   `source "{source}" keeps the pins of its Kubo, but not its ipfs files`,
+		Detail:  "IPFS Desktop keeps everything under Files there, without a pin",
+		Cure:    pinset.Advise("to keep them, too: %s", pinset.DoFollowAdd.With("node", "--files")),
+		Meaning: "a followed Kubo has data in its MFS, which no source follows",
+	})
+
+	kindInbox = health.Declare(health.Kind{
+		Code: InboxCode, Severity: health.Note,
+		Title:   `"{source}" has files in its inbox`,
+		Detail:  "{waiting}",
+		Cure:    pinset.Advise("to see them, and save them in your folder: %s", pinset.DoFollowAccept.With("{source}")),
+		Meaning: "members have sent files for a folder that this computer follows",
+	})
+
+	kindInboxStuck = health.Declare(health.Kind{
+		Code: InboxCode, Severity: health.Warning,
+		Title:   `the files in the inbox of "{source}" cannot be saved`,
+		Cure:    pinset.Advise("the cluster keeps them meanwhile. To try again: %s", pinset.DoFollowAccept.With("{source}")),
+		Meaning: "a folder that accepts files by itself has no room for them, or cannot be written to",
+	})
+
+	kindInboxLeftOut = health.Declare(health.Kind{
+		Code: "inbox-left-out", Severity: health.Note,
+		Title:   `accepted files are not in the backup of "{source}"`,
+		Detail:  "the scan has not found {files}: your patterns leave them out, or they were changed at once. The inbox keeps them",
+		Cure:    pinset.Advise("change the patterns, or let the cluster's copies go: %s", pinset.DoFollowAccept.With("{source}", "--decline")),
+		Meaning: "a file from an inbox was saved in its folder, but is in no version",
 	})
 
 	kindsOmitted = map[folder.Reason]*health.Kind{

@@ -143,7 +143,9 @@ func (f *followed) scan(has contents, force bool) (needed []cid.Cid) {
 	dir := f.folderOf(has)
 	found := content{root: dir.Cid()}
 	if f.def.kind() == KindFolder {
-		found.files = uint64(len(has))
+		for _, size := range has {
+			found.extent.Add(Extent{1, size})
+		}
 	}
 
 	before := f.pins()

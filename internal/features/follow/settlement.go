@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -40,7 +41,7 @@ func (s source) settleVersions(ctx context.Context) error {
 	st := &settlement{source: s, rules: s.goodPass(false), versions: slices.Clone(stored), memory: s.local.loadMemory(s.name), spread: map[int]copies{}}
 	st.memory.HighWaterMarks.ToLock = slices.DeleteFunc(st.memory.HighWaterMarks.ToLock, func(root cid.Cid) bool {
 		i := st.indexOf(root)
-		return i < 0 || i == len(stored)-1 || isLocked(stored[i])
+		return i < 0 || i == len(stored)-1 || isLockedForGood(stored[i])
 	})
 	compareErr := st.compareVersions(ctx)
 	arrived, countErr := st.noteVersions(ctx)
@@ -157,6 +158,9 @@ func (st *settlement) delay(ctx context.Context) (d Delay) {
 func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err error) {
 	m := &st.memory
 	st.resetIfAccepted(ctx)
+	if err := st.recountMarks(ctx); err != nil {
+		return time.Time{}, fmt.Errorf("count the visible files: %w", err)
+	}
 	if err := st.noteNewVersions(ctx); err != nil {
 		return time.Time{}, err
 	}
@@ -173,7 +177,7 @@ func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err 
 		return time.Time{}, nil
 	}
 	for i, v := range st.versions[:last] {
-		if isLockedByShrinking(v) && st.copiesOf(ctx, i).exist && st.hasReturned(ctx, v.CID, st.versions[last].CID) {
+		if isLockedByShrinking(v) && st.copiesOf(ctx, i).exist && st.hasReturned(ctx, v, st.versions[last].CID) {
 			st.versions[i] = withRetentionLock(v, "")
 			m.HighWaterMarks.ToLock = slices.DeleteFunc(m.HighWaterMarks.ToLock, func(root cid.Cid) bool { return isRoot(v, root) })
 		}
@@ -254,7 +258,7 @@ func (st *settlement) firstToNote() int {
 	first := len(st.versions) - 1
 	for first > 0 && st.versions[first-1].Number >= st.memory.Next {
 		// Missing high-water marks are rebuilt from the versions after the last loss that is over.
-		if st.memory.HighWaterMarks.isMissing() && st.versions[first].Noted().Loss && !slices.ContainsFunc(st.versions[:first], isLocked) {
+		if st.memory.HighWaterMarks.isMissing() && st.versions[first].Noted().Loss && !slices.ContainsFunc(st.versions[:first], isLockedForGood) {
 			break
 		}
 		first--
@@ -277,7 +281,7 @@ func (st *settlement) measure(ctx context.Context, positions []int) ([]Scan, err
 
 	for n, i := range order {
 		v := st.versions[i]
-		files, err := st.countFiles(ctx, v.CID, known)
+		extent, err := st.count(ctx, v.CID, known)
 		if err != nil {
 			return nil, fmt.Errorf("count the files of version %s: %w", v.CID, err)
 		}
@@ -286,8 +290,10 @@ func (st *settlement) measure(ctx context.Context, positions []int) ([]Scan, err
 			return nil, err
 		}
 
-		// A watcher has measured the size in the pin. For a split version, it is that of the data.
-		known = Scan{Root: v.CID, Extent: Extent{files, cmp.Or(v.Size, published, st.copiesOf(ctx, i).size)}}
+		if st.judged() == dagwalk.AllFiles { // the data of a name need not be files
+			extent.Bytes = cmp.Or(v.Size, published, st.copiesOf(ctx, i).size)
+		}
+		known = Scan{Root: v.CID, Extent: extent}
 		scans[n] = known
 	}
 	return scans, nil
@@ -306,7 +312,7 @@ func (st *settlement) lockScans() {
 	}
 
 	for _, root := range highWater.ToLock {
-		if i := st.indexOf(root); i >= 0 && !isLocked(st.versions[i]) {
+		if i := st.indexOf(root); i >= 0 && !isLockedForGood(st.versions[i]) {
 			st.versions[i] = withRetentionLock(st.versions[i], HasShrunk)
 		}
 	}

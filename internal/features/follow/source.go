@@ -118,6 +118,7 @@ func (s source) step(ctx context.Context) time.Duration {
 	} else if s.def.hasVersions() {
 		_ = s.clear(ctx, false) // as in settleVersions
 	}
+	s.tendInbox(ctx)
 
 	now := s.cfg.Clock.Monotonic()
 	delay := s.next.Sub(now)
@@ -126,6 +127,9 @@ func (s source) step(ctx context.Context) time.Duration {
 		delay = recountInterval
 	} else if s.def.kind() == KindNode {
 		delay = min(delay, nodePoll)
+	}
+	if isOn(s.at.Accept) && s.observed().acceptErr == nil {
+		delay = min(delay, inboxPoll)
 	}
 	if !s.settleAt.IsZero() {
 		delay = min(delay, s.settleAt.Sub(now))
@@ -304,7 +308,7 @@ func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error 
 func isSame(a, b pinset.Pin) bool {
 	hasSameTimes := a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt)
 	hasSameNotes := a.Noted().Equal(b.Noted()) && a.Omitted() == b.Omitted() && a.Via() == b.Via()
-	hasSameNotes = hasSameNotes && a.ChangedFiles().Equal(b.ChangedFiles())
+	hasSameNotes = hasSameNotes && a.ChangedFiles().Equal(b.ChangedFiles()) && a.IsLockedForHidden() == b.IsLockedForHidden()
 	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && hasSameNotes && maps.Equal(a.Metadata, b.Metadata)
 }
 
@@ -312,5 +316,5 @@ func isLocked(p pinset.Pin) bool { return p.Noted().Locked != "" }
 
 // withRetentionLock returns a copy of a pin that is locked for a reason. "" ends the retention lock.
 func withRetentionLock(p pinset.Pin, reason string) pinset.Pin {
-	return p.WithNotes(func(n *pinset.Notes) { n.Locked = reason })
+	return p.WithNotes(func(n *pinset.Notes) { n.Locked = reason }).WithLockForHidden(false)
 }

@@ -47,6 +47,7 @@ type Surplus struct {
 
 	lost    Extent  // locked by the anomaly check
 	shrunk  Extent  // locked by a high-water mark
+	hidden  Extent  // locked because only hidden files were lost
 	overdue Extent  // past their end
 	ending  Extent  // before their end
 	example cid.Cid // one of those that a high-water mark locks
@@ -61,6 +62,9 @@ type Surplus struct {
 func (s *Surplus) Add(p pinset.Pin, bytes uint64, isOverdue bool) {
 	sum := &s.ending
 	switch {
+	case p.IsLockedForHidden():
+		sum = &s.hidden
+		s.example = cmp.Or(s.example, p.CID)
 	case isLockedByShrinking(p):
 		sum = &s.shrunk
 		s.example = p.CID
@@ -82,7 +86,7 @@ func (s Surplus) amount(e Extent) string {
 }
 
 func (s Surplus) total() (sum Extent) {
-	for _, e := range []Extent{s.lost, s.shrunk, s.overdue, s.ending} {
+	for _, e := range []Extent{s.lost, s.shrunk, s.hidden, s.overdue, s.ending} {
 		sum.Add(e)
 	}
 	return sum
@@ -152,6 +156,9 @@ func (s Surplus) Kept(a Acceptance) *Kept {
 	if s.shrunk.Files > 0 {
 		reasons = append(reasons, s.amount(s.shrunk)+" from before the source shrank")
 	}
+	if s.hidden.Files > 0 {
+		reasons = append(reasons, s.amount(s.hidden)+" from before the source lost many hidden files")
+	}
 	rest := s.overdue
 	rest.Add(s.ending)
 	switch {
@@ -214,10 +221,14 @@ func (s Surplus) Findings(a Acceptance, d Delay, now time.Time) (out []health.Fi
 	kind := kindShrunkLocked
 	switch {
 	case locks > 0:
-	case !s.HighWaterMarks.IsShort(), s.lost.Files > 0: // the anomaly check's warning says it all
+	case s.lost.Files > 0: // the anomaly check's warning says it all
 		return out
-	default:
+	case s.HighWaterMarks.IsShort():
 		kind = kindShrunk
+	case s.hidden.Files > 0:
+		kind = kindLostHidden
+	default:
+		return out
 	}
 
 	args := health.Args{"source": a.Source, "stays": cmp.Or(s.Stays(), ", so nothing of it expires")}

@@ -19,7 +19,7 @@ type content struct {
 
 	omitted int // see pinset.Pin.Omitted
 	changed pinset.Changed
-	files   uint64 // number of files, if reading the source has counted them; otherwise 0
+	extent  Extent // of the files that source.judged names, if reading the source has counted them; otherwise zero
 
 	// unordered is true for a DNSLink. Members can see its old and its new value at the same time,
 	// so an old value does not become the newest version again.
@@ -65,7 +65,7 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 		}
 	}
 
-	s.current = Scan{Root: found.root, Extent: Extent{Files: found.files}}
+	s.current = Scan{Root: found.root, Extent: found.extent}
 	s.scannedAt = s.members.CorrectedNow()
 	if s.def.Peer != "" {
 		s.noteSaved(ctx, p)
@@ -76,6 +76,14 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 // versionTemplate returns the next version without its CID. versions are those of the source.
 func (s source) versionTemplate(ctx context.Context, versions []pinset.Pin) (pinset.Pin, error) {
 	p, err := s.template(s.def.kind() != KindName)
+	if s.at.API != "" { // the holders must fetch the data from that node
+		node, closeNode, openErr := s.openNode()
+		if openErr != nil {
+			return p, openErr
+		}
+		defer func() { _ = closeNode() }()
+		p, err = s.nodeTemplate(ctx, node)
+	}
 	if err != nil {
 		return p, err
 	}

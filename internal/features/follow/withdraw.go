@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,6 +24,7 @@ import (
 // Folders changes the history of items; see package folders.
 type Folders interface {
 	Clear(ctx context.Context, all pinset.Withdrawals, isAsked bool) (map[cid.Cid]pinset.Pin, error)
+	SearchWithdrawn(ctx context.Context, drop pinset.Pin) (pinset.Withdrawals, error)
 }
 
 // withdrawalsFile is in Config.Dir, and has records by their keys.
@@ -150,12 +152,15 @@ func (s source) moveMarks(ctx context.Context, m *memory, replaced map[cid.Cid]p
 		if !ok {
 			return by
 		}
-		files, countErr := s.countFiles(ctx, next.CID, *scan)
+		extent, countErr := s.count(ctx, next.CID, *scan)
 		if countErr != nil { // a mark that stays high only keeps more
-			err, files = countErr, scan.Files
+			err, extent = countErr, scan.Extent
+		}
+		if s.judged() == dagwalk.AllFiles {
+			extent.Bytes = next.Size
 		}
 		by = scan.Extent
-		*scan = Scan{Root: next.CID, Extent: Extent{files, next.Size}}
+		*scan = Scan{Root: next.CID, Extent: extent}
 		by.Subtract(scan.Extent)
 		return by
 	}

@@ -465,6 +465,9 @@ func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map
 		if err != nil || by == h.self && bySource[r.Key] { // here, the source's guard has judged that
 			continue
 		}
+		if h.isDoneWith(ctx, p, by) {
+			continue
+		}
 
 		item, isKnown := items[p.ItemKey()]
 		if !isKnown {
@@ -491,6 +494,16 @@ func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map
 		taken = append(taken, t)
 	}
 	return taken, nil
+}
+
+// isDoneWith reports whether a pin is a drop, and a member is the follower who accepts or declines it.
+func (h *History) isDoneWith(ctx context.Context, p pinset.Pin, by peer.ID) bool {
+	if p.Drop().For == 0 {
+		return false
+	}
+	folder, _ := pinset.FindItem(ctx, h.state, pinset.ItemKey{ID: p.Drop().For}) // after an error, the removal counts
+	source, _, _ := h.pins.SourceOf(ctx, folder.Versions...)
+	return source.Follower == by
 }
 
 // MassRemovals returns the mass removals that nobody has undone, and whose data no admin has

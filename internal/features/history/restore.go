@@ -90,7 +90,7 @@ func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Rest
 		}
 
 		p := r.Pin
-		if ofItem := withdrawn.Of(p.ItemKey()); len(ofItem) > 0 {
+		if ofItem := withdrawn.For(p); len(ofItem) > 0 {
 			var paths []string
 			var done func()
 			if p, paths, done, err = h.cfg.ForRestore(ctx, ofItem, p, r.IsStored()); err != nil {

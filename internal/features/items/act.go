@@ -31,6 +31,7 @@ type Act struct {
 
 	Everywhere bool   `json:"everywhere,omitempty"` // for remove: lists lose a CID, too, and the act fails if another owner keeps it
 	Force      bool   `json:"force,omitempty"`      // for remove: also a large part of all items, and one side of a conflict
+	Drops      bool   `json:"drops,omitempty"`      // for remove: also the files that wait in the inbox of an item
 	Name       string `json:"name,omitempty"`       // for rename: the new name
 
 	Path    string `json:"path,omitempty"`     // for withdraw: the file or folder in the item

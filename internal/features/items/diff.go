@@ -3,6 +3,7 @@ package items
 import (
 	"cmp"
 	"context"
+	gopath "path"
 	"slices"
 	"strings"
 
@@ -33,6 +34,42 @@ type FileChange struct {
 	Change string   `json:"change"`         // added, changed, moved or removed; a new time or mode alone is no change
 	File   api.Link `json:"file"`           // as it is afterwards, or as it was before its removal; its name is its path in the item
 	From   string   `json:"from,omitempty"` // the path of a moved file before the move
+
+	With MovedFolder `json:"with,omitzero"` // the folder with which the file has moved
+}
+
+// MovedFolder is a folder that is gone from one path, and whose files are at another.
+type MovedFolder struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+}
+
+// movedWith returns the topmost folder that has moved and taken a file along, or zero.
+func movedWith(c dagwalk.Change, gone map[string]bool) (folder MovedFolder) {
+	for from, to := c.From, c.Name; from != "" && gopath.Base(from) == gopath.Base(to); {
+		if from, to = gopath.Dir(from), gopath.Dir(to); !gone[from] || to == "." {
+			break
+		}
+		folder = MovedFolder{from, to}
+	}
+	return folder
+}
+
+// Lines returns the changes for people. The files of a moved folder are one change, whose names end in a slash.
+func (d VersionDiff) Lines() (lines []FileChange) {
+	lineOf := map[MovedFolder]int{}
+	for _, f := range d.Files {
+		switch i, isKnown := lineOf[f.With]; {
+		case f.With == MovedFolder{}:
+			lines = append(lines, f)
+		case isKnown:
+			lines[i].File.Size += f.File.Size
+		default:
+			lineOf[f.With] = len(lines)
+			lines = append(lines, FileChange{Change: f.Change, From: f.With.From + "/", File: api.Link{Name: f.With.To + "/", Dir: true, Size: f.File.Size}})
+		}
+	}
+	return lines
 }
 
 // DiffVersions compares two versions of the item that Versions finds.
@@ -82,8 +119,12 @@ func (s *Service) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, e
 	}
 
 	out := VersionDiff{From: before.VersionNumber(), To: item.Versions[to].VersionNumber(), Counts: dagwalk.Count(changes), Files: []FileChange{}}
+	gone := map[string]bool{}
+	for _, name := range d.RemovedFolders {
+		gone[name] = true
+	}
 	for _, c := range changes {
-		out.Files = append(out.Files, FileChange{Change: string(c.Kind), File: api.NewLink(c.Link), From: c.From})
+		out.Files = append(out.Files, FileChange{Change: string(c.Kind), File: api.NewLink(c.Link), From: c.From, With: movedWith(c, gone)})
 	}
 	return out, nil
 }

@@ -23,6 +23,7 @@ const (
 	WithdrawnFile   pinset.QuestionCode = "withdrawn-file"
 	Withdraws       pinset.QuestionCode = "withdraws"
 	CopiesStay      pinset.QuestionCode = "copies-stay"
+	DropsStay       pinset.QuestionCode = "drops-stay"
 	PathOnly        pinset.QuestionCode = "path-only"
 )
 
@@ -32,6 +33,7 @@ var allQuestions = []pinset.Question{
 	{Code: SeveralVersions}, {Code: OwnFiles}, {Code: Withdraws},
 	{Code: OwnEdits, ScriptMayPass: true}, {Code: OthersItem, ScriptMayPass: true}, {Code: NewRescue, ScriptMayPass: true},
 	{Code: LinkEnds, ScriptMayPass: true}, {Code: LinkOpens, ScriptMayPass: true}, {Code: WithdrawnFile, ScriptMayPass: true},
+	{Code: DropsStay, ScriptMayPass: true},
 }
 
 // maxFindings is the number of cases that one question names.

@@ -24,7 +24,7 @@ func (p *planner) planRemoval(ctx context.Context) error {
 		pins = append(pins, found...)
 	}
 
-	removals, err := p.cluster.RemovalsOf(ctx, pins)
+	removals, err := p.removalsOf(ctx, pins)
 	if err := cmp.Or(err, p.checkMayChange(pins), p.cluster.CheckBackup(ctx, removals...)); err != nil {
 		return err
 	}
@@ -53,6 +53,28 @@ func (p *planner) planRemoval(ctx context.Context) error {
 		return done, err
 	}
 	return p.askAboutLinks(ctx, LinkEnds, "ends")
+}
+
+// removalsOf also deals with the drops that wait for an item which goes.
+func (p *planner) removalsOf(ctx context.Context, pins []pinset.Pin) ([]cluster.ItemRemoval, error) {
+	removals, err := p.cluster.RemovalsOf(ctx, pins)
+	if err != nil || !pinset.HasAny(ctx, p.cfg.State, pinset.DropPins) {
+		return removals, err
+	}
+
+	for _, r := range removals {
+		drops, err := pinset.FindDrops(ctx, p.cfg.State, r.Item.Key)
+		switch {
+		case err != nil:
+			return nil, err
+		case len(drops) == 0 || !r.IsWhole():
+		case p.act.Drops:
+			pins = append(pins, drops...)
+		default:
+			p.ask(DropsStay, "files wait in the inbox of %s, and stay as %s, such as %s", nameOf(r.Item.Newest()), english.Plural(len(drops), "item of its own", "items of their own"), nameOf(drops[0]))
+		}
+	}
+	return p.cluster.RemovalsOf(ctx, pins)
 }
 
 // findToRemove is like find, but takes the aliases of a target in its place.

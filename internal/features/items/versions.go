@@ -18,6 +18,7 @@ import (
 // Version is one version of an item.
 type Version struct {
 	Pin     pinset.Pin          `json:"pin"`
+	By      string              `json:"by,omitempty"`      // name of the member that has made it, if that is known
 	Size    uint64              `json:"size"`              // size in bytes, 0 if not known
 	Changes *pinset.FileChanges `json:"changes,omitempty"` // difference from the version that it was made from; missing for the first one, and if the data could not be read in time
 
@@ -51,7 +52,7 @@ func (s *Service) Versions(ctx context.Context, q VersionQuery) ([]Version, erro
 		if err != nil {
 			return nil, err
 		}
-		versions[i] = Version{Pin: p, Size: cmp.Or(size, p.Size), Conflict: slices.Contains(item.Conflicts, i)}
+		versions[i] = Version{Pin: p, By: s.members.MakerOf(p), Size: cmp.Or(size, p.Size), Conflict: slices.Contains(item.Conflicts, i)}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, q.Compare)

@@ -28,6 +28,7 @@ type Sources interface {
 type withdrawing struct {
 	*planner
 	item     pinset.Item
+	drops    []pinset.Pin
 	source   pinset.Keeper
 	recorded pinset.Withdrawals // the item's other ones
 	next     pinset.Withdrawal
@@ -40,14 +41,17 @@ func (p *planner) planWithdrawal(ctx context.Context) error {
 		return err
 	}
 	removed, err := p.removedVersions(ctx, w.item.Key)
+	if err == nil {
+		w.drops, err = pinset.FindDrops(ctx, p.cfg.State, w.item.Key)
+	}
 	if err != nil {
 		return err
 	}
 
 	// The trash can have other edits of the file, and a restore must leave these out, too.
-	versions := slices.Concat(w.item.Versions, pinsOf(removed, (*history.Removed).IsStored))
+	versions := slices.Concat(w.drops, w.item.Versions, pinsOf(removed, (*history.Removed).IsStored))
 	before := w.next
-	read, err := p.cfg.Folders.Fingerprint(ctx, w.next.Knowing(slices.Concat(w.item.Versions, pinsOf(removed, nil))), versions)
+	read, err := p.cfg.Folders.Fingerprint(ctx, w.next.Knowing(slices.Concat(w.drops, w.item.Versions, pinsOf(removed, nil))), versions)
 	if err != nil {
 		return err
 	}
@@ -159,6 +163,12 @@ func (w *withdrawing) keepCopies(ctx context.Context, before pinset.Withdrawal) 
 
 // askAboutVersions returns the versions that get a replacement.
 func (w *withdrawing) askAboutVersions(ctx context.Context) (having []pinset.Pin, err error) {
+	for i, t := range w.cfg.Folders.Search(ctx, pinset.Withdrawals{w.next}, w.drops) {
+		if len(t.Found) > 0 {
+			w.ask(Withdraws, "%q leaves the inbox, where it is in %s", w.next.Path, nameOf(w.drops[i]))
+		}
+	}
+
 	var numbers []int
 	var others []string
 	for i, t := range w.cfg.Folders.Search(ctx, pinset.Withdrawals{w.next}, w.item.Versions) {

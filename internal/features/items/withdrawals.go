@@ -109,7 +109,7 @@ func (s *Service) describe(ctx context.Context, w pinset.Withdrawal, ofItem pins
 	for _, v := range d.Left.Having {
 		suspects = append(suspects, v.CID)
 	}
-	removed = slices.DeleteFunc(slices.Clone(removed), func(r history.Removed) bool { return r.Pin.ItemKey() != w.Item })
+	removed = slices.DeleteFunc(slices.Clone(removed), func(r history.Removed) bool { return !r.Pin.BelongsTo(w.Item) })
 	stored := pinsOf(removed, (*history.Removed).IsStored)
 	found := s.cfg.Folders.Search(ctx, ofItem, stored)
 	for _, r := range removed {

@@ -55,6 +55,7 @@ func (p params) addOptions() pinset.AddOptions {
 
 	o.From = p.Get("from")
 	o.NoVersion = p.flag("no-version")
+	o.Exact = p.flag("exact")
 	if text := p.Get("size"); text != "" {
 		var err error
 		if o.Size, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -202,7 +203,7 @@ func (c *call) thenWait(added iter.Seq2[pinset.Added, error], opts pinset.AddOpt
 
 // addToFolder adds the uploaded files to a folder, as a new version of its item.
 func (s *Server) addToFolder(c *call) error {
-	at := api.FolderChange{CID: c.cid(), Path: c.params.Get("path"), Owner: c.params.Get("owner")}
+	at := api.FolderAdd{CID: c.cid(), Path: c.params.Get("path"), Owner: c.params.Get("owner"), Replace: c.params.flag("replace")}
 	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
 	if err != nil {
 		return err

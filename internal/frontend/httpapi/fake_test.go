@@ -742,7 +742,7 @@ func (f *fake) routes() []api.Route {
 		}
 	}
 
-	unread := slices.Concat(new(folders.Folders).Routes(), new(items.Service).Routes(), rules.Routes(new(rules.Rules)), publish.Routes(new(publish.Publisher)),
+	unread := slices.Concat(new(folders.Folders).Routes(), new(follow.Follower).InboxRoutes(), new(items.Service).Routes(), rules.Routes(new(rules.Rules)), publish.Routes(new(publish.Publisher)),
 		split.Routes(new(split.Splitter)), unlisted.Routes(new(unlisted.Finder)), lists.Routes(new(lists.Service)), remnants.Routes(new(remnants.Controller)),
 		takeover.Taker{}.Routes(), volunteer.RegistryRoutes(nil), gateway.NodeRoutes(nil), cluster.WatchRoutes(nil, nil))
 	for _, r := range unread {

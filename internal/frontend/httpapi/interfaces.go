@@ -46,7 +46,7 @@ type Daemon interface {
 	// Data. Paths have the form /ipfs/CID/name/name.
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
 	AddCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
-	AddToFolder(ctx context.Context, by api.Caller, at api.FolderChange, dir files.Directory) (api.NewVersion, error)
+	AddToFolder(ctx context.Context, by api.Caller, at api.FolderAdd, dir files.Directory) (api.NewVersion, error)
 	Open(ctx context.Context, path string) (files.Node, error)
 	Preview(ctx context.Context, path string) (files.Node, error)
 	List(ctx context.Context, path string) iter.Seq2[pinset.Link, error]

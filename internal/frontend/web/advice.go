@@ -33,6 +33,7 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoConfirmRole:          {text: "choose “Change role” in the menu of that member"},
 	pinset.DoDrainStop:            {url: "/web/computer#leave", text: "Leave the cluster, or stay"},
 	pinset.DoEvents:               {url: "/web/computer?events", text: "Show all events"},
+	pinset.DoFollowAccept:         {url: "/web/sources", text: "Choose “Open the inbox” under Sources"},
 	pinset.DoFollowLs:             {url: "/web/sources", text: "Show sources"},
 	pinset.DoFollowRm:             {url: "/web/sources", text: "Choose “Stop following” under Sources"},
 	pinset.DoFollowSync:           {url: "/web/sources", text: "Choose “Look now” under Sources"},

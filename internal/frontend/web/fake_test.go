@@ -84,6 +84,7 @@ type archive struct {
 	reads     int                // number of reads that count for the rules on demand
 	blocks    int                // number of blocks whose links were read
 	sources   []follow.Source
+	inbox     []follow.InboxFile
 	rules     []rules.Listed
 	shares    []gateway.Share
 	reachable bool // whether the share port is open
@@ -508,6 +509,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "GET /volunteer":
 		lines = append(lines, volunteer.Share{Settings: volunteer.Settings{Address: "/ipns/maps.example.org"}, Archive: "Maps", Items: 1204, Total: 12408, Bytes: 49 * gb})
 	case "POST /volunteer":
+	case "GET /inbox/Photos", "POST /inbox":
+		lines = append(lines, a.inbox)
 	case "GET /sources":
 		lines = append(lines, a.sources)
 	case "POST /sources":

@@ -101,8 +101,9 @@ func (s *Server) changesPage(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	d.IsCut = len(d.Diff.Files) > maxFileRows
-	for _, f := range d.Diff.Files[:min(len(d.Diff.Files), maxFileRows)] {
+	lines := d.Diff.Lines()
+	d.IsCut = len(lines) > maxFileRows
+	for _, f := range lines[:min(len(lines), maxFileRows)] {
 		row := fileListRow{Path: cmp.Or(f.File.Name, d.Name), Icon: fileview.FileIcon(f.File.Name), Note: size(f.File.Size) + ", " + f.Change}
 		if f.From != "" {
 			row.Note += " from " + f.From

@@ -165,6 +165,9 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 	}
 
 	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name")), NewVersion: r.PostForm.Has("continue")}
+	if r.PostForm.Has("accept") {
+		request.Folder.Accept = new(true)
+	}
 	switch folder.HiddenFiles(r.PostForm.Get("hidden")) {
 	case folder.NoSecrets:
 		request.NoSecrets = true

@@ -153,6 +153,7 @@ var formUses = map[string]formUse{
 
 	"volunteer-change": {Given: asVolunteer, Page: "/web/sources", Fill: fields{"only": "sea, list:art", "nickname": "Ida"}, Sends: `POST /volunteer.*maps.example.org.*"sea","list:art".*Ida`},
 
+	"inbox-accept":  {Given: withInbox, Page: "/web/follow/inbox?source=Photos", Sends: `POST /inbox.*Photos.*"1"`},
 	"source-change": {Given: withSource, Page: "/web/sources", Sends: "DELETE /sources/docs"},
 	"source-add":    {Page: "/web/sources", Fill: fields{"address": "/ipns/example.org"}, Sends: "POST /sources.*example.org"},
 
@@ -161,6 +162,11 @@ var formUses = map[string]formUse{
 
 func withoutAttic(a *archive) { a.goOffline("attic", time.Now().Add(-50*time.Hour)) }
 func withConflict(a *archive) { a.versions[0].Conflict = true }
+func withInbox(a *archive) {
+	a.inbox = []follow.InboxFile{{ID: "1", Path: "1920/church.jpg", Size: 2e6, From: "Bob", State: follow.FileWaiting},
+		{ID: "2", Path: ".profile", Size: 20, From: "Bob", State: follow.FileWaiting, IsRisky: true}}
+}
+
 func withSlowDisk(a *archive) { a.unanswered = "POST /sources" }
 func asKeeper(a *archive)     { a.members[0].Role = "keeper" }
 func withRule(a *archive)     { a.rules = []rules.Listed{{ID: "news"}} }

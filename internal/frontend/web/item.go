@@ -38,7 +38,8 @@ type itemData struct {
 	Members  []itemMember
 	Want     []copiesChoice // nil if an erasure code takes the place of copies, or a source chooses them
 	File     *preview
-	IsInside bool // whether a file or folder in the item is open; actions on the whole item then appear only at its top
+	Inbox    *inboxNote // nil unless the item is a followed folder
+	IsInside bool       // whether a file or folder in the item is open; actions on the whole item then appear only at its top
 
 	Coverage *coverage // nil unless the item is kept in parts
 	Reported reportedCopies
@@ -93,6 +94,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.File = s.preview(r, &it)
+	d.Inbox = s.inboxOf(r, v, it.Pin)
 	d.IsInside = cleanPath(r.URL.Query().Get("file")) != ""
 	versions, err := s.comparedVersions(r, &it.Pin, d.File.Folder)
 	if err != nil {

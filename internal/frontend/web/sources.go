@@ -21,6 +21,7 @@ type sourceRow struct {
 	Share volunteer.Share // zero unless the source is a volunteer's archive
 
 	MayBringBack bool
+	InboxNote    *inboxNote
 }
 
 func (s *Server) sources(r *http.Request, v *view) (string, error) {
@@ -29,6 +30,7 @@ func (s *Server) sources(r *http.Request, v *view) (string, error) {
 	for i, source := range all {
 		rows[i].followed = source
 		rows[i].MayBringBack = v.mayBringBack(source)
+		rows[i].InboxNote = v.inboxNote(source)
 		if source.Kind == volunteer.Kind {
 			rows[i].Share, err = restclient.Get(r.Context(), s.API, volunteer.GetShare)
 		}

@@ -13,12 +13,12 @@ import (
 )
 
 type versionRow struct {
-	CID, Owner, Added, Size, Changes string
-	Cost                             string // see items.Version.Cost
-	Ref                              string // see itemRef
-	Number                           int
-	Shown                            bool // whether the page is about this version
-	Conflict                         bool // see items.Version
+	CID, Owner, Added, By, Size, Changes string
+	Cost                                 string // see items.Version.Cost
+	Ref                                  string // see itemRef
+	Number                               int
+	Shown                                bool // whether the page is about this version
+	Conflict                             bool // see items.Version
 }
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
@@ -61,7 +61,7 @@ func (d *itemData) addVersions(shown *pinset.Pin, versions []items.Version, now 
 	}
 	for _, v := range slices.Backward(versions) {
 		row := versionRow{CID: v.Pin.CID.String(), Ref: refOf(&v.Pin), Owner: v.Pin.Owner, Added: when(v.Pin.Created, now), Number: v.Pin.VersionNumber(), Shown: v.Pin.Key() == shown.Key(), Conflict: v.Conflict}
-		row.Cost = v.Cost()
+		row.Cost, row.By = v.Cost(), v.By
 		if v.Size > 0 {
 			row.Size = size(v.Size)
 		}

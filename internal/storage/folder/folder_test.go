@@ -174,7 +174,7 @@ func TestFileThatChangesWhileItIsReadIsNamed(t *testing.T) {
 		_, err := io.ReadAll(f.(io.Reader))
 		must(t, errors.Join(err, f.Close()))
 	}
-	if got := reportOf(tree); got != "changed: db" || tree.Listing() != nil {
+	if got := reportOf(tree); got != "changed: db" || tree.Listing().IsUnchangedIn(tree.Listing()) {
 		t.Errorf("the report is %q, and the listing %x", got, tree.Listing())
 	}
 }

@@ -1,6 +1,7 @@
 package folder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -29,6 +30,8 @@ type Import struct {
 	Read func(path string, s Stamp)
 	// Wrap returns what the importer gets in place of a file that is read.
 	Wrap func(path string, f files.File) files.Node
+	// FolderDate returns the date to store for a folder in place of its own, or zero.
+	FolderDate func(path string) time.Time
 	// MayRetry lets the import fail at a file that has changed while it was read; see Tree.Retry.
 	MayRetry bool
 }
@@ -164,7 +167,11 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 	case unreadable:
 		return im.Last(e.path)
 	case e.info.IsDir():
-		return newDirectory(StoredMode(ModeOf(e.info)), e.info.ModTime(), len(e.entries), func(i int) (string, files.Node, error) {
+		date := e.info.ModTime()
+		if im.FolderDate != nil {
+			date = cmp.Or(im.FolderDate(e.path), date)
+		}
+		return newDirectory(StoredMode(ModeOf(e.info)), date, len(e.entries), func(i int) (string, files.Node, error) {
 			node, err := t.open(ctx, e.entries[i], im)
 			return path.Base(e.entries[i].path), node, err
 		}), nil
@@ -186,6 +193,9 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 		r.mayRetry = im.MayRetry
 		if im.MayRetry && stampOf(r.info) != stampOf(e.info) {
 			r.awaitStill()
+		}
+		if im.Read != nil {
+			r.flushIfWritten()
 		}
 		file := files.NewReaderStatFile(r, storedInfo{r.info})
 		if im.Wrap != nil {
@@ -327,6 +337,19 @@ func (r *reader) awaitStill() {
 	if now, err := r.Stat(); err == nil {
 		r.info = now
 		r.openedAt = time.Now()
+	}
+}
+
+// dirtyTime is longer than a system keeps the changed pages of a file only in memory.
+const dirtyTime = time.Hour
+
+// flushIfWritten makes the next write through mmap change the stamp. Only the first write to a page does that, until
+// the page is written to the disk.
+func (r *reader) flushIfWritten() {
+	stamp := stampOf(r.info)
+	f, isOnDisk := r.diskFile.(*os.File)
+	if isOnDisk && r.openedAt.Sub(time.Unix(0, max(stamp.Modified, stamp.Changed))) < dirtyTime {
+		_ = flush(f) // some systems refuse this for a file that is open for reading
 	}
 }
 

@@ -13,7 +13,6 @@ package folder
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -333,24 +332,4 @@ func (t *Tree) Count() (files int, bytes int64) {
 		}
 	}
 	return files, bytes
-}
-
-// Listing returns a hash that changes whenever an import would give another result. It is nil if a
-// file may have changed unnoticed while it was read.
-func (t *Tree) Listing() []byte {
-	sum := sha256.New()
-	for e := range t.all() {
-		switch {
-		case t.unsettled:
-			return nil
-		case e.leftOut != "":
-		case e.err != nil:
-			fmt.Fprintf(sum, "%q unreadable\n", e.path)
-		case e.isFile():
-			fmt.Fprintf(sum, "%q %v\n", e.path, t.opts.trusted(stampOf(e.info)))
-		default:
-			fmt.Fprintf(sum, "%q %q %d %d\n", e.path, e.target, ModeOf(e.info), e.info.ModTime().UnixNano())
-		}
-	}
-	return sum.Sum(nil)
 }

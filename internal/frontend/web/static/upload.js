@@ -151,7 +151,7 @@ function finish(upload) {
 	upload.row.classList.add('done')
 	dismiss.textContent = 'Dismiss'
 	if (!upload.note && !upload.into && !warning) dismiss.onclick()
-	if (upload.into) followVersion(upload.into, made)
+	if (upload.into && !made.waits_for) followVersion(upload.into, made)
 	uploadNext()
 	refresh() // the list of added items now contains it
 }
@@ -165,15 +165,17 @@ function followVersion(old, made) {
 
 // folderAddress returns where the REST API takes files for a folder. path is already escaped.
 function folderAddress(item, path) {
-	const [cid, owner] = item.split('~') // several items can have the same CID
-	return prefix + '/folders/' + cid + '?path=' + path + (owner ? '&owner=' + owner : '')
+	const [cid, ...owner] = item.split('~') // several items can have the same CID
+	return prefix + '/folders/' + cid + '?path=' + path + (owner.length ? '&owner=' + encodeURIComponent(owner.join('~')) : '')
 }
 
 // addedToFolder describes the response from folderAddress to an upload with the result of choose.
 function addedToFolder(made, { files, note }) {
 	const renamed = made.renamed ? ` Some names were taken, so look for ${made.renamed.slice(0, 5).join(', ')}${made.renamed.length > 5 ? ' and others' : ''}.` : ''
 	if (made.left_out) note = `Left out what was withdrawn: ${made.left_out.slice(0, 5).join(', ')}${made.left_out.length > 5 ? ' and others' : ''}. ${note}`
-	const result = made.cid === made.before ? (made.left_out ? '' : 'The folder already has these files.') : `Added ${files.length === 1 ? files[0].path : files.length + ' files'}.` + renamed
+	const what = files.length === 1 ? files[0].path : files.length + ' files'
+	const done = made.waits_for ? `Sent ${what} to the inbox of this folder, for ${made.waits_for} to accept.` : `Added ${what}.` + renamed
+	const result = made.cid === made.before ? (made.left_out ? '' : 'The folder already has these files.') : done
 	return `${result} ${note}`.trim()
 }
 

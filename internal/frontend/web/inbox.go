@@ -1,0 +1,98 @@
+package web
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+type inboxData struct {
+	Source string
+	Files  []follow.InboxFile
+	More   int // number of the files that are not shown
+}
+
+func inboxAddress(source string) string {
+	return followPath + "/inbox?source=" + url.QueryEscape(source)
+}
+
+// inbox lists the files that members have sent for a folder of this computer.
+func (s *Server) inbox(r *http.Request, v *view) (string, error) {
+	d := inboxData{Source: r.URL.Query().Get("source")}
+	all, err := restclient.Call(r.Context(), s.API, follow.ListInbox, follow.InboxQuery{Name: d.Source})
+	all = slices.DeleteFunc(all, func(f follow.InboxFile) bool { return f.State == follow.FileSaved || f.State == follow.FileDeclined })
+	d.Files = all[:min(len(all), maxFileRows)]
+	d.More = len(all) - len(d.Files)
+
+	v.Title = "Inbox"
+	v.Data = d
+	return "inbox", err
+}
+
+// acceptFiles saves or declines the ticked files of an inbox.
+func (s *Server) acceptFiles(r *http.Request) (*notice, error) {
+	request := follow.AcceptRequest{Name: r.URL.Query().Get("source"), Save: r.PostForm["file"], Risky: r.PostForm.Has("agreed")}
+	if len(request.Save) == 0 {
+		return nil, pinset.Invalid("tick at least one file")
+	}
+	if r.PostForm.Get("do") == "decline" {
+		request.Save, request.Decline = nil, request.Save
+	}
+
+	files, err := restclient.Call(r.Context(), s.API, follow.Accept, api.BodyOf(request))
+	if errors.Is(err, pinset.ErrRiskyFiles) {
+		return nil, ask(r, "Save them all", sentence(pinset.Message(err)))
+	}
+	if len(request.Save) == 0 {
+		return &notice{Text: "Declined " + plural(len(request.Decline), "file")}, err
+	}
+
+	text := "Saved " + plural(len(request.Save), "file") + " in your folder"
+	if slices.ContainsFunc(files, func(f follow.InboxFile) bool { return slices.Contains(request.Save, f.ID) && f.SavedAs != f.Path }) {
+		text += ". Where a name was taken, the new file has a number"
+	}
+	return &notice{Text: text}, err
+}
+
+// inboxNote is what the page of a followed folder says about its inbox.
+type inboxNote struct {
+	Owner   string // of the versions
+	Waiting string
+	Drops   []string // references of the items
+	Address string   // of the page that accepts them; "" on another computer
+}
+
+// inboxOf returns nil unless a pin is a version of a folder that a member follows.
+func (s *Server) inboxOf(r *http.Request, v *view, p pinset.Pin) *inboxNote {
+	name, _ := pinset.PurposeSource.NameOf(p.Owner)
+	if !p.IsFollowedFolder() {
+		return nil
+	}
+	all, _ := restclient.Get(r.Context(), s.API, follow.List) // after an error, the peer still takes the files
+	if i := slices.IndexFunc(all, func(source follow.Source) bool { return source.Name == name }); i >= 0 {
+		return v.inboxNote(all[i])
+	}
+	return nil
+}
+
+func (v *view) inboxNote(source follow.Source) *inboxNote {
+	note := &inboxNote{Owner: pinset.FollowOwner + source.Name}
+	if source.Inbox == nil {
+		return note
+	}
+
+	note.Waiting = source.Inbox.Text
+	for _, drop := range source.Inbox.Drops {
+		note.Drops = append(note.Drops, refText(drop.CID, drop.Owner))
+	}
+	if source.Peer == v.Self.ID && v.MayReadFolders {
+		note.Address = inboxAddress(source.Name)
+	}
+	return note
+}
