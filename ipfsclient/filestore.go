@@ -92,7 +92,7 @@ func (c *Client) findReference(ctx context.Context, blocks []cid.Cid) error {
 			return err
 		case m.FilePath != "": // which other members need not know
 			return pinset.Errorf(pinset.KindConflict, "%w", pinset.ErrReference).
-				WithHint("keep the file, and make Kubo forget it: remove its pin with %q, and type %q. Then try again", pinset.DoOtherProgram.With("ipfs", "pin", "rm", "CID"), pinset.DoOtherProgram.With("ipfs", "repo", "gc"))
+				WithHint("keep the file, and make Kubo forget it: remove the pin of that file or of its folder with %q, and type %q. Then try again", pinset.DoOtherProgram.With("ipfs", "pin", "rm", "CID"), pinset.DoOtherProgram.With("ipfs", "repo", "gc"))
 		}
 	}
 }

@@ -103,7 +103,7 @@ var reasons = [numReasons]reasonInfo{
 	ReasonDiskAway: {name: "disk_away", member: "has an IPFS node whose disk is missing or has failed",
 		cure: "connect or replace the disk"},
 	ReasonFilestore: {name: "filestore", member: "has a Kubo that only refers to a file with this data",
-		cure: "look at the error", action: DoQueue.With()},
+		cure: "remove Kubo's own pin of that file or its folder, run ipfs repo gc, and try again"},
 	ReasonSyncing: {name: "syncing", member: "has the data, and waits a minute until Kubo has written it to its disk"},
 
 	ReasonAwaitsCopies: {name: "awaits_copies", member: "keeps a temporary copy, until enough others have confirmed theirs"},

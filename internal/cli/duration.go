@@ -30,9 +30,9 @@ func expiryFlag(value time.Duration, otherwise, usage string) *cli.GenericFlag {
 
 type expiryValue struct{ durationValue }
 
-var bareMinutes = regexp.MustCompile(`^\s*([\d.]+) *m\s*$`)
+var bareMinutes = regexp.MustCompile(`^[^h]*?([\d.]+) *m *(?:[\d.]+ *[dw][a-z]* *)*$`)
 
-// Set refuses a lone m, because people mean months by it, and an early end deletes things.
+// Set refuses an m without hours or seconds, because people mean months by it, and an early end deletes things.
 func (v *expiryValue) Set(text string) error {
 	if m := bareMinutes.FindStringSubmatch(text); m != nil {
 		return pinset.Invalid("that is ambiguous; write %[1]smin or %[1]smonths", m[1])

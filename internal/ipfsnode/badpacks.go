@@ -42,7 +42,7 @@ func causeOf(p packs.Problem) string {
 		return failed.Err.Error()
 	}
 	if errors.Is(p.Err, packs.ErrDamaged) {
-		return "the disk cannot read a part of it"
+		return "a part of it cannot be read"
 	}
 	return p.Err.Error()
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -42,11 +43,21 @@ var folderKey = []byte("folder")
 type folderRecord struct {
 	Peer     string // see Config.Peer
 	Start    string
-	Previous string // the start before Start, which stays in the owner file if the node crashes while it starts
-	Closed   bool   // whether the node was closed with an up-to-date list, of ListSize bytes
+	Previous string   // the start before Start, which stays in the owner file if the node crashes while it starts
+	Earlier  []string // the starts before these, the latest first
+	Closed   bool     // whether the node was closed with an up-to-date list, of ListSize bytes
 	ListSize int64
 	Compact  int64  // see folder.compact
 	Shards   string // result of store.Fingerprint when the node was closed
+}
+
+// starts returns the value of Earlier for the next record.
+func (r folderRecord) starts() []string {
+	const most = 100
+	if r.Start == "" {
+		return nil
+	}
+	return append([]string{r.Start}, r.Earlier[:min(len(r.Earlier), most-1)]...)
 }
 
 // lockFolder keeps other nodes out of the block folder, which must exist.
@@ -72,7 +83,8 @@ func (n *Node) ownFolder() error {
 
 	owner, _ := blockdir.ReadOwnerFile(n.cfg.Blocks) // a missing or damaged owner file fits no database
 	isOurs := owner.Start != "" && (owner.Start == last.Start || owner.Start == last.Previous)
-	if err := n.compareList(isOurs); err != nil { // also after a clean stop, because damage can make pins vanish without an error
+	isOlder := n.store.Packs().IsBehind() || !isOurs && slices.Contains(last.Earlier, owner.Start)
+	if err := n.compareList(isOurs, isOlder); err != nil { // also after a clean stop, because damage can make pins vanish without an error
 		return err
 	}
 	if !isOurs || !last.Closed || last.ListSize != blockdir.ListSize(n.cfg.Blocks) {
@@ -83,7 +95,7 @@ func (n *Node) ownFolder() error {
 	}
 
 	start := rand.Text()
-	if err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: start, Previous: owner.Start}); err != nil {
+	if err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: start, Previous: owner.Start, Earlier: last.starts()}); err != nil {
 		return err
 	}
 	if err := blockdir.WriteOwnerFile(n.cfg.Blocks, blockdir.Owner{Member: n.cfg.Member, Peer: n.cfg.Peer, Dir: n.cfg.Dir, Start: start}); err != nil {
@@ -131,8 +143,9 @@ func (p *pins) markStale() error {
 }
 
 // compareList records the pins that only the block folder lists as found. Unless the folder is
-// what the database expects, it also orders a search for blocks that no pin lists.
-func (n *Node) compareList(isOurs bool) error {
+// what the database expects, it also orders a search for blocks that no pin lists. A folder that isOlder than
+// the database does not make that Stale.
+func (n *Node) compareList(isOurs, isOlder bool) error {
 	if !n.store.HasBlocks() {
 		return nil
 	}
@@ -153,7 +166,10 @@ func (n *Node) compareList(isOurs bool) error {
 	}
 
 	n.cfg.Log.Info("the blocks do not fit the list of pins in the data directory; pinfold keeps all of them", "blocks", n.cfg.Blocks)
-	if err := errors.Join(n.pins.orderSearch(), n.pins.markStale()); err != nil {
+	if err = n.pins.orderSearch(); err == nil && !isOlder {
+		err = n.pins.markStale()
+	}
+	if err != nil {
 		return err
 	}
 	return errors.Join(n.pins.addUnlisted(unknown), n.checkPinsLater())
@@ -178,7 +194,7 @@ func (n *Node) closeFolder() error {
 	if f.start == "" || f.outdated.Load() {
 		return nil
 	}
-	err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: f.start, Closed: true, ListSize: blockdir.ListSize(n.cfg.Blocks), Compact: f.compact, Shards: n.store.Fingerprint()})
+	err := n.pins.saveFolderRecord(folderRecord{Peer: n.cfg.Peer, Start: f.start, Earlier: n.pins.folderRecord().Earlier, Closed: true, ListSize: blockdir.ListSize(n.cfg.Blocks), Compact: f.compact, Shards: n.store.Fingerprint()})
 	if store.IsDiskError(err) {
 		return nil // the next start replaces the list
 	}

@@ -37,7 +37,7 @@ var (
 	kindUnreadablePacks = health.Declare(health.Kind{
 		Code: "unreadable-packs", Severity: health.Warning,
 		Title: "pinfold cannot read {files} with data; all other files count",
-		Cure:  pinset.Advise("give the files to the user who runs pinfold, or check the disk, and then restart pinfold. It fetches what other members have. To give up a file that it could not read at all: %s", pinset.DoUnlistedDelete),
+		Cure:  pinset.Advise("give the files to the user who runs pinfold, or check the disk, and then restart pinfold. It fetches what other members have. If %q lists such a file, you can give it up: %s", pinset.DoUnlisted, pinset.DoUnlistedDelete.With("FILE.car")),
 	})
 
 	kindSpaceNotFreed = health.Declare(health.Kind{

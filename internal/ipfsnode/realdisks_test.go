@@ -183,3 +183,44 @@ func TestNothingCountsAsErasedWhileNoSpaceReturns(t *testing.T) {
 	free.Add(1 << 20)
 	alarm.Ended(n.Health())
 }
+
+// Stale would make the trash unlisted.
+func TestOlderFolderIsNoSignOfAnOlderDatabase(t *testing.T) {
+	t.Parallel()
+	dir, blocks := t.TempDir(), filepath.Join(t.TempDir(), "blocks")
+	n := nodeOn(t, dir, blocks)
+	erased := add(t, n, file(noise(1, 600_000)), pinset.AddOptions{}, "erased")
+	check(t, n.Close())
+	backup := copyOf(t, blocks)
+
+	for day := range uint64(3) {
+		n = nodeOn(t, dir, blocks)
+		add(t, n, file(noise(2+day, 1000)), pinset.AddOptions{}, "later")
+		check(t, n.Unpin(t.Context(), erased, pinset.Recursive))
+		collect(t, n)
+		check(t, n.Close())
+	}
+	check(t, errors.Join(os.RemoveAll(blocks), os.CopyFS(blocks, os.DirFS(backup))))
+
+	n = nodeOn(t, dir, blocks)
+	defer func() { check(t, n.Close()) }()
+	check(t, n.CheckPins(t.Context()))
+	if n.Stale() || len(found(t, n)) != 1 {
+		t.Errorf("stale: %t; unlisted: %v, want what has returned", n.Stale(), found(t, n))
+	}
+}
+
+func TestForeignFileWithoutABlockStays(t *testing.T) {
+	t.Parallel()
+	dir, blocks := t.TempDir(), filepath.Join(t.TempDir(), "blocks")
+	path := filepath.Join(blocks, "packs", "compressed.car")
+	check(t, errors.Join(nodeOn(t, dir, blocks).Close(), os.WriteFile(path, noise(1, 100_000), 0o600)))
+
+	n := nodeOn(t, dir, blocks)
+	defer func() { check(t, n.Close()) }()
+	check(t, n.CheckPins(t.Context()))
+	collect(t, n)
+	if _, err := os.Stat(path); err != nil || len(found(t, n)) != 1 {
+		t.Errorf("the file: %v; unlisted: %v", err, found(t, n))
+	}
+}

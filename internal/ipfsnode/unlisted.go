@@ -99,7 +99,7 @@ func (n *Node) Unlisted(ctx context.Context) iter.Seq2[pinset.NodePin, error] {
 			}
 		}
 		for c, path := range n.unlistedPacks() {
-			if !yield(pinset.NodePin{CID: c, Name: "unreadable file " + filepath.Base(path), Incomplete: true}, nil) {
+			if !yield(pinset.NodePin{CID: c, Name: filepath.Base(path), Incomplete: true}, nil) {
 				return
 			}
 		}

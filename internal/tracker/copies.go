@@ -39,7 +39,7 @@ func (t *Tracker) WatchCopies(changed func(cid.Cid)) { t.account.WatchCopies(cha
 
 // LacksRoom reports whether a copy or an upload waits for disk space.
 func (t *Tracker) LacksRoom() bool {
-	return t.account.Totals().Items[pinset.StatusRefused] > 0 || t.account.Demand.Bytes() > 0
+	return t.account.Totals().WantRoom > 0 || t.account.Demand.Bytes() > 0
 }
 
 // CountsGarbage reports whether all unpinned data on the node counts as used space.

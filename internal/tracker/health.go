@@ -124,7 +124,7 @@ func (t *Tracker) Health() (out []health.Finding) {
 		"cut":  cut,
 		"time": pinset.FormatDuration(t.cfg.Keep),
 	}))
-	add(s.Garbage > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0), kindGarbage.Found(health.Args{"size": pinset.FormatSize(s.Garbage)}))
+	add(s.Garbage > 0 && t.cfg.CollectGarbage == nil && (s.Used > s.Lent || refused > 0 && t.account.Totals().WantRoom > 0), kindGarbage.Found(health.Args{"size": pinset.FormatSize(s.Garbage)}))
 	f := kindTrafficUsedUp.Found(nil).Because(use.String())
 	if !use.Until.IsZero() {
 		f.Title += " until " + use.Until.Local().Format("2006-01-02 15:04")

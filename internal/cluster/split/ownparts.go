@@ -51,7 +51,7 @@ func (h *handover) arrivesSoon(ctx context.Context, k cid.Cid) bool {
 		if err != nil || len(s.Pins) == 0 || slices.ContainsFunc(s.Holdings, declines) {
 			break
 		}
-		if h.hasArrived(s) {
+		if h.hasArrived(s.Arrived()) {
 			return true
 		}
 	}

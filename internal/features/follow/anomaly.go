@@ -120,7 +120,7 @@ func (st *settlement) compareVersions(ctx context.Context) error {
 
 		versions[i] = versions[i].WithNotes(func(n *pinset.Notes) { n.Compared = true })
 		for locked, v := range versions[:i+1] {
-			if IsLockedByAnomaly(v) && st.copiesOf(ctx, locked).exist && st.hasReturned(ctx, v, versions[next].CID) {
+			if IsLockedByAnomaly(v) && st.copiesOf(ctx, locked).exist && st.hasReturned(ctx, locked, versions[next].CID) {
 				versions[locked] = withRetentionLock(v, HasShrunk) // until the returned files have reached their holders
 			}
 		}

@@ -8,7 +8,9 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // highWaterAfter returns the high-water marks after one scan on each day. The version of day n is ipfsclienttest.CID(n).
@@ -108,5 +110,37 @@ func TestHighWaterMarkCannotBeLoweredByAnOverflow(t *testing.T) {
 	sum.Add(most)
 	if sum != most {
 		t.Errorf("sum = %+v, want %+v", sum, most)
+	}
+}
+
+func TestStoredMarksAreCountedAgainWithoutHiddenFiles(t *testing.T) {
+	for name, c := range map[string]struct {
+		later contents
+		want  string
+	}{
+		"hidden files have gone":  {contents{0: 100, 1: 100, 2: 100}, "note source-shrunk"},
+		"visible files have gone": {contents{0: 100, hiddenFrom: 9000}, "warning source-shrunk"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFollowed(t, KindFolder, 100)
+			full := f.scan(contents{0: 100, 1: 100, 2: 100, hiddenFrom: 9000}, false)
+			f.deliver(full)
+			later := f.scan(c.later, false)
+
+			// A release that counts hidden files has compared the two versions, and stored these marks.
+			old := f.pins()[0].WithNotes(func(n *pinset.Notes) { n.Compared = true })
+			memberstest.Must(t, 0, f.s.commit(t.Context(), f.pins(), []pinset.Pin{old}))
+			stored := memory{Next: 2}
+			stored.HighWaterMarks.observe(Scan{Root: full[0], Extent: Extent{4, 9300}}, Extent{4, 9300}, f.now)
+			stored.HighWaterMarks.observe(Scan{Root: later[0], Extent: Extent{3, 300}}, Extent{}, f.now)
+			memberstest.Must(t, 0, f.s.local.saveMemory("x", stored))
+			f.restart()
+
+			f.live(c.later, 20)
+			f.expectSays("after the upgrade", c.want)
+			if marks := f.s.local.loadMemory("x").HighWaterMarks; marks.Bytes.Size > 300 || !f.keeps(full) {
+				t.Errorf("the mark is %d bytes; the full version stays: %t", marks.Bytes.Size, f.keeps(full))
+			}
+		})
 	}
 }

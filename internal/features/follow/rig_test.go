@@ -143,8 +143,10 @@ func (f *followed) scan(has contents, force bool) (needed []cid.Cid) {
 	dir := f.folderOf(has)
 	found := content{root: dir.Cid()}
 	if f.def.kind() == KindFolder {
-		for _, size := range has {
-			found.extent.Add(Extent{1, size})
+		for i, size := range has {
+			if i < hiddenFrom {
+				found.extent.Add(Extent{1, size})
+			}
 		}
 	}
 
@@ -159,10 +161,17 @@ func (f *followed) scan(has contents, force bool) (needed []cid.Cid) {
 	return memberstest.Must(f.t, []cid.Cid{dir.Cid()}, err)
 }
 
+// hiddenFrom is the first number in contents that stands for a hidden file.
+const hiddenFrom = 1 << 30
+
 func (f *followed) folderOf(has contents) ipld.Node {
 	dir := unixfs.EmptyDirNode()
 	for i, size := range has {
-		memberstest.Must(f.t, 0, dir.AddRawLink(fmt.Sprint(i), &ipld.Link{Cid: memberstest.CID(i), Size: size}))
+		name := fmt.Sprint(i)
+		if i >= hiddenFrom {
+			name = "." + name
+		}
+		memberstest.Must(f.t, 0, dir.AddRawLink(name, &ipld.Link{Cid: memberstest.CID(i), Size: size}))
 	}
 	memberstest.Must(f.t, 0, f.dag.Add(f.t.Context(), dir))
 	f.sizes[dir.Cid()] = memberstest.Value(dir.Size())

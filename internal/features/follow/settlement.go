@@ -177,7 +177,7 @@ func (st *settlement) noteVersions(ctx context.Context) (arrived time.Time, err 
 		return time.Time{}, nil
 	}
 	for i, v := range st.versions[:last] {
-		if isLockedByShrinking(v) && st.copiesOf(ctx, i).exist && st.hasReturned(ctx, v, st.versions[last].CID) {
+		if isLockedByShrinking(v) && st.copiesOf(ctx, i).exist && st.hasReturned(ctx, i, st.versions[last].CID) {
 			st.versions[i] = withRetentionLock(v, "")
 			m.HighWaterMarks.ToLock = slices.DeleteFunc(m.HighWaterMarks.ToLock, func(root cid.Cid) bool { return isRoot(v, root) })
 		}

@@ -66,17 +66,25 @@ func (st *settlement) hasLostHidden(ctx context.Context, old, later cid.Cid) (bo
 	return l.text != "" || hidden.Gone > max(whole.Size()/5, dagwalk.LargeFile), err
 }
 
-// hasReturned reports whether a later version has each file of a locked one, unchanged and at the same path. It may
-// lack a few hidden ones. After an error it returns false, so that the old version stays.
-func (st *settlement) hasReturned(ctx context.Context, locked pinset.Pin, next cid.Cid) bool {
-	pair := versionPair{old: locked.CID, next: next, countsMoved: true}
-	if !isRoot(locked, st.def.Fetched) { // the user was told that it stays for each file that differs
-		pair.part = st.judged()
+// hasReturned reports whether a later version has each file of a locked one, unchanged and at the same path. If visible
+// files had gone, it may lack a few hidden ones. After an error it returns false, so that the old version stays.
+func (st *settlement) hasReturned(ctx context.Context, locked int, next cid.Cid) bool {
+	v := st.versions[locked]
+	lacks := func(later cid.Cid, part dagwalk.Part) (uint64, error) {
+		l, err := st.lossBetween(ctx, versionPair{old: v.CID, next: later, countsMoved: true, part: part})
+		return l.Files, err
 	}
-	if l, err := st.lossBetween(ctx, pair); err != nil || l.Files > 0 {
+
+	part := dagwalk.AllFiles
+	if !v.IsLockedForHidden() && !isRoot(v, st.def.Fetched) { // the user was told that the latter stays for each file that differs
+		if n, _ := lacks(st.versions[locked+1].CID, st.judged()); n > 0 {
+			part = st.judged()
+		}
+	}
+	if n, err := lacks(next, part); err != nil || n > 0 {
 		return false
 	}
-	lacksHidden, err := st.hasLostHidden(ctx, locked.CID, next)
+	lacksHidden, err := st.hasLostHidden(ctx, v.CID, next)
 	return err == nil && !lacksHidden
 }
 

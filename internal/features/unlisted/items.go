@@ -214,7 +214,7 @@ func (fd *Finder) measure(ctx context.Context, it *Item) error {
 		size, err := fd.cfg.Node.DAGSize(ctx, r.cid, r.mode)
 		if err != nil {
 			it.Size = 0
-			it.Fragment = it.Fragment || it.Name == "" && it.Parts == 0
+			it.Fragment = it.Fragment || it.Parts == 0 && (it.Name == "" || r.cid.Type() == cid.Raw) // a missing raw block has nothing to pin
 			return ctx.Err()
 		}
 		it.Size += size.Bytes

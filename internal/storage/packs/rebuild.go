@@ -19,12 +19,17 @@ import (
 // quickRebuild is how many bytes Open reads besides the ends of its own packs.
 const quickRebuild = 64 << 20
 
+var errNoPack = errors.New("it has no intact block")
+
 // IsRebuilding reports whether the packs can have blocks that the index lacks.
 func (s *Store) IsRebuilding() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.usage.Unread > 0 || s.index.isDamaged.Load()
 }
+
+// IsBehind reports whether Open has found an earlier state of the listed packs: bytes were missing, and none were new.
+func (s *Store) IsBehind() bool { return s.isBehind }
 
 // recover loads the index, and compares it with the packs.
 func (s *Store) recover() (err error) {
@@ -79,6 +84,11 @@ func (s *Store) survey() (own map[uint64]bool, isChanged bool, err error) {
 		if isOpenName(old) || files[name] <= length {
 			listed[name] = min(length, files[name])
 		}
+	}
+
+	s.isBehind = isChanged
+	for name, size := range files {
+		s.isBehind = s.isBehind && size <= listed[name]
 	}
 
 	known, isLost := s.followIndex(files)
@@ -244,7 +254,9 @@ func (s *Store) scan(ctx context.Context, from pack) error {
 	}
 
 	sc := scanner{file: file, size: from.Size}
+	end := from.Indexed
 	for hash, found := range sc.sections(from.Indexed) {
+		end = found.end()
 		err := s.update(string(hash), func(old entry) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -259,7 +271,11 @@ func (s *Store) scan(ctx context.Context, from pack) error {
 		}
 	}
 
-	if sc.hasHoles {
+	// An interrupted copy ends inside one section. Anything else that somebody has put here may still be of use.
+	switch unknown := from.Size - end; {
+	case !sc.hasHoles && from.IsForeign && end == 0 && unknown > sectorSize:
+		err = errNoPack
+	case sc.hasHoles, from.IsForeign && unknown > maxBlock+maxHead:
 		err = ErrDamaged
 	}
 	return s.endScan(from.number, err)

@@ -102,6 +102,8 @@ type change struct {
 
 // Store is safe for concurrent use. Its locks are taken in the order of their fields.
 type Store struct {
+	isBehind bool // set by Open
+
 	cfg   Config
 	fs    vfs.FS
 	index index

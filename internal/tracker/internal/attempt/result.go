@@ -108,7 +108,7 @@ func (f failure) record(now time.Time, k cid.Cid, e ledger.Entry) ledger.Entry {
 		return scheduler.WaitForTraffic(now, k, e, f.traffic)
 	case Refused:
 		if errors.Is(f.err, pinset.ErrReference) {
-			return scheduler.Refuse(now, k, e, pinset.ReasonFilestore, scheduler.Details(f.err))
+			return scheduler.Refuse(now, k, e, pinset.ReasonFilestore, "from ipfs add --nocopy")
 		}
 		return scheduler.Refuse(now, k, e, pinset.ReasonLowerCluster, scheduler.Details(f.err))
 	case OverQuota, DiskLow:

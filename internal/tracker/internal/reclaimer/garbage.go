@@ -9,7 +9,6 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
 	"github.com/pinfold/pinfold/internal/wait"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // After unpinning, Kubo keeps the data until the next garbage collection. This garbage
@@ -30,7 +29,7 @@ func (r *Reclaimer) CollectGarbage(ctx context.Context) error {
 	left := r.account.Left()
 	used, _ := r.account.Used()
 	_, _, diskIsLow := r.account.BelowReserve()
-	refuses := r.account.Totals().Items[pinset.StatusRefused] > 0
+	refuses := r.account.Totals().WantRoom > 0
 	isShort := diskIsLow || refuses || used > lent || r.account.Demand.Bytes() > left
 	needed := garbage > min(lent/10, left) || garbage > 0 && isShort
 	if r.cfg.CollectGarbage == nil || !needed {
