@@ -88,7 +88,7 @@ func TestPinCommandsChooseTheirGoal(t *testing.T) {
 	}{
 		{add, pinner.Goal{Quorum: pinner.Sloppy}, 0},
 		{add + "&pinfold-wait=accepted", pinner.Goal{Quorum: pinner.None}, 0},
-		{add + "&pinfold-wait=one", pinner.Goal{Quorum: pinner.Count, Copies: 1}, 0},
+		{add + "&pinfold-wait=one", pinner.Goal{Quorum: pinner.Count, Copies: 1, MayBeUnsynced: true}, 0},
 		{add + "&pinfold-wait=min", pinner.Goal{Quorum: pinner.Safe}, 0},
 		{add + "&pinfold-wait=all", pinner.Goal{Quorum: pinner.All}, 0},
 		{update, pinner.Goal{Quorum: pinner.Sloppy}, 1},

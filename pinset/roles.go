@@ -57,7 +57,7 @@ func (p Pin) WithRolesOf(old Pin) Pin {
 // Drop describes an item whose files wait in the inbox of a followed folder.
 type Drop struct {
 	For   ItemID // the followed item
-	Files uint64 // as its maker says
+	Files uint64 // that still wait, as its maker or the follower says
 }
 
 // Drop returns zero unless the pin is a drop.

@@ -51,8 +51,8 @@ func followAccept(c *cli.Context, running *restclient.Client) error {
 		return show(c, files, printInbox)
 	}
 	if asker(c) != nil && !c.Bool("yes") {
-		printInbox(c, files)
-		if !asker(c)(acceptQuestion(r)) {
+		printInbox(c, planned(files, r))
+		if !asker(c)("Do that? What you decline goes to the trash.") {
 			return pinset.Errorf(pinset.KindRefused, "nothing has changed").WithHint("to choose files, name them: %s", pinset.DoFollowAccept.With(shell.Quote(name), "PATH"))
 		}
 	}
@@ -75,7 +75,28 @@ func followAccept(c *cli.Context, running *restclient.Client) error {
 	if err != nil {
 		return err
 	}
-	return show(c, after, printInbox)
+	wasDone := func(f follow.InboxFile) bool {
+		return f.State != follow.FileWaiting && f.State != follow.FileLeftOut && slices.ContainsFunc(files, func(old follow.InboxFile) bool { return old.ID == f.ID && old.State == f.State })
+	}
+	return show(c, slices.DeleteFunc(after, wasDone), printInbox)
+}
+
+// planned returns the files that a request names, with what it does to them in place of their state.
+func planned(files []follow.InboxFile, r follow.AcceptRequest) (named []follow.InboxFile) {
+	for _, f := range files {
+		switch {
+		case slices.Contains(r.Decline, f.ID):
+			f.State = "decline"
+		case !slices.Contains(r.Save, f.ID):
+			continue
+		case f.IsRisky && !r.Risky:
+			f.State = "ask"
+		default:
+			f.State = "save"
+		}
+		named = append(named, f)
+	}
+	return named
 }
 
 // chooseFromInbox returns the request that the arguments stand for.
@@ -89,7 +110,7 @@ func chooseFromInbox(c *cli.Context, name string, files []follow.InboxFile) (fol
 	}
 	for _, path := range paths {
 		if !slices.ContainsFunc(files, func(f follow.InboxFile) bool { return contains(path, f) }) {
-			return r, pinset.NotFound("the inbox has no %q", path).WithHint("list its files: %s", pinset.DoFollowAccept.With(shell.Quote(name), "--dry-run"))
+			return r, pinset.NotFound("the inbox has no %q", path).WithHint("list its files: %s", pinset.DoFollowAccept.With("--dry-run", shell.Quote(name)))
 		}
 	}
 
@@ -103,16 +124,6 @@ func chooseFromInbox(c *cli.Context, name string, files []follow.InboxFile) (fol
 		}
 	}
 	return r, nil
-}
-
-func acceptQuestion(r follow.AcceptRequest) string {
-	switch {
-	case len(r.Decline) == 0:
-		return fmt.Sprintf("Save %s in your folder?", count(len(r.Save), "file"))
-	case len(r.Save) == 0:
-		return fmt.Sprintf("Let %s go to the trash?", count(len(r.Decline), "file"))
-	}
-	return fmt.Sprintf("Save %s in your folder, and let %d go to the trash?", count(len(r.Save), "file"), len(r.Decline))
 }
 
 func printInbox(c *cli.Context, files []follow.InboxFile) {

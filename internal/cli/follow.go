@@ -206,7 +206,7 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 		s, err = send()
 	}
 	if err == nil && s.OmitsFiles && asker(c) != nil {
-		r.Files = new(asker(c)("This Kubo also has data under Files (ipfs files), without a pin. Follow that, too?"))
+		r.Files = new(asker(c)("This Kubo also has data under Files (ipfs files), which is not pinned. Follow that, too?"))
 		s, err = send()
 	}
 	if err != nil {
@@ -263,6 +263,9 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 		printProblem(c.App.ErrWriter, "note", s.Kept.Detail)
 	}
 
+	if r.Repin != nil && *r.Repin {
+		printProblem(c.App.ErrWriter, "note", "what an earlier Kubo had under Files does not come back with its pins; see "+pinset.Document("guide/follow-a-node.md"))
+	}
 	if s.OmitsFiles {
 		printProblem(c.App.ErrWriter, "warning", "only the pins are kept, and not the ipfs files of this Kubo; to follow them too, add --files")
 	}

@@ -39,7 +39,7 @@ func TestRestoredDiskConfirmsOnlyWhatItHas(t *testing.T) {
 
 	check(t, nodeOn(t, dir, blocks).Close()) // a start that ends before the check
 	n = nodeOn(t, dir, blocks)
-	defer n.Close()
+	defer func() { _ = n.Close() }()
 	if _, err := n.PinOf(t.Context(), tuesday); err == nil || n.CheckDisk() == nil || n.Stale() {
 		t.Fatalf("before the check: the pin gives %v, and the disk %v; stale: %t", err, n.CheckDisk(), n.Stale())
 	}
@@ -69,7 +69,7 @@ func TestRebuildBringsNoDeletedDataBack(t *testing.T) {
 	check(t, errors.Join(n.Close(), os.CopyFS(blocks+"/packs", os.DirFS(backup+"/packs"))))
 
 	n = nodeOn(t, dir, blocks)
-	defer n.Close()
+	defer func() { _ = n.Close() }()
 	if deleted := collect(t, n); deleted != 0 || len(found(t, n)) != 1 {
 		t.Errorf("a removed pack has returned: %d blocks were collected, and %v are unlisted", deleted, found(t, n))
 	}
@@ -111,7 +111,7 @@ func TestUnreadablePackIsNamedAndGoesOnlyOnRequest(t *testing.T) {
 
 	n, err = New(cfg)
 	check(t, err)
-	defer n.Close()
+	defer func() { _ = n.Close() }()
 	check(t, n.CheckPins(t.Context()))
 	alarm := healthtest.Raised(t, "unreadable-packs", n.Health())
 	collect(t, n)
@@ -142,7 +142,7 @@ func TestBadSectorIsGivenUpWhenNothingLacksABlock(t *testing.T) {
 
 	n, err = New(cfg)
 	check(t, err)
-	defer n.Close()
+	defer func() { _ = n.Close() }()
 	check(t, n.CheckPins(t.Context()))
 	if n.eraseDead(t.Context()) == nil || !disk.Exists(pack) {
 		t.Fatal("the pack was given up, although a pin lacks a block")

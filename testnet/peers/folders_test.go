@@ -330,7 +330,7 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 			}
 		}
 
-		_, err = a.AddToFolder(ctx, api.FolderAdd{CID: root, Owner: second.Pin.Owner}, daemontest.NamedFiles("3.jpg"))
+		_, err = a.AddToFolder(ctx, api.FolderAdd{CID: root, Owner: second.Owner}, daemontest.NamedFiles("3.jpg"))
 		daemontest.NoError(t, err)
 		expect(root, "", "Photos", 1)
 		made, err := restclient.Call(ctx, a, folders.RemoveFromFolder, folders.RemoveQuery{CID: root, Path: "1.jpg"})

@@ -3,6 +3,7 @@
 package peers_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/health/healthtest"
 )
 
 // society is three members, each with a folder for their files.
@@ -63,9 +66,11 @@ func TestAddedFolderKeepsWhatOthersAdd(t *testing.T) {
 		alice, bob := s.alice, s.bob
 		alice.save("trip/a.jpg", "alice a")
 		alice.save("trip/b.jpg", "alice b")
+		alice.save("trip/empty", "")
 		alice.types("add -r DIR/trip", "")
 		bob.save("his.jpg", "bob 1")
-		bob.types("add DIR/his.jpg --to trip/day/two", "added to")
+		bob.save("blank", "")
+		bob.types("add DIR/his.jpg DIR/blank --to trip/day/two", "added to")
 
 		alice.types("add -r DIR/trip", "")
 		alice.expectCount("pin versions trip", "made by", 2)
@@ -73,6 +78,7 @@ func TestAddedFolderKeepsWhatOthersAdd(t *testing.T) {
 			alice.save(fmt.Sprint("trip/new", i), fmt.Sprint("alice new ", i))
 			alice.types("add -r DIR/trip", "")
 			bob.types("cat trip/day/two/his.jpg", "bob 1")
+			bob.types("cat trip/day/two/blank", "")
 		}
 
 		bob.save("his.jpg", "bob 2")
@@ -194,7 +200,9 @@ func TestInboxOfAFollowedFolder(t *testing.T) {
 		alice.expectFile("scans/1920/.profile", "")
 		bob.types("cat scans/1920/b.jpg", "bob b")
 		alice.types("health", `has not found "1920/c.tmp"`)
+		alice.types("health", `pinfold follow accept --decline scans`)
 		bob.expectCount("pin ls", "(from", 1)
+		s.carol.types("follow ls", "1 file from p2 waits for p1")
 
 		alice.remove("scans/1920/b.jpg")
 		alice.types("follow accept scans --hidden", "")
@@ -217,7 +225,7 @@ func TestInboxAcceptsByItselfAndObeysWithdrawals(t *testing.T) {
 		bob.save("box/copy.jpg", "private content")
 		bob.save("box/b.jpg", "bob b")
 		bob.save("box/.profile", "bob hidden")
-		daemontest.NoError(t, os.Symlink("/etc", filepath.Join(bob.dir, "box/etc")))
+		daemontest.NoError(bob.T, os.Symlink("/etc", filepath.Join(bob.dir, "box/etc")))
 		bob.types("add -r --hidden DIR/box --to scans", "sent to the inbox")
 
 		alice.types("withdraw --yes scans/private.jpg", "")
@@ -231,6 +239,16 @@ func TestInboxAcceptsByItselfAndObeysWithdrawals(t *testing.T) {
 		if entries, _ := os.ReadDir(filepath.Join(alice.dir, "scans/later/box")); len(entries) != 1 {
 			t.Errorf("her folder has got %v, want no hidden, linked or withdrawn file", entries)
 		}
+
+		folder := filepath.Join(alice.dir, "scans")
+		daemontest.NoError(alice.T, errors.Join(os.Rename(folder, folder+" unmounted"), os.Mkdir(folder, 0o700)))
+		bob.types("add DIR/box/b.jpg --to scans/away", "")
+		warnings := func() []health.Finding { return alice.peer.Warnings(alice.T) }
+		stuck := healthtest.Await(alice.T, "inbox", warnings)
+		daemontest.NoError(alice.T, errors.Join(os.Remove(folder), os.Rename(folder+" unmounted", folder)))
+		time.Sleep(10 * time.Minute)
+		stuck.AwaitEnd(warnings)
+		alice.expectFile("scans/away/b.jpg", "bob b")
 
 		alice.types("follow rm scans --unpin --force", "they stay as items of their own")
 		bob.expectCount("pin ls", "(from", 2)

@@ -108,7 +108,7 @@ func foreignPaths(ctx context.Context, files []dagwalk.File, own dagwalk.Tree) (
 	}
 	missing, err := dagwalk.FindMissing(ctx, trees, []dagwalk.Tree{own})
 	for i, l := range missing {
-		if l.Files > 0 {
+		if l.Files > 0 || files[i].Size == 0 { // an empty file has no content that could be hers
 			paths = append(paths, files[i].Name)
 		}
 	}

@@ -87,7 +87,7 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	}
 	switch source, isFollowed := pinset.PurposeSource.NameOf(p.Owner); {
 	case isFollowed:
-		return refuse(pinset.Advise("make this change at the source"), "this folder is a version of the source %q, and only the source changes it", source)
+		return refuse(pinset.Advise("make this change at the source. If that is stopped, follow it again"), "this folder is a version of the source %q, and only the source changes it", source)
 	case p.Type().Purpose == pinset.PurposeList:
 		list, _ := pinset.PurposeList.NameOf(p.Owner)
 		return refuse(pinset.Advise("pin its CID under a name, and change that item"), "this folder is in the list %q, whose addresses always lead to the same files", list)

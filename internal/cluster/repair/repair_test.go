@@ -138,7 +138,8 @@ func TestIntactRootBlockSaysNothingAboutItsDAG(t *testing.T) {
 	r.more = []cid.Cid{block}
 	r.fake.Lose(r.leaf)
 	n := r.open()
-	for range n.Verify(t.Context()) {
+	for _, err := range n.Verify(t.Context()) {
+		t.Log(err)
 	}
 	if !n.LastRead(t.Context(), r.root).IsZero() {
 		t.Error("the DAG counts as read")
@@ -205,7 +206,8 @@ func TestDamagedCopyIsNoBase(t *testing.T) {
 
 	wantBase(r.root)
 	r.fake.Lose(r.leaf)
-	for range n.Verify(t.Context()) {
+	for _, err := range n.Verify(t.Context()) {
+		t.Log(err)
 	}
 	wantBase(cid.Undef)
 }
@@ -269,7 +271,10 @@ func TestRepairDeletesNothingThatMembersCannotReplace(t *testing.T) {
 	r := newRig(t)
 	r.fake.SetOwner(true)
 	var film cid.Cid
-	for e := range r.fake.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte("her film"))}), pinset.AddOptions{CIDVersion: 1}, "film") {
+	for e, err := range r.fake.Add(t.Context(), files.NewMapDirectory(map[string]files.Node{"f": files.NewBytesFile([]byte("her film"))}), pinset.AddOptions{CIDVersion: 1}, "film") {
+		if err != nil {
+			t.Fatal(err)
+		}
 		film = e.CID
 	}
 	leaf, _ := r.fake.LocalBlock(t.Context(), r.leaf)
@@ -295,7 +300,8 @@ func TestRepairDeletesNothingThatMembersCannotReplace(t *testing.T) {
 		}
 	}
 	n := r.open()
-	for range n.Verify(t.Context()) {
+	for _, err := range n.Verify(t.Context()) {
+		t.Log(err)
 	}
 
 	err := n.Pin(t.Context(), r.root, pinset.PinOptions{Name: "ours"})

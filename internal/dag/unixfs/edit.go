@@ -229,7 +229,7 @@ func (e *Editor) changeBelow(ctx context.Context, nd ipld.Node, names []string, 
 	if len(names) == 0 {
 		err = f(dir)
 	} else if nd, err = find(ctx, dir, names[0]); err == nil && nd == nil {
-		err = pinset.Errorf(pinset.KindConflict, "the newest version has no folder %q", names[0]).WithHint("open the newest version, and try again")
+		err = pinset.Errorf(pinset.KindConflict, "the newest version has no folder %q", names[0]).WithHint("somebody has moved or removed it; open the newest version, and choose the folder there")
 	} else if err == nil {
 		if nd, err = e.changeBelow(ctx, nd, names[1:], f); err == nil {
 			err = link(ctx, dir, names[0], nd)

@@ -225,9 +225,8 @@ type observation struct {
 
 	hasFiles bool // whether a node has `ipfs files`
 
-	decided   map[pinset.ItemID]int // by drop, the number of its files that no longer wait; the map never changes
-	leftOut   []string              // paths of the accepted files that no version has
-	acceptErr error                 // why files were not saved without a question
+	leftOut   []string // paths of the accepted files that no version has
+	acceptErr error    // why files were not saved without a question
 
 	readsAll string // see Source.ReadsAll
 }

@@ -180,15 +180,19 @@ func (in *inbox) describe() *Inbox {
 	var senders []string
 	for _, drop := range in.drops {
 		d.Drops = append(d.Drops, api.RefOf(drop))
-		if waiting := int(min(drop.Drop().Files, 1<<30)) - in.observed().decided[drop.ID()]; waiting > 0 {
+		if waiting := int(min(drop.Drop().Files, 1<<30)); waiting > 0 {
 			count += waiting
 			senders = append(senders, in.members.MakerOf(drop))
 		}
 	}
 
+	follower := in.members.LastNameOf(in.def.Peer)
+	if in.def.Peer == in.cfg.Self {
+		follower = "you"
+	}
 	slices.Sort(senders)
 	d.Text = fmt.Sprintf("%s from %s %s for %s", counted(count, "file"), english.WordSeries(slices.Compact(senders), "and"),
-		english.PluralWord(count, "waits", "wait"), in.members.LastNameOf(in.def.Peer))
+		english.PluralWord(count, "waits", "wait"), follower)
 	if count == 0 {
 		d.Text = ""
 	}
@@ -249,7 +253,7 @@ func (s source) isFromConfirmed(ctx context.Context, drop pinset.Pin) bool {
 // finish looks for the saved files in the version of the last scan, and removes the drops that are done.
 func (in *inbox) finish(ctx context.Context) error {
 	isSafe := map[cid.Cid]bool{cid.Undef: false}
-	isOpen, decided := map[pinset.ItemID]bool{}, map[pinset.ItemID]int{}
+	isOpen := map[pinset.ItemID]bool{}
 	var leftOut []string
 	hasChanged := false
 	for _, f := range in.files {
@@ -271,14 +275,14 @@ func (in *inbox) finish(ctx context.Context) error {
 		if r.State != FileDeclined && !isSafe[r.Version] {
 			isOpen[f.drop.ID()] = true
 		}
-		if r.State != "" {
-			decided[f.drop.ID()]++
-		}
 		if r.State == FileLeftOut {
 			leftOut = append(leftOut, r.As)
 		}
 	}
-	in.observe(in.watcher, func(o *observation) { o.decided, o.leftOut = decided, leftOut })
+	in.observe(in.watcher, func(o *observation) { o.leftOut = leftOut })
+	if err := in.publishWaiting(ctx, isOpen); err != nil {
+		return err
+	}
 
 	done := slices.DeleteFunc(slices.Clone(in.drops), func(p pinset.Pin) bool { return isOpen[p.ID()] })
 	if len(done) > 0 {
@@ -296,6 +300,28 @@ func (in *inbox) finish(ctx context.Context) error {
 		return nil
 	}
 	return in.saveReceipts()
+}
+
+// publishWaiting tells the members how many files of some drops still wait. That makes this peer the author of their
+// pins, so it leaves those alone that it has yet to accept by itself.
+func (in *inbox) publishWaiting(ctx context.Context, drops map[pinset.ItemID]bool) error {
+	waiting, isAutomatic := map[pinset.ItemID]uint64{}, map[pinset.ItemID]bool{}
+	for _, f := range in.files {
+		if id := f.drop.ID(); in.stateOf(f) == FileWaiting {
+			waiting[id]++
+			isAutomatic[id] = isAutomatic[id] || isOn(in.at.Accept) && !f.IsRisky
+		}
+	}
+
+	outdated := slices.DeleteFunc(slices.Clone(in.drops), func(p pinset.Pin) bool {
+		return !drops[p.ID()] || isAutomatic[p.ID()] || p.Drop().Files == waiting[p.ID()]
+	})
+	if len(outdated) == 0 {
+		return nil
+	}
+	return in.cfg.Pins.ChangePins(ctx, outdated, func(i int, p pinset.Pin, exists bool) (pinset.Pin, bool) {
+		return p.AsDrop(pinset.Drop{For: outdated[i].Drop().For, Files: waiting[p.ID()]}), exists && p.Drop().For != 0
+	})
 }
 
 // after returns the receipt of a saved file after a search in a version.

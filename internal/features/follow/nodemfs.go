@@ -50,7 +50,7 @@ func (s source) omitsFiles() bool {
 
 func (s source) omittedFilesNote() health.Finding {
 	return kindOmitsFiles.Found(health.Args{"source": s.name}).About(s.name).
-		WithCure(pinset.Advise("to keep them, too: %s\nWith --files=false, this note ends", pinset.DoFollowAdd.With(shell.Quote(s.nodeText()), "--files")))
+		WithCure(pinset.Advise("to keep them, too: %s\nWith --files=false, this note ends", pinset.DoFollowAdd.With("--files", shell.Quote(s.nodeText()))))
 }
 
 // followFiles follows the `ipfs files` of a node, with the same options for copies. It does nothing while there are none.
@@ -62,7 +62,7 @@ func (s source) followFiles(ctx context.Context, r SourceRequest) (name string, 
 	added, err := s.AddSource(ctx, SourceRequest{Source: "mfs:/", Name: shorten(s.name, maxName-len(suffix)) + suffix, api: s.at.Path,
 		Auth: s.at.Auth, Options: s.def.Options, Once: r.Once, NewVersion: true})
 	if err != nil {
-		return "", fmt.Errorf("the pins are followed, but not the `ipfs files`: %w", err)
+		return "", fmt.Errorf("the pins are followed, but not the ipfs files: %w", err)
 	}
 	return added.Name, nil
 }

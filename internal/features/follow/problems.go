@@ -171,7 +171,7 @@ var (
 		Code: "inbox-left-out", Severity: health.Note,
 		Title:   `accepted files are not in the backup of "{source}"`,
 		Detail:  "the scan has not found {files}: your patterns leave them out, or they were changed at once. The inbox keeps them",
-		Cure:    pinset.Advise("change the patterns, or let the cluster's copies go: %s", pinset.DoFollowAccept.With("{source}", "--decline")),
+		Cure:    pinset.Advise("change the patterns, or let the cluster's copies go: %s", pinset.DoFollowAccept.With("--decline", "{source}")),
 		Meaning: "a file from an inbox was saved in its folder, but is in no version",
 	})
 

@@ -62,19 +62,25 @@ func (s *source) meetNode(ctx context.Context, m *memory, existing []pinset.Pin,
 		return has || !isListed(p) || !s.isByUser(ctx, p.Key()) || facts.size(p) == 0 && facts.reported(p).Copies == 0
 	})
 	for _, p := range lacking {
-		if !s.hasCopyThere(ctx, p) {
-			bytes += facts.size(p)
+		if s.hasCopyThere(ctx, p) {
+			continue
 		}
+		size := facts.size(p)
+		if size == 0 { // no holder has published it
+			held, _ := s.askCopies(ctx, p) // a holder that does not answer sends no data either
+			size = held.size
+		}
+		bytes += size
 	}
 	if len(lacking) == 0 || facts.err != nil {
 		return facts.err
 	}
 
 	again := func(flag string) pinset.Action {
-		return pinset.DoFollowAdd.With(shell.Quote(s.nodeText()), "--name", shell.Quote(s.name), flag)
+		return pinset.DoFollowAdd.With(flag, "--name", shell.Quote(s.name), shell.Quote(s.nodeText()))
 	}
 	if answer == nil {
-		return pinset.Errorf(pinset.KindConflict, "this Kubo lacks %s that the cluster has saved from your earlier one (%s)", counted(len(lacking), "pin"), pinset.FormatSize(bytes)).
+		return pinset.Errorf(pinset.KindConflict, "this Kubo lacks %s that the cluster has saved from your earlier one (%s to fetch)", counted(len(lacking), "pin"), pinset.FormatSize(bytes)).
 			WithCause(pinset.ErrLacksPins).WithHint("to pin them there again: %s\nTo go on without them: %s", again("--repin"), again("--repin=false"))
 	}
 	if err := cmp.Or(s.checkNodeHasRoom(ctx, node, bytes), s.defineIfAsked(ctx)); err != nil {

@@ -170,6 +170,7 @@ func (s source) moveMarks(ctx context.Context, m *memory, replaced map[cid.Cid]p
 	marks.Bytes.Size -= min(marks.Bytes.Size, shrink(&marks.Bytes.Full).Bytes)
 	shrink(&marks.Last)
 	shrink(&s.current)
+	s.observe(s.watcher, func(o *observation) { move(&o.savedAs) })
 	for _, roots := range [][]cid.Cid{marks.ToLock, m.Late} {
 		for i := range roots {
 			move(&roots[i])

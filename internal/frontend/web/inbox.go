@@ -2,6 +2,7 @@ package web
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -42,6 +43,9 @@ func (s *Server) acceptFiles(r *http.Request) (*notice, error) {
 		return nil, pinset.Invalid("tick at least one file")
 	}
 	if r.PostForm.Get("do") == "decline" {
+		if q := ask(r, "Decline", "The cluster stops keeping "+plural(len(request.Save), "ticked file")+" for this folder, and you do not get them."); q != nil {
+			return nil, q
+		}
 		request.Save, request.Decline = nil, request.Save
 	}
 
@@ -54,8 +58,8 @@ func (s *Server) acceptFiles(r *http.Request) (*notice, error) {
 	}
 
 	text := "Saved " + plural(len(request.Save), "file") + " in your folder"
-	if slices.ContainsFunc(files, func(f follow.InboxFile) bool { return slices.Contains(request.Save, f.ID) && f.SavedAs != f.Path }) {
-		text += ". Where a name was taken, the new file has a number"
+	if i := slices.IndexFunc(files, func(f follow.InboxFile) bool { return slices.Contains(request.Save, f.ID) && f.SavedAs != f.Path }); i >= 0 {
+		text += fmt.Sprintf(". Where a name was taken, the new file has a number, as in %.200s", files[i].SavedAs)
 	}
 	return &notice{Text: text}, err
 }

@@ -273,7 +273,7 @@ func (s *Store) save(why occasion) error {
 	}
 	syncErr := s.finishSync(s.sync(s.beginSync()))
 	s.nameFinished()
-	if why == saveChanges && len(s.changes) == 0 && len(s.unsaved) == 0 && s.last.Debt.Due == s.savedDebt.Due {
+	if why == saveChanges && len(s.changes) == 0 && len(s.unsaved) == 0 && s.last.Debt.Due.Equal(s.savedDebt.Due) {
 		return cmp.Or(earlyErr, syncErr)
 	}
 	record := s.last
