@@ -63,7 +63,7 @@ func (c *Client) IsKnownToSync(ctx context.Context) bool {
 
 // Beat calls beat at intervals, for as long as Kubo answers on one connection.
 func (c *Client) Beat(ctx context.Context, interval time.Duration, beat func()) error {
-	r, err := c.do(ctx, request{command: "stats/bw", args: args("poll", "true", "interval", interval.String()), idle: 10 * interval})
+	r, err := c.do(ctx, request{command: "stats/bw", args: args("poll", "true", "interval", interval.String()), idle: 10 * interval}) // in Go's format
 	if err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func TestAddAndRemoveFilesInAFolder(t *testing.T) {
 	b.sees("now has the files of both")
 	b.press("Version 1")
 	b.sees("Make this the newest version")
-	b.await("!document.querySelector('#add-here, [data-item]')")
+	b.await("document.querySelector('[data-item] #add-here') !== null") // a friend's change turns any open page into this one
 }
 
 func TestRestoreOneFile(t *testing.T) {
@@ -185,7 +185,8 @@ func TestFoldersThatCannotBeChanged(t *testing.T) {
 	} {
 		a.change(row.change)
 		b.sees(row.says)
-		b.await("!document.querySelector('#add-here, [data-item], [action*=remove-file]')")
+		b.await("!document.querySelector('#add-here, [action*=remove-file]')")
+		b.await("document.querySelector('.folder[data-item]') !== null") // so the peer refuses a drop, which makes no other item
 
 		b.do(chromedp.Navigate(b.address + top))
 		b.await(fmt.Sprintf("!document.querySelector('[data-open=change]') === %t", a.items[0].Pin.Owner != ""))
