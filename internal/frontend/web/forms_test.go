@@ -153,7 +153,7 @@ var formUses = map[string]formUse{
 
 	"volunteer-change": {Given: asVolunteer, Page: "/web/sources", Fill: fields{"only": "sea, list:art", "nickname": "Ida"}, Sends: `POST /volunteer.*maps.example.org.*"sea","list:art".*Ida`},
 
-	"inbox-accept":  {Given: withInbox, Page: "/web/follow/inbox?source=Photos", Sends: `POST /inbox.*Photos.*"1"`},
+	"inbox-accept":  {Given: withInbox, Page: "/web/follow/inbox?source=Photos", Press: "save", Sends: `POST /inbox.*Photos.*"save":\["1"\]`},
 	"source-change": {Given: withSource, Page: "/web/sources", Sends: "DELETE /sources/docs"},
 	"source-add":    {Page: "/web/sources", Fill: fields{"address": "/ipns/example.org"}, Sends: "POST /sources.*example.org"},
 
