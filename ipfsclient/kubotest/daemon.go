@@ -55,6 +55,24 @@ func Set(name string, value any) Config {
 	}
 }
 
+// Syncing is the Config of a Kubo that writes each block to its disk at once.
+func Syncing(c map[string]any) {
+	for key, value := range c {
+		switch value := value.(type) {
+		case map[string]any:
+			Syncing(value)
+		case []any:
+			for _, element := range value {
+				if below, ok := element.(map[string]any); ok {
+					Syncing(below)
+				}
+			}
+		case bool:
+			c[key] = value || key == "sync"
+		}
+	}
+}
+
 // Unix returns a Config that makes the RPC listen on a unix socket instead of TCP.
 func Unix(t testing.TB) Config {
 	dir, err := os.MkdirTemp("", "kubo") // t.TempDir is not used, because its path can be too long for a socket

@@ -99,7 +99,7 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 	ipfsClusterProgram(t)
 	t.Parallel()
 	below := newIPFSCluster(t)
-	kubo := kubotest.Start(t)
+	kubo := kubotest.Start(t, kubotest.Syncing) // otherwise each copy counts a minute later
 	below.Proxy = testnettest.FreePort(t)
 	below.Configure(t, kubo.API)
 	below.Start(t, nil)
