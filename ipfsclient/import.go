@@ -6,9 +6,11 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"mime/multipart"
+	"slices"
 	"strconv"
 
 	blocks "github.com/ipfs/go-block-format"
@@ -98,6 +100,25 @@ func (im *blockImport) sendBatches(ctx context.Context, s *batch.Stream, job *ba
 		defer im.client.disk.note(cid.Undef) // a checkpoint syncs while the import goes on
 		return im.send(ctx, b.Blocks, b)
 	})
+}
+
+// sendShared stores the blocks of a small add that has arrived whole. Those that come while Kubo is busy
+// with one share the next request.
+func (im *blockImport) sendShared(ctx context.Context, small []blocks.Block) error {
+	if err := im.writeBlocks(bufio.NewWriter(io.Discard), make([]byte, 4<<10), slices.Values(small)); err != nil { // each has its own disk quota
+		return fmt.Errorf("read the files to add: %w", err)
+	}
+
+	isOwn := false
+	send := func(all [][]blocks.Block) error {
+		isOwn = len(all) == 1
+		return im.client.newImport(ctx, ImportOptions{NotUpload: true}).send(ctx, slices.Values(slices.Concat(all...)), nil)
+	}
+	err := im.client.smallAdds.Do(ctx, small, int(im.sent), send)
+	if err != nil && !isOwn && ctx.Err() == nil { // the fault can be that of another add
+		return send([][]blocks.Block{small})
+	}
+	return err
 }
 
 // send stores blocks in one request, and pins them if b is their batch. Kubo collects no garbage during

@@ -17,7 +17,6 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -300,49 +299,5 @@ func TestKuboRepoStat(t *testing.T) {
 	}
 	if avail := available(t, d.Repo); avail != 0 && (stat.Free > avail+1<<30 || stat.Free+1<<30 < avail) {
 		t.Errorf("free %d, the file system says %d", stat.Free, avail)
-	}
-}
-
-func TestKuboPinsAStream(t *testing.T) {
-	from := kubotest.Start(t)
-	to := kubotest.Start(t, kubotest.Set("Internal.Bitswap.BroadcastControl.Enable", false))
-	source, c := client(t, from), client(t, to)
-	var roots []cid.Cid
-	for i := range 32 {
-		roots = append(roots, addOne(t, source, ipfsclienttest.Noise(fmt.Sprint(i), 1+i*10_000), "source").CID)
-	}
-
-	// No pin can end before the nodes are connected, so the pins make a stream.
-	batched := make(chan struct{}, len(roots))
-	var pinning errgroup.Group
-	for _, k := range roots {
-		opts := pinset.PinOptions{Name: k.String(), LeftGarbage: func(uint64) { batched <- struct{}{} }}
-		pinning.Go(func() error {
-			// Kubo v0.43.1 can lose a request for a block for good if another one for it has just been cancelled
-			// (github.com/ipfs/boxo/issues/1064). The tracker ends such a fetch and begins again, and so does this test.
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-			defer cancel()
-			err := c.Pin(ctx, k, opts)
-			if ctx.Err() == nil {
-				return err
-			}
-
-			ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			return c.Pin(ctx, k, pinset.PinOptions{Name: opts.Name})
-		})
-	}
-	<-batched
-	if err := c.Connect(t.Context(), from.Addresses()...); err != nil {
-		t.Fatal(err)
-	}
-	if err := pinning.Wait(); err != nil {
-		t.Fatal(err)
-	}
-
-	for _, k := range roots {
-		if pin, err := c.PinOf(t.Context(), k); err != nil || pin.Name != k.String() {
-			t.Errorf("pin of %s: %+v, %v; want one with its own name", k, pin, err)
-		}
 	}
 }

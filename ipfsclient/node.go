@@ -4,8 +4,10 @@ import (
 	"context"
 	"io"
 	"iter"
+	"time"
 
 	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
@@ -20,6 +22,7 @@ import (
 // still have taken effect. The caller can retry in both cases.
 type Node interface {
 	Pinner
+	Grouper
 	Adder
 	Reader
 	Storage
@@ -51,6 +54,20 @@ type Pinner interface {
 	// HasOwner reports whether pinfold must leave the pins of all CIDs to the node's owner, and pin only
 	// wrappers; see package wrapper. The result can change with the node's first answer about a pin.
 	HasOwner() bool
+}
+
+// Grouper fetches and pins many small DAGs for little more than the cost of one.
+type Grouper interface {
+	// TakesGroups reports whether the other methods work. They do not on another cluster.
+	TakesGroups() bool
+
+	// FetchBlocks stores the blocks that the node finds within some time, without a pin, and yields those
+	// that it has then. Other nodes learn the CIDs.
+	FetchBlocks(ctx context.Context, cids []cid.Cid, patience time.Duration) iter.Seq[blocks.Block]
+
+	// PinGroup stores all blocks of some DAGs, pins these recursively, and returns when that is on disk. None
+	// may have a pin yet. After an error, any of them can have one.
+	PinGroup(ctx context.Context, data []blocks.Block, pins []pinset.NodePin) error
 }
 
 // Adder imports files into an IPFS node, with the same results as `ipfs add`.

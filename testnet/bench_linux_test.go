@@ -137,7 +137,7 @@ func megabytes(pid int, field string) float64 {
 type benchCluster struct {
 	exe           string
 	kubos         []string                  // multiaddress of each peer's Kubo; empty for embedded nodes
-	pinned        [benchPeers]atomic.Uint64 // number of pin/add requests that each Kubo has answered
+	pinned        [benchPeers]atomic.Uint64 // number of CIDs in the pin/add requests that each Kubo has answered
 	peers         int                       // number of running peers
 	pids          []int                     // process ID with which each peer first started
 	dirs          []datadir.Dir             // of each pinfold peer
@@ -188,7 +188,7 @@ func (c *benchCluster) simulateKubos(b *testing.B) (nodes []*ipfsclienttest.Fake
 			}
 			api.ServeHTTP(w, r)
 			if strings.HasSuffix(r.URL.Path, "/pin/add") {
-				c.pinned[peer].Add(1)
+				c.pinned[peer].Add(uint64(len(r.URL.Query()["arg"])))
 			}
 		}))
 

@@ -346,7 +346,7 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 		FetchEnded:     l.late.fetchEnded,
 		CatchUps:       l.catchUps,
 		ResyncInterval: time.Minute, RecheckInterval: min(cmp.Or(l.cfg.Tracker.Grace, time.Minute), time.Minute), NodeID: l.cfg.IPFS.ID,
-		KeepCopies: l.fetcher.KeepCopies, IsSpooled: spool.HasOwnPart, SawBatches: sawBatches,
+		Members: l.fetcher, KeepCopies: l.fetcher.KeepCopies, IsSpooled: spool.HasOwnPart, SawBatches: sawBatches,
 		KeepsUnpinned: l.node.KeepsUnpinned, CollectGarbage: l.collectGarbage(), ExplainShortage: l.members.ExplainShortage,
 	}, tracker.Deps{
 		State: l.state, Feed: l.state.Subscribe(), Views: reports, Node: l.repair, Coverage: reports, Holders: l.fetcher, Absence: l.members, Connector: l.fetcher, Sizes: l.fetcher,

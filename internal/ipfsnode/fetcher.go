@@ -98,10 +98,17 @@ func (f *fetcher) GetBlocks(ctx context.Context, cids []cid.Cid) (<-chan blocks.
 }
 
 // NewSession implements exchange.SessionExchange. The session ends when ctx ends.
-func (f *fetcher) NewSession(ctx context.Context) exchange.Fetcher {
-	asked := make(chan audience, 1)
-	asked <- undecided
-	return fetchSession{f, ctx, f.SessionExchange.NewSession(ctx), asked}
+func (f *fetcher) NewSession(ctx context.Context) exchange.Fetcher { return f.newSession(ctx) }
+
+func (f *fetcher) newSession(ctx context.Context) fetchSession {
+	return fetchSession{f: f, ctx: ctx, bitswap: f.SessionExchange.NewSession(ctx)}.forOtherDAG()
+}
+
+// forOtherDAG returns a session that shares the peers of s, but decides anew whether strangers may be asked.
+func (s fetchSession) forOtherDAG() fetchSession {
+	s.asked = make(chan audience, 1)
+	s.asked <- undecided
+	return s
 }
 
 // fetchSession fetches blocks that belong together, such as those of one DAG. Bitswap

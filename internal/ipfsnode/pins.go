@@ -177,12 +177,17 @@ func (p *pins) isRecursive(c cid.Cid) (bool, error) {
 	return err == nil && old.mode == pinset.Recursive, err
 }
 
-func (p *pins) put(r pinRecord) error {
+func (p *pins) put(records ...pinRecord) error {
 	return p.change(func(tx *bolt.Tx) error {
-		if err := checkMode(tx, r.cid, r.mode); err != nil {
-			return err
+		for _, r := range records {
+			if err := checkMode(tx, r.cid, r.mode); err != nil {
+				return err
+			}
+			if err := tx.Bucket(pinsBucket).Put(r.cid.Bytes(), r.encode()); err != nil {
+				return err
+			}
 		}
-		return tx.Bucket(pinsBucket).Put(r.cid.Bytes(), r.encode())
+		return nil
 	})
 }
 
@@ -313,23 +318,25 @@ func (n *Node) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) (err 
 	return n.storePin(session, pinRecord{cid: c, mode: opts.Mode, name: opts.Name})
 }
 
-func (n *Node) storePin(session *store.Session, r pinRecord) error {
+func (n *Node) storePin(session *store.Session, records ...pinRecord) error {
 	session.Pinned()
 	n.folder.mu.RLock()
 	defer n.folder.mu.RUnlock()
-	if err := n.pins.put(r); err != nil {
+	if err := n.pins.put(records...); err != nil {
 		return err
 	}
 
-	n.listLine(n.pins.lineOf(r))
 	if session.IsRepair {
 		n.isPruned.Store(false)
 	}
-	if b := n.blockage.Load(); b != nil && b.pin == r.cid {
-		n.garbage.Add(1) // garbage collection has waited for this repair
-	}
-	if n.announcer != nil {
-		n.announcer.announceSoon(r)
+	for _, r := range records {
+		n.listLine(n.pins.lineOf(r))
+		if b := n.blockage.Load(); b != nil && b.pin == r.cid {
+			n.garbage.Add(1) // garbage collection has waited for this repair
+		}
+		if n.announcer != nil {
+			n.announcer.announceSoon(r)
+		}
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package tracker
 
 import (
 	"context"
-	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"iter"
 	"log/slog"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
 	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
 	"github.com/pinfold/pinfold/internal/tracker/internal/trash"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -65,6 +65,9 @@ type Config struct {
 	// Kubo is the node if it may not sync, and IsIntact then reads all blocks of a copy; see package unsynced. Kubo can be nil.
 	Kubo     Kubo
 	IsIntact func(context.Context, cid.Cid) bool
+
+	// Members sends the blocks of small items. If it is nil, these form no groups.
+	Members attempt.Members
 
 	// KeepCopies keeps the node's own garbage collection from the copied blocks of a DAG, until end is
 	// called. It can be nil.

@@ -83,6 +83,7 @@ func TestNothingIsFetchedOntoAnotherNode(t *testing.T) {
 
 // replaceableNode is an IPFS node that another one can replace while the tracker runs.
 type replaceableNode struct {
+	ipfsclient.Grouper // nil, because the test forms no groups
 	atomic.Pointer[ipfsclienttest.Fake]
 }
 

@@ -16,6 +16,7 @@ type Op string
 
 const (
 	OpPin      Op = "pin"
+	OpPinGroup Op = "pingroup"
 	OpUnpin    Op = "unpin"
 	OpPinOf    Op = "pinof"
 	OpPins     Op = "pins"
@@ -38,8 +39,6 @@ type Call struct {
 	CID  cid.Cid     // CID that the caller has passed; set for OpPin, OpUnpin, OpPinOf, OpDAGSize and OpBlock
 	Mode pinset.Mode // pin mode that the caller has passed; set for OpPin, OpUnpin and OpDAGSize
 	Name string      // pin name that the caller has passed; set for OpPin and OpAdd
-
-	MayBatch bool // whether the caller of OpPin has set PinOptions.LeftGarbage
 }
 
 // Fault is a function that can make a method call fail or wait. If it returns an error,

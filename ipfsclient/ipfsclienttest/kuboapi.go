@@ -57,8 +57,16 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		k.list(r.Context(), w, q, mode, answer)
 	case "pin/add":
 		var size pinset.Progress
-		err := k.node.Pin(r.Context(), at, pinset.PinOptions{Name: q.Get("name"), Progress: func(p pinset.Progress) { size = p }})
-		answer(map[string]any{"Progress": size.Blocks, "Bytes": size.Bytes, "Pins": []string{at.String()}}, err)
+		var err error
+		for _, arg := range q["arg"] {
+			if at, _ = cid.Decode(arg); err == nil {
+				err = k.node.Pin(r.Context(), at, pinset.PinOptions{Name: q.Get("name"), Progress: func(p pinset.Progress) { size = p }})
+			}
+		}
+		answer(map[string]any{"Progress": size.Blocks, "Bytes": size.Bytes, "Pins": q["arg"]}, err)
+	case "dag/import": // of a group, whose DAGs the node simulates anyway
+		_, _ = io.Copy(io.Discard, r.Body)
+		answer(map[string]any{"Root": struct{}{}}, nil)
 	case "pin/rm":
 		answer(map[string][]string{"Pins": {at.String()}}, k.node.Unpin(r.Context(), at, pinset.Recursive))
 	case "block/put": // of a list of roots, which its CID contains

@@ -20,7 +20,7 @@ const progressInterval = 500 * time.Millisecond
 
 // Pin implements ipfsclient.Pinner. It treats existing pins in the same way as Kubo.
 func (f *Fake) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
-	call := Call{Op: OpPin, CID: c, Mode: opts.Mode, Name: opts.Name, MayBatch: opts.LeftGarbage != nil}
+	call := Call{Op: OpPin, CID: c, Mode: opts.Mode, Name: opts.Name}
 	w, isWrapper := wrapper.Parse(c)
 	if isWrapper {
 		call.CID, call.Mode = w.Item, w.Mode

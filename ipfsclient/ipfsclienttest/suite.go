@@ -67,6 +67,7 @@ func Run(t *testing.T, open func(*testing.T) Subject) {
 		{"repo stat", suiteRepoStat},
 		{"connect to unreachable node", suiteConnectNobody},
 		{"fetch", suiteFetch},
+		{"fetch and pin a group", suiteGroup},
 		{"fetch direct", suiteFetchDirect},
 		{"fetch within quota", suiteRoom},
 		{"fetch empty files", suiteFetchEmpty},

@@ -2,12 +2,15 @@ package ipfsclienttest
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/pinset"
@@ -292,5 +295,48 @@ func suiteFetchEmpty(t *testing.T, s suite) {
 				t.Errorf("%s: GC: %v", name, err)
 			}
 		}
+	}
+}
+
+func suiteGroup(t *testing.T, s suite) {
+	s.connect(t)
+	dead := CID(404)
+	cids := []cid.Cid{dead}
+	var pins []pinset.NodePin
+	for i := range 70 {
+		k := add(t, s.Other, oneFile(t, fmt.Sprint(i), 100+i), pinset.AddOptions{CIDVersion: 1}, "there").CID
+		cids = append(cids, k)
+		pins = append(pins, pinset.NodePin{CID: k, Name: fmt.Sprint("shared by ", min(i, 3))})
+	}
+
+	// Bitswap has no deadline that holds on a busy computer, so this asks until all are there.
+	var data []blocks.Block
+	ctx := within(t, testTimeout)
+	for patience := searchTime; len(data) < len(pins) && ctx.Err() == nil; patience *= 2 {
+		data = slices.Collect(s.Node.FetchBlocks(ctx, cids, patience))
+	}
+	if len(data) != len(pins) {
+		t.Fatalf("got %d blocks, want the %d that stand after the dead one", len(data), len(pins))
+	}
+
+	collect := func() {
+		for _, err := range s.Node.GC(ctx) {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	collect()
+	if err := s.Node.PinGroup(ctx, data, pins); err != nil {
+		t.Fatal(err)
+	}
+	collect()
+
+	for _, p := range pins {
+		wantPin(t, s.Node, p)
+		if _, err := s.Node.LocalBlock(ctx, p.CID); err != nil {
+			t.Errorf("block of a pin: %v", err)
+		}
+		unpin(t, s.Node, p.CID, pinset.Recursive)
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
@@ -315,6 +316,25 @@ func (n *Node) Pin(ctx context.Context, pinned cid.Cid, opts pinset.PinOptions) 
 	defer n.mu.Unlock()
 	n.repaired = time.Now()
 	clear(n.failed)
+	return nil
+}
+
+// PinGroup implements ipfsclient.Grouper. It leaves damaged copies to Pin.
+func (n *Node) PinGroup(ctx context.Context, data []blocks.Block, pins []pinset.NodePin) error {
+	for _, p := range pins {
+		if c := n.itemOf(ctx, p.CID); n.isDamaged(c) {
+			return fmt.Errorf("pin %s: %w", c, pinset.ErrDamaged)
+		}
+	}
+	if err := n.Node.PinGroup(ctx, data, pins); err != nil {
+		return err
+	}
+
+	for _, p := range pins {
+		c := n.itemOf(ctx, p.CID)
+		n.offerProbe(c)
+		n.noteWhole(ctx, c)
+	}
 	return nil
 }
 

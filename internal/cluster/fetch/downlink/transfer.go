@@ -57,12 +57,12 @@ func (d *Downlink) Open(ctx context.Context, opts TransferOptions) *Transfer {
 		d.measure(ctx, opts.Holders)
 	}
 	t := &Transfer{d, j, cancel}
-	t.isAlive()
+	t.IsAlive()
 	d.step(func(s *swarm.Scheduler, now time.Time) { s.AddHolders(now, &j.Job, opts.Holders) })
 	j.running.Go(func() {
 		defer d.Arrivals.Expect()()
 		wait.Every(ctx, time.Second/2, func() {
-			if t.isAlive() && opts.Active != nil {
+			if t.IsAlive() && opts.Active != nil {
 				opts.Active()
 			}
 		})
@@ -70,8 +70,8 @@ func (d *Downlink) Open(ctx context.Context, opts TransferOptions) *Transfer {
 	return t
 }
 
-// isAlive also tells the scheduler whom this peer reaches now.
-func (t *Transfer) isAlive() (is bool) {
+// IsAlive reports whether data can be expected soon. It also tells the scheduler whom this peer reaches now.
+func (t *Transfer) IsAlive() (is bool) {
 	var direct []peer.ID
 	for _, s := range t.d.Network.Peers() {
 		if s.Connected && s.Connection != pinset.ConnectionRelayed {

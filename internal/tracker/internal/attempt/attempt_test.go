@@ -3,16 +3,14 @@ package attempt
 import (
 	"context"
 	"errors"
-	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
+
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/tracker/internal/account"
-	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/partstest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -85,25 +83,4 @@ func TestRunSaysWhyItHasEnded(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestOnlyTheFirstAttemptMayJoinABatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := partstest.New(t, 1<<40)
-		k := ipfsclienttest.CID(1)
-		var mayBatch []bool
-		fail := func(_ context.Context, c ipfsclienttest.Call) error {
-			mayBatch = append(mayBatch, c.MayBatch)
-			return errors.New("broken")
-		}
-		p.IPFS.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(fail, ipfsclienttest.OpPin)})
-
-		for range 2 {
-			result := runOnce(t, p, k, nil)
-			partstest.Check(t, p.Account.Write(t.Context(), account.Synced, ledger.Change{CID: k, Old: p.Entry(t, k), New: result.Entry}))
-		}
-		if want := []bool{true, false}; !slices.Equal(mayBatch, want) {
-			t.Errorf("the attempts may join a batch: %v, want %v", mayBatch, want)
-		}
-	})
 }

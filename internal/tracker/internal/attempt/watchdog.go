@@ -23,8 +23,7 @@ import (
 
 const (
 	// stallTimeout is the time after which a fetch that has received nothing gives its slot to another
-	// fetch. It must exceed firstBlockTime, so that the members are asked first, and batchDelay plus
-	// batchTimeout in package ipfsclient, for which a healthy fetch can wait.
+	// fetch. It must exceed firstBlockTime, so that the members are asked first.
 	stallTimeout = time.Second
 
 	searchTimeout = 30 * time.Second // time without progress after which a search for a provider is postponed

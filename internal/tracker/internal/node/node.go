@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipfs/boxo/files"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	ds "github.com/ipfs/go-datastore"
 
@@ -40,6 +41,7 @@ type Reader interface {
 	LocalBlock(ctx context.Context, c cid.Cid) ([]byte, error)
 	LocalLinks(ctx context.Context, c cid.Cid) (links []pinset.Link, size uint64, err error)
 	HasOwner() bool
+	TakesGroups() bool
 }
 
 // Client is everything that the tracker needs from the IPFS node. See ipfsclient.Node.
@@ -47,6 +49,8 @@ type Client interface {
 	Reader
 	ipfsclient.Importer
 	Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error
+	FetchBlocks(ctx context.Context, cids []cid.Cid, patience time.Duration) iter.Seq[blocks.Block]
+	PinGroup(ctx context.Context, data []blocks.Block, pins []pinset.NodePin) error
 	Unpin(ctx context.Context, c cid.Cid, mode pinset.Mode) error
 	RepoStat(ctx context.Context) (pinset.RepoStat, error)
 	Identity(ctx context.Context) (pinset.NodeID, error)

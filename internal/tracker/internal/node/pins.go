@@ -2,7 +2,10 @@ package node
 
 import (
 	"context"
+	"iter"
+	"time"
 
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/batch"
@@ -22,6 +25,30 @@ func (n *Node) Pin(ctx context.Context, k cid.Cid, e ledger.Entry, opts pinset.P
 		}
 	}
 	return n.cfg.Client.Pin(ctx, k, opts)
+}
+
+// FetchBlocks is the method of ipfsclient.Grouper.
+func (n *Node) FetchBlocks(ctx context.Context, cids []cid.Cid, patience time.Duration) iter.Seq[blocks.Block] {
+	return n.cfg.Client.FetchBlocks(ctx, cids, patience)
+}
+
+// PinGroup is like Pin for whole DAGs that have no pin yet. data contains all their blocks.
+func (n *Node) PinGroup(ctx context.Context, data []blocks.Block, copies []ledger.Replica) error {
+	var pins []pinset.NodePin
+	for _, it := range copies {
+		k := it.Entry.PinnedCID(it.CID)
+		if it.Entry.Wrapped {
+			block := wrapper.Wrapper{Mark: string(n.cfg.Prefix), Item: k}.Block()
+			if k = block.Cid(); !wrapper.IsInline(k) {
+				data = append(data, block)
+			}
+		}
+		pins = append(pins, pinset.NodePin{CID: k, Name: it.Entry.Name})
+	}
+
+	err := n.cfg.Client.PinGroup(ctx, data, pins)
+	n.NoteWrite(err)
+	return err
 }
 
 // Unpin is the only way in which the tracker deletes a copy. why is the result of deletion.Decide.

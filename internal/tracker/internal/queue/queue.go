@@ -290,6 +290,12 @@ func (q *Queue) Schedule(j *Job, now, due time.Time) {
 	}
 }
 
+// ScheduleAsOldest makes a job ready, and lets newer ones go first.
+func (q *Queue) ScheduleAsOldest(j *Job, now time.Time) {
+	q.Schedule(j, now, time.Time{})
+	q.ownerOf(j).lanes[j.Lane].MoveToFront(j.place)
+}
+
 // Take marks a job as busy, so that it does not start. The caller must then pass it to
 // Schedule, which queues it again, or to Remove.
 func (q *Queue) Take(j *Job) {

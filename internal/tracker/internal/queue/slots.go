@@ -11,6 +11,7 @@ const (
 	Searching                // fetches that receive no data, and continue to search for a provider
 	Asking                   // fetches that have no data yet, and wait for the answer of members or a gateway
 	Idle                     // fetches that have a part of their data, and look for the rest
+	Grouped                  // small fetches in a group, which has one download slot for all
 	Finishing                // successful fetches whose data is being written to disk and checked
 	Checking                 // checks of CIDs, and removal of pins
 	classes
@@ -30,6 +31,9 @@ const finishing = 32
 // idle is the number of Idle slots for each download slot. An attempt to get past holes takes
 // about half a minute.
 const idle = 4
+
+// maxGrouped is the number of Grouped slots. It is enough for two groups that run, and one that gathers.
+const maxGrouped = 300
 
 // maxRepeats is how many jobs from the lane NoProvider run at a time, however many wait.
 const maxRepeats = 2
@@ -180,7 +184,7 @@ func (q *Queue) Progressed(s *Slot) {
 	}
 }
 
-// StepAside moves a fetch from its download slot to the class Asking or Idle. It returns false if
+// StepAside moves a fetch from its download slot to the class Asking, Idle or Grouped. It returns false if
 // that class has no free slot. A fetch without a download slot stays where it is.
 func (q *Queue) StepAside(s *Slot, to Class) bool {
 	if s.Class != Starting && s.Class != Downloading {
@@ -188,8 +192,11 @@ func (q *Queue) StepAside(s *Slot, to Class) bool {
 	}
 
 	limit := q.limits.Searching
-	if to == Idle {
+	switch to {
+	case Idle:
 		limit = idle * q.limits.Downloading
+	case Grouped:
+		limit = maxGrouped
 	}
 	if q.runs[to] >= limit {
 		return false

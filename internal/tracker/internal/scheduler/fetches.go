@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -38,6 +39,19 @@ type Slot struct{ l *Lease }
 
 // Slot returns the slot of a lease for which MayFetch is true.
 func (l *Lease) Slot() Slot { return Slot{l} }
+
+// ErrLeftGroup is the result of work on a CID that must be fetched alone. Its job waits for a slot of its own.
+var ErrLeftGroup = errors.New("the fetch has left its group")
+
+// MayJoinGroup reports whether the fetch can wait for others, and the node has never been asked for its pin. It
+// also returns how many jobs are ready in its lane.
+func (l *Lease) MayJoinGroup() (waiting int, ok bool) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	j := l.job
+	isUntried := !l.suspect && j.LatePinDeadline == 0
+	return l.s.queue.ReadyIn(j.Lane), l.mayFetch && isUntried && j.Lane != queue.Urgent && !j.Lane.IsSearch()
+}
 
 // with calls f under the scheduler's lock, unless the lease has ended. It wakes Run if another job can
 // have the slot afterwards.

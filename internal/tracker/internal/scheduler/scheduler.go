@@ -3,7 +3,6 @@ package scheduler
 import (
 	"context"
 	"errors"
-	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"log/slog"
 	"sync"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/tracker/internal/queue"
 	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 )
 
 const (
@@ -200,6 +200,8 @@ func (s *Scheduler) runJob(ctx context.Context, work Work, l *Lease) {
 		})
 	case errors.Is(err, node.ErrOffline), errors.Is(err, context.Canceled):
 		l.release(s.scheduleNow)
+	case errors.Is(err, ErrLeftGroup): // it may have no provider, and must not hold up those that have
+		l.release(func(j *queue.Job) { s.queue.ScheduleAsOldest(j, time.Now()) })
 	default:
 		s.node.NoteFailedCheck(err)
 		s.cfg.Log.Debug("cannot check or change a pin, will retry", "cid", l.CID(), "err", err)

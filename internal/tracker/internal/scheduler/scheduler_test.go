@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/partstest"
+	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
