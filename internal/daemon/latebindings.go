@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize/english"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
@@ -159,6 +160,11 @@ func (lb *lateBindings) IsPrivate(ctx context.Context, block cid.Cid) bool {
 func (lb *lateBindings) MembersHave(ctx context.Context, block cid.Cid) bool {
 	c := lb.core.Load()
 	return c == nil || c.fetcher.MembersHave(ctx, block)
+}
+
+func (lb *lateBindings) AskMembers(ctx context.Context, cids []cid.Cid, got func(blocks.Block)) bool {
+	c := lb.core.Load()
+	return c != nil && c.fetcher.AskMembers(ctx, cids, got)
 }
 
 func (lb *lateBindings) wasUploaded(ctx context.Context, k cid.Cid) bool {

@@ -98,17 +98,14 @@ func (f *fetcher) GetBlocks(ctx context.Context, cids []cid.Cid) (<-chan blocks.
 }
 
 // NewSession implements exchange.SessionExchange. The session ends when ctx ends.
-func (f *fetcher) NewSession(ctx context.Context) exchange.Fetcher { return f.newSession(ctx) }
-
-func (f *fetcher) newSession(ctx context.Context) fetchSession {
-	return fetchSession{f: f, ctx: ctx, bitswap: f.SessionExchange.NewSession(ctx)}.forOtherDAG()
+func (f *fetcher) NewSession(ctx context.Context) exchange.Fetcher {
+	return f.newSession(ctx, undecided)
 }
 
-// forOtherDAG returns a session that shares the peers of s, but decides anew whether strangers may be asked.
-func (s fetchSession) forOtherDAG() fetchSession {
-	s.asked = make(chan audience, 1)
-	s.asked <- undecided
-	return s
+func (f *fetcher) newSession(ctx context.Context, first audience) fetchSession {
+	asked := make(chan audience, 1)
+	asked <- first
+	return fetchSession{f, ctx, f.SessionExchange.NewSession(ctx), asked}
 }
 
 // fetchSession fetches blocks that belong together, such as those of one DAG. Bitswap

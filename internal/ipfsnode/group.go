@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,22 +24,37 @@ func (n *Node) FetchBlocks(ctx context.Context, cids []cid.Cid, patience time.Du
 		defer session.End()
 		defer n.garbage.Add(1) // the caller may not pin them
 
-		limited, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-		shared := n.swarm.fetcher.newSession(limited)
-		var fetching sync.WaitGroup
 		for _, k := range cids {
 			session.Protect(k)
-			if has, _ := n.store.Has(ctx, k); has || checkHash(k) != nil {
-				continue
-			}
-			fetching.Go(func() {
-				if b, err := shared.forOtherDAG().GetBlock(limited, k); err == nil {
-					_ = session.Put(ctx, b) // the caller sees which blocks are missing
-				}
-			})
 		}
-		fetching.Wait()
+		var arrived sync.Map
+		put := func(b blocks.Block) {
+			arrived.Store(b.Cid(), true)
+			_ = session.Put(ctx, b) // the caller sees which blocks are missing
+		}
+		missing := slices.DeleteFunc(slices.Clone(cids), func(k cid.Cid) bool {
+			has, _ := n.store.Has(ctx, k)
+			return has || checkHash(k) != nil
+		})
+
+		// Strangers hear only of blocks that no member has; see searches.
+		if n.cfg.Privacy == nil || n.cfg.Privacy.AskMembers(ctx, missing, put) {
+			limited, cancel := context.WithTimeout(ctx, patience)
+			defer cancel()
+			strangers := n.swarm.fetcher.newSession(limited, everybody)
+			var fetching sync.WaitGroup
+			for _, k := range missing {
+				if _, isThere := arrived.Load(k); isThere {
+					continue
+				}
+				fetching.Go(func() {
+					if b, err := strangers.GetBlock(limited, k); err == nil {
+						put(b)
+					}
+				})
+			}
+			fetching.Wait()
+		}
 
 		for _, k := range cids {
 			if b, err := n.store.Get(ctx, k); err == nil && !yield(b) {

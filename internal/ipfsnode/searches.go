@@ -6,6 +6,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/ipfs/boxo/bitswap/message"
 	bitswapnet "github.com/ipfs/boxo/bitswap/network"
+	blocks "github.com/ipfs/go-block-format"
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/routing"
@@ -19,6 +20,9 @@ type Privacy interface {
 	IsPrivate(ctx context.Context, block cid.Cid) bool
 	// MembersHave asks the members that are online for a block, and reports whether one has it.
 	MembersHave(ctx context.Context, block cid.Cid) bool
+	// AskMembers is like MembersHave for many blocks, and passes those that a member sends to got, from any
+	// goroutine. It reports whether all members have answered.
+	AskMembers(ctx context.Context, cids []cid.Cid, got func(blocks.Block)) bool
 	// NoteRead is called with each block that somebody reads, before its links are followed.
 	NoteRead(ctx context.Context, block cid.Cid, data []byte)
 }

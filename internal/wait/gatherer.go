@@ -12,7 +12,8 @@ type Gatherer[T any] struct {
 	Runs  int // while this many groups run, the next one goes on gathering
 	Limit int // a group whose items weigh this much runs at once
 
-	Least, Most time.Duration // how long a group gathers that is not full
+	Quiet time.Duration // a group gathers until no item has come for this long
+	Most  time.Duration // but no longer than this
 
 	mu    sync.Mutex
 	turns chan struct{} // has a value for each running group
@@ -22,6 +23,7 @@ type Gatherer[T any] struct {
 type group[T any] struct {
 	items  []T
 	weight int
+	grown  chan struct{} // gets a signal for each further item
 	full   chan struct{}
 	done   chan struct{} // closed once err is set
 	err    error
@@ -61,7 +63,9 @@ func (g *Gatherer[T]) join(item T, weight int) (own *group[T], isFirst bool) {
 		g.turns = make(chan struct{}, g.Runs)
 	}
 	if isFirst = g.open == nil; isFirst {
-		g.open = &group[T]{full: make(chan struct{}), done: make(chan struct{})}
+		g.open = &group[T]{grown: make(chan struct{}, 1), full: make(chan struct{}), done: make(chan struct{})}
+	} else {
+		Signal(g.open.grown)
 	}
 
 	own = g.open
@@ -77,10 +81,15 @@ func (g *Gatherer[T]) join(item T, weight int) (own *group[T], isFirst bool) {
 // awaitTurn returns when a group should run, and reports whether it has taken a turn.
 func (g *Gatherer[T]) awaitTurn(own *group[T]) bool {
 	late := time.After(g.Most)
-	if g.Least > 0 {
+	for isGrowing := g.Quiet > 0; isGrowing; {
 		select {
-		case <-time.After(g.Least):
+		case <-own.grown:
+		case <-time.After(g.Quiet):
+			isGrowing = false
 		case <-own.full:
+			isGrowing = false
+		case <-late:
+			return false
 		}
 	}
 

@@ -15,18 +15,18 @@ func TestGathererSharesRuns(t *testing.T) {
 	const runTime = 10 * time.Millisecond
 	for _, tc := range []struct {
 		name        string
-		least, most time.Duration
+		quiet, most time.Duration
 		limit       int
 		want        []int // sizes of the groups
 	}{
 		{"the first goes at once", 0, time.Second, 100, []int{1, 5}},
-		{"all wait for the least time", 8 * time.Millisecond, time.Second, 100, []int{6}},
+		{"all wait while more come", 2 * time.Millisecond, time.Second, 100, []int{6}},
 		{"a full group does not wait", time.Second, time.Second, 3, []int{3, 3}},
 		{"a slow run delays nobody for long", 0, 2500 * time.Microsecond, 100, []int{1, 3, 2}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := wait.Gatherer[int]{Runs: 1, Limit: tc.limit, Least: tc.least, Most: tc.most}
+				g := wait.Gatherer[int]{Runs: 1, Limit: tc.limit, Quiet: tc.quiet, Most: tc.most}
 				shared := errors.New("the result")
 				sizes := make(chan int, 6)
 				run := func(items []int) error {

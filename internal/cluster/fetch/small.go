@@ -7,6 +7,7 @@ import (
 	"time"
 
 	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/fetch/downlink"
@@ -38,7 +39,7 @@ func (ft *Fetcher) SmallBlocks(ctx context.Context, wants []pinset.WantedBlock, 
 		var asking sync.WaitGroup
 		for id, refs := range byMember {
 			asking.Go(func() {
-				hasAnswered := ft.blocksFrom(ctx, id, refs, func(b blocks.Block) {
+				hasAnswered := ft.blocksFrom(ctx, []peer.ID{id}, refs, func(b blocks.Block) {
 					mu.Lock()
 					defer mu.Unlock()
 					arrived.Visit(b.Cid())
@@ -84,10 +85,24 @@ func (ft *Fetcher) sourcesOfEach(ctx context.Context, wants []pinset.WantedBlock
 	return sources
 }
 
-// blocksFrom asks one member for blocks, and reports whether it has answered for all. It can name others who have got them.
-func (ft *Fetcher) blocksFrom(ctx context.Context, id peer.ID, refs []dagwalk.Ref, got func(blocks.Block)) bool {
+// AskMembers implements ipfsnode.Privacy.
+func (ft *Fetcher) AskMembers(ctx context.Context, cids []cid.Cid, got func(blocks.Block)) bool {
+	if policy := ft.members.Authority().Policy(); policy.Public || policy.Isolated {
+		return true
+	}
+
+	var refs []dagwalk.Ref
+	for i, k := range cids {
+		refs = append(refs, dagwalk.Ref{CID: k, Size: 1, Offset: uint64(i)}) // most are lacking, so all can be asked for at once
+	}
+	return ft.blocksFrom(ctx, ft.down.Network.Connected(), refs, got)
+}
+
+// blocksFrom asks members for blocks, each until one has it, and reports whether they have answered for all. They can
+// name others who have got them.
+func (ft *Fetcher) blocksFrom(ctx context.Context, ids []peer.ID, refs []dagwalk.Ref, got func(blocks.Block)) bool {
 	answers := make(chan struct{}, len(refs))
-	opts := downlink.TransferOptions{Holders: []peer.ID{id}, Root: pinset.PlaceholderCID("")} // a missing block must make no copy suspect
+	opts := downlink.TransferOptions{Holders: ids, Root: pinset.PlaceholderCID("")} // a missing block must make no copy suspect
 	opts.Shares = true
 	opts.Done = func(l dagwalk.Ref, data []byte, err error) {
 		if b, _ := blocks.NewBlockWithCid(data, l.CID); err == nil { // the transfer has checked the hash

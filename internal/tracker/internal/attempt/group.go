@@ -39,6 +39,11 @@ const (
 	// Up to this many small DAGs at a time go alone and at once, because a group has requests of its own.
 	fewItems = 4
 
+	// A group gathers until no item has come for gatherPause, because their clients may be waiting for them. With
+	// firstBlockTime, gatherTime makes the second by which a missing item can delay the others.
+	gatherPause = 40 * time.Millisecond
+	gatherTime  = 250 * time.Millisecond
+
 	// groupMargin is the disk space and the traffic that groups leave, so that their reservations refuse no other fetch.
 	groupMargin = 64 << 20
 	listBytes   = 8 << 10 // disk space of the list that a request for a group leaves on Kubo
@@ -66,7 +71,7 @@ type Groups struct {
 func NewGroups(cfg Config, s *scheduler.Scheduler, members Members) *Groups {
 	return &Groups{
 		Config: cfg, scheduler: s, members: members,
-		gatherer: wait.Gatherer[*groupItem]{Runs: 2, Limit: groupBytes, Least: 100 * time.Millisecond, Most: 300 * time.Millisecond},
+		gatherer: wait.Gatherer[*groupItem]{Runs: 2, Limit: groupBytes, Quiet: gatherPause, Most: gatherTime},
 	}
 }
 
@@ -90,6 +95,12 @@ func (gs *Groups) Admit(l *scheduler.Lease, pins []pinset.Pin, w holders.Assignm
 	}
 	time.AfterFunc(stallTimeout, end) // a fetch that takes longer is large, or lacks a provider
 	return false, end
+}
+
+// SuitsImport reports whether an import is small, runs beside others, and cannot be refused. It then
+// matters little whether the node's owner has just pinned the same data.
+func (gs *Groups) SuitsImport(l *scheduler.Lease, size uint64, running int) bool {
+	return running > 1 && size > 0 && size <= smallItem && gs.hasRoom(l, size)
 }
 
 // hasRoom reports whether some more bytes leave groupMargin.

@@ -50,6 +50,7 @@ func (im *Importer) protect(ctx context.Context, g *inspection, dag pinset.Impor
 	if e.Held() == ledger.Nothing {
 		e.Name = dag.Name
 	}
+	g.inStream = !e.Exists() && im.rc.node.HasOwner() && im.rc.groups.SuitsImport(g.lease, dag.Size, im.rc.imports())
 	if err := errors.Join(g.inspectNode(ctx), g.checkFormerClusters(ctx)); err != nil {
 		return err
 	}

@@ -27,7 +27,10 @@ func (g *inspection) findOwnPin(ctx context.Context) (pinset.NodePin, error) {
 	if !e.Wrapped {
 		asPlain = *e
 	}
-	plain, plainErr := g.rc.node.FindPin(ctx, g.cid, asPlain)
+	plain, plainErr := pinset.NodePin{}, errNotListed
+	if !g.inStream || !g.rc.listing.Load().lacks(g.pinnedCID()) {
+		plain, plainErr = g.rc.node.FindPin(ctx, g.cid, asPlain)
+	}
 	if isFailure(plainErr) || !e.Wrapped && !g.rc.node.HasOwner() && !g.prefix.IsForeign(plain.Name) {
 		return plain, plainErr
 	}
@@ -44,6 +47,8 @@ func (g *inspection) findOwnPin(ctx context.Context) (pinset.NodePin, error) {
 	}
 	return wrapped, err
 }
+
+var errNotListed error = pinset.NotFound("the last listing has no such pin")
 
 // isFailure reports whether the error of a lookup leaves open whether the pin exists.
 func isFailure(err error) bool { return err != nil && pinset.KindOf(err) != pinset.KindNotFound }
