@@ -99,19 +99,40 @@ func (b *Browser) Page(ctx context.Context, dag ipld.DAGService, path string, q 
 	return p, err
 }
 
-// readEntries calls readEntry for several links at the same time.
+// readEntries calls read for several links at the same time, and only once for those that differ only in their names.
 func readEntries(ctx context.Context, dag ipld.NodeGetter, links []*ipld.Link, read entryReader) ([]pinset.Link, error) {
+	first := map[ipld.Link]int{}
+	todo := make(chan int, len(links))
+	for i, l := range links {
+		if _, isKnown := first[nameless(l)]; !isKnown {
+			first[nameless(l)] = i
+			todo <- i
+		}
+	}
+	close(todo)
+
 	entries := make([]pinset.Link, len(links))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readAhead)
-	for i, l := range links {
+	for range min(len(todo), readAhead) { // a goroutine for each link would grow its stack anew
 		g.Go(func() (err error) {
-			entries[i], err = read(ctx, dag, l)
+			for i := range todo {
+				if entries[i], err = read(ctx, dag, links[i]); err != nil {
+					break
+				}
+			}
 			return err
 		})
 	}
-	return entries, g.Wait()
+	err := g.Wait()
+
+	for i, l := range links {
+		entries[i] = entries[first[nameless(l)]]
+		entries[i].Name = l.Name
+	}
+	return entries, err
 }
+
+func nameless(l *ipld.Link) ipld.Link { return ipld.Link{Cid: l.Cid, Size: l.Size} }
 
 func isDir(nd ipld.Node) bool {
 	fsn, err := unixfs.ExtractFSNode(nd)

@@ -88,13 +88,25 @@ func (d directory) Mode() fs.FileMode    { return d.stat.Mode() }
 func (d directory) ModTime() time.Time   { return d.stat.ModTime() }
 func (d directory) Size() (int64, error) { return int64(d.size), nil }
 
+// The blocks of a few small entries are read while the caller works on the one before. Deep in a tree they are not,
+// because each open directory would keep some.
+const (
+	entriesAhead = 8
+	smallEntry   = 256 << 10 // in bytes
+	shallow      = 16 * directoryMemory
+)
+
 func (d directory) Entries() files.DirIterator {
-	it := &entries{dir: d, links: make(chan ipld.Link, readAhead)}
+	it := &entries{dir: d, links: make(chan nextEntry, entriesAhead)}
 	go func() {
 		defer close(it.links)
 		it.listErr = ForEachEntry(d.ctx, d.dag, d.node, func(l *ipld.Link) error {
+			next := nextEntry{Link: *l}
+			if l.Size <= smallEntry && d.held < shallow {
+				next.block, next.err = d.dag.Get(d.ctx, l.Cid)
+			}
 			select {
-			case it.links <- *l:
+			case it.links <- next:
 				return nil
 			case <-d.ctx.Done():
 				return d.ctx.Err()
@@ -104,10 +116,17 @@ func (d directory) Entries() files.DirIterator {
 	return it
 }
 
+// nextEntry is a link, with the result of reading its block if that has happened.
+type nextEntry struct {
+	ipld.Link
+	block ipld.Node
+	err   error
+}
+
 // entries opens the entries of a directory, one after the other.
 type entries struct {
 	dir     directory
-	links   chan ipld.Link
+	links   chan nextEntry
 	listErr error // may be read once links is closed
 
 	name string
@@ -129,7 +148,10 @@ func (it *entries) Next() bool {
 		return false
 	}
 
-	nd, err := it.dir.dag.Get(it.dir.ctx, l.Cid)
+	nd, err := l.block, l.err
+	if nd == nil && err == nil {
+		nd, err = it.dir.dag.Get(it.dir.ctx, l.Cid)
+	}
 	if err == nil {
 		it.name = l.Name
 		it.node, err = openNode(it.dir.ctx, it.dir.dag, nd, it.dir.held)

@@ -67,7 +67,9 @@ func list(ctx context.Context, dag ipld.DAGService, path string, read entryReade
 		return fmt.Errorf("list %s: %w", path, missing)
 	}
 
-	for part := range slices.Chunk(links, readAhead) {
+	for size := readAhead; len(links) > 0; size = min(2*size, 8*readAhead) { // the first entries come soon
+		part := links[:min(size, len(links))]
+		links = links[len(part):]
 		entries, err := readEntries(ctx, dag, part, read)
 		if err != nil {
 			return fmt.Errorf("list %s: %w", path, err)

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	blocks "github.com/ipfs/go-block-format"
-	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
@@ -64,6 +62,7 @@ type Groups struct {
 	scheduler *scheduler.Scheduler
 	members   Members
 	gatherer  wait.Gatherer[*groupItem]
+	records   wait.Gatherer[scheduler.Update]
 	active    atomic.Int64 // number of small DAGs that are in a group, or have just begun alone
 }
 
@@ -72,6 +71,7 @@ func NewGroups(cfg Config, s *scheduler.Scheduler, members Members) *Groups {
 	return &Groups{
 		Config: cfg, scheduler: s, members: members,
 		gatherer: wait.Gatherer[*groupItem]{Runs: 2, Limit: groupBytes, Quiet: gatherPause, Most: gatherTime},
+		records:  wait.Gatherer[scheduler.Update]{Runs: 1, Limit: groupItems, Quiet: time.Millisecond, Most: gatherPause},
 	}
 }
 
@@ -114,7 +114,8 @@ func (gs *Groups) hasRoom(l *scheduler.Lease, bytes uint64) bool {
 type groupItem struct {
 	Request
 	lease     *scheduler.Lease
-	maySearch bool // whether its CIDs may stand in a list for Bitswap
+	entry     ledger.Entry // not written yet
+	maySearch bool         // whether its CIDs may stand in a list for Bitswap
 
 	wanted  []pinset.Link // the next level of the DAG
 	seen    dagwalk.Set
@@ -124,13 +125,12 @@ type groupItem struct {
 	hasLeft bool
 }
 
-// Fetch fetches and pins a DAG in a group. If the DAG leaves that, the attempt is Interrupted with
+// Fetch writes an entry, and fetches and pins its DAG in a group. If the DAG leaves that, the attempt is Interrupted with
 // scheduler.ErrLeftGroup. The caller must write Result.Entry, unless the attempt has succeeded.
-func (gs *Groups) Fetch(ctx context.Context, l *scheduler.Lease, r Request) Result {
-	e := l.Entry()
+func (gs *Groups) Fetch(ctx context.Context, l *scheduler.Lease, e ledger.Entry, r Request) Result {
 	root := pinset.Link{CID: e.PinnedCID(l.CID()), Size: r.Assigned.Size}
 	isPrivate := pinset.IsMembersOnly(gs.Connector.Confine(ctx, l.CID(), r.Pins)) || slices.ContainsFunc(r.Pins, pinset.Pin.IsUploaded)
-	it := &groupItem{Request: r, lease: l, maySearch: !isPrivate, wanted: []pinset.Link{root}, seen: dagwalk.Set{}}
+	it := &groupItem{Request: r, lease: l, entry: e, maySearch: !isPrivate, wanted: []pinset.Link{root}, seen: dagwalk.Set{}}
 
 	l.Slot().StepAside(queue.Grouped) // if that class is full, no further job starts
 	weight := max(int(r.Assigned.Size), groupBytes/groupItems+1)
@@ -152,12 +152,18 @@ func (gs *Groups) Fetch(ctx context.Context, l *scheduler.Lease, r Request) Resu
 	return Result{End: Interrupted, Entry: e, Err: scheduler.ErrLeftGroup}
 }
 
+// Record writes the entry of a DAG that a group has pinned, together with those of the others.
+func (gs *Groups) Record(ctx context.Context, l *scheduler.Lease, e ledger.Entry) error {
+	write := func(all []scheduler.Update) error { return gs.scheduler.WriteAll(ctx, all...) }
+	return gs.records.Do(context.WithoutCancel(ctx), scheduler.Update{Lease: l, Entry: e}, 1, write)
+}
+
 // run brings the DAGs of a group to the node, and pins those that have not left it.
 func (gs *Groups) run(ctx context.Context, items []*groupItem) error {
 	items[0].lease.Slot().Progressed() // the group takes one download slot
 	var before []scheduler.Update
 	for _, it := range items {
-		e := it.lease.Entry()
+		e := it.entry
 		e.MaxPartial = cmp.Or(it.Assigned.Size, pinset.MaxBlock)
 		if _, fits := gs.Account.Reserve(&it.lease.Space, 0, 0); fits && gs.reserve(it, e.MaxPartial) {
 			before = append(before, scheduler.Update{Lease: it.lease, Entry: e})
@@ -200,120 +206,4 @@ func (gs *Groups) reserve(it *groupItem, bytes uint64) bool {
 	}
 	return gs.hasRoom(l, bytes) && gs.Account.Extend(&l.Space, bytes) &&
 		gs.Account.Traffic.Reserve(time.Now(), &l.Traffic, quota.FetchRequest{Size: bytes, Bulk: l.Traffic.Bulk}).Reason == ""
-}
-
-// level has the blocks that a group has got in one step.
-type level struct {
-	blocks map[cid.Cid]blocks.Block
-	bytes  int
-}
-
-// add keeps a block, unless DAGs that are larger than they claim would fill the memory.
-func (lv *level) add(b blocks.Block) {
-	if size := len(b.RawData()); size <= smallItem && lv.bytes+size <= groupItems*smallItem {
-		lv.blocks[b.Cid()] = b
-		lv.bytes += size
-	}
-}
-
-// nextLevel gets the wanted blocks, and reports whether the group should go on. It ends with the first
-// wait that has run out, so that the complete DAGs are not delayed twice.
-func (gs *Groups) nextLevel(ctx context.Context, items []*groupItem) (goesOn bool) {
-	level := &level{blocks: map[cid.Cid]blocks.Block{}}
-	var wants []pinset.WantedBlock
-	asked := dagwalk.Set{}
-	for _, it := range items {
-		if it.hasLeft || it.Assigned.NeverHad() {
-			continue
-		}
-		for _, l := range it.wanted {
-			if asked.Visit(l.CID) {
-				wants = append(wants, pinset.WantedBlock{Link: l, Pins: it.Pins, Holders: holders.Of(it.View, it.Pins)})
-			}
-		}
-	}
-	isPrompt := gs.members.SmallBlocks(ctx, wants, level.add) && gs.search(ctx, items, level)
-
-	for _, it := range items {
-		it.hasLeft = it.hasLeft || !it.descend(level) || !gs.reserve(it, it.got.Bytes)
-		goesOn = goesOn || !it.hasLeft && len(it.wanted) > 0
-	}
-	return goesOn && isPrompt
-}
-
-// search lets the node fetch what the members have not sent, and reports whether all of it has come.
-func (gs *Groups) search(ctx context.Context, items []*groupItem, level *level) (isComplete bool) {
-	var connecting sync.WaitGroup
-	defer connecting.Wait()
-	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
-	defer cancel()
-
-	var cids []cid.Cid
-	wanting := map[cid.Cid][]*groupItem{}
-	dialed := map[string]bool{}
-	for _, it := range items {
-		missing := slices.DeleteFunc(slices.Clone(it.wanted), func(l pinset.Link) bool { return level.blocks[l.CID] != nil })
-		// The node stores a block before its size is known.
-		if it.hasLeft || !it.maySearch || len(missing) == 0 || !gs.reserve(it, it.got.Bytes+uint64(len(missing))*pinset.MaxBlock) {
-			continue
-		}
-		for _, l := range missing {
-			if wanting[l.CID] == nil {
-				cids = append(cids, l.CID)
-			}
-			wanting[l.CID] = append(wanting[l.CID], it)
-		}
-
-		if origins := originsOf(it.Pins); !dialed[origins] {
-			dialed[origins] = true
-			connecting.Go(func() { gs.Connector.ConnectHolders(ctx, it.lease.CID(), holders.Of(it.View, it.Pins)) })
-		}
-	}
-	if len(cids) == 0 {
-		return true
-	}
-
-	gs.Account.CountGarbage(listBytes)
-	for b := range gs.Node.FetchBlocks(ctx, cids, firstBlockTime) {
-		for _, it := range wanting[b.Cid()] {
-			it.stored += uint64(len(b.RawData()))
-		}
-		delete(wanting, b.Cid())
-		level.add(b)
-	}
-	return len(wanting) == 0
-}
-
-func originsOf(pins []pinset.Pin) (all string) {
-	for _, p := range pins {
-		all += strings.Join(p.Origins, " ")
-	}
-	return all
-}
-
-// descend takes the wanted blocks, and wants their links instead. It returns false if a block is missing, or
-// if the DAG is not small.
-func (it *groupItem) descend(level *level) bool {
-	var next []pinset.Link
-	for _, l := range it.wanted {
-		b := level.blocks[l.CID]
-		if b == nil {
-			return false
-		}
-		size := uint64(len(b.RawData()))
-		it.data = append(it.data, b)
-		it.got.Blocks++
-		it.got.Bytes += size
-
-		links, err := dagwalk.Links(l.CID, b.RawData())
-		declared := dagwalk.DeclaredSize(size, links)
-		isVouchedFor := len(links) == 0 || declared > 0 || !it.Assigned.NeverHad()
-		if err != nil || !isVouchedFor || max(declared, it.got.Bytes) > smallItem {
-			return false
-		}
-		next = append(next, slices.DeleteFunc(links, func(l pinset.Link) bool { return !it.seen.Visit(l.CID) })...)
-	}
-
-	it.wanted = next
-	return len(it.data)+len(next) <= smallBlocks
 }

@@ -207,10 +207,15 @@ func (l *Lease) ClaimFamily(family cid.Cid) bool {
 
 // Write replaces the CID's entry. It waits for the disk, unless the change only records a successful fetch.
 func (l *Lease) Write(ctx context.Context, to ledger.Entry) error {
-	if onlyRecordsFetch(l.entry, to) {
-		return l.WriteBuffered(ctx, to)
+	return l.s.WriteAll(ctx, Update{l, to})
+}
+
+// WriteAll is like Lease.Write for several CIDs in one step.
+func (s *Scheduler) WriteAll(ctx context.Context, updates ...Update) error {
+	if slices.ContainsFunc(updates, func(u Update) bool { return !onlyRecordsFetch(u.Lease.entry, u.Entry) }) {
+		return s.Write(ctx, account.Synced, updates...)
 	}
-	return l.s.Write(ctx, account.Synced, Update{l, to})
+	return s.Write(ctx, account.Buffered, updates...)
 }
 
 // WriteBuffered is like Write, but a crash can undo the change.
