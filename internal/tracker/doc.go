@@ -9,7 +9,7 @@
 //	    │
 //	reconciler ────────── inspects a CID, decides, and acts: why was this copy deleted?
 //	  │      │
-//	  │   attempt ─────── one fetch
+//	  │   attempt ─────── one fetch, or a group of small ones
 //	  │      │
 //	planner ─┼─────────── turns changes of the pinset into jobs
 //	  │      │

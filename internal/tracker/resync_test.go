@@ -39,7 +39,7 @@ func TestResyncDoesNotReadALedgerThatMatches(t *testing.T) {
 		r.pinMany(3)
 		r.sets.pin(pinAt(cid.NewCidV0(testCID(8).Hash()), "version 0"))
 		r.ownerPins(testCID(9), pinset.Recursive, "not in the cluster")
-		r.account.NoteUnpinned(2 << 20) // as batches of root blocks do
+		r.account.NoteUnpinned(2 << 20) // as the lists of groups do
 		settle(time.Second)
 
 		store.scans.Store(0)

@@ -47,7 +47,7 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer(map[string]uint64{"RepoSize": 1, "StorageMax": 1 << 50}, nil)
 	case "diag/sys":
 		answer(map[string]any{"diskinfo": map[string]uint64{"free_space": 1 << 50, "total_space": 1 << 50}}, nil)
-	case "bitswap/stat", "swarm/connect":
+	case "bitswap/stat", "swarm/connect", "config/show": // by that configuration, Kubo syncs its blocks
 		answer(map[string]uint64{}, nil)
 	case "key/sign":
 		data := uploaded(r)

@@ -30,6 +30,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -299,5 +300,52 @@ func TestStrangerLearnsNothingOfUploads(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Files of a friend's folder travel in one group with CIDs that the strangers are asked for.
+func TestStrangerLearnsNothingFromGroups(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	r := &daemontest.Rig{T: t}
+	for range 2 {
+		r.Add(r.Prepare(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "2GB", "tracker.reserve": "0"}), "")
+	}
+	stranger := newEavesdropper(t, r.Peers)
+	alice := uploader{t, r.Peers[0], rand.New(rand.NewPCG(1, 0))}
+	bob := uploader{t, r.Peers[1], alice.random}
+	daemontest.NoError(t, bob.Pause(ctx, time.Hour))
+
+	notes := map[string]files.Node{}
+	for i := range 20 {
+		notes[fmt.Sprint(i)] = files.NewBytesFile(fmt.Append(nil, "note ", i))
+	}
+	folder := alice.add(files.NewMapDirectory(notes), "replication=1&user-allocations="+alice.ID(t).String())
+
+	var wanted []cid.Cid
+	public := map[cid.Cid]bool{}
+	for i := range 20 {
+		inner := daemontest.Must(alice.Stat(ctx, fmt.Sprint(folder, "/", i))).CID
+		wanted = append(wanted, bob.pin(inner, "replication=1&user-allocations="+bob.ID(t).String()))
+		wanted = append(wanted, alice.add(files.NewBytesFile(fmt.Append(nil, "upload ", i)), "replication=2"))
+		public[bob.pin(ipfsclienttest.CID(uint64(i)).String(), "replication=2")] = true
+	}
+	awaitAgreement(r)
+	daemontest.NoError(t, bob.Resume(ctx))
+
+	for _, k := range wanted {
+		kubotest.Eventually(t, time.Minute, "Bob has a copy", func() error {
+			_, err := bob.Daemon.Node().PinOf(ctx, k)
+			return err
+		})
+	}
+	stranger.await(t, "the searches have begun", func() bool { return len(stranger.heard) >= len(public) })
+
+	stranger.mu.Lock()
+	defer stranger.mu.Unlock()
+	for c, how := range stranger.heard {
+		if !public[c] {
+			t.Errorf("the stranger has got %s of %s", how, c)
+		}
 	}
 }

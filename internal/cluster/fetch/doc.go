@@ -5,10 +5,12 @@
 // no progress, or if the blocks are small, a copy takes over. The embedded node asks only members for what a
 // member has uploaded (private.go).
 //
+// Small items that wait get their blocks together, in one stream from each member (small.go).
+//
 // # Between homes
 //
 // A copy begins as soon as more than 512 KiB wait in other homes, in one item or in a stream of them. The node still
-// fetches items of up to 32 KiB, for which the round trips of a copy would cost more than the line. Fetcher.Route
+// fetches single items of up to 32 KiB, for which the round trips of a copy would cost more than the line. Fetcher.Route
 // chooses again when data comes after a pause. A member is nearby if its round trip is under 5 ms.
 //
 //   - One scheduler serves all copies and reads. It gives each block to the holder that would send it first. If a

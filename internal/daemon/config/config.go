@@ -144,7 +144,7 @@ type Config struct {
 	}
 
 	Tracker struct {
-		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many items to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
+		Concurrency int           `key:"tracker.concurrency" options:"token" doc:"how many items, or groups of small ones, to fetch at the same time; '0' means 32 with Kubo and 16 with the embedded node"`
 		Reserve     uint64        `key:"tracker.reserve" doc:"disk space that pinfold always leaves free for other programs"`
 		Grace       time.Duration `key:"tracker.grace" doc:"how long this computer keeps a copy after it has moved to other members; '0s' means the time in the cluster's policy"`
 		Keep        time.Duration `key:"tracker.keep" doc:"how long this computer keeps the data of a removed item at least, counted only while it runs; no member can shorten this time; '0s' leaves it to the cluster's policy and admins"`
