@@ -117,6 +117,25 @@ func TestSmallItemsTravelAsGroups(t *testing.T) {
 	})
 }
 
+func TestQueueShowsAGroupAsOneFetch(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := newGroupRig(t)
+		g.node.Break(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(10*time.Second), ipfsclienttest.OpPinGroup)})
+		g.start()
+		settle(time.Second)
+		g.sets.pin(g.items(50, 500)...)
+		settle(time.Second)
+
+		q, err := g.Queue(t.Context(), 3)
+		if err != nil || len(q.Running) != 1 || len(q.Ready) != 3 || q.Waiting != 49 {
+			t.Fatalf("%d run, and %d of %d waiting ones are shown (%v); want 1, 3 and 49", len(q.Running), len(q.Ready), q.Waiting, err)
+		}
+		if got := q.Running[0].Status; got != pinset.StatusPinning.String() {
+			t.Errorf("the running item is %s", got)
+		}
+	})
+}
+
 func TestOneItemGoesAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := newGroupRig(t)
@@ -216,7 +235,10 @@ func TestGroupsSurviveFaults(t *testing.T) {
 						g.kill()
 						g.start()
 					} else {
-						for range g.node.GC(t.Context()) {
+						for _, err := range g.node.GC(t.Context()) {
+							if err != nil {
+								t.Fatal(err)
+							}
 						}
 					}
 				}
@@ -230,8 +252,8 @@ func TestGroupsSurviveFaults(t *testing.T) {
 					g.sets.unpin(p.CID, "")
 				}
 				settle(time.Hour)
-				for p := range g.node.Pins(t.Context()) {
-					t.Errorf("the ledger does not know the pin %q", p.Name)
+				for p, err := range g.node.Pins(t.Context()) {
+					t.Errorf("the ledger does not know the pin %q (%v)", p.Name, err)
 				}
 			})
 		})

@@ -123,7 +123,17 @@ type groupItem struct {
 	got     pinset.Progress
 	stored  uint64 // bytes that the node has, or may have
 	hasLeft bool
+
+	isRunning atomic.Bool
 }
+
+// State implements scheduler.Fetch. A group ends so soon that nothing needs to stop it.
+func (it *groupItem) State() scheduler.FetchState {
+	return scheduler.FetchState{Running: it.isRunning.Load()}
+}
+func (*groupItem) Abandon()     {}
+func (*groupItem) Pause()       {}
+func (*groupItem) CheckLimits() {}
 
 // Fetch writes an entry, and fetches and pins its DAG in a group. If the DAG leaves that, the attempt is Interrupted with
 // scheduler.ErrLeftGroup. The caller must write Result.Entry, unless the attempt has succeeded.
@@ -132,6 +142,9 @@ func (gs *Groups) Fetch(ctx context.Context, l *scheduler.Lease, e ledger.Entry,
 	isPrivate := pinset.IsMembersOnly(gs.Connector.Confine(ctx, l.CID(), r.Pins)) || slices.ContainsFunc(r.Pins, pinset.Pin.IsUploaded)
 	it := &groupItem{Request: r, lease: l, entry: e, maySearch: !isPrivate, wanted: []pinset.Link{root}, seen: dagwalk.Set{}}
 
+	it.isRunning.Store(true)
+	defer it.isRunning.Store(false)
+	l.Slot().Begin(it, false)
 	l.Slot().StepAside(queue.Grouped) // if that class is full, no further job starts
 	weight := max(int(r.Assigned.Size), groupBytes/groupItems+1)
 	// All workers have the same ctx, so the group ends soon after it.

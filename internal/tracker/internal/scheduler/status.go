@@ -242,6 +242,9 @@ func (l *Lease) describe(out pinset.Local, e ledger.Entry) pinset.Local {
 func (s *Scheduler) Lanes() (lanes []pinset.Lane) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if n := s.queue.Runs(queue.Grouped); n > 0 {
+		lanes = append(lanes, pinset.Lane{Name: "with a group", Count: n})
+	}
 	for l := range queue.NumLanes {
 		if n := s.queue.ReadyIn(l); n > 0 {
 			lanes = append(lanes, pinset.Lane{Name: l.String(), Count: n})
@@ -250,18 +253,25 @@ func (s *Scheduler) Lanes() (lanes []pinset.Lane) {
 	return lanes
 }
 
-// FirstJobs returns copies of all running jobs, and of at most limit ready and postponed ones.
+// FirstJobs returns copies of all running jobs, and of at most limit ready and postponed ones. A group shows as
+// one running job, for which its others wait.
 func (s *Scheduler) FirstJobs(limit int) (running, ready, postponed []queue.Job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	workers := slices.SortedFunc(maps.Values(s.running), func(a, b *Lease) int { return cmp.Or(a.began.Compare(b.began), pinset.CompareCIDs(a.CID(), b.CID())) })
 	for _, l := range workers {
-		running = append(running, *l.job)
+		if l.slot.Class != queue.Grouped {
+			running = append(running, *l.job)
+		} else if len(ready) < limit {
+			ready = append(ready, *l.job)
+		}
 	}
 
 	first, next := s.queue.First(limit)
 	for _, j := range first {
-		ready = append(ready, *j)
+		if len(ready) < limit {
+			ready = append(ready, *j)
+		}
 	}
 
 	for _, j := range next {
