@@ -2,16 +2,21 @@ package ipfsclient
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	blocks "github.com/ipfs/go-block-format"
+
+	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestSmallAddsShareAnImportAndNoFault(t *testing.T) {
@@ -67,4 +72,32 @@ func TestSmallAddsShareAnImportAndNoFault(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPinOfASmallAddBeginsAgainIfItHasMissedABlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var pins atomic.Int32
+		c, _ := served(t, Config{}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch strings.TrimPrefix(r.URL.Path, "/api/v0/") {
+			case "version":
+				_, _ = io.WriteString(w, `{"Version": "0.43.0"}`)
+			case "dag/stat":
+				_, _ = io.WriteString(w, `{"UniqueBlocks": 2, "TotalSize": 100}`)
+			case "pin/add":
+				for isFirst := pins.Add(1) == 1; isFirst && wait.Sleep(r.Context(), time.Second/2) == nil; {
+					_, _ = io.WriteString(w, `{"Progress": 1}`)
+					w.(http.Flusher).Flush()
+				}
+				_, _ = io.WriteString(w, `{"Pins": ["it"]}`)
+			default:
+				http.Error(w, `{"Message": "path is not pinned", "Type": "error"}`, http.StatusInternalServerError)
+			}
+		}))
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := c.PinAdded(ctx, blocks.NewBlock([]byte("root")).Cid(), "name", pinset.Base{}); err != nil || pins.Load() != 2 {
+			t.Errorf("PinAdded = %v after %d requests, want success with the second", err, pins.Load())
+		}
+	})
 }

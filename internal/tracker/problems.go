@@ -33,7 +33,7 @@ var (
 		Code: "ipfs-disk-full", Severity: health.Error,
 		HiddenBy: []string{"disk-reserve"},
 		Title:    "the disk of the IPFS node is full; nothing new is stored",
-		Cure:     pinset.Advise("free some disk space; pinfold continues by itself"),
+		Cure:     pinset.Advise("free some disk space; pinfold continues by itself. If Kubo goes on refusing, restart it"),
 	})
 
 	kindIPFSReadOnly = health.Declare(health.Kind{

@@ -59,7 +59,8 @@ func (k kuboAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var size pinset.Progress
 		var err error
 		for _, arg := range q["arg"] {
-			if at, _ = cid.Decode(arg); err == nil {
+			if err == nil {
+				at, _ = cid.Decode(arg)
 				err = k.node.Pin(r.Context(), at, pinset.PinOptions{Name: q.Get("name"), Progress: func(p pinset.Progress) { size = p }})
 			}
 		}

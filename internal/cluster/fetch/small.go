@@ -105,7 +105,8 @@ func (ft *Fetcher) blocksFrom(ctx context.Context, ids []peer.ID, refs []dagwalk
 	opts := downlink.TransferOptions{Holders: ids, Root: pinset.PlaceholderCID("")} // a missing block must make no copy suspect
 	opts.Shares = true
 	opts.Done = func(l dagwalk.Ref, data []byte, err error) {
-		if b, _ := blocks.NewBlockWithCid(data, l.CID); err == nil { // the transfer has checked the hash
+		if err == nil {
+			b, _ := blocks.NewBlockWithCid(data, l.CID) // the transfer has checked the hash
 			got(b)
 		}
 		answers <- struct{}{}

@@ -307,7 +307,8 @@ func (in *inbox) finish(ctx context.Context) error {
 func (in *inbox) publishWaiting(ctx context.Context, drops map[pinset.ItemID]bool) error {
 	waiting, isAutomatic := map[pinset.ItemID]uint64{}, map[pinset.ItemID]bool{}
 	for _, f := range in.files {
-		if id := f.drop.ID(); in.stateOf(f) == FileWaiting {
+		if in.stateOf(f) == FileWaiting {
+			id := f.drop.ID()
 			waiting[id]++
 			isAutomatic[id] = isAutomatic[id] || isOn(in.at.Accept) && !f.IsRisky
 		}

@@ -24,7 +24,8 @@ func TestWriteThroughAMappingChangesTheListing(t *testing.T) {
 	}
 	defer func() { check(os.RemoveAll(dir)) }()
 	var system unix.Statfs_t
-	if check(unix.Statfs(dir, &system)); system.Type != unix.EXT4_SUPER_MAGIC && system.Type != unix.XFS_SUPER_MAGIC {
+	check(unix.Statfs(dir, &system))
+	if system.Type != unix.EXT4_SUPER_MAGIC && system.Type != unix.XFS_SUPER_MAGIC {
 		t.Skip("this file system is not known to date such a write")
 	}
 
@@ -38,7 +39,7 @@ func TestWriteThroughAMappingChangesTheListing(t *testing.T) {
 
 	writeAndScan := func(text string) *Tree {
 		copy(mapped, text)
-		time.Sleep(50 * time.Millisecond) // see Stamp.isRecent
+		<-time.After(50 * time.Millisecond) // the kernel dates the write in real time; see Stamp.isRecent
 		tree, err := Scan(t.Context(), dir, Options{})
 		check(err)
 		return tree
