@@ -157,7 +157,7 @@ func TestItemsAreAnnouncedWhileTheirWrappersArePinned(t *testing.T) {
 				expect("at the start", time.Minute, func() {}, old)
 
 				for _, k := range []cid.Cid{fetched, failed} {
-					_ = c.pin(ctx, wrapperOf(testMark, k), pinset.PinOptions{}, false)
+					_ = c.pin(ctx, wrapperOf(testMark, k), pinset.PinOptions{}, pinning{})
 				}
 				expect("after a pin", time.Minute, func() { pins = pins[1:] }, fetched)
 				expect("a day after an unpin", 24*time.Hour, func() { isOffline = true }, fetched)

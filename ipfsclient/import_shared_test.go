@@ -85,7 +85,7 @@ func TestPinOfASmallAddBeginsAgainIfItHasMissedABlock(t *testing.T) {
 				_, _ = io.WriteString(w, `{"UniqueBlocks": 2, "TotalSize": 100}`)
 			case "pin/add":
 				for isFirst := pins.Add(1) == 1; isFirst && wait.Sleep(r.Context(), time.Second/2) == nil; {
-					_, _ = io.WriteString(w, `{"Progress": 1}`)
+					_, _ = fmt.Fprintln(w, `{"Progress": 1}`)
 					w.(http.Flusher).Flush()
 				}
 				_, _ = io.WriteString(w, `{"Pins": ["it"]}`)
