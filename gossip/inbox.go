@@ -56,8 +56,9 @@ func (i *inbox) add(author, from peer.ID, m *wire.Message) {
 	if m.StatusReport != nil {
 		b.StatusReport = m.StatusReport
 	}
-	if len(m.CompactionRecords) > 0 {
-		b.CompactionRecords = m.CompactionRecords // drop the records of earlier messages, because the next exchange delivers them
+	if len(m.CompactionRecords) > 0 { // an acknowledgement can follow its proposal at once; the next exchange delivers older records
+		earlier := b.CompactionRecords[max(0, len(b.CompactionRecords)-maxQueuedRecords):]
+		b.CompactionRecords = slices.Concat(earlier, m.CompactionRecords)
 	}
 
 	i.mu.Unlock()

@@ -91,3 +91,13 @@ func TestManyAuthorsDoNotWaitForEachOther(t *testing.T) {
 		<-ended
 	})
 }
+
+func TestInboxKeepsAProposalBesideItsAcknowledgement(t *testing.T) {
+	i := inbox{wake: make(chan struct{}, 1)}
+	for _, record := range []string{"proposal", "acknowledgement"} {
+		i.add("author", "", &wire.Message{CompactionRecords: [][]byte{[]byte(record)}})
+	}
+	if got := i.take()[0].CompactionRecords; len(got) != 2 {
+		t.Errorf("the batch has the records %q, want both", got)
+	}
+}
