@@ -229,8 +229,8 @@ func TestProxySendsNoDamagedBlockOfKubo(t *testing.T) {
 }
 
 // The owner has added a folder with --nocopy, so Kubo reads its blocks from the owner's files.
-// A file that is moved takes its blocks along, so its copy must stop counting.
-func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
+// A file that is moved takes its blocks along, so it counts as no copy.
+func TestFileThatKuboRefersToIsNoCopy(t *testing.T) {
 	t.Parallel()
 	kubo := kubotest.Start(t, kubotest.Set("Experimental.FilestoreEnabled", true))
 	peers := startClusterWith(t, [][]string{nil, {"ipfs.node=kubo", "ipfs.api=" + kubo.API}})
@@ -242,32 +242,29 @@ func TestMovedFileOfKuboIsFetchedAgain(t *testing.T) {
 	if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(source+"/a", []byte(text), 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	kubo.Run("add", "-r", "--nocopy", "--cid-version=1", source)
+	owners := strings.TrimSpace(kubo.Run("add", "-rQ", "--nocopy", "--cid-version=1", source))
 	if out, code := good.pinfold("add", "-r", "--like-ipfs", "--cid-version", "1", "--name", "d", source); code != 0 {
 		t.Fatalf("add exits with %d, want 0:\n%s", code, out)
 	}
 
-	counts := func() error {
-		if status, _ := bad.pinfold("--json", "status", "--local", "d"); !strings.Contains(status, `"status":"pinned"`) {
-			return errors.New(status)
-		}
-		return nil
+	await := func(what, want string) {
+		kubotest.Eventually(t, testTimeout, what, func() error {
+			if status, _ := bad.pinfold("--json", "status", "--local", "d"); !strings.Contains(status, want) {
+				return errors.New(status)
+			}
+			return nil
+		})
 	}
-	kubotest.Eventually(t, testTimeout, "the copy counts", counts)
-	if file := blockFile(kubo.Repo, text); file != "" {
-		t.Fatalf("Kubo has copied the file to %s", file)
-	}
+	await("the copy is refused", `"reason":"filestore"`)
 
-	if err := os.Rename(source+"/a", source+"/moved"); err != nil {
-		t.Fatal(err)
+	// The owner follows the advice.
+	kubo.Run("pin", "rm", owners)
+	kubo.Run("repo", "gc")
+	bad.must("queue", "recover")
+	await("the copy counts", `"status":"pinned"`)
+	if blockFile(kubo.Repo, text) == "" {
+		t.Error("Kubo does not have the block itself")
 	}
-	out, _ := bad.pinfold("verify") // a sample can find the loss first, so the exit code varies
-	kubotest.Eventually(t, testTimeout, "Kubo has the block itself", func() error {
-		if blockFile(kubo.Repo, text) == "" {
-			return errors.New(out)
-		}
-		return counts()
-	})
 }
 
 func TestReadingOtherMembersDataStoresNothingInKubo(t *testing.T) {

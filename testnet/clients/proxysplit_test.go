@@ -145,8 +145,8 @@ func TestMemberAddsMoreThanItLends(t *testing.T) {
 	}
 
 	a.must("pin", "rm", "--all-versions", "films")
-	kubotest.Eventually(t, testTimeout, "a new split pin that its adder has removed is fresh trash", func() error {
-		if out := b.must("trash"); !strings.Contains(out, "films") || !strings.Contains(out, "fresh") {
+	kubotest.Eventually(t, testTimeout, "a split pin from files stays in the trash, however new it is", func() error {
+		if out := b.must("trash"); !strings.Contains(out, "films") || !strings.Contains(out, "have the data until") || strings.Contains(out, "fresh") {
 			return errors.New(out)
 		}
 		return nil

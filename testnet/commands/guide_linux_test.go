@@ -148,7 +148,7 @@ type computer struct {
 }
 
 var sampleFiles = []string{"film.mkv", "letters.tar.age", "holiday/beach.jpg", "holiday/readme.txt", "Photos/cat.jpg",
-	"films/summer.mkv", "scans/1.png", "letters/1.txt"}
+	"films/summer.mkv", "scans/1.png", "beach.jpg", "church.jpg", "letters/1.txt"}
 
 func (r *reader) newComputer(dir, name string) *computer {
 	home := filepath.Join(dir, name)

@@ -71,7 +71,7 @@ var scenes = map[string]func(*reader){
 		r.next()
 		r.alice.run("echo new > Photos/fish.jpg")
 		r.through("pinfold pin rm Pictures --version 1")
-		for range 2 { // with several versions, the last command needs a terminal
+		for range 4 { // with several versions, the last command needs a terminal
 			r.alice.run("pinfold pin rm Pictures --force --version $(pinfold pin versions Pictures | awk 'NR == 1 { print $1 }')")
 		}
 	},
@@ -113,6 +113,13 @@ var scenes = map[string]func(*reader){
 		r.alice.run("ipfs add -Qr holiday")
 		r.alice.run("pinfold up --kubo")
 		r.let("NAME", "nas")
+		r.before("pinfold get")
+		r.alice.run("ipfs files cp /ipfs/$(ipfs add -Qr letters) /letters")
+		r.alice.run("pinfold follow add node:/ip4/192.0.2.7/tcp/5001 --name nas --files")
+		r.next()
+		r.alice.run("ipfs files rm -r /letters") // as on a new Kubo
+		r.next()
+		r.alice.run("ipfs files stat /letters/1.txt")
 	},
 	"several-clusters": func(r *reader) {
 		r.bob.run(`pinfold init --cluster "Alice's cluster"`)

@@ -383,7 +383,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 	})
 }
 
-func TestNewVersionNamesTheFilesOfOthersThatItLacks(t *testing.T) {
+func TestExactVersionNamesTheFilesOfOthersThatItLacks(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -395,7 +395,7 @@ func TestNewVersionNamesTheFilesOfOthersThatItLacks(t *testing.T) {
 				entries[name] = files.NewBytesFile([]byte(name))
 			}
 			upload := files.NewMapDirectory(map[string]files.Node{"shared": files.NewMapDirectory(entries)})
-			all := collect(t, p.Add(t.Context(), upload, url.Values{"name": {"shared"}, "from": {"home"}, "version-of": {of}}))
+			all := collect(t, p.Add(t.Context(), upload, url.Values{"name": {"shared"}, "from": {"home"}, "version-of": {of}, "exact": {"true"}}))
 			return all[len(all)-1]
 		}
 

@@ -107,6 +107,7 @@ var reasonCases = map[pinset.Reason]reasonCase{
 		s.run(s.bob, "queue", "recover", s.item.CID.String())
 	}},
 	pinset.ReasonReadOnly:  {before: func(s *reasonScene) { s.failPins(pinset.ErrReadOnly) }},
+	pinset.ReasonFilestore: {before: func(s *reasonScene) { s.failPins(pinset.ErrReference) }},
 	pinset.ReasonNodeError: {before: func(s *reasonScene) { s.failPins(errors.New("out of luck")) }},
 	pinset.ReasonNodeDown:  {after: func(s *reasonScene) { s.node.Stop() }},
 	pinset.ReasonDiskAway: {after: func(s *reasonScene) {
@@ -151,6 +152,8 @@ func TestEveryViewPrintsTheReason(t *testing.T) {
 			continue // neither the tracker nor the allocation gives these
 		case pinset.ReasonOwnerPin:
 			continue // only older members do
+		case pinset.ReasonSyncing:
+			continue // only a client of Kubo does, which a simulated node is not
 		}
 
 		t.Run(why.String(), func(t *testing.T) {
@@ -227,7 +230,7 @@ func (s *reasonScene) read(why pinset.Reason, c reasonCase) error {
 	}
 
 	// Lists and sums do not ask bob.
-	isReported := why <= pinset.ReasonDiskAway && !c.isStep
+	isReported := why <= pinset.ReasonFilestore && !c.isStep
 	if got := s.alice.Daemon.Members().Reports().Why(s.item.CID, s.bob.ID(s.t)); isReported && got != why {
 		return fmt.Errorf("the status report says %q", got)
 	}
