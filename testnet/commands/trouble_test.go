@@ -128,7 +128,7 @@ func TestStartSaysWhyKuboCannotBeUsed(t *testing.T) {
 // When the node allows access, pinfold must continue without a restart.
 func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 	t.Parallel()
-	kubo := kubotest.Start(t)
+	kubo := kubotest.Start(t, kubotest.Syncing)
 	api, err := multiaddr.NewMultiaddr(kubo.API)
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestPinningContinuesWhenKuboWorksAgain(t *testing.T) {
 		}
 		pass.ServeHTTP(w, r)
 	}))
-	defer srv.Close()
+	t.Cleanup(srv.Close) // after the peer, which can have a request open
 
 	p := testnettest.StartPeerWith(t, map[string]string{"ipfs.node": "kubo", "ipfs.api": srv.URL})
 	awaitProblem(t, p, "ipfs-offline")
