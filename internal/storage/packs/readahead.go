@@ -159,7 +159,11 @@ func (s *Store) run(st *stream) {
 		}
 		st.hasEnded = len(passed) == 0
 		close(st.stepped)
-		if read := st.to - from; read >= minStep/2 && took < time.Duration(read)*cachedByte {
+		read := st.to - from
+		if len(passed) == maxStepBlocks { // it has read more than it has passed
+			read = size
+		}
+		if read >= minStep/2 && took < time.Duration(read)*cachedByte {
 			st.stepped = nil // nothing was gained: on a busy processor, any read can look like a miss
 			r.streams = slices.DeleteFunc(r.streams, func(other *stream) bool { return other == st })
 			return
