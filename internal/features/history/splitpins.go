@@ -13,7 +13,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/parts"
-	"github.com/pinfold/pinfold/internal/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -131,7 +130,7 @@ func (h *History) discardParts(ctx context.Context, f *RemovedFilter) (out []emp
 		}
 		listed = slices.DeleteFunc(slices.Clone(listed), func(l parts.Listing) bool { return kept[l.CID] })
 		for group := range slices.Chunk(listed, ask.BatchStatuses) {
-			out = append(out, emptyTrashRequest{Items: cidsOf(group), After: h.state.Vector()[h.self].Seq, splitPin: r.Pin.Key()})
+			out = append(out, emptyTrashRequest{Items: cidsOf(group), splitPin: r.Pin.Key()})
 		}
 	}
 	return out, nil
@@ -173,18 +172,4 @@ func (h *History) partsOfOtherVersions(ctx context.Context, selected []Removed) 
 		}
 	}
 	return found, nil
-}
-
-// changeTime is how long a request waits for a change that its sender has just made.
-const changeTime = 15 * time.Second
-
-func (h *History) awaitChange(ctx context.Context, author peer.ID, seq uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, changeTime)
-	defer cancel()
-	for seq > 0 && h.state.Vector()[author].Seq < seq {
-		if wait.Sleep(ctx, historyPause) != nil {
-			return pinset.Errorf(pinset.KindUnavailable, "it has not received the removal yet")
-		}
-	}
-	return nil
 }

@@ -49,9 +49,17 @@ type emptyTrashRequest struct {
 	ask.Items
 	All bool `cbor:"all,omitempty"`
 
-	After    uint64 `cbor:"after,omitempty"` // sequence number of a change by the sender that must have arrived first
+	// A removal can be anybody's, so the member first waits for all changes that the sender has.
+	After  uint64         `cbor:"after,omitempty"`  // sequence number of the sender's own latest change
+	Others []latestChange `cbor:"others,omitempty"` // those of the other members
+
 	splitPin string // key of the split pin whose parts the CIDs are; it is not sent
 	byOwner  bool   // whether the person at this computer asks; it is not sent
+}
+
+type latestChange struct {
+	Author peer.ID `cbor:"a"`
+	Seq    uint64  `cbor:"n"`
 }
 
 func (h *History) answerTrash(ctx context.Context, _ peer.ID, items ask.Items) (out []pinset.Trashed, err error) {
@@ -186,6 +194,14 @@ func (h *History) EmptyTrash(ctx context.Context, f *RemovedFilter, byOwner bool
 	}
 
 	requests = append(ofParts, requests...)
+
+	seen := h.state.Vector()
+	requests[0].After = seen[h.self].Seq
+	for _, id := range h.members.IDs() {
+		if id != h.self && seen[id].Seq > 0 {
+			requests[0].Others = append(requests[0].Others, latestChange{id, seen[id].Seq})
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, members.StreamTimeout)
 	defer cancel()
 	ids := h.members.IDs()
@@ -311,7 +327,7 @@ func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyTrashReq
 	if r.All {
 		r.CIDs = nil
 	}
-	if err := h.awaitChange(ctx, from, r.After); err != nil {
+	if err := h.awaitChanges(ctx, append(r.Others, latestChange{from, r.After})); err != nil {
 		return done, err
 	}
 	if err := h.readLog(ctx); err != nil {
@@ -332,6 +348,22 @@ func (h *History) answerEmpty(ctx context.Context, from peer.ID, r emptyTrashReq
 		err = h.endWarnings(ctx, r.CIDs)
 	}
 	return done, err
+}
+
+// changeTime is how long a request waits for the changes that its sender has.
+const changeTime = 15 * time.Second
+
+func (h *History) awaitChanges(ctx context.Context, changes []latestChange) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTime)
+	defer cancel()
+	for _, c := range changes {
+		for h.state.Vector()[c.Author].Seq < c.Seq {
+			if wait.Sleep(ctx, historyPause) != nil {
+				return pinset.Errorf(pinset.KindUnavailable, "it has not received the latest changes yet")
+			}
+		}
+	}
+	return nil
 }
 
 // AcceptEmptying deletes the data in this peer's trash that an admin has asked to delete. Call it

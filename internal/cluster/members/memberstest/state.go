@@ -105,6 +105,8 @@ type State struct {
 	Paused  error      // the result of SigningPaused
 
 	Compactions uint64 // the result of Epoch
+
+	Unseen peer.ID // the author whom Vector leaves out; guarded by Mu
 }
 
 func (s *State) Commit(_ context.Context, ops ...pinset.Op) (pinset.ChangeID, error) {
@@ -272,6 +274,7 @@ func (s *State) Vector() pinset.Vector {
 	for id, seq := range s.seqs {
 		v[id] = pinset.DeltaSet{Seq: seq}
 	}
+	delete(v, s.Unseen)
 	return v
 }
 
