@@ -3,13 +3,19 @@
 package ipfsclient_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ipfs/boxo/ipld/merkledag"
+	blocks "github.com/ipfs/go-block-format"
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -19,12 +25,50 @@ import (
 // this moment would leave on the disk.
 func TestKuboAddSurvivesPowerCut(t *testing.T) {
 	tiertest.Root(t, "to mount a disk image")
-	t.Run("a large add", func(t *testing.T) { addAndCutPower(t, 12<<20, false) })
-	t.Run("a small add", func(t *testing.T) { addAndCutPower(t, 600<<10, false) })
-	t.Run("a small add of blocks that the owner has not synced", func(t *testing.T) { addAndCutPower(t, 600<<10, true) })
+	add := func(size int, ownerIsFirst bool) storeFunc {
+		return func(t *testing.T, d *kubotest.Daemon, c *ipfsclient.Client) map[cid.Cid][]byte {
+			data := ipfsclienttest.Noise(t.Name(), size)
+			if ownerIsFirst {
+				hers := filepath.Join(t.TempDir(), "hers")
+				if err := os.WriteFile(hers, data, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				d.Run("add", hers)
+			}
+			added := lastAdded(t, c, fileOf(data), pinset.AddOptions{}, "ours")
+			if err := c.Sync(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			return map[cid.Cid][]byte{added.CID: data}
+		}
+	}
+
+	t.Run("a large add", func(t *testing.T) { storeAndCutPower(t, add(12<<20, false)) })
+	t.Run("a small add", func(t *testing.T) { storeAndCutPower(t, add(600<<10, false)) })
+	t.Run("a small add of blocks that the owner has not synced", func(t *testing.T) { storeAndCutPower(t, add(600<<10, true)) })
+	t.Run("a group", func(t *testing.T) { storeAndCutPower(t, storeGroup) })
 }
 
-func addAndCutPower(t *testing.T, size int, ownerIsFirst bool) {
+// storeFunc pins files, and returns their contents by their CIDs.
+type storeFunc func(*testing.T, *kubotest.Daemon, *ipfsclient.Client) map[cid.Cid][]byte
+
+func storeGroup(t *testing.T, _ *kubotest.Daemon, c *ipfsclient.Client) map[cid.Cid][]byte {
+	stored := map[cid.Cid][]byte{}
+	var data []blocks.Block
+	var pins []pinset.NodePin
+	for i := range 8 {
+		b := merkledag.NewRawNode(ipfsclienttest.Noise(fmt.Sprint(i), 4000))
+		stored[b.Cid()] = b.RawData()
+		data = append(data, b)
+		pins = append(pins, pinset.NodePin{CID: b.Cid(), Name: fmt.Sprint("ours ", i%2)})
+	}
+	if err := c.PinGroup(t.Context(), data, pins); err != nil {
+		t.Fatal(err)
+	}
+	return stored
+}
+
+func storeAndCutPower(t *testing.T, store storeFunc) {
 	d := kubotest.Init(t)
 	dir := t.TempDir()
 	image := filepath.Join(dir, "image")
@@ -50,17 +94,7 @@ func addAndCutPower(t *testing.T, size int, ownerIsFirst bool) {
 		t.Fatal(err)
 	}
 
-	data := ipfsclienttest.Noise(t.Name(), size)
-	if ownerIsFirst {
-		if err := os.WriteFile(dir+"/hers", data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		d.Run("add", dir+"/hers")
-	}
-	added := lastAdded(t, c, fileOf(data), pinset.AddOptions{}, "ours")
-	if err := c.Sync(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	stored := store(t, d, c)
 
 	run("cp --sparse=always " + image + " " + image + ".cut")
 	d.Kill()
@@ -68,10 +102,13 @@ func addAndCutPower(t *testing.T, size int, ownerIsFirst bool) {
 	mount(image+".cut", d.Repo)
 
 	d.Start()
-	if d.Run("cat", "--offline", added.CID.String()) != string(data) {
-		t.Error("the data is damaged")
-	}
-	if pins := d.Run("pin", "ls", "--offline"); !strings.Contains(pins, added.CID.String()) {
-		t.Errorf("pins = %q, want %s", pins, added.CID)
+	pins := d.Run("pin", "ls", "--offline")
+	for k, data := range stored {
+		if d.Run("cat", "--offline", k.String()) != string(data) {
+			t.Errorf("%s is damaged", k)
+		}
+		if !strings.Contains(pins, k.String()) {
+			t.Errorf("pins = %q, want %s", pins, k)
+		}
 	}
 }

@@ -297,3 +297,21 @@ func TestGroupsStayWithinTheLimits(t *testing.T) {
 		})
 	}
 }
+
+// A group reserves a largest block for each item of unknown size, which a small member needs for other fetches.
+func TestGroupsLeaveTheLastSpaceAlone(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := newGroupRig(t)
+		g.cfg.Lent = func() uint64 { return 60 << 20 }
+		g.start()
+		settle(time.Second)
+
+		pins := g.items(100, 500)
+		g.sets.pin(pins...)
+		settle(time.Minute)
+		g.wantCopies(pins)
+		if n := g.node.Calls(ipfsclienttest.OpPinGroup); n > 0 {
+			t.Errorf("%d groups have run", n)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -87,9 +88,10 @@ type Peer struct {
 	Cancel  context.CancelFunc
 	Done    chan error
 
-	Version    string // version of pinfold that the peer claims to have
-	HasProxy   bool   // whether the peer opens the IPFS proxy for Proxy; its Node must be an EmbeddedNode
-	HasGateway bool   // whether the peer opens its gateway for Gateway, in place of the port in gateway.listen
+	Log        *slog.Logger // can be nil
+	Version    string       // version of pinfold that the peer claims to have
+	HasProxy   bool         // whether the peer opens the IPFS proxy for Proxy; its Node must be an EmbeddedNode
+	HasGateway bool         // whether the peer opens its gateway for Gateway, in place of the port in gateway.listen
 }
 
 // EmbeddedNode is a simulated node for which the IPFS proxy works, except for the commands
@@ -247,7 +249,7 @@ func (p *Peer) connect() *restclient.Client {
 
 // Options returns the options with which to open the peer.
 func (p *Peer) Options() daemon.Options {
-	o := daemon.Options{Dir: p.Dir, Node: p.Node, Version: p.Version}
+	o := daemon.Options{Dir: p.Dir, Node: p.Node, Version: p.Version, Log: p.Log}
 	if p.HasProxy {
 		o.Proxy = p.proxy.listen()
 	}

@@ -208,7 +208,11 @@ func (gs *Groups) run(ctx context.Context, items []*groupItem) error {
 	ctx, cancel := context.WithTimeout(ctx, node.RequestTimeout)
 	defer cancel()
 	gs.Account.CountGarbage(listBytes)
-	return gs.Node.PinGroup(ctx, data, copies)
+	if err := gs.Node.PinGroup(ctx, data, copies); err != nil {
+		return err
+	}
+	gs.Log.Debug("pinned a group", "items", len(copies))
+	return nil
 }
 
 // reserve reserves the space and the traffic for a DAG of the given size.
