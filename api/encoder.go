@@ -23,7 +23,7 @@ type Encoder struct {
 
 // Pin appends the JSON object of a pin to b.
 func (e *Encoder) Pin(b []byte, p Pin) []byte {
-	if p.Changed != nil || p.ExpireAt.Year() > 9999 || e.hasRareFields(p.Pin) {
+	if p.Changed != nil || p.IsPrivate() || p.ExpireAt.Year() > 9999 || e.hasRareFields(p.Pin) {
 		text, _ := json.Marshal(p.object()) // cannot fail for a valid pin
 		return append(b, text...)
 	}

@@ -134,6 +134,10 @@ type Caller struct {
 // refuses uploads without it.
 const ClusterHeader = "Pinfold-Cluster"
 
+// DecryptHeader, with the value true, asks for the plain files of private items. It counts only on the unix socket, and
+// with the scope admin. Every other request gets the encrypted folder.
+const DecryptHeader = "Pinfold-Decrypt"
+
 // DownloadHeader has a random ID that all requests of one download share, a space, and a time such as 10m. Their
 // reads then wait for a member that has the data and is lost meanwhile, until nothing has come for that time.
 const DownloadHeader = "Pinfold-Download"

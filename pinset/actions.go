@@ -38,6 +38,8 @@ const (
 	DoInviteRm             ActionKind = "invite rm"
 	DoJoin                 ActionKind = "join"
 	DoJoinAgain            ActionKind = "join --again"
+	DoKeyAdd               ActionKind = "key add"
+	DoKeyPrint             ActionKind = "key print"
 	DoKeyRestore           ActionKind = "key restore"
 	DoKeySave              ActionKind = "key save"
 	DoLeave                ActionKind = "leave"
@@ -126,6 +128,7 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoClusterNew:      {"--isolated": false},
 	DoFollowAdd:       {"--name": true, "--no-secrets": false, "--files": false, "--repin": false, "--repin=false": false},
 	DoFollowAccept:    {"--decline": false, "--dry-run": false},
+	DoKeyPrint:        {"--confirm": true},
 	DoFollowLs:        {"--wide": false},
 	DoFollowSyncForce: {"--renews": true},
 	DoGet:             {"--all": false, "--disk": true, "-o": true, "--version": true},

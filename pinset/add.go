@@ -43,6 +43,13 @@ type AddOptions struct {
 	// Exact makes a new version without the files that have come into its item from elsewhere.
 	Exact bool
 
+	// Private says whether the files are encrypted. If it is nil, they are not, and the add is refused where they may be
+	// meant to be. Readers replaces the other members that can open them, unless it is nil.
+	Private *bool
+	Readers *[]string
+	// ReadingKeys is set if the files are a private folder already; see Pin.ReadingKeys. It must never come from a request.
+	ReadingKeys []string
+
 	// NodePin returns the name and the base for the pin of a root on the IPFS node. If it is nil,
 	// all pins get the name that Add has received.
 	NodePin func(root Added) (name string, base Base)

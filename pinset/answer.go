@@ -17,13 +17,15 @@ const (
 	StateNotFound                   // no member has ever had any of it, and a search has failed or the path is wrong
 	StateFetching                   // it is below its minimum, and members are fetching it
 	StateWaiting                    // it is below its minimum, and no member is fetching it now
+	StateOneKey                     // it has its copies, but is private, and its key exists only on one computer
+	StateNoKey                      // it has its copies, but is private, and no member has a key
 	StateShortOfCopies              // it has a copy, but too few, even with those that are expected
 	StateRefused                    // it has no copy, and its holders refuse it or cannot write
 	StateLost                       // a member has had it, and none has or finds it now
 	StateNoCopyOnline               // only members that are offline, or whose disk is away, have it
 )
 
-var stateNames = []string{"unknown", "safe", "partly_found", "not_found", "fetching", "waiting", "short_of_copies", "refused", "lost", "no_copy_online"}
+var stateNames = []string{"unknown", "safe", "partly_found", "not_found", "fetching", "waiting", "one_key", "no_key", "short_of_copies", "refused", "lost", "no_copy_online"}
 
 // States returns all states: StateUnknown, and then the others from the best to the worst.
 func States() []State { return valuesOf[State](stateNames) }
@@ -44,7 +46,10 @@ func (s State) Words() string { return strings.ReplaceAll(s.String(), "_", " ") 
 // Slug returns the state as people type it in commands and addresses, such as "not-found".
 func (s State) Slug() string { return strings.ReplaceAll(s.String(), "_", "-") }
 
-// IsAlarm reports whether somebody has to act for an item in this state.
+// LacksKeys reports whether an item in this state has its copies, and too few keys.
+func (s State) LacksKeys() bool { return s == StateOneKey || s == StateNoKey }
+
+// IsAlarm reports whether somebody has to act for the copies of an item in this state.
 func (s State) IsAlarm() bool { return s >= StateShortOfCopies }
 
 // IsOutOfReach reports whether an item in this state has had a copy, and has none online now.

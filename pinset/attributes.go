@@ -43,7 +43,7 @@ func (p Pin) Attributes() (a Attributes) {
 
 // WithAttributes returns a copy of p with those attributes that a has. Set the CID first.
 func (p Pin) WithAttributes(a Attributes) Pin {
-	if a == (Attributes{}) {
+	if a == (Attributes{}) || p.IsPrivate() {
 		return p
 	}
 

@@ -46,8 +46,11 @@ func (p Pin) ChangedFiles() (c Changed) {
 	return c
 }
 
-// WithChanged returns a copy of p with another result of ChangedFiles. Set the CID first.
+// WithChanged returns a copy of p with another result of ChangedFiles. A private pin keeps only the number. Set the CID first.
 func (p Pin) WithChanged(c Changed) Pin {
+	if p.IsPrivate() {
+		c = Changed{Unnamed: c.Unnamed + len(c.Paths)}
+	}
 	if p.ChangedFiles().Equal(c) {
 		return p
 	}

@@ -98,6 +98,8 @@ const (
 	ErrRiskyFiles  Cause = "risky-files"  // a person must agree that hidden files or symbolic links of others are saved
 	ErrLacksPins   Cause = "lacks-pins"   // a person must decide whether a new Kubo gets the saved pins
 	ErrStillShared Cause = "still-shared" // a person must decide whether the share links to a removed file end
+	ErrPrivate     Cause = "private"      // an item is encrypted, and the caller has no key or may not use it
+	ErrOneKey      Cause = "one-key"      // only this computer could open a new private item
 	ErrNoSuchPath  Cause = "no-such-path" // a folder has no entry of this name
 	ErrNotPinned   Cause = "not-pinned"   // the owner has no pin of this CID
 	ErrOtherData   Cause = "other-data"   // the data is neither a file nor a directory

@@ -52,6 +52,9 @@ type LeaveResult struct {
 // TooFewMembers is the question that is due if a LeaveResult has Short copies.
 const TooFewMembers QuestionCode = "too-few-members"
 
+// LastReader is the question that is due if no other member can open a private item.
+const LastReader QuestionCode = "last-reader"
+
 // Add increases the number of copies by one, and the number of bytes by the given size.
 func (a *Amount) Add(bytes uint64) {
 	a.Copies++

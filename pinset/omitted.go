@@ -46,7 +46,7 @@ func (p Pin) WithOmitted(n int) Pin {
 // extraInPlaceOf returns the unknown fields of old, with p's values of those that this version knows.
 func (p Pin) extraInPlaceOf(old Pin) cbor.Extra {
 	extra := old.extra
-	for _, name := range []string{omittedField, changedField, viaField, rewrittenField, withdrawnField, withdrawalField, publicField, attributesField, dropField, diskField, hiddenField} {
+	for _, name := range []string{omittedField, changedField, viaField, rewrittenField, withdrawnField, withdrawalField, publicField, attributesField, dropField, diskField, hiddenField, privateField} {
 		if raw, exists := p.extra[name]; exists {
 			extra = withField(extra, name, raw)
 		}

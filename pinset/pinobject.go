@@ -29,8 +29,10 @@ type PinObject struct {
 	Reference   *string           `json:"reference"`   // always null; the field exists for clients of ipfs-cluster
 	Timestamp   time.Time         `json:"timestamp"`   // when the pin was created
 	pinFields
-	Change  *Change  `json:"change,omitempty"` // change of the pinset that the request has made
-	Changed []string `json:"changed,omitzero"` // names of the options that a request with merge=true has changed
+	Private     bool     `json:"private,omitempty"`      // whether the item is encrypted; an export leaves it out
+	ReadingKeys []string `json:"reading_keys,omitempty"` // IDs of the keys that open this version of a private item
+	Change      *Change  `json:"change,omitempty"`       // change of the pinset that the request has made
+	Changed     []string `json:"changed,omitzero"`       // names of the options that a request with merge=true has changed
 }
 
 // pinFields is a Pin without its methods, so that package json encodes its fields.
@@ -48,7 +50,7 @@ func (p Pin) Object() PinObject {
 	o := PinObject{
 		Min: p.Replication.Min, Max: p.Replication.Max, Name: p.Name, Mode: p.Mode, Include: append([]peer.ID{}, p.Include...), ExpireAt: p.ExpireAt,
 		Metadata: p.Metadata, Origins: append([]string{}, p.Origins...), CID: p.CID.String(), Type: "pin", Allocations: []peer.ID{},
-		MaxDepth: -1, Timestamp: p.Created, pinFields: pinFields(p),
+		MaxDepth: -1, Timestamp: p.Created, pinFields: pinFields(p), Private: p.IsPrivate(), ReadingKeys: p.ReadingKeys(),
 	}
 	if o.ExpireAt.Year() > 9999 { // JSON does not support years after 9999
 		o.ExpireAt = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
@@ -80,7 +82,9 @@ func (o *PinObject) Pin() (p Pin, err error) {
 		p.Metadata = o.Metadata
 	}
 
-	p.CID, err = cid.Decode(o.CID)
+	if p.CID, err = cid.Decode(o.CID); err == nil && o.Private {
+		p = p.AsPrivate(o.ReadingKeys)
+	}
 	return p, err
 }
 

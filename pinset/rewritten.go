@@ -54,7 +54,7 @@ func (p Pin) Withdrawn() (paths []string) {
 }
 
 // WithWithdrawn returns a copy of p whose Withdrawn also has some paths. The oldest ones give way if they do
-// not all fit into the pin. Set the CID first.
+// not all fit into the pin, and a private pin takes none. Set the CID first.
 func (p Pin) WithWithdrawn(more ...string) Pin {
 	r := withdrawnRecord{CID: V1(p.CID).Bytes()}
 	size := 0
@@ -65,7 +65,7 @@ func (p Pin) WithWithdrawn(more ...string) Pin {
 		}
 	}
 
-	if len(r.Paths) > 0 {
+	if len(r.Paths) > 0 && !p.IsPrivate() {
 		raw, _ := cbor.Marshal(r) // cannot fail for bytes
 		p.extra = withField(p.extra, withdrawnField, raw)
 	}

@@ -159,7 +159,10 @@ type withdrawalRecord struct {
 
 const withdrawalRecords RecordKind[withdrawalRecord] = "withdrawal"
 
-const filesPerRecord = 400
+const (
+	filesPerRecord = 400
+	filesPerSealed = 300 // leaves room for the encryption
+)
 
 // WithdrawalPrefix is the beginning of the keys of all records of withdrawals.
 const WithdrawalPrefix = RecordPrefix + string(withdrawalRecords) + "/"
@@ -168,7 +171,11 @@ const WithdrawalPrefix = RecordPrefix + string(withdrawalRecords) + "/"
 func (w Withdrawal) Records() ([]Op, error) {
 	records := []withdrawalRecord{{User: w.Item.User, Item: w.Item.ID, Name: w.Name, From: w.From, Path: []byte(w.Path), By: []byte(w.By),
 		At: w.At.Unix(), Seen: w.Seen, Newest: w.Newest.Unix(), OnlyPath: w.OnlyPath, Kept: w.Kept}}
-	for part := range slices.Chunk(w.Files, filesPerRecord) {
+	perRecord := filesPerRecord
+	if w.IsPrivate() {
+		perRecord = filesPerSealed
+	}
+	for part := range slices.Chunk(w.Files, perRecord) {
 		var r withdrawalRecord
 		for _, f := range part {
 			r.Files = append(r.Files, f[:]...)

@@ -130,6 +130,12 @@ func pinfoldJobs(r *featureRun) {
 	pinfold.job("import of a CAR file", "pin", "add", car)
 	pinfold.first("`follow add`", "follow", "add", "--name", "followed", r.in.folders[3])
 	pinfold.job("`follow sync` without a change", "follow", "sync", "followed")
+
+	var sheet strings.Builder
+	pinfold.run(&sheet, "key", "print")
+	pinfold.run(nil, "key", "print", "--confirm", regexp.MustCompile(`AGE-SECRET-KEY-PQ-1\w{52}(\w{6})`).FindStringSubmatch(sheet.String())[1])
+	pinfold.first("`add --private`", "add", "-rQ", "--private", "--name", "private", r.in.folders[1])
+	pinfold.job("`get` of that", "get", "-o", r.newPath(), "private")
 }
 
 func rpcJobs(ipfs program, root string) {
@@ -223,6 +229,8 @@ func resticJobs(r *featureRun) {
 	r.withOneChange(func() { restic.job("`add` with one new file", "backup", folder) })
 	restic.first("`follow add`", "backup", r.in.folders[3])
 	restic.job("`follow sync` without a change", "backup", r.in.folders[3])
+	restic.first("`add --private`", "backup", r.in.folders[1])
+	restic.job("`get` of that", "restore", "latest", "--target", r.newPath())
 }
 
 const (

@@ -28,6 +28,8 @@ const (
 	StateNotFound      State = "not_found"       // no member has ever had any of it, and a search has failed
 	StateFetching      State = "fetching"        // members are making the missing copies
 	StateWaiting       State = "waiting"         // copies are missing, and no member is making them now
+	StateOneKey        State = "one_key"         // it has its copies, but is private, and its key exists only on one computer
+	StateNoKey         State = "no_key"          // it has its copies, but is private, and no member has a key
 	StateShortOfCopies State = "short_of_copies" // it has too few copies, even with those that are expected
 	StateRefused       State = "refused"         // it has no copy, and the members have no room for one
 	StateLost          State = "lost"            // a member has had it, and none has it now

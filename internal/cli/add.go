@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
@@ -32,8 +34,9 @@ func addCommand() *cli.Command {
 			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
 			"It keeps the files that others have added to the item.\n" +
 			"To add files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
+			"With --private, only you can open the item. First print its key: pinfold key print\n\n" +
 			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
-		Flags: slices.Concat(pinFlags(), importFlags(), readFlags(), []cli.Flag{
+		Flags: slices.Concat(pinFlags(), privateFlags(), importFlags(), readFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},
 			&cli.StringFlag{Name: "to", Usage: "put the files into the folder `NAME[/PATH]`, which is made if it is missing; a followed folder gets them in its inbox"},
 			&cli.BoolFlag{Name: "replace", Usage: "with --to, replace files with the same names; the older versions keep them"},
@@ -106,7 +109,10 @@ func add(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	printReaders(c, running)
+	if !addsPrivate(c) {
+		running = running.WithDecryption(false) // an add can take files from the last version
+		printReaders(c, running)
+	}
 	if c.IsSet("to") {
 		return addToFolder(c, running, ins, copies)
 	}
@@ -121,6 +127,11 @@ func add(c *cli.Context) error {
 	}
 
 	maps.Copy(options, givenFlags(c, importFlags()))
+	if isPrivate, readers := privateChoice(c); readers != nil {
+		options.Set("readers", strings.Join(*readers, ","))
+	} else if isPrivate != nil {
+		options.Set("private", strconv.FormatBool(*isPrivate))
+	}
 	if showsProgress(c) {
 		options.Set("progress", "true")
 	}
@@ -225,10 +236,14 @@ type input struct {
 // settled is what the user and the peer have said about an input.
 type settled struct {
 	patterns []string
-	declined []string // paths of the secrets that the user has chosen to leave out
+	declined []string          // paths of the secrets that the user has chosen to leave out
+	private  *privacy.Prepared // nil for a plain item
 }
 
 func (in input) isStdin() bool { return in.tree == nil }
+
+// hasOneReader reports whether only the user can open the input's item, which may then have secrets.
+func (in input) hasOneReader() bool { return in.private != nil && !in.private.HasOthers }
 
 type inputs []input
 
@@ -240,11 +255,17 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 		opts.DataDir = string(dir.Home())
 	}
 
+	args := expandWildcards(runtime.GOOS, c.Args().Slice(), c.Bool("hidden"))
+	prepared, err := prepareAdd(c, args)
+	if err != nil {
+		return nil, err
+	}
+
 	names := map[string]bool{}
-	for _, arg := range expandWildcards(runtime.GOOS, c.Args().Slice(), c.Bool("hidden")) {
+	for _, arg := range args {
 		in := input{path: arg, settled: new(settled)}
 		if arg != "-" {
-			if in, err = scanInput(c, arg, opts); err != nil {
+			if in, err = scanInput(c, arg, opts, prepared); err != nil {
 				return nil, err
 			}
 		}
@@ -261,7 +282,7 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 	return ins, nil
 }
 
-func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err error) {
+func scanInput(c *cli.Context, arg string, opts folder.Options, prepared map[string]*privacy.Prepared) (in input, err error) {
 	info, err := os.Stat(arg)
 	if err != nil {
 		return in, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
@@ -280,7 +301,10 @@ func scanInput(c *cli.Context, arg string, opts folder.Options) (in input, err e
 	}
 
 	in.name = folder.Name(in.path)
-	in.settled = &settled{patterns: opts.Ignore}
+	in.settled = &settled{patterns: opts.Ignore, private: prepared[in.path]}
+	if in.hasOneReader() && hiddenFlag(c) == nil && !c.Bool("no-secrets") {
+		opts.Hidden = folder.AllHidden
+	}
 	in.tree, err = folder.Scan(c.Context, arg, opts)
 	return in, err
 }

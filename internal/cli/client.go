@@ -47,7 +47,7 @@ func WithClient(ctx context.Context, running *restclient.Client) context.Context
 // connect returns a client for the daemon at --api or in the peer's data directory.
 func connect(c *cli.Context) (*restclient.Client, error) {
 	if running, ok := c.Context.Value(clientKey{}).(*restclient.Client); ok {
-		return running.WithCluster(clusterOption(c)), nil
+		return running.WithCluster(clusterOption(c)).WithDecryption(true), nil
 	}
 
 	address := c.String("api")
@@ -73,7 +73,7 @@ func connect(c *cli.Context) (*restclient.Client, error) {
 		return nil, pinset.Invalid("--cluster does not work with --api, because each cluster has its own address and tokens").WithHint("leave out --cluster")
 	}
 
-	running := restclient.New(address, token).WithCluster(clusterOption(c))
+	running := restclient.New(address, token).WithCluster(clusterOption(c)).WithDecryption(true)
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "still waiting for an answer from pinfold (Ctrl-C stops waiting)")
 	}

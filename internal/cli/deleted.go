@@ -106,6 +106,9 @@ func listDeleted(c *cli.Context, running *restclient.Client) error {
 			}
 		}
 
+		if running, err = clientToSave(c, running, to, slices.Values([]string{q.CID.String()})); err != nil {
+			return err
+		}
 		var result save.Result
 		result, err = save.Files(c.Context, running, files, to, options)
 		err = cmp.Or(printSaved(c, c.Args().First(), to, result, err), checkSteady(c, running, paths...))

@@ -49,7 +49,9 @@ func findFiles(c *cli.Context, running *restclient.Client) error {
 
 	var files, unread int
 	_, err := forEach(restclient.Stream(c.Context, running, items.FindFiles, q), func(f items.Found) error {
-		if f.File == nil {
+		if f.IsPrivate {
+			printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q is %s", f.Item, f.Unread)))
+		} else if f.File == nil {
 			unread++
 			printProblem(c.App.ErrWriter, "warning", oneLine(fmt.Sprintf("cannot search all of %q, version %s: %s", f.Item, f.VersionRanges(), f.Unread)))
 		} else {

@@ -63,7 +63,7 @@ func followCommand() *cli.Command {
 				&cli.BoolFlag{Name: "files", Usage: "for a node: also follow what it has under Files (its MFS)", DefaultText: "ask"},
 				&cli.BoolFlag{Name: "repin", Usage: "for a new Kubo: first pin again what the cluster has saved of the earlier one", DefaultText: "ask"},
 				timeoutFlag(), force, renews,
-			}, slices.Concat(folderFlags(), options)...),
+			}, slices.Concat(privateFlags(), folderFlags(), options)...),
 			Action: withPeer(followAdd),
 		}, {
 			Name: "ls", Usage: "list the sources",
@@ -223,6 +223,9 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 	for _, change := range s.Changes {
 		has += "\nchanged: " + oneLine(change.String())
 	}
+	if s.Privacy != "" {
+		has += "\n" + wrap(oneLine(s.Privacy), 2)
+	}
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
@@ -337,6 +340,7 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 	if err := checkHiddenFlags(c); err != nil {
 		return r, err
 	}
+	r.Private, r.Readers = privateChoice(c)
 	if c.IsSet("files") {
 		r.Files = new(c.Bool("files"))
 	}

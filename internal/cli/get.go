@@ -44,6 +44,7 @@ func getCommand() *cli.Command {
 			&cli.BoolFlag{Name: "car", Usage: "save a CAR file, with all blocks as they are"},
 			&cli.BoolFlag{Name: "bag", Usage: "save a BagIt bag, with the checksums of all files"},
 			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
+			&cli.StringSliceFlag{Name: "key", Usage: "with --disk, open private items with the sheet or saved key in `FILE`; can be repeated"},
 			timeoutFlag(), versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
 		Action: get,
@@ -58,6 +59,9 @@ func get(c *cli.Context) (err error) {
 	if c.IsSet("disk") && !c.Bool("all") {
 		return pinset.Invalid("--disk works only with --all").WithHint("usage: pinfold get --all --disk DIR -o OUT")
 	}
+	if c.IsSet("key") && !c.IsSet("disk") {
+		return pinset.Invalid("--key works only with --disk").WithHint("to give this computer a further key: %s", pinset.DoKeyAdd.With("FILE"))
+	}
 	if c.IsSet("disk") && c.Bool("bag") {
 		return pinset.Invalid("--bag does not work with --disk, because disks do not show whether files are missing").WithHint("leave out --bag")
 	}
@@ -69,6 +73,9 @@ func get(c *cli.Context) (err error) {
 	}
 	if !c.Bool("all") {
 		return download(c, func(running *restclient.Client, path string) (err error) {
+			if running, err = clientToSave(c, running, to, slices.Values([]string{path})); err != nil {
+				return err
+			}
 			defer awaitHolders(c, running)(&err)
 			result, err := saveOrBag(c, running, path, to, func(to string, o save.Options) (save.Result, error) {
 				o.IsForeign = isForeign(c, running, path)
@@ -83,6 +90,9 @@ func get(c *cli.Context) (err error) {
 	}
 
 	running, err := connect(c)
+	if err == nil {
+		running, err = clientToSave(c, running, to, privateRoots(c, running))
+	}
 	if err != nil {
 		return err
 	}
@@ -132,9 +142,17 @@ func pinsToSave(c *cli.Context, running *restclient.Client, conflict *error) ite
 		}
 
 		newest := pinset.Newest{}
+		leftOut := map[pinset.ItemKey]bool{}
 		for _, item := range pinset.GroupItems(all) {
 			for _, p := range item.Unfinished {
 				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q is left out, because adding it has not ended", p.Title()))
+			}
+			if slices.ContainsFunc(item.Versions, pinset.Pin.IsPrivate) {
+				if err := checkVersion(c, running, item.Newest().CID.String(), item); err != nil {
+					printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("%q is left out: %s", item.Name, pinset.Message(err)))
+					leftOut[item.Key] = true
+					*conflict = cmp.Or(*conflict, err)
+				}
 			}
 			if len(item.Versions) > 1 && !c.Bool("all-versions") {
 				newest[item.Key] = item.Newest()
@@ -144,7 +162,7 @@ func pinsToSave(c *cli.Context, running *restclient.Client, conflict *error) ite
 		}
 
 		for _, p := range all {
-			if !p.IsPlaceholder() && !newest.Replaces(p) && !yield(p, nil) {
+			if !p.IsPlaceholder() && !newest.Replaces(p) && !leftOut[p.ItemKey()] && !yield(p, nil) {
 				return
 			}
 		}

@@ -84,12 +84,12 @@ func (ins inputs) settleHidden(c *cli.Context, running *restclient.Client, last 
 		if err := in.settlePrivate(c, last(in)); err != nil {
 			return err
 		}
-		if !in.tree.HasHidden() || hiddenFlag(c) != nil || c.Bool("no-secrets") || c.Bool("only-hash") {
+		if !in.tree.HasHidden() || in.hasOneReader() || hiddenFlag(c) != nil || c.Bool("no-secrets") || c.Bool("only-hash") {
 			continue
 		}
 
 		self, _ := running.Self(c.Context) // after an error, strangers count as readers
-		if doubt := in.tree.CheckHidden(!self.MembersOnly, last(in)); doubt != nil {
+		if doubt := in.tree.CheckHidden(!self.MembersOnly && in.private == nil, last(in)); doubt != nil {
 			keep, err := askAboutFolder(c, doubt)
 			if err != nil {
 				return err
@@ -110,13 +110,14 @@ func (in input) settlePrivate(c *cli.Context, last *folder.Version) error {
 	}
 
 	if !c.Bool("no-secrets") {
-		if lacking, err := last.Lacks(private); err == nil { // otherwise all count as new
+		hasNewReader := in.private != nil && in.private.HasNew
+		if lacking, err := last.Lacks(private); err == nil && !hasNewReader { // otherwise all count as new
 			private = lacking
 		}
 		if len(private) == 0 {
 			return nil
 		}
-		if keep, err := askAboutFolder(c, in.tree.PrivateError(private)); keep || err != nil {
+		if keep, err := askAboutFolder(c, in.tree.PrivateError(private, in.private != nil)); keep || err != nil {
 			return err
 		}
 	}

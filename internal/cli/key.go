@@ -2,12 +2,19 @@ package cli
 
 import (
 	"fmt"
+	"io"
+	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/textfile"
+
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/features/privacy"
+	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -16,11 +23,19 @@ func keyCommand() *cli.Command {
 		Name: "key", Usage: "save this computer's key, or restore it on a new computer",
 		Description: "With the key, a new computer is the same member again, with the same name, place\n" +
 			"and role. Anybody who has the key can act as you.\n\n" +
+			"Private items need only the sheet that `pinfold key print` gives.\n\n" +
 			"Each cluster has its own key. To restore that of a further cluster, give any\n" +
 			"name for it with --cluster, and join it before you restore the next one.\n\nExample: pinfold key save /media/stick/pinfold.key",
 		Subcommands: []*cli.Command{
 			{Name: "save", Usage: "copy the key to a file, or print it if FILE is -", ArgsUsage: "FILE", Action: withoutAPI(saveKey)},
 			{Name: "restore", Usage: "use a saved key on this computer", ArgsUsage: "FILE", Action: withoutAPI(restoreKey)},
+			{
+				Name: "print", Usage: "print a sheet with the key for your private items",
+				Description: "Keep the sheet away from this computer. It counts as a second copy of the key\nonce you have typed its last six characters.",
+				Flags:       []cli.Flag{&cli.StringFlag{Name: "confirm", Usage: "print nothing, and confirm the sheet with its last six `CHARACTERS`"}},
+				Action:      withoutAPI(withPeer(printSheet)),
+			},
+			{Name: "add", Usage: "open the private items of an earlier computer, with its sheet or saved key", ArgsUsage: "FILE", Action: withPeer(addKeys)},
 		},
 	}
 }
@@ -83,4 +98,66 @@ func restoreKey(c *cli.Context) error {
 
 	const done = "Your key is restored. Never run pinfold on the old computer again.\nnext: ask a member for an invite, and run: %s\nA computer with a shared secret needs no invite: just start it."
 	return printResult(c, map[string]peer.ID{"id": id}, fmt.Sprintf(done, pinset.DoJoin.With().At(program)))
+}
+
+func printSheet(c *cli.Context, running *restclient.Client) error {
+	typed := c.String("confirm")
+	if !c.IsSet("confirm") {
+		sheet, err := restclient.Get(c.Context, running, privacy.GetSheet)
+		if err == nil {
+			err = printResult(c, sheet, strings.TrimSpace(sheet.Text))
+		}
+		if err != nil || sheet.IsSaved {
+			return err
+		}
+
+		if asker(c) != nil {
+			fmt.Fprint(c.App.ErrWriter, "\nPrint the sheet, or copy its last line to paper.\nThen type its last six characters, from the paper: ")
+			typed, _ = readAnswer(c)
+		}
+		if typed == "" {
+			printProblem(c.App.ErrWriter, "hint", advise(c, "once it is on paper, give its last six characters: %s", pinset.DoKeyPrint.With("--confirm", "XXXXXX")))
+			return nil
+		}
+	}
+
+	if _, err := restclient.Call(c.Context, running, privacy.ConfirmSheet, api.BodyOf(privacy.Typed{Text: typed})); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.App.ErrWriter, "The sheet counts as a second copy of your key. Keep it secret, and away from this computer.")
+	return nil
+}
+
+func addKeys(c *cli.Context, running *restclient.Client) error {
+	text, err := readKeyFile(c, c.Args().First())
+	if err != nil {
+		return err
+	}
+	added, err := restclient.Call(c.Context, running, privacy.AddKeys, api.BodyOf(privacy.Typed{Text: text}))
+	if err != nil {
+		return err
+	}
+
+	if added.New == 0 {
+		return printResult(c, added, "This computer has that key already.")
+	}
+	return printResult(c, added, advise(c, "This computer now opens what that key opens.\nNew versions get this computer's own key, so print a new sheet: %s", pinset.DoKeyPrint))
+}
+
+// maxKeyFile is far more than any sheet has.
+const maxKeyFile = 64 << 10
+
+// readKeyFile reads a sheet or a saved key, from the standard input if name is -.
+func readKeyFile(c *cli.Context, name string) (string, error) {
+	from := stdin(c)
+	if name != "-" {
+		f, err := openFile(name)
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = f.Close() }() // it was only read
+		from = f
+	}
+	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(from), maxKeyFile))
+	return string(text), pinset.Wrap(pinset.KindInvalid, err, "read %s", name)
 }

@@ -76,6 +76,9 @@ type pinRow struct {
 func (t *pinTable) add(listed api.Pin) error {
 	p := listed.Pin
 	row := pinRow{sortKey: p.Name, stateKey: stateKey(p.CID), name: pinName(p), size: cmp.Or(size(p.Size), "-"), address: shownAddress(p)}
+	if p.IsPrivate() {
+		row.name += " (private)"
+	}
 	if t.isInConflict != nil && t.isInConflict(p) {
 		row.name += " (conflict)"
 	}

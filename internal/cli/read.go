@@ -179,6 +179,9 @@ func download(c *cli.Context, action func(running *restclient.Client, path strin
 	if err == nil && path == "" {
 		path, item, err = findPathAndItem(c, running, c.Args().First())
 	}
+	if err == nil {
+		err = checkVersion(c, running, path, item)
+	}
 	if err != nil {
 		return err
 	}

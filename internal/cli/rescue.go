@@ -1,13 +1,22 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ipfs/go-cid"
+	ipld "github.com/ipfs/go-ipld-format"
+
 	"github.com/pinfold/pinfold/internal/cli/rescue"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,13 +44,70 @@ func saveFromDisks(c *cli.Context, to string) (save.Result, error) {
 		return save.Result{}, pinset.NotFound("there are no files on these disks").WithHint("name the disks of other members too, each with --disk")
 	}
 
-	return save.All(c.Context, save.FromDAG(disks.DAG()), func(yield func(pinset.Pin, error) bool) {
+	ctx, dag, err := openPrivateItems(c, disks, items, to)
+	if err != nil {
+		return save.Result{}, err
+	}
+	return save.All(ctx, save.FromDAG(dag), func(yield func(pinset.Pin, error) bool) {
 		for _, p := range items {
 			if !yield(p, nil) {
 				return
 			}
 		}
 	}, to, saveOptionsOf(c, nil))
+}
+
+// openPrivateItems returns what reads the disks, and shows the files of those private items for which there is a key.
+// These get their signed names, and come newest first, because the first one keeps its name as it is.
+func openPrivateItems(c *cli.Context, disks *rescue.Disks, items []pinset.Pin, to string) (context.Context, ipld.DAGService, error) {
+	keys, err := keysForDisks(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx := c.Context
+	if len(keys) > 0 {
+		ctx = private.NewKeyring(keys...).Decrypting(ctx, nil)
+	}
+
+	var opened []cid.Cid
+	signedAt := map[cid.Cid]time.Time{}
+	for i, p := range items {
+		if root, err := disks.DAG().Get(ctx, p.CID); err != nil || !private.IsFolder(root) {
+			continue
+		}
+		signed, err := private.Open(ctx, disks.DAG(), p.CID)
+		if err != nil {
+			printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q stays encrypted: %s. For a sheet, add --key FILE", cmp.Or(p.Name, p.CID.String()), pinset.Message(err))))
+			continue
+		}
+		items[i].Name, signedAt[p.CID], opened = signed.Name, signed.Time, append(opened, p.CID)
+		printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q (%s) is private; %s has signed it on %s", signed.Name, p.CID, signed.Signer, listedDate(signed.Time))))
+	}
+	if len(opened) == 0 {
+		return ctx, disks.DAG(), nil
+	}
+
+	slices.SortStableFunc(items, func(a, b pinset.Pin) int { return signedAt[b.CID].Compare(signedAt[a.CID]) })
+	return ctx, private.Reader(ctx, disks.DAG(), opened...), checkTarget(c, to)
+}
+
+// keysForDisks returns the keys of --key, and those of this computer.
+func keysForDisks(c *cli.Context) (all []private.Key, _ error) {
+	for _, name := range c.StringSlice("key") {
+		text, err := readKeyFile(c, name)
+		if err != nil {
+			return nil, err
+		}
+		keys, err := private.ParseKeys(text)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", name, err)
+		}
+		all = append(all, keys...)
+	}
+	if dir, err := givenDirectory(c); err == nil {
+		all = append(all, daemon.ReadingKeys(dir)...)
+	}
+	return all, nil
 }
 
 // describeSaved says how many files a directory has, and their size. It returns "" after an error.

@@ -96,6 +96,7 @@ func statusOf(c *cli.Context, running *restclient.Client, arg string) error {
 
 	writeSummary(c.App.Writer, sum, c.Bool("local"))
 	printReportedCopies(c, reported)
+	printPrivacy(c, running, id, sum.Pins)
 	return nil
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -67,6 +68,9 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 	for _, item := range items {
 		options := maps.Clone(options)
 		options.Set("from", item.From)
+		if addsPrivate(c) {
+			options.Set("name", item.Name)
+		}
 		if other, taken := conflicts[item.Name]; taken && wantsVersion(c, other) {
 			item.versionOf = other.CID
 			options.Set("name", item.Name)
@@ -169,10 +173,20 @@ func (item newItem) lastVersion(c *cli.Context, running *restclient.Client) func
 		return own[item.Name].CID, err
 	}
 
+	var paths sync.Map // the entries of a private item are read by their paths
+	pathOf := func(k cid.Cid) string {
+		at, _ := paths.LoadOrStore(k, k.String())
+		return at.(string)
+	}
+
 	list := func(dir cid.Cid) iter.Seq2[pinset.Link, error] {
 		return func(yield func(pinset.Link, error) bool) {
-			for l, err := range running.List(c.Context, dir.String()) {
-				if !yield(storedLink(l), err) {
+			for l, err := range running.List(c.Context, pathOf(dir)) {
+				link := storedLink(l)
+				if private.IsMadeUp(link.CID) {
+					paths.Store(link.CID, pathOf(dir)+"/"+link.Name)
+				}
+				if !yield(link, err) {
 					return
 				}
 			}
@@ -180,7 +194,7 @@ func (item newItem) lastVersion(c *cli.Context, running *restclient.Client) func
 	}
 
 	read := func(file cid.Cid) (io.ReadCloser, error) {
-		body, _, err := running.Preview(c.Context, file.String())
+		body, _, err := running.Preview(c.Context, pathOf(file))
 		return body, err
 	}
 	root = sync.OnceValues(root)

@@ -36,7 +36,7 @@ func Renumbered(was, is int) string {
 }
 
 func (a *adder) foreignFilesWarning(ctx context.Context, item pinset.Item, root pinset.Added) string {
-	if !slices.ContainsFunc(item.Versions, a.c.isForeign) {
+	if !slices.ContainsFunc(item.Versions, a.c.isForeign) || a.opts.ReadingKeys != nil {
 		return ""
 	}
 

@@ -37,7 +37,7 @@ func (a *adder) carry(ctx context.Context, root pinset.Added) pinset.Added {
 	last := len(a.pins) - 1
 	item, found := a.itemToContinue(a.pins[last].Name)
 	var result Carried
-	if found && !a.opts.Exact && a.c.carrier != nil {
+	if found && !a.opts.Exact && a.c.carrier != nil && a.opts.ReadingKeys == nil {
 		result = a.c.carrier.Carry(ctx, item, a.asVersion(a.pins[last]))
 	}
 
@@ -80,7 +80,7 @@ func (a *adder) markFromDisk(p pinset.Pin) pinset.Pin {
 // checkNothingToCarry refuses a version in parts that would lose the files of others, unless the user has agreed.
 func (a *adder) checkNothingToCarry(ctx context.Context, name string) error {
 	item, found := a.itemToContinue(name)
-	if !found || a.opts.Exact || a.c.carrier == nil {
+	if !found || a.opts.Exact || a.c.carrier == nil || a.opts.ReadingKeys != nil {
 		return nil
 	}
 

@@ -80,6 +80,7 @@ type Cluster struct {
 	onRead         atomic.Pointer[func(root cid.Cid, path string)]
 	splitter       Splitter                                                      // nil in a peer that cannot split pins
 	carrier        Carrier                                                       // can be nil
+	privacy        Privacy                                                       // can be nil
 	paths          Paths                                                         // can be nil
 	sources        func(ctx context.Context, name string) (pinset.Keeper, error) // can be nil
 	highestRemoved func(context.Context, pinset.ItemKey) (uint64, bool)          // can be nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -20,7 +21,7 @@ import (
 func (c *Cluster) Open(ctx context.Context, path string) (files.Node, error) {
 	path = c.dataPath(ctx, path)
 	c.NoteRead(path)
-	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
+	return unixfs.Open(ctx, c.ReaderOf(ctx, rootOf(path)), path)
 }
 
 // OnRead sets a function that is called when a user of this peer reads a file. It must not block.
@@ -33,6 +34,14 @@ func (c *Cluster) NoteRead(path string) {
 	}
 }
 
+// entryPath returns the shortest way to the entry with a path and a CID.
+func (c *Cluster) entryPath(ctx context.Context, path string, k cid.Cid) string {
+	if private.IsMadeUp(k) && !private.Shows(ctx, k) {
+		return path
+	}
+	return c.dataPath(ctx, k.String())
+}
+
 // List yields the entries of the directory at a path that starts with /ipfs/CID. It reads as
 // Open does, but does not wait for data without a copy online. It continues after a missing block; see unixfs.List.
 func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, error] {
@@ -41,7 +50,7 @@ func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, 
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		unixfs.List(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)(yield)
+		unixfs.List(ctx, c.ReaderOf(ctx, rootOf(path)), path)(yield)
 	}
 }
 
@@ -49,7 +58,7 @@ func (c *Cluster) List(ctx context.Context, path string) iter.Seq2[pinset.Link, 
 func (c *Cluster) OpenEntry(ctx context.Context, path string, k cid.Cid) (files.Node, error) {
 	path = c.dataPath(ctx, path)
 	c.NoteRead(path)
-	return unixfs.Open(ctx, c.fetcher.Reader(ctx, rootOf(path)), c.dataPath(ctx, k.String()))
+	return unixfs.Open(ctx, c.ReaderOf(ctx, rootOf(path)), c.entryPath(ctx, path, k))
 }
 
 // ListEntry is like List for a path whose CID is known, and also yields the content of small files.
@@ -59,7 +68,7 @@ func (c *Cluster) ListEntry(ctx context.Context, path string, k cid.Cid) iter.Se
 	return func(yield func(pinset.Link, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		for l, err := range unixfs.ListWithContent(ctx, c.fetcher.Reader(ctx, rootOf(path)), c.dataPath(ctx, k.String())) {
+		for l, err := range unixfs.ListWithContent(private.WithContent(ctx), c.ReaderOf(ctx, rootOf(path)), c.entryPath(ctx, path, k)) {
 			if l.Content != nil {
 				c.NoteRead(path + "/" + l.Name)
 			}
@@ -75,7 +84,7 @@ func (c *Cluster) Stat(ctx context.Context, path string) (pinset.Link, error) {
 	path = c.dataPath(ctx, path)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return unixfs.Stat(ctx, c.fetcher.Reader(ctx, rootOf(path)), path)
+	return unixfs.Stat(ctx, c.ReaderOf(ctx, rootOf(path)), path)
 }
 
 // RemoteReader returns a DAG service that reads the data at a path from the other members,
@@ -142,7 +151,7 @@ func rootOf(path string) cid.Cid {
 	return at.Root
 }
 
-// TreeOf returns the DAG below a root, which it reads as Open does.
+// TreeOf returns the DAG below a root, which it reads as Open does. A private item that stays closed is an error.
 func (c *Cluster) TreeOf(ctx context.Context, root cid.Cid) dagwalk.Tree {
-	return dagwalk.Tree{DAG: c.fetcher.Reader(ctx, root), Root: root}
+	return dagwalk.Tree{DAG: private.FilesReader(ctx, c.fetcher.Reader(ctx, root), root), Root: root}
 }

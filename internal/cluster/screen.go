@@ -35,7 +35,7 @@ const maxInMemory = 8 << 20
 // screened returns an upload without what was withdrawn from the items that it continues. Call screen.close afterwards.
 func (a *adder) screened(ctx context.Context, dir files.Directory) (files.Directory, error) {
 	a.screen = &screen{adder: &adder{c: a.c, opts: a.opts, template: a.template}, leftOut: map[string][]string{}}
-	if a.opts.From == "" {
+	if a.opts.From == "" || a.opts.ReadingKeys != nil {
 		return dir, nil
 	}
 	var err error
@@ -84,7 +84,8 @@ func (s *screen) rulesFor(ctx context.Context, root string) (screenRules, error)
 		isContinued := continues && w.Item == item.Key
 		hasItsName := w.Name == name || slices.ContainsFunc(namesakes, func(it pinset.Item) bool { return it.Key == w.Item })
 		applies := isContinued || hasItsName && (isOwnFolder || isMaker)
-		if !applies {
+		isPrivate := a.opts.Private != nil && *a.opts.Private
+		if !applies || isPrivate && !w.IsPrivate() { // any writer can make a plain record, and would learn from the result
 			continue
 		}
 

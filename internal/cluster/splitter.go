@@ -28,7 +28,7 @@ type Splitter interface {
 // SplitAdd describes one root for Splitter.Add.
 type SplitAdd struct {
 	Options pinset.Pin // name, owner and options of the new pin
-	From    string     // see pinset.AddOptions; an add with the same name and From continues an earlier one
+	From    string     // keyed hash of pinset.AddOptions.From; an add with the same name and From continues an earlier one
 	Report  func(pinset.Handover)
 
 	// Import adds the blocks to a DAG service, children first.
@@ -200,7 +200,7 @@ func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string,
 	}
 
 	err = a.c.splitter.Add(ctx, SplitAdd{
-		Options: options, From: a.opts.From, Report: report,
+		Options: options, From: a.from, Report: report,
 		Import: func(ctx context.Context, dag ipld.DAGService) (err error) {
 			root, err = im.Import(ctx, dag, name, f)
 			return err

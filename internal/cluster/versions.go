@@ -238,10 +238,14 @@ func (a *adder) findVersions(ctx context.Context, name string) (err error) {
 
 // itemToContinue returns the item of which a root is the next version.
 func (a *adder) itemToContinue(name string) (item pinset.Item, found bool) {
+	items := a.items[name]
+	if isPlain := a.opts.Private != nil && !*a.opts.Private; isPlain && a.c.privacy != nil { // the user has asked for another item
+		items = slices.DeleteFunc(slices.Clone(items), a.c.privacy.IsPrivate)
+	}
 	if a.opts.NoVersion {
 		return item, false
 	}
-	return a.items[name].with(func(v pinset.Pin) bool {
+	return items.with(func(v pinset.Pin) bool {
 		if a.opts.VersionOf.Defined() {
 			return pinset.SameCID(v.CID, a.opts.VersionOf)
 		}

@@ -61,7 +61,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 		local = restclient.NewWithDialer("http://pinfold", d.opts.API.Dial)
 	}
 
-	d.web = d.newWeb(local)
+	d.web = d.newWeb(local.WithDecryption(true))
 	d.certificate = d.opts.Dir.Certificate(d.cfg.Proxy.Certificate, d.cfg.Proxy.Key, d.cfg.Proxy.Hosts)
 	cfg.WebHosts = d.cfg.Proxy.Hosts
 	if d.cfg.Web.Listen != "" {
@@ -81,7 +81,7 @@ func (d *Daemon) openAPI(context.Context) (err error) {
 
 	d.api, err = httpapi.New(cfg, httpapi.Deps{
 		Daemon: functions, Pinner: d.pinner, Routes: routes, Authorise: d.authorise, Metrics: d.metrics.Handler(), Requests: d.metrics.Request, Web: d.web,
-		PinningAPI: pinning.Serve, DAV: d.newDAV().Serve, CheckUpload: d.checkUpload,
+		PinningAPI: pinning.Serve, DAV: d.newDAV().Serve, CheckUpload: d.checkUpload, Decrypting: d.privacy.Decrypting,
 	})
 	if err != nil {
 		return err

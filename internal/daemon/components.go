@@ -40,6 +40,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/plan"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/features/takeover"
@@ -141,6 +142,9 @@ func openNetwork(ctx context.Context, below *stateLayer) (_ *networkLayer, err e
 		RendezvousKeys: l.rendezvousKeys, State: l.timedState, Network: l.network, Record: l.record, Store: l.store,
 		Secret: cfg.Secret, FoundedBySecret: l.clusterDir.Has(foundedBySecretFile), KeySeed: l.cfg.Seed(), Keep: l.cfg.Tracker.Keep,
 		ListedPeers: l.network.ListedPeers, PublicNodes: l.network.InviteNodes, OnlyOn: l.late.onlyOn,
+		KeyLoss: func(ctx context.Context, leavers []peer.ID) string {
+			return privacy.KeyLoss(ctx, l.timedState, leavers)
+		},
 	})
 	if err != nil {
 		return nil, err
@@ -443,9 +447,16 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		Key:   l.key, Store: l.store, Feed: l.state.SubscribeRecords(), Cluster: l.cluster, Node: l.node, Names: ipfsclient.NamerOf(l.node.Node), Reader: l.fetcher.Reader,
 		Contact: l.network.Contact, Volunteers: registry,
 	})
+	l.privacy = privacy.New(ms, privacy.Config{
+		Clock: l.clock, ClusterName: l.founding.Name(),
+		Keys: l.timedState.keys, Paths: PrivatePaths(l.opts.Dir), State: l.timedState, Cluster: l.cluster, Reader: l.fetcher.Reader,
+		ChangeRecord: l.record.Change, Predecessors: l.rights.NewComputers.Predecessors,
+	})
+	l.cluster.SetPrivacy(l.privacy)
 	l.follower, err = follow.New(ms, follow.Config{
-		Self: l.self, Clock: l.clock, Log: l.clusterLog,
-		Dir: l.clusterDir.Path("follows"), DataDir: string(l.opts.Dir.Home()), Reserve: l.cfg.Tracker.Reserve,
+		Privacy: l.privacy,
+		Self:    l.self, Clock: l.clock, Log: l.clusterLog,
+		Dir: l.clusterDir.Path(followsDir), DataDir: string(l.opts.Dir.Home()), Reserve: l.cfg.Tracker.Reserve,
 		State: l.timedState, Feed: l.state.SubscribeRecords(), Pins: l.cluster, Folders: l.folders, Node: l.node.Node, PinOf: l.tracker.PinOf,
 		Status: l.reporter.Status, Reported: l.reporter.ReportedCopies, Answer: status.Answers{Reporter: l.reporter}.Status, Recover: l.reporter.Recover, Reader: l.fetcher.Reader, PlanSplit: l.splitter.Plan, Room: l.cluster.Room,
 		Batches: l.tracker.Batches(), Work: &l.progressBoard, PublishSize: l.fetcher.PublishSize,
@@ -491,6 +502,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: l.history.Run, routes: history.Routes(l.history), health: l.history.Health},
 		{name: "items", routes: l.late.items.Routes()},
+		{name: "privacy", routes: l.privacy.Routes()},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), l.timedState, l.cluster, l.rights.Roles))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},

@@ -32,6 +32,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/link"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -131,6 +132,7 @@ type featureLayer struct {
 	linker     *link.Linker
 	publisher  *publish.Publisher
 	follower   *follow.Follower
+	privacy    *privacy.Service
 	ownPins    *ownPins
 	diskWatch  *diskWatch
 }

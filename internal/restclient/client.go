@@ -30,6 +30,8 @@ type Client struct {
 	address string // address of the daemon as shown in error messages
 	http    *http.Client
 
+	decrypts bool // see WithDecryption
+
 	// Notify is called if the server takes longer than lateAfter to respond, except to requests
 	// that are meant to wait. It may be nil.
 	Notify func()
@@ -71,6 +73,13 @@ func (c *Client) WithToken(token string) *Client {
 func (c *Client) WithCluster(name string) *Client {
 	other := *c
 	other.cluster = name
+	return &other
+}
+
+// WithDecryption returns a client that has the same connections, and says whether it wants the plain files of private items.
+func (c *Client) WithDecryption(decrypts bool) *Client {
+	other := *c
+	other.decrypts = decrypts
 	return &other
 }
 
@@ -126,6 +135,9 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 	}
 	if c.cluster != "" {
 		r.Header.Set(api.ClusterHeader, c.cluster)
+	}
+	if c.decrypts {
+		r.Header.Set(api.DecryptHeader, "true")
 	}
 	if d := progress.DownloadOf(ctx); d != nil {
 		r.Header.Set(api.DownloadHeader, d.String())

@@ -24,7 +24,6 @@ var notRun = map[string]string{
 	"git pull":                            "it needs the Internet",
 	"ssh ":                                "it needs a second computer",
 	"mkdir -p ~/pinfold && rclone mount ": "it needs FUSE",
-	"age ":                                "it is another program, and asks for a passphrase",
 
 	"strangers who know ":     "it is output",
 	"cluster as an IPFS node": "it is output",

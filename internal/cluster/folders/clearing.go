@@ -30,11 +30,11 @@ func (f *Folders) KeepClear(ctx context.Context, feed cluster.Feed) error {
 	defer feed.Close()
 	report := logs.Retrying(f.cfg.Log, "take withdrawn files out of versions")
 	for {
-		all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+		all, err := pinset.ReadWithdrawals(f.decrypting(ctx), f.cfg.State)
 		var findings []health.Finding
 		for i, w := range all {
 			if len(all[:i].Of(w.Item)) == 0 {
-				found, itemErr := f.keepItemClear(ctx, all.Of(w.Item))
+				found, itemErr := f.keepAnyItemClear(ctx, all.Of(w.Item))
 				findings, err = append(findings, found...), cmp.Or(err, itemErr)
 			}
 		}
@@ -80,6 +80,26 @@ func (f *Folders) awaitWork(ctx context.Context, feed cluster.Feed, all pinset.W
 			}
 		}
 	}
+}
+
+func (f *Folders) decrypting(ctx context.Context) context.Context {
+	if privacy := f.cluster.Privacy(); privacy != nil {
+		return privacy.DecryptingOwn(ctx)
+	}
+	return ctx
+}
+
+// keepAnyItemClear opens a private item only for its owner's own records. Its error can reach the log, so it names no file.
+func (f *Folders) keepAnyItemClear(ctx context.Context, all pinset.Withdrawals) ([]health.Finding, error) {
+	own := slices.DeleteFunc(slices.Clone(all), func(w pinset.Withdrawal) bool { return !w.IsPrivate() })
+	if len(own) == 0 {
+		return f.keepItemClear(ctx, all)
+	}
+	findings, err := f.keepItemClear(f.decrypting(ctx), own)
+	if err != nil {
+		err = pinset.Errorf(pinset.KindOf(err), "a version of the private item %q could not be replaced", own[0].Name)
+	}
+	return findings, err
 }
 
 // keepItemClear does this peer's part for the withdrawals of one item, and returns the warnings about it.

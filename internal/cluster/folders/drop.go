@@ -30,7 +30,7 @@ func (f *Folders) inboxOf(ctx context.Context, by api.Caller, at api.FolderChang
 		return item, "", err
 	}
 
-	if item, err = pinset.FindItem(ctx, f.cfg.State, p.ItemKey()); err != nil || !item.Newest().IsFollowedFolder() {
+	if item, err = pinset.FindItem(ctx, f.cfg.State, p.ItemKey()); err != nil || !item.Newest().IsFollowedFolder() || slices.ContainsFunc(item.Versions, pinset.Pin.IsPrivate) {
 		return item, "", err
 	}
 	source, _, err := f.cluster.SourceOf(ctx, item.Newest())

@@ -58,7 +58,7 @@ func New(ms *members.Members, c *cluster.Cluster, cfg cluster.Config) *Folders {
 func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage, error) {
 	ctx, cancel := context.WithCancel(browse.Mark(ctx, browse.Files))
 	defer cancel()
-	page, err := f.browser.Page(ctx, f.cfg.Fetcher.Reader(ctx, q.CID), q.CID.String()+"/"+unixfs.CleanPath(q.Path),
+	page, err := f.browser.Page(ctx, f.cluster.ReaderOf(ctx, q.CID), q.CID.String()+"/"+unixfs.CleanPath(q.Path),
 		unixfs.PageQuery{Offset: q.Offset, Limit: cmp.Or(q.Limit, 100), At: q.At, Search: q.Search, SearchTime: cmp.Or(q.SearchTime, 5*time.Second)})
 	out := api.FolderPage{Entries: []api.Link{}, Offset: page.Offset, Total: page.Total, Incomplete: page.Incomplete}
 	for _, l := range page.Entries {
@@ -71,7 +71,7 @@ func (f *Folders) ListFolder(ctx context.Context, q FolderQuery) (api.FolderPage
 // items.
 func (f *Folders) Preview(ctx context.Context, path string) (files.Node, error) {
 	at, _ := pinset.ParseExactAddress(path) // Open reports the error
-	return unixfs.Open(ctx, f.cfg.Fetcher.Reader(ctx, at.Root), path)
+	return unixfs.Open(ctx, f.cluster.ReaderOf(ctx, at.Root), path)
 }
 
 // A change to a folder makes a new version of its item, and the older ones stay pinned. The change
@@ -86,6 +86,8 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 		return pinset.Errorf(pinset.KindRefused, format, a...).WithHint("%s", hint)
 	}
 	switch source, isFollowed := pinset.PurposeSource.NameOf(p.Owner); {
+	case p.IsPrivate():
+		return refuse(pinset.Advise("change the folder on the computer that has added it, and add it again"), "this item is private, so its files cannot be changed one by one")
 	case isFollowed:
 		return refuse(pinset.Advise("make this change at the source. If that is stopped, follow it again"), "this folder is a version of the source %q, and only the source changes it", source)
 	case p.Type().Purpose == pinset.PurposeList:

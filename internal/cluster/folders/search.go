@@ -12,6 +12,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -89,7 +90,7 @@ type versionReader struct {
 }
 
 func (f *Folders) readerOf(ctx context.Context, root cid.Cid) ipld.DAGService {
-	return versionReader{f.cfg.Fetcher.Reader(ctx, root), root}
+	return private.FilesReader(ctx, versionReader{f.cfg.Fetcher.Reader(ctx, root), root}, root)
 }
 
 func (r versionReader) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {

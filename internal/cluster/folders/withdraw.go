@@ -11,7 +11,9 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -56,7 +58,7 @@ func (f *Folders) checkClear(ctx context.Context, v pinset.Pin) error {
 // records see from that which versions have missed it. The caller must hold the item's lock.
 func (f *Folders) RemoveFromNewest(ctx context.Context, all pinset.Withdrawals, item pinset.Item) error {
 	paths := f.Search(ctx, all, []pinset.Pin{item.Newest()})[0].Paths()
-	if len(paths) == 0 || len(item.Conflicts) > 0 {
+	if len(paths) == 0 || len(item.Conflicts) > 0 || item.Newest().IsPrivate() {
 		return nil
 	}
 
@@ -157,11 +159,17 @@ func (f *Folders) storeReplacement(ctx context.Context, old pinset.Pin, paths []
 		}
 	}()
 
-	root, err := e.Without(ctx, old.CID, paths...)
+	var root cid.Cid
+	var keys []string
+	if old.IsPrivate() {
+		root, keys, err = f.storeEncrypted(ctx, e.uploads, old, paths)
+	} else {
+		root, err = e.Without(ctx, old.CID, paths...)
+	}
 	if err != nil {
 		return next, nil, err
 	}
-	next = replacementOf(old, root, paths)
+	next = replacementOf(old, root, keys, paths)
 	size, err := f.storeVersion(ctx, e, next, pinset.Item{Versions: []pinset.Pin{old}})
 	if err != nil {
 		return next, nil, err
@@ -175,6 +183,22 @@ func (f *Folders) storeReplacement(ctx context.Context, old pinset.Pin, paths []
 		e.uploads.Done(size.LikelySize())
 		cancel()
 	}, err
+}
+
+// storeEncrypted puts the new blocks of a private version without some paths on the IPFS node.
+func (f *Folders) storeEncrypted(ctx context.Context, uploads *pinset.PendingUploads, old pinset.Pin, paths []string) (_ cid.Cid, keys []string, err error) {
+	dir, keys, end, err := f.cluster.Privacy().Without(ctx, old, paths)
+	if err != nil {
+		return cid.Undef, nil, err
+	}
+	defer end()
+
+	im, err := unixfs.NewImporter(private.WithLayout(pinset.AddOptions{}), private.Check)
+	var root pinset.Added
+	if err == nil {
+		err = f.cfg.Node.ImportBlocks(ctx, im.Source(ctx, "", dir, &root), ipfsclient.ImportOptions{Pending: uploads})
+	}
+	return root.CID, keys, err
 }
 
 // replaceVersion pins a version without its traces, and marks the old one, in one change.
@@ -194,7 +218,7 @@ func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, t Traces) 
 			return old.ReplacedBecauseOf(t.Found[0].Withdrawal, stored.CID), nil
 		}
 
-		next = replacementOf(old, stored.CID, t.Paths())
+		next = replacementOf(old, stored.CID, stored.ReadingKeys(), t.Paths())
 		next.Owner, next.Size = stored.Owner, stored.Size
 		if exists {
 			next, err = merged(next, now)
@@ -207,9 +231,12 @@ func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, t Traces) 
 	return next, err
 }
 
-// replacementOf returns a version with another CID, which lacks some paths.
-func replacementOf(old pinset.Pin, root cid.Cid, paths []string) pinset.Pin {
+// replacementOf returns a version with another CID, which lacks some paths. keys is nil unless it is private.
+func replacementOf(old pinset.Pin, root cid.Cid, keys, paths []string) pinset.Pin {
 	p := old.ForCID(root)
+	if keys != nil {
+		p = p.AsPrivate(keys)
+	}
 	p.Item, p.Number, p.Seen = old.ID(), old.Number, old.Seen
 	p.Created = old.Created
 	p.PlacementKey = allocation.PlacementKeyOf(old)

@@ -119,8 +119,21 @@ type changer struct {
 	arrivals   *arrivals
 	rendezvous *rendezvous
 	seed       *KeySeed
+	keyLoss    func(context.Context, []peer.ID) string // see Config
 
 	mu sync.Mutex
+}
+
+// keyCosts returns at most one warning. Members may go anyway, because that destroys no key, and a thief must be evicted.
+func (ch *changer) keyCosts(ctx context.Context, leavers ...Leaver) []string {
+	if ch.keyLoss == nil {
+		return nil
+	}
+	var ids []peer.ID
+	for _, l := range leavers {
+		ids = append(ids, l.ID)
+	}
+	return slices.DeleteFunc([]string{ch.keyLoss(ctx, ids)}, func(text string) bool { return text == "" })
 }
 
 // lock keeps the other jobs from computing a change of rights until unlock is called. Two changes that were
@@ -148,7 +161,7 @@ func (ch *changer) commitPlan(ctx context.Context, c Change, fill func(*plan) er
 	}
 
 	out := p.outcome(ch.self, c)
-	out.Costs = append(out.Costs, ch.seed.seedCosts(out.Leaving)...)
+	out.Costs = slices.Concat(out.Costs, ch.seed.seedCosts(out.Leaving), ch.keyCosts(ctx, out.Leaving...))
 	if c.DryRun {
 		return out, nil
 	}

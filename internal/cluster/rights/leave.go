@@ -78,6 +78,10 @@ func (dp *Departure) Check(ctx context.Context, plan *pinset.LeaveResult, force 
 		plan.Questions = append(plan.Questions, pinset.Question{Code: pinset.TooFewMembers, Text: text, ScriptMayPass: true})
 	}
 
+	for _, text := range dp.roles.changer.keyCosts(ctx, Leaver{ID: dp.self}) {
+		plan.Questions = append(plan.Questions, pinset.Question{Code: pinset.LastReader, Text: text, ScriptMayPass: true})
+	}
+
 	// The role comes first, so that a steward need not drain for hours to hear of it.
 	if err := dp.checkRole(); err != nil || force || dp.isOut() {
 		return err

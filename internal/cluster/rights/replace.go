@@ -246,6 +246,7 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 		say("%s", closedSecretCost)
 	}
 
+	p.Effects = append(p.Effects, r.roles.changer.keyCosts(ctx, Leaver{ID: old})...)
 	p.Loss, _ = r.roles.LossOf(ctx, append([]peer.ID{old}, p.rivals...))
 	return p, nil
 }

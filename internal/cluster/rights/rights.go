@@ -39,6 +39,9 @@ type Config struct {
 	// OnlyOn returns the items that can be lost without some members.
 	OnlyOn func(context.Context, []peer.ID) (pinset.OnlyCopies, error)
 
+	// KeyLoss warns of the private items that nobody can open without some members, or returns "". It may be nil.
+	KeyLoss func(context.Context, []peer.ID) string
+
 	// ListedPeers returns who listens at the listed hosts, with "" for each silent address. It can be nil
 	// unless members.Config.ListsHosts is set.
 	ListedPeers func(context.Context) []peer.ID
@@ -84,7 +87,7 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*Rights, error) 
 	}
 
 	rendezvous := &rendezvous{thisPeer: this, keys: cfg.RendezvousKeys}
-	r.changer = &changer{thisPeer: this, key: cfg.Key, arrivals: arrivals, rendezvous: rendezvous, seed: r.KeySeed}
+	r.changer = &changer{thisPeer: this, key: cfg.Key, arrivals: arrivals, rendezvous: rendezvous, seed: r.KeySeed, keyLoss: cfg.KeyLoss}
 	r.Drainer = &Drainer{thisPeer: this, record: cfg.Record}
 	r.Inviter = &Inviter{thisPeer: this, keys: cfg.RendezvousKeys, publicNodes: cfg.PublicNodes}
 	r.Secret = &SharedSecret{

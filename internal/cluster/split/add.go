@@ -78,6 +78,9 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 	}
 
 	holder.PartSet = s.partSetOf(p)
+	if p.IsPrivate() {
+		holder = holder.AsPrivate(nil)
+	}
 	ctx, end := s.takeOver(ctx, holder.Key())
 	defer end()
 	err := s.cfg.Pins.ChangePins(ctx, []pinset.Pin{holder}, func(int, pinset.Pin, bool) (pinset.Pin, bool) { return holder, true })

@@ -27,10 +27,10 @@ const firstMark = "1 r6"
 // upgrades contains the steps from each format to the next one, beginning with the step from 1
 // to 2. A step runs while the directory is locked, and before anything in it is opened. It must
 // sync what it writes, and must be able to run again after it was stopped at any point.
-var upgrades = []func(Dir) error{addChoices, keepOlderOut, keepOlderOut, keepOlderOut}
+var upgrades = []func(Dir) error{addChoices, keepOlderOut, keepOlderOut, keepOlderOut, keepOlderOut}
 
 // keepOlderOut is a step that has nothing to convert. Older versions would drop fields of the ledger that protect
-// pins, or miss the blocks in packs.
+// pins, miss the blocks in packs, or save a private folder in plain.
 func keepOlderOut(Dir) error { return nil }
 
 // LatestFormat is the format of the directories that this version writes.

@@ -46,6 +46,14 @@ func (d Dir) LoadKey() (identity.Key, error) {
 // KeySavedFile returns the path of a file that exists once the user has a copy of the key.
 func (d Dir) KeySavedFile() string { return d.Path("key-saved") }
 
+// KeyElsewhereFile returns the path of a file that exists once the key is known to be on another disk. KeySavedFile
+// proves less, because any output or download makes it.
+func (d Dir) KeyElsewhereFile() string { return d.Path("key-elsewhere") }
+
+func (d Dir) noteKeyElsewhere() error {
+	return errors.Join(disk.WriteFile(d.KeySavedFile(), nil), disk.WriteFile(d.KeyElsewhereFile(), nil))
+}
+
 // SaveKey copies this peer's key to a file with the mode 0600, and returns the peer's ID. It never
 // overwrites another file (KindConflict), and refuses a file in the data directory (KindInvalid).
 // Only a copy on another disk ends the reminder to save the key; elsewhere reports whether it is one.
@@ -72,7 +80,7 @@ func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if config.HasOwnContainer() || !disk.Outlives(path, dir) { // a container's own files only seem to be on another disk
 		return key.ID(), false, nil
 	}
-	return key.ID(), true, disk.WriteFile(d.KeySavedFile(), nil)
+	return key.ID(), true, d.noteKeyElsewhere()
 }
 
 // WriteKey writes the contents of the key file to w, and then ends the reminder to save the key.
@@ -128,7 +136,7 @@ func (d Dir) RestoreKey(path string) (peer.ID, error) {
 	if err := key.Save(d.KeyFile()); err != nil {
 		return "", err
 	}
-	return key.ID(), disk.WriteFile(d.KeySavedFile(), nil)
+	return key.ID(), d.noteKeyElsewhere()
 }
 
 func (d Dir) belongsToAnother() error {
@@ -206,5 +214,5 @@ func (d Dir) takeRestoredKey() error {
 	if err := os.Rename(current[0].Path(RestoredKeyFile), d.KeyFile()); err != nil {
 		return d.WriteError("restore the key", err)
 	}
-	return disk.WriteFile(d.KeySavedFile(), nil)
+	return d.noteKeyElsewhere()
 }

@@ -30,13 +30,17 @@ func (g nodeGetter) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
 	return dagblock.Decode(k, data)
 }
 
-// GetMany sends errors last, because readers of files drop all blocks that follow an error.
 func (g nodeGetter) GetMany(ctx context.Context, ks []cid.Cid) <-chan *ipld.NodeOption {
+	return GetMany(ctx, g, g.parallel, ks)
+}
+
+// GetMany implements that method with Get. It sends errors last, because readers of files drop all blocks that follow an error.
+func GetMany(ctx context.Context, g ipld.NodeGetter, parallel int, ks []cid.Cid) <-chan *ipld.NodeOption {
 	out := make(chan *ipld.NodeOption, len(ks))
 	go func() {
 		defer close(out)
 		var reads errgroup.Group
-		reads.SetLimit(g.parallel)
+		reads.SetLimit(parallel)
 		for _, k := range ks {
 			reads.Go(func() error {
 				nd, err := g.Get(ctx, k)

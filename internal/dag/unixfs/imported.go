@@ -1,6 +1,7 @@
 package unixfs
 
 import (
+	"context"
 	"io/fs"
 
 	"github.com/ipfs/boxo/files"
@@ -8,6 +9,8 @@ import (
 	"github.com/ipfs/boxo/ipld/unixfs"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
+
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // Imported stands for a file whose blocks exist already. An Importer only links to it. size is the
@@ -63,4 +66,26 @@ func WithMode(root ipld.Node, mode fs.FileMode) (ipld.Node, error) {
 		return nil, err
 	}
 	return changed, changed.SetCidBuilder(root.Cid().Prefix())
+}
+
+// Built is a file whose blocks are made already, with the Importer's options. The root comes last.
+func Built(data []byte, blocks []ipld.Node) files.File {
+	return builtFile{files.NewBytesFile(data), blocks}
+}
+
+type builtFile struct {
+	files.File
+	blocks []ipld.Node
+}
+
+func (im *Importer) addBuilt(ctx context.Context, path string, f builtFile) (root ipld.Node, err error) {
+	for _, root = range f.blocks {
+		if err := im.dag.Add(ctx, root); err != nil {
+			return nil, err
+		}
+	}
+	if size, _ := f.Size(); im.opts.Progress { // bytes in memory have a size
+		err = im.report(pinset.Added{Path: path, Bytes: uint64(size)})
+	}
+	return root, err
 }

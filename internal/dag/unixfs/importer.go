@@ -154,6 +154,8 @@ func (im *Importer) addNode(ctx context.Context, path string, f files.Node) (ipl
 		return f.node, nil
 	case newRootFile:
 		return f.root, im.dag.Add(ctx, f.root)
+	case builtFile:
+		return im.addBuilt(ctx, path, f)
 	case recordedFile:
 		return im.record(path, f)
 	case replayedFile:

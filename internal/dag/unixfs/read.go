@@ -284,11 +284,11 @@ func readBlockOf(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (pinset
 	return out, nd, nil
 }
 
-// maxListedContent is the size of the largest file whose content ListWithContent yields.
-const maxListedContent = 32 << 10
+// MaxListedContent is the size of the largest file whose content ListWithContent yields.
+const MaxListedContent = 32 << 10
 
 func readEntryWithContent(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link) (pinset.Link, error) {
-	isSmallRaw := l.Cid.Type() == cid.Raw && l.Size <= maxListedContent
+	isSmallRaw := l.Cid.Type() == cid.Raw && l.Size <= MaxListedContent
 	if l.Cid.Type() != cid.DagProtobuf && !isSmallRaw {
 		return readEntry(ctx, dag, l)
 	}
@@ -296,7 +296,7 @@ func readEntryWithContent(ctx context.Context, dag ipld.NodeGetter, l *ipld.Link
 	if nd == nil {
 		return out, err
 	}
-	if data, isWhole := wholeFile(nd); isWhole && len(data) <= maxListedContent {
+	if data, isWhole := wholeFile(nd); isWhole && len(data) <= MaxListedContent {
 		out.Content = append([]byte{}, data...)
 		out.Size = uint64(len(data))
 	}

@@ -26,6 +26,10 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 		}
 	}
 
+	r, err := r.withPrivateOption()
+	if err != nil {
+		return Source{}, err
+	}
 	s, err := f.newSource(ctx, r)
 	if err != nil {
 		return Source{}, err
@@ -37,7 +41,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 
 	known := f.local.get(s.name)
 	next, _, err := s.withKnownOptions(ctx, r) // prepare reports the error
-	if err == nil && !r.Once && known.Path == s.at.Path && (!known.readsLike(next.at) || r.NoSecrets && slices.Contains(slices.Collect(maps.Values(known.Private)), true)) {
+	if err == nil && !r.Once && known.Path == s.at.Path && (!known.readsLike(next.at) || r.Readers != nil || r.NoSecrets && slices.Contains(slices.Collect(maps.Values(known.Private)), true)) {
 		s.interrupt("the folder was added again with other options")
 	}
 	unlock, err := s.lock(ctx)
@@ -86,6 +90,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	described.IsFirst = added.IsFirst
 	described.Earlier = added.Earlier
 	described.Changes = added.Changes
+	described.Privacy = added.Privacy
 	return described, err
 }
 
@@ -111,7 +116,7 @@ func (s source) chooseName(ctx context.Context, r SourceRequest) (string, error)
 	return s.stoppedName(ctx, r.Name != "")
 }
 
-// prepare returns the source as it goes on, and the fields IsFirst, Earlier and Changes of the answer.
+// prepare returns the source as it goes on, and the fields IsFirst, Earlier, Changes and Privacy of the answer.
 func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added Source, err error) {
 	if err := s.checkNameIsFree(ctx); err != nil {
 		return s, added, err
@@ -132,8 +137,27 @@ func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added S
 			return s, added, err
 		}
 	}
-	if added.Earlier == nil { // the user has chosen on that computer
+
+	plan, err := s.planPrivacy(ctx, r, added.Earlier != nil) // bringBack has checked that case
+	if err != nil {
+		return s, added, err
+	}
+	if plan != nil {
+		s.at.AskedFor = s.local.get(s.name).AskedFor
+		s = s.askedAgain(*plan, &r)
+		s.at.AskedFor = plan.OtherIDs()
+	}
+	if added.Earlier == nil || s.hasNewReader { // otherwise, the user has chosen on that computer
 		if s, err = s.settleHidden(ctx, r); err != nil {
+			return s, added, err
+		}
+	}
+	if plan != nil {
+		added.Privacy = s.cfg.Privacy.Explain(*plan)
+		if err = s.cfg.Privacy.UsePaths(s.at.Path); err == nil {
+			err = s.cfg.Privacy.Commit(ctx, *plan)
+		}
+		if err != nil {
 			return s, added, err
 		}
 	}
@@ -227,6 +251,9 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 	name = cmp.Or(r.Name, shorten(name, maxName))
 	def := Definition{Source: text, Keep: r.Keep, Schedule: r.Schedule.withoutNone(), Hold: r.Hold, Every: r.Every, Options: r.Options, Renews: r.Renews}
 	_, optionsErr := def.Template()
+	if isOn(r.Private) && def.kind() != KindFolder {
+		optionsErr = pinset.Invalid("--private works only for a folder")
+	}
 	if err := cmp.Or(err, checkName(name), optionsErr, CheckRenews(r.Renews), f.members.CheckWriter()); err != nil {
 		return source{}, err
 	}
@@ -235,6 +262,9 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 	}
 	if f.members.Authority().Policy().Isolated && (def.kind() == KindName || def.kind() == KindNode && at.Path != "") {
 		return source{}, pinset.Isolated("follow a name or another IPFS node")
+	}
+	if isOn(r.Folder.Accept) && def.Options[privateOption] != "" {
+		return source{}, pinset.Invalid("a private folder has no inbox, so --accept does not work for it")
 	}
 	if def.kind() != KindFolder && !reflect.ValueOf(r.Folder).IsZero() {
 		return source{}, pinset.Invalid("options such as --hidden, --ignore and --chunker work only for a folder")
@@ -265,7 +295,7 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 	at.Options = def.Options
 	at.Schedule = def.Schedule
 	at.Renews = def.Renews
-	return source{f, f.watcherOf(name), name, def, at}, nil
+	return source{Follower: f, watcher: f.watcherOf(name), name: name, def: def, at: at}, nil
 }
 
 // checkNameIsFree returns an error if another source has the name. A source of the same kind

@@ -125,6 +125,9 @@ func (d Definition) Template() (p pinset.Pin, err error) {
 
 	q := url.Values{}
 	for name, value := range d.Options {
+		if name == privateOption && d.kind() == KindFolder {
+			continue
+		}
 		if !strings.HasPrefix(name, "meta-") && !slices.Contains(allowed, name) {
 			return p, pinset.Invalid("the items of a source cannot have the option %s", name)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -83,6 +84,9 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	d.OmitsFiles = s.omitsFiles()
 	d.WaitsFor = s.waitsFor()
 	d.Omitted = s.omitted()
+	if private.IsDecrypting(ctx) && s.isWatchedHere() {
+		d.Omitted = s.observed().omitted
+	}
 	d.Renews = s.def.Renews
 	d.OnRequest = s.def.Every == Never
 	d.ReadsAll = s.observed().readsAll
@@ -173,7 +177,7 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateUnknown, "this computer hears no other member", nil
 	case newest.State == pinset.StateShortOfCopies && newest.Shortage != pinset.NoReason:
 		return StateShort, "the cluster has too few members for all copies", nil
-	case newest.State.IsAlarm():
+	case newest.State.IsAlarm(), newest.State.LacksKeys():
 		return StateShort, "the state of the newest version is: " + newest.State.Words(), nil
 	case newest.Copies > 0, s.def.Peer != "": // the member that has read the source has the data before it reports its copy
 		return StateCopying, "the newest version has not reached all its holders", nil
@@ -263,7 +267,7 @@ func (s source) findings(ctx context.Context) (out []health.Finding) {
 	case len(stalled) > 0:
 		add(stalled[0])
 	case seen.err != nil && s.isWatchedHere():
-		f := ProblemFailed.Found(args).From(seen.failing).Because(pinset.Message(seen.err)).WithCure(pinset.TodoOf(seen.err))
+		f := ProblemFailed.Found(args).From(seen.failing).Because(pinset.Message(s.errorWithoutNames(seen.err))).WithCure(pinset.TodoOf(s.errorWithoutNames(seen.err)))
 		f.LastGood = seen.saved
 		add(f)
 	case s.wasRemoved(ctx, seen.savedAs):
@@ -391,7 +395,7 @@ func (s source) omitted() []folder.Omission {
 	if s.def.kind() != KindFolder || !s.isWatchedHere() {
 		return nil
 	}
-	return slices.Clone(s.observed().omitted)
+	return s.withoutNames(slices.Clone(s.observed().omitted))
 }
 
 // leftOut returns a note for each kind of entry that a folder's rules leave out, unless the user

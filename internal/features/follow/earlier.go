@@ -174,6 +174,9 @@ func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Ear
 	if len(locked) > 0 {
 		e.Doubt = "the folder has lost much at once, so the newest version may be damaged"
 	}
+	if s.cfg.Privacy != nil {
+		s.addPrivacy(ctx, e, versions)
+	}
 	for _, v := range slices.Concat(locked, offered) {
 		e.Versions = append(e.Versions, SourceVersion{CID: v.CID, Created: v.Created, Size: v.Size, Locked: v.Noted().Locked, LastGood: isLastGood(v)})
 	}
@@ -242,8 +245,16 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 		return next, nil, err
 	}
 	e.showOptions(next.def, next.at.FolderOptions)
-	if len(versions) == 0 {
-		return next, e, nil
+	plan, err := next.planPrivacy(ctx, r, isKnown)
+	switch {
+	case err != nil || len(versions) == 0:
+		return next, e, err
+	case e.Waits != "":
+		return next, nil, pinset.Errorf(pinset.KindConflict, "%q cannot be brought back: %s", s.name, e.Waits).WithHint("%s", e.Todo)
+	case plan != nil:
+		if err := s.cfg.Privacy.UsePaths(next.at.Path); err != nil {
+			return next, nil, err
+		}
 	}
 
 	version, err := e.choose(r.From, versions)
@@ -256,7 +267,7 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 		err = next.checkNameIsFree(ctx) // hours can have passed
 	}
 	if err == nil && len(differing) > 0 {
-		next.at.Fetched = fetched{root, listFiles(differing)}
+		next.at.Fetched = fetched{root, next.nameFiles(differing)}
 		next.def.Fetched = root
 		err = s.lockFetched(ctx, version)
 	}
@@ -349,7 +360,7 @@ func (s source) fetchLacking(ctx context.Context, root cid.Cid) (differing []str
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	version := &hiddenFinder{Source: save.FromDAG(s.cfg.Reader(ctx, root))}
+	version := &hiddenFinder{Source: save.FromDAG(s.reader(ctx, root))}
 	top, err := version.Stat(ctx, root.String())
 	switch {
 	case errors.Is(err, pinset.ErrMissing):

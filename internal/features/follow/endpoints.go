@@ -54,6 +54,9 @@ type SourceRequest struct {
 
 	From cid.Cid `json:"from,omitzero"` // for a folder of an earlier computer: the version to bring back, instead of the newest
 
+	Private *bool     `json:"private,omitempty"` // for a folder: whether it is encrypted; false is needed where it may be meant to be
+	Readers *[]string `json:"readers,omitempty"` // the other members that can open a private folder; by default, they stay
+
 	Files *bool `json:"files,omitempty"` // for a node: whether its `ipfs files` are followed too, as a second source
 	Repin *bool `json:"repin,omitempty"` // for a node: the answer to a refusal with the cause lacks-pins
 
@@ -105,6 +108,8 @@ type Source struct {
 
 	OnRequest bool   `json:"on_request,omitempty"` // whether only requests start a pass
 	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
+
+	Privacy string `json:"privacy,omitempty"` // who can open a private folder, for people; only in the answer to adding it
 
 	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
 

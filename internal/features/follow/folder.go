@@ -22,6 +22,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -83,6 +84,8 @@ type folderPass struct {
 	stale    staleFiles
 	base     cid.Cid // the version from which unreadable entries keep their content; can be undefined
 
+	encryption *privacy.Encryption // nil unless the folder is private
+
 	hasSpared atomic.Bool // whether the index has saved reading a file
 }
 
@@ -132,7 +135,7 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 
 	omitted := p.report()
 	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
-	found := content{root: next.Root, omitted: countFaults(omitted), changed: p.changedFiles()}
+	found := content{root: next.Root, omitted: countFaults(omitted), changed: p.changedFiles(), readingKeys: p.readingKeys()}
 	if found.omitted == 0 { // otherwise the version has other entries than the disk
 		found.extent.Files, found.extent.Bytes = p.tree.CountVisible()
 	}
@@ -176,6 +179,11 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	}
 
 	p.opts.NodeDefaults = false // the index must describe the options that the import uses
+	if s.isPrivate() {
+		if err := p.beginEncryption(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if p.base, err = s.baseVersion(ctx, versions); err != nil {
 		return nil, err
 	}
@@ -185,7 +193,7 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 		return nil, err
 	}
 
-	p.tree, err = s.list(ctx, withdrawn)
+	p.tree, err = p.list(ctx, withdrawn)
 	if err == nil {
 		if err := p.dropUnseen(ctx); err != nil {
 			return nil, err
@@ -212,13 +220,21 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 
 func (s source) list(ctx context.Context, withdrawn pinset.Withdrawals) (*folder.Tree, error) {
 	return folder.Scan(ctx, s.at.Path, folder.Options{
-		Hidden: s.at.hidden(), Dereference: isOn(s.at.Dereference), Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
+		Hidden: s.hidden(), Dereference: isOn(s.at.Dereference), Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
 		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode), Withdrawn: withdrawn, Hashes: &s.hashes,
 	})
 }
 
 // baseVersion returns the newest version of the source, or else of the item that `pinfold add` has made of its folder.
 func (s source) baseVersion(ctx context.Context, versions []pinset.Pin) (cid.Cid, error) {
+	if s.isPrivate() {
+		item, err := s.item(ctx)
+		own, _ := s.cfg.Privacy.NewestOwn(ctx, item.Versions)
+		if !own.CID.Defined() && len(versions) > 0 { // an entry that cannot be read must then fail, and not go missing
+			own = versions[len(versions)-1]
+		}
+		return own.CID, err
+	}
 	if len(versions) > 0 {
 		return versions[len(versions)-1].CID, nil
 	}
@@ -244,7 +260,7 @@ func (p *folderPass) report() []folder.Omission {
 
 func (p *folderPass) isUnchanged() bool {
 	isVersion := slices.ContainsFunc(p.versions, func(v pinset.Pin) bool { return isRoot(v, p.last.Root) })
-	return isVersion && p.last.Listing.IsUnchangedIn(p.tree.Listing())
+	return isVersion && slices.Equal(p.last.ReadingKeys, p.readingKeys()) && p.last.Listing.IsUnchangedIn(p.tree.Listing())
 }
 
 // keptDates returns a function for folder.Import.FolderDate, or nil. A program that makes a file and removes it again
@@ -254,7 +270,7 @@ func (p *folderPass) keptDates(ctx context.Context) func(string) time.Time {
 		return nil
 	}
 	root := p.newest().CID
-	dag := p.cfg.Reader(folders.FromMembers(ctx), root)
+	dag := p.reader(folders.FromMembers(ctx), root)
 	return func(at string) time.Time {
 		stored, _ := unixfs.Stat(folders.FromMembers(ctx), dag, path.Join("/ipfs", root.String(), at)) // after an error, the date is zero
 		return stored.ModTime
@@ -309,7 +325,10 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 	if err == nil {
 		progress.Step(ctx, stepPinning, 0, 0)
 		job.Complete()
-		err = p.adopt(ctx, next.Root, p.versions, p.changedFiles().Paths...)
+		err = p.adopt(ctx, content{root: next.Root, changed: p.changedFiles(), readingKeys: p.readingKeys()}, p.versions)
+	}
+	if err == nil && p.encryption != nil {
+		err = p.encryption.Finish(p.itemID(p.versions))
 	}
 	if err != nil {
 		job.Pause()
@@ -361,7 +380,7 @@ func (p *folderPass) lastVersion(ctx context.Context) (*folder.Version, ipld.DAG
 		return &folder.Version{Root: func() (cid.Cid, error) { return root, nil }}, nil
 	}
 
-	dag := p.cfg.Reader(ctx, root)
+	dag := p.reader(ctx, root)
 	return &folder.Version{
 		Root: func() (cid.Cid, error) { return root, nil },
 		List: func(dir cid.Cid) iter.Seq2[pinset.Link, error] { return unixfs.List(ctx, dag, "/ipfs/"+dir.String()) },
@@ -391,22 +410,33 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	next.Split = true
 	opts.RenameExisting = true
 	next.Recorded = opts.Layout.Inline == 0
-	version, _ := p.lastVersion(ctx)
-	root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next), FolderDate: p.keptDates(ctx), MayRetry: true})
-	if err != nil {
-		return index{}, err
-	}
-
 	checkpoints := p.newCheckpointer(next)
 	defer checkpoints.end(ctx)
-	dir := files.NewMapDirectory(map[string]files.Node{name: root})
-	for a, err := range p.cfg.Pins.Add(ctx, dir, opts, template) {
+
+	var added iter.Seq2[pinset.Added, error]
+	if p.encryption != nil {
+		dir, end, err := p.openEncrypted(ctx, next)
+		if err != nil {
+			return index{}, err
+		}
+		defer end()
+		added = p.cfg.Pins.AddEncrypted(ctx, dir, opts, template, p.encryption)
+	} else {
+		version, _ := p.lastVersion(ctx)
+		root, err := p.tree.Open(ctx, folder.Import{Last: version.Open, Read: next.read, Wrap: next.record, Known: p.replayer(ctx, next), FolderDate: p.keptDates(ctx), MayRetry: true})
+		if err != nil {
+			return index{}, err
+		}
+		added = p.cfg.Pins.Add(ctx, files.NewMapDirectory(map[string]files.Node{name: root}), opts, template)
+	}
+
+	for a, err := range added {
 		if err != nil {
 			return index{}, err
 		}
 		if at, isInside := strings.CutPrefix(a.Path, name+"/"); isInside {
 			next.imported(at, a)
-		} else if a.CID.Defined() {
+		} else if opts.IsRoot(a) {
 			next.Root = a.CID
 		}
 		checkpoints.saveIfDue(ctx)
@@ -484,17 +514,26 @@ func (p *folderPass) storeWhole(ctx context.Context, opts ipfsclient.ImportOptio
 	defer cancel()
 	next := p.newIndexer()
 	importer, err := unixfs.NewImporter(p.opts, func(a pinset.Added) error {
-		next.imported(a.Path, a)
+		if p.encryption == nil { // otherwise these are objects
+			next.imported(a.Path, a)
+		}
 		return nil
 	})
 	if err != nil {
 		return index{}, err
 	}
 
-	root, err := p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next), FolderDate: p.keptDates(ctx), MayRetry: true})
+	var root files.Node
+	end := func() {}
+	if p.encryption != nil {
+		root, end, err = p.openEncrypted(ctx, next)
+	} else {
+		root, err = p.tree.Open(ctx, folder.Import{Last: p.keepLast(ctx), Read: next.read, Known: p.linker(ctx, next), FolderDate: p.keptDates(ctx), MayRetry: true})
+	}
 	if err != nil {
 		return index{}, err
 	}
+	defer end()
 
 	checkpoints := p.newCheckpointer(next)
 	defer checkpoints.end(ctx)

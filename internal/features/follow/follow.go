@@ -42,6 +42,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/stall"
@@ -66,6 +67,7 @@ type Config struct {
 	Pins    Pins
 	Folders Folders
 	Node    ipfsclient.Node
+	Privacy *privacy.Service // can be nil if no folder is private
 
 	// PinOf returns the pin on Node that holds this peer's copy of a CID; see package tracker.
 	PinOf func(ctx context.Context, k cid.Cid) (pinset.NodePin, error)
@@ -125,6 +127,7 @@ type State interface {
 type Pins interface {
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
+	AddEncrypted(ctx context.Context, folder files.Directory, opts pinset.AddOptions, template pinset.Pin, e cluster.Encryption) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	Measure(ctx context.Context, root cid.Cid, placementKey pinset.PlacementKey) (pinset.Added, error)
 	RemovalsOf(ctx context.Context, pins []pinset.Pin) ([]cluster.ItemRemoval, error)

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/storage/folder"
 )
 
@@ -15,13 +17,13 @@ func (s source) strangersRead() bool { return s.cfg.StrangersRead != nil && s.cf
 
 // mustAskAboutHidden reports whether the source takes hidden files although nobody has said so.
 func (s source) mustAskAboutHidden() bool {
-	return s.at.hidden() == folder.NoSecrets && !s.at.KeepHidden
+	return s.at.hidden() == folder.NoSecrets && !s.at.KeepHidden && !s.isPrivate()
 }
 
 // settleHidden returns the source with the user's choices about its private entries. The error wraps
 // pinset.ErrSecrets or pinset.ErrHiddenFiles if the request lacks an answer.
 func (s source) settleHidden(ctx context.Context, r SourceRequest) (source, error) {
-	if s.def.kind() != KindFolder || s.at.hidden() == folder.AllHidden {
+	if s.def.kind() != KindFolder || s.hidden() == folder.AllHidden {
 		return s, nil
 	}
 	versions, err := s.pins(ctx)
@@ -36,12 +38,15 @@ func (s source) settleHidden(ctx context.Context, r SourceRequest) (source, erro
 	if p.tree, err = s.list(ctx, nil); err != nil {
 		return s, ctx.Err() // the pass explains any other error
 	}
-	last, _ := p.lastVersion(ctx)
+	last := p.lastWithSecrets(ctx)
 
 	known := s.local.get(s.name)
 	isFollowed := known.Kind != "" && !known.Unpinned.Defined()
 	if !isFollowed && len(versions) > 0 {
 		known = s.former.get(s.name)
+	}
+	if s.hasNewReader {
+		known.Private = nil
 	}
 	if s.at.Private, err = p.choosePrivate(r, known.Private, last); err != nil {
 		return s, err
@@ -66,7 +71,7 @@ func (p *folderPass) choosePrivate(r SourceRequest, before map[string]bool, last
 		fresh = lacking
 	}
 	if len(fresh) > 0 && r.Secrets == nil && !r.NoSecrets {
-		return nil, p.tree.PrivateError(fresh)
+		return nil, p.tree.PrivateError(fresh, p.isPrivate())
 	}
 
 	for _, path := range open {
@@ -102,7 +107,7 @@ func (p *folderPass) dropPrivate(last *folder.Version) (unasked []string, err er
 
 // dropUnseen leaves out of a pass the hidden entries that the user has not agreed to.
 func (p *folderPass) dropUnseen(ctx context.Context) error {
-	last, _ := p.lastVersion(ctx)
+	last := p.lastWithSecrets(ctx)
 	unasked, err := p.dropPrivate(last)
 	if err != nil {
 		return err
@@ -114,4 +119,13 @@ func (p *folderPass) dropUnseen(ctx context.Context) error {
 		p.tree.DropHidden()
 	}
 	return nil
+}
+
+// lastWithSecrets returns the version whose secrets need no question. That of a private folder can have had fewer readers.
+func (p *folderPass) lastWithSecrets(ctx context.Context) *folder.Version {
+	if p.isPrivate() {
+		return &folder.Version{Root: func() (cid.Cid, error) { return cid.Undef, nil }}
+	}
+	last, _ := p.lastVersion(ctx)
+	return last
 }

@@ -103,7 +103,7 @@ type inbox struct {
 // findInbox finds the drops and the receipts, and reads no data.
 func (s source) findInbox(ctx context.Context) (*inbox, error) {
 	in := &inbox{source: s, receipts: receipts{}}
-	if s.def.kind() != KindFolder || !pinset.HasAny(ctx, s.cfg.State, pinset.DropPins) {
+	if s.def.kind() != KindFolder || s.isPrivate() || !pinset.HasAny(ctx, s.cfg.State, pinset.DropPins) {
 		return in, nil
 	}
 	versions, err := s.pins(ctx)

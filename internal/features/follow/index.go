@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -24,16 +26,17 @@ import (
 
 // index remembers the last import of a folder, so that the next one reads only changed files.
 type index struct {
-	Folder     string
-	Format     string // the options that decide the CIDs
-	Root       cid.Cid
-	Split      bool                    // whether the version is kept in parts; the IPFS node then lacks its files
-	Recorded   bool                    // whether the files have their inner blocks
-	Listing    folder.Listing          // nil if the folder must be imported again
-	Files      map[string]*indexedFile // by their paths in the folder
-	Unreadable map[string]bool         // see folder.Tree.Unreadable
-	Batches    []cid.Cid               // only in a checkpoint: the batches with the files that Root lacks
-	Records    int                     // only in the file; see indexfile.go
+	Folder      string
+	Format      string // the options that decide the CIDs
+	Root        cid.Cid
+	Split       bool                    // whether the version is kept in parts; the IPFS node then lacks its files
+	Recorded    bool                    // whether the files have their inner blocks
+	Listing     folder.Listing          // nil if the folder must be imported again
+	Files       map[string]*indexedFile // by their paths in the folder
+	Unreadable  map[string]bool         // see folder.Tree.Unreadable
+	Batches     []cid.Cid               // only in a checkpoint: the batches with the files that Root lacks
+	ReadingKeys []string                // of a private folder
+	Records     int                     // only in the file; see indexfile.go
 
 	file *os.File // contains inner blocks; can be nil
 }
@@ -45,6 +48,8 @@ type indexedFile struct {
 	DAGSize uint64
 	ReadAt  int64    // when the file was last read, in Unix seconds
 	Inner   [][]byte // only in an index file with one section
+
+	Objects []private.Object // in a private folder, in place of the CID and the blocks
 
 	inner     []disk.Extent // see unixfs.Recorded
 	lastBlock int           // how many blocks the running import had made at the end of the file
@@ -105,6 +110,9 @@ func (f *indexedFile) recordedRoot() (ipld.Node, error) {
 
 func (p *folderPass) format() string {
 	text, _ := json.Marshal([]any{p.opts.CIDVersion, p.opts.RawLeaves, p.opts.Chunker, p.opts.Layout}) // these types cannot fail
+	if p.encryption != nil {
+		return fmt.Sprint(privateOption, isOn(p.at.NoMode), isOn(p.at.NoMtime))
+	}
 	return string(text)
 }
 
@@ -167,7 +175,7 @@ type indexer struct {
 
 func (p *folderPass) newIndexer() *indexer {
 	return &indexer{
-		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, file: p.last.file},
+		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, ReadingKeys: p.readingKeys(), file: p.last.file},
 		now:     p.cfg.Clock.Now().Unix(),
 		scratch: disk.Scratch{Dir: p.local.dir, Reserve: p.cfg.Reserve},
 	}
@@ -259,10 +267,17 @@ func (p *folderPass) rereadSome(ctx context.Context) (bool, error) {
 		return false, err
 	}
 
-	for path, file := range p.tree.Files(ctx, due) {
-		known := p.last.Files[path]
+	isSame := func(known *indexedFile, path string, file files.Node) bool {
+		if p.encryption != nil {
+			defer func() { _ = file.Close() }() // it was only read
+			return private.HasContent(files.ToFile(file), known.Objects)
+		}
 		found, err := importer.Import(ctx, unixfs.NewSink(func(ipld.Node) error { return nil }), path, file)
-		if err == nil && found.CID == known.CID {
+		return err == nil && found.CID == known.CID
+	}
+
+	for path, file := range p.tree.Files(ctx, due) {
+		if known := p.last.Files[path]; isSame(known, path, file) {
 			known.ReadAt = now.Unix()
 			continue
 		}

@@ -35,6 +35,8 @@ type location struct {
 
 	Private map[string]bool `json:"private,omitempty"` // the user's choice for results of folder.Tree.Private; true to take one
 
+	AskedFor []peer.ID `json:"asked_for,omitempty"` // the other readers of a private folder when the user last chose about its secrets
+
 	// The user's options; see Definition. A writer who changes the replicated ones could otherwise
 	// make this peer read the source all the time, or let its versions expire.
 	Keep    uint32            `json:"keep,omitempty"`

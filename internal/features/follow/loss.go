@@ -167,7 +167,8 @@ func (s source) lossBetween(ctx context.Context, pair versionPair) (dagwalk.Loss
 }
 
 func (s source) differenceOf(ctx context.Context, old, next cid.Cid, part dagwalk.Part) (*dagwalk.Losses, error) {
-	return dagwalk.FindLosses(ctx, dagwalk.Tree{DAG: s.cfg.Reader(ctx, old), Root: old}, dagwalk.Tree{DAG: s.cfg.Reader(ctx, next), Root: next}, part)
+	ctx = s.decrypting(ctx) // both trees must share what they open
+	return dagwalk.FindLosses(ctx, dagwalk.Tree{DAG: s.reader(ctx, old), Root: old}, dagwalk.Tree{DAG: s.reader(ctx, next), Root: next}, part)
 }
 
 // count measures the files of a version that source.judged names. It reads all of it only if the other version,

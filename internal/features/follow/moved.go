@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -29,8 +30,11 @@ func (f *Follower) hasMostOf(ctx context.Context, dir string, version pinset.Pin
 	ctx, cancel := context.WithTimeout(ctx, sampleTime)
 	defer cancel()
 
+	if version.IsPrivate() {
+		ctx = f.cfg.Privacy.DecryptingOwn(ctx)
+	}
 	all, same := 0, 0
-	w := unixfs.Walk{Trees: []dagwalk.Tree{{DAG: f.cfg.Reader(ctx, version.CID), Root: version.CID}}}
+	w := unixfs.Walk{Trees: []dagwalk.Tree{{DAG: private.Reader(ctx, f.cfg.Reader(ctx, version.CID), version.CID), Root: version.CID}}}
 	w.Want = func(entries []*unixfs.Entry) bool { return !pinset.IsHiddenPath(entries[0].Name) }
 	w.Visit = func(entries []*unixfs.Entry) error {
 		if e := entries[0]; !e.Dir && e.Target == "" {

@@ -163,7 +163,7 @@ func (s source) readMFS(ctx context.Context, versions []pinset.Pin) (content, er
 	}
 
 	// The MFS can link to data that the node has never fetched. The holders then fetch it.
-	if err := s.adopt(ctx, root, versions); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+	if err := s.adopt(ctx, content{root: root}, versions); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
 		return content{}, err
 	}
 	return content{root: root}, nil

@@ -120,7 +120,7 @@ func (d Definition) pinOptions() (all Options) {
 		case name == "origins", value == "": // only the API has the first, and the second is no option
 		case name == "user-allocations":
 			all = append(all, Option{"on", value})
-		case name == "split" && value == "true":
+		case (name == "split" || name == privateOption) && value == "true":
 			all = append(all, Option{Name: name})
 		default:
 			all = append(all, Option{name, value})

@@ -96,7 +96,7 @@ func (f *followed) restart() {
 		Reader:        func(context.Context, cid.Cid) ipld.DAGService { return f.dag },
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 	}))
-	f.s = source{follower, follower.watcherOf("x"), "x", f.def, location{Kind: f.def.kind()}}
+	f.s = source{Follower: follower, watcher: follower.watcherOf("x"), name: "x", def: f.def, at: location{Kind: f.def.kind()}}
 }
 
 func (f *followed) status(_ context.Context, k cid.Cid) (s pinset.Summary, _ error) {

@@ -26,6 +26,9 @@ type source struct {
 	name string
 	def  Definition
 	at   location
+
+	// See askedAgain.
+	isOnlyReader, hasNewReader bool
 }
 
 func (f *Follower) source(name string, def Definition) source {
@@ -45,7 +48,7 @@ func (f *Follower) source(name string, def Definition) source {
 		def.Ignored = uint32(len(at.Ignore))
 		def.Fetched = at.Fetched.Root
 	}
-	return source{f, f.watcherOf(name), name, def, at}
+	return source{Follower: f, watcher: f.watcherOf(name), name: name, def: def, at: at}
 }
 
 func (s source) owner() string { return pinset.FollowOwner + s.name }
@@ -94,7 +97,7 @@ const (
 
 // beginWork watches a scan of the source.
 func (s source) beginWork(ctx context.Context) (_ context.Context, end func()) {
-	return s.work.Begin(ctx, stallTime, ProblemStalled.Found(health.Args{"source": s.name}))
+	return s.work.Begin(s.decrypting(ctx), stallTime, ProblemStalled.Found(health.Args{"source": s.name}))
 }
 
 // step does what is due, and returns the time until more can be due.
@@ -308,7 +311,7 @@ func (s source) commit(ctx context.Context, before, changed []pinset.Pin) error 
 func isSame(a, b pinset.Pin) bool {
 	hasSameTimes := a.Created.Equal(b.Created) && a.ExpireAt.Equal(b.ExpireAt)
 	hasSameNotes := a.Noted().Equal(b.Noted()) && a.Omitted() == b.Omitted() && a.Via() == b.Via()
-	hasSameNotes = hasSameNotes && a.ChangedFiles().Equal(b.ChangedFiles()) && a.IsLockedForHidden() == b.IsLockedForHidden()
+	hasSameNotes = hasSameNotes && a.ChangedFiles().Equal(b.ChangedFiles()) && a.IsLockedForHidden() == b.IsLockedForHidden() && slices.Equal(a.ReadingKeys(), b.ReadingKeys())
 	return a.Name == b.Name && a.Mode == b.Mode && a.Number == b.Number && hasSameTimes && hasSameNotes && maps.Equal(a.Metadata, b.Metadata)
 }
 

@@ -17,6 +17,8 @@ type content struct {
 	root   cid.Cid
 	record *ipfsclient.NameRecord // the IPNS record that has led to root, or nil
 
+	readingKeys []string // nil unless the folder is private
+
 	omitted int // see pinset.Pin.Omitted
 	changed pinset.Changed
 	extent  Extent // of the files that source.judged names, if reading the source has counted them; otherwise zero
@@ -171,6 +173,9 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 		p = versions[i]
 	}
 
+	if found.readingKeys != nil {
+		p = p.AsPrivate(found.readingKeys)
+	}
 	p = p.WithOmitted(found.omitted).WithChanged(found.changed).WithNotes(func(n *pinset.Notes) { n.Ends = 0 })
 	p.ExpireAt = time.Time{}
 	if i == len(versions)-1 { // a stored pin can have a lock from a time when the source was empty
@@ -202,9 +207,9 @@ func asNewest(p, next pinset.Pin) pinset.Pin {
 }
 
 // adopt pins a DAG on this peer's IPFS node as a version, unless it is one already. The error is
-// KindNotFound if the node lacks a block. changed has the files that changed while they were read.
-func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin, changed ...string) error {
-	size, err := s.cfg.Pins.Measure(ctx, root, s.placementKey())
+// KindNotFound if the node lacks a block.
+func (s source) adopt(ctx context.Context, found content, versions []pinset.Pin) error {
+	size, err := s.cfg.Pins.Measure(ctx, found.root, s.placementKey())
 	if err != nil {
 		return err
 	}
@@ -212,8 +217,11 @@ func (s source) adopt(ctx context.Context, root cid.Cid, versions []pinset.Pin, 
 	if err != nil {
 		return err
 	}
-	template.CID = root
-	return s.cfg.Pins.Adopt(ctx, template.WithChanged(pinset.Changed{Paths: changed}), size)
+	template.CID = found.root
+	if found.readingKeys != nil {
+		template = template.AsPrivate(found.readingKeys)
+	}
+	return s.cfg.Pins.Adopt(ctx, template.WithChanged(found.changed), size)
 }
 
 func isRoot(v pinset.Pin, root cid.Cid) bool {

@@ -51,6 +51,7 @@ func (f *Follower) changeCopies(change func(copies map[string][]byte) (bool, err
 
 // withdrawals returns those that the source obeys, and writes their records again if others have changed them.
 func (s source) withdrawals(ctx context.Context, versions []pinset.Pin) (obeyed pinset.Withdrawals, err error) {
+	ctx = s.decrypting(ctx)
 	item := pinset.ItemKey{ID: s.itemID(versions)}
 	if s.def.kind() == KindName { // all writers watch it
 		all, err := pinset.ReadWithdrawals(ctx, s.cfg.State)
@@ -63,6 +64,9 @@ func (s source) withdrawals(ctx context.Context, versions []pinset.Pin) (obeyed 
 			return false, err
 		}
 		for _, w := range pinset.DecodeWithdrawals(records).Of(item) {
+			if w.IsPrivate() != s.isPrivate() {
+				continue
+			}
 			for key, value := range records {
 				if !bytes.Equal(copies[key], value) && pinset.WithdrawalOfKey(key) == w.ID && s.mayObey(ctx, key) {
 					copies[key], hasChanged = value, true
@@ -121,6 +125,7 @@ func (f *Follower) ClearSource(ctx context.Context, name string) (isWatched bool
 
 // clear replaces the versions that have withdrawn content.
 func (s source) clear(ctx context.Context, isAsked bool) error {
+	ctx = s.decrypting(ctx)
 	versions, err := s.pins(ctx)
 	if err != nil || len(versions) == 0 {
 		return err

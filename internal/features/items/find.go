@@ -29,12 +29,13 @@ type FindQuery struct {
 
 // Found is a file or folder that a search has found, or an item that it could not search in full.
 type Found struct {
-	Item     string         `json:"item"`             // name of the item, or its CID if it has none
-	File     *api.Link      `json:"file,omitempty"`   // its name is its path in the item, and empty if the item is this file
-	Unread   string         `json:"unread,omitempty"` // in place of a file: why the versions could not be searched in full
-	Versions []int          `json:"versions"`         // numbers of the searched versions that have exactly this file, the oldest first
-	Pin      api.VersionRef `json:"pin"`              // the last of these versions
-	Created  time.Time      `json:"created"`          // time of the first of these versions
+	Item      string         `json:"item"`              // name of the item, or its CID if it has none
+	File      *api.Link      `json:"file,omitempty"`    // its name is its path in the item, and empty if the item is this file
+	Unread    string         `json:"unread,omitempty"`  // in place of a file: why the versions could not be searched in full
+	IsPrivate bool           `json:"private,omitempty"` // whether that is because the caller cannot open the item
+	Versions  []int          `json:"versions"`          // numbers of the searched versions that have exactly this file, the oldest first
+	Pin       api.VersionRef `json:"pin"`               // the last of these versions
+	Created   time.Time      `json:"created"`           // time of the first of these versions
 }
 
 // Path returns the name of the item, and the path in it.
@@ -173,6 +174,9 @@ func (s *Service) findInItem(ctx context.Context, versions []pinset.Pin, search 
 		if pinset.IsAliasCID(t.Root) {
 			unread[i] = pinset.NotFound("the members have not found its address")
 		}
+	}
+	if errors.Is(cmp.Or(unread...), pinset.ErrPrivate) && err == nil {
+		return report(Found{Unread: "private, not searched", IsPrivate: true}, func(i int) bool { return unread[i] != nil })
 	}
 	if cause := cmp.Or(unread...); err == nil && cause != nil {
 		return report(Found{Unread: pinset.Message(cause)}, func(i int) bool { return unread[i] != nil })

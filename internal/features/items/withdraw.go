@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -103,7 +104,11 @@ func (p *planner) beginWithdrawal(ctx context.Context) (*withdrawing, error) {
 	}
 
 	newest := w.item.Newest()
-	if newest.Type().Purpose != pinset.PurposeSource {
+	isPrivate := p.cluster.Privacy().IsPrivate(w.item)
+	switch {
+	case isPrivate:
+		err = p.checkMayOpen(ctx, w.item)
+	case newest.Type().Purpose != pinset.PurposeSource:
 		err = folders.CheckChangeable(newest, p.by.Owner)
 	}
 	all, readErr := pinset.ReadWithdrawals(ctx, p.cfg.State)
@@ -116,12 +121,27 @@ func (p *planner) beginWithdrawal(ctx context.Context) (*withdrawing, error) {
 	// A member who withdraws a path again adds to its record.
 	w.recorded = all.Of(w.item.Key)
 	w.next = pinset.Withdrawal{ID: strings.ToLower(rand.Text()), Item: w.item.Key, Path: path}
+	if isPrivate {
+		w.recorded = slices.DeleteFunc(w.recorded, func(o pinset.Withdrawal) bool { return !o.IsPrivate() })
+		w.next.ID = pinset.PrivateWithdrawal + w.next.ID
+	}
 	if i := slices.IndexFunc(w.recorded, func(o pinset.Withdrawal) bool { return o.Path == path && p.members.IsOwnComputer(o.By) }); i >= 0 {
 		w.next = w.recorded[i]
 		w.recorded = slices.Delete(w.recorded, i, i+1)
 	}
 	w.next.Name, w.next.From, w.next.By = newest.Name, newest.AddedFrom(), p.cfg.Self
 	return w, nil
+}
+
+// checkMayOpen returns an error unless the caller can open a private item, and this user has added it.
+func (s *Service) checkMayOpen(ctx context.Context, item pinset.Item) error {
+	if private.IsDecrypting(ctx) {
+		own := s.cluster.Privacy().DecryptingOwn(ctx)
+		if _, err := private.Open(own, s.cfg.Fetcher.Reader(own, item.Newest().CID), item.Newest().CID); err == nil || errors.Is(err, pinset.ErrMissing) {
+			return err
+		}
+	}
+	return pinset.Errorf(pinset.KindRefused, "%q is private, so only the computer that has added it withdraws from it", item.Name).WithHint("run this command on that computer")
 }
 
 // checkFollower returns an error if another member follows an item's source.

@@ -189,6 +189,11 @@ func (s *Service) LeftAt(ctx context.Context, at api.FolderChange) (Left, error)
 	if err != nil {
 		return Left{}, err
 	}
+	if s.cluster.Privacy().IsPrivate(item) { // the results of earlier searches would tell which paths it has
+		if err := s.checkMayOpen(ctx, item); err != nil {
+			return Left{}, err
+		}
+	}
 	return s.leftAt(ctx, item.Key, at.Path)
 }
 
@@ -207,8 +212,8 @@ func (s *Service) findInOthers(ctx context.Context, all pinset.Withdrawals, out 
 	defer cancel()
 	search := func(item pinset.Item, isRemoved bool) {
 		versions := slices.DeleteFunc(item.Versions, func(v pinset.Pin) bool { return v.Withdrawal() != "" })
-		found := []folders.Traces{{Err: limited.Err()}}
-		if limited.Err() == nil {
+		found := []folders.Traces{{Err: cmp.Or[error](limited.Err(), pinset.ErrPrivate)}}
+		if limited.Err() == nil && !s.cluster.Privacy().IsPrivate(item) {
 			found = s.cfg.Folders.Search(limited, all, versions)
 		}
 		for i, w := range all {

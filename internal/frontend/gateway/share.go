@@ -185,6 +185,10 @@ func (g *Gateway) describe(ctx context.Context, q ShareRequest) (record, error) 
 			WithHint("to share a file in a folder, name the folder too: %s", pinset.DoShare.With("FOLDER/FILE"))
 	}
 
+	if pin.IsPrivate() {
+		return record{}, pinset.Errorf(pinset.KindRefused, "%q is private, so it has no share links", pin.Name).WithHint("get the file, and add it as another item")
+	}
+
 	items, err := g.chosenItems(ctx, p.RootCid(), q)
 	if err != nil {
 		return record{}, err

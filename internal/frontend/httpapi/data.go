@@ -56,6 +56,15 @@ func (p params) addOptions() pinset.AddOptions {
 	o.From = p.Get("from")
 	o.NoVersion = p.flag("no-version")
 	o.Exact = p.flag("exact")
+	if p.Get("private") != "" {
+		o.Private = new(p.flag("private"))
+	}
+	if p.Has("readers") {
+		o.Readers = new(strings.FieldsFunc(p.Get("readers"), func(r rune) bool { return r == ',' }))
+		if o.Private != nil && !*o.Private {
+			p.bad("readers", "no value with private=false")
+		}
+	}
 	if text := p.Get("size"); text != "" {
 		var err error
 		if o.Size, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -112,6 +121,15 @@ func (s *Server) add(c *call) error {
 	goal := c.params.copiesGoal()
 	if goal.Quorum != pinner.None && (opts.OnlyHash || opts.NoPin) {
 		c.params.bad("wait", "no value, because this request pins nothing")
+	}
+
+	if opts.Readers != nil || c.params.flag("private") {
+		if !c.caller().Admin {
+			return pinset.Forbidden("%s may not add private items: that needs scope admin", c.caller().Name)
+		}
+		if c.params.Get("format") == "car" {
+			c.params.bad("format", "unixfs with private")
+		}
 	}
 
 	var template pinset.Pin
@@ -353,7 +371,7 @@ func (c *call) endData(trailers bool, err error) error {
 	case trailers:
 		c.setTrailer(err)
 	case err != nil:
-		c.s.cfg.Log.Debug("download interrupted", "path", c.r.URL.Path, "err", err)
+		c.s.cfg.Log.Debug("download interrupted", "path", c.loggedPath(), "kind", pinset.KindOf(err))
 		httpserver.BreakOff(c.w, c.r, nil)
 	}
 	return nil

@@ -33,7 +33,7 @@ var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
 	unpinQuery = []string{"owner", "batch", "force", "all-versions", "own"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
-		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "raw-content", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "exact", "size", "node-defaults", "merge", "own"}
+		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "raw-content", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "exact", "size", "node-defaults", "merge", "own", "private", "readers"}
 )
 
 func changes() []string {
@@ -71,7 +71,7 @@ func (s *Server) routes() []route {
 		{"GET", "/allocations", read, append([]string{"filter", "status", "allocations", "newest", "sizes"}, filterParams...), s.allocations, needsPinset},
 		{"GET", "/allocations/{cid}", read, []string{"owner", "own", "sizes"}, s.allocation, needsPinset},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add, beforePinset},
-		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse"}, s.data, beforePinset},
+		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse", "decrypt"}, s.data, beforePinset},
 		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner", "replace"}, s.addToFolder, needsPinset},
 		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc, beforePinset},
 		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify, beforePinset},
@@ -249,7 +249,25 @@ func (c *call) serve() (err error) {
 		}
 		c.r = c.r.WithContext(progress.WithDownload(c.ctx(), d))
 	}
+	if c.r.Header.Get(api.DecryptHeader) == "true" || c.params.flag("decrypt") {
+		if decrypting := c.s.deps.Decrypting; decrypting != nil && c.caller().Admin {
+			c.r = c.r.WithContext(decrypting(c.ctx()))
+		}
+	}
 	return c.route.handle(c)
+}
+
+// loggedPath returns the request's path without the names that can be those of private files.
+func (c *call) loggedPath() string {
+	names := strings.Split(c.r.URL.Path, "/")
+	root := slices.IndexFunc(names, func(name string) bool {
+		_, err := cid.Decode(name)
+		return err == nil || name == "pdf"
+	})
+	if root < 0 || root == len(names)-1 || c.route.path != "" && !strings.Contains(c.route.path, "...}") {
+		return c.r.URL.Path
+	}
+	return strings.Join(names[:root+1], "/") + "/…"
 }
 
 // storesData reports whether the request brings data into the cluster.

@@ -58,6 +58,9 @@ type Deps struct {
 	DAV func(http.ResponseWriter, *http.Request) int
 	// CheckUpload returns an error if a request with this value of api.ClusterHeader may not upload. It may be nil.
 	CheckUpload func(named string) error
+
+	// Decrypting returns a context in which reads open private items; see package privacy. It may be nil.
+	Decrypting func(context.Context) context.Context
 	// Requests is called after each response. It may be nil. route is the path of the
 	// endpoint as in docs/openapi.json, or "" for the web page and for unknown paths.
 	Requests func(method, route string, code int, took time.Duration)
@@ -124,7 +127,7 @@ func (s *Server) observe(c *call, took time.Duration) {
 	if s.deps.Requests != nil {
 		s.deps.Requests(c.r.Method, c.route.path, c.code, took)
 	}
-	s.cfg.Log.Debug("request", "method", c.r.Method, "path", c.r.URL.Path, "code", c.code, "dur", took, "user", c.grant.User)
+	s.cfg.Log.Debug("request", "method", c.r.Method, "path", c.loggedPath(), "code", c.code, "dur", took, "user", c.grant.User)
 }
 
 // setBodyDeadline sets the time by which the client must have sent the whole request

@@ -79,7 +79,7 @@ func (f *filter) matches(s *pinset.Summary) bool {
 		return true
 	}
 	if len(s.Pins) > 0 && slices.Contains(f.states, s.State) {
-		hasMinimum := s.State == pinset.StateSafe || s.State == pinset.StatePartlyFound && s.Omitted > 0 && s.Remnant == nil
+		hasMinimum := s.State == pinset.StateSafe || s.State.LacksKeys() || s.State == pinset.StatePartlyFound && s.Omitted > 0 && s.Remnant == nil
 		return !hasMinimum || slices.ContainsFunc(s.Pins, isCurrent)
 	}
 

@@ -45,6 +45,8 @@ var pageActions = map[pinset.ActionKind]pageAction{
 	pinset.DoInviteRm:             {url: "/web/members", text: "Close the invite"},
 	pinset.DoJoin:                 {url: "/web/clusters#join", text: "Join a cluster"},
 	pinset.DoJoinAgain:            {url: "/web/members?steward=again", text: "Join again"},
+	pinset.DoKeyAdd:               {url: sheetPath + "#earlier", text: "Add the key"},
+	pinset.DoKeyPrint:             {url: sheetPath, text: "Print my key"},
 	pinset.DoKeyRestore:           inTerminal,
 	pinset.DoKeySave:              {url: "/web/computer#key", text: "Save my key"},
 	pinset.DoLeave:                {url: "/web/computer#leave", text: "Leave the cluster, or stay"},

@@ -33,7 +33,7 @@ const noCover = `<svg xmlns="http://www.w3.org/2000/svg"/>`
 // or mode shows that it has none.
 func coverAddress(p *pinset.Pin) string {
 	isOtherFile := fileview.MediaType(p.Name) != "" && !fileview.HasThumbnail(p.Name)
-	if isOtherFile || p.IsPlaceholder() || p.Mode == pinset.Direct {
+	if isOtherFile || p.IsPrivate() || p.IsPlaceholder() || p.Mode == pinset.Direct {
 		return ""
 	}
 	return "/web/cover?" + url.Values{"of": {p.CID.String()}}.Encode()
@@ -42,7 +42,7 @@ func coverAddress(p *pinset.Pin) string {
 // cover responds with the cover of the CID in the parameter "of".
 func (s *Server) cover(w http.ResponseWriter, r *http.Request) {
 	data, err := s.makeCover(r.Context(), r.URL.Query().Get("of"))
-	sendThumbnail(w, data, err, []byte(noCover))
+	sendThumbnail(w, data, err, []byte(noCover), keepPicture)
 }
 
 // makeCover returns thumbnail.ErrUnusable if an item has no cover.

@@ -106,7 +106,7 @@ func (s *Server) downloadDeleted(w http.ResponseWriter, r *http.Request) {
 	top := cmp.Or(zipfile.FileName(nameOf(&newest)), "_")
 	zipfile.Attach(w, top+" (deleted files).zip")
 	if err := writeDeleted(zipfile.NewWriter(r.Context(), w, s.API), top, found); err != nil {
-		s.Log.Debug("download interrupted", "name", top, "err", err)
+		s.Log.Debug("download interrupted", "kind", pinset.KindOf(err))
 		panic(http.ErrAbortHandler) // see download
 	}
 }

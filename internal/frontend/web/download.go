@@ -85,7 +85,7 @@ func (s *Server) downloadFile(w http.ResponseWriter, r *http.Request, d download
 
 func (s *Server) endDownload(name string, err error) {
 	if err != nil {
-		s.Log.Debug("download interrupted", "name", name, "err", err)
+		s.Log.Debug("download interrupted", "kind", pinset.KindOf(err))
 		panic(http.ErrAbortHandler) // closes the connection, so that the browser reports that the file is incomplete
 	}
 }

@@ -132,7 +132,7 @@ func newFolderData(p *pinset.Pin, l listing, page api.FolderPage) *folderData {
 	if err := folders.CheckChangeable(*p, ""); err != nil {
 		f.Fixed = new(view).errorText(err)
 	}
-	f.CanWithdraw = f.Fixed == "" || p.Type().Purpose == pinset.PurposeSource && !p.IsSplit()
+	f.CanWithdraw = f.Fixed == "" || (p.Type().Purpose == pinset.PurposeSource || p.IsPrivate()) && !p.IsSplit()
 
 	for _, e := range page.Entries {
 		file := l.pathOf(e)

@@ -165,6 +165,7 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 	}
 
 	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name")), NewVersion: r.PostForm.Has("continue")}
+	request.Private = chosenPrivacy(r)
 	if r.PostForm.Has("accept") {
 		request.Folder.Accept = new(true)
 	}
@@ -190,6 +191,10 @@ func (s *Server) startFollowing(request follow.SourceRequest, earlier, done stri
 		switch {
 		case errors.Is(err, pinset.ErrHiddenFiles), errors.Is(err, pinset.ErrSecrets):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("under “Hidden files”, choose whether to keep them")
+		case errors.Is(err, pinset.ErrOneKey):
+			return pinset.Errorf(pinset.KindRefused, "%s", pinset.Message(err)).WithHint("%s", pinset.DoKeyPrint)
+		case asksForPrivacy(err):
+			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose who can read it")
 		case errors.Is(err, pinset.ErrOtherFolder):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose another name, or tick “Continue the item of this name”")
 		}

@@ -75,7 +75,7 @@ type inboxNote struct {
 // inboxOf returns nil unless a pin is a version of a folder that a member follows.
 func (s *Server) inboxOf(r *http.Request, v *view, p pinset.Pin) *inboxNote {
 	name, _ := pinset.PurposeSource.NameOf(p.Owner)
-	if !p.IsFollowedFolder() {
+	if !p.IsFollowedFolder() || p.IsPrivate() {
 		return nil
 	}
 	all, _ := restclient.Get(r.Context(), s.API, follow.List) // after an error, the peer still takes the files

@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -34,7 +35,8 @@ type itemData struct {
 	Lists    []string    // names of the lists that have the item
 	Owners   []string    // owners of the pins, except the default owner and lists
 	SameData []crumb     // other items with the same CID
-	Shares   *sharesData // nil in an isolated cluster
+	Shares   *sharesData // nil in an isolated cluster, and for a private item
+	Privacy  privacy.Version
 	Members  []itemMember
 	Want     []copiesChoice // nil if an erasure code takes the place of copies, or a source chooses them
 	File     *preview
@@ -106,7 +108,8 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if !slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
+	d.Privacy = s.privacyOf(r, &it.Pin)
+	if !d.Privacy.IsPrivate && !slices.ContainsFunc(policy, func(p pinset.Rule) bool { return p.Key == "isolated" }) {
 		if d.Shares, err = s.sharesOf(r, newOpenData(&it.Pin, d.File), &it.Pin, versions, v.Now); err != nil {
 			return "", err
 		}

@@ -311,6 +311,9 @@ func newItemRow(it *overview.Item, members []memberBar, icons *icons, now time.T
 	if it.Size > 0 {
 		row.Size = size(it.Size)
 	}
+	if it.Pin.IsPrivate() {
+		row.Icon = "lock"
+	}
 	if isReadable(it) {
 		row.Cover = coverAddress(&it.Pin)
 	}

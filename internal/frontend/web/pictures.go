@@ -8,7 +8,10 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/pinfold/pinfold/internal/browse"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
 )
@@ -21,13 +24,25 @@ const (
 // keepPicture lets the browser keep a picture. Its address contains a CID, so it never changes.
 const keepPicture = "private, max-age=2592000, immutable"
 
+// cacheControl keeps the pictures of private items off the browser's disk.
+func cacheControl(file thumbnail.File) string {
+	if k, _ := cid.Decode(file.Key); private.IsMadeUp(k) {
+		return "no-store"
+	}
+	return keepPicture
+}
+
 // thumbnail responds with the thumbnail of the picture at a path of the form CID/name/name. If there
 // is none, it responds with an icon, so that the browser shows no broken picture.
 func (s *Server) thumbnail(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), thumbnailTime)
 	defer cancel()
-	data, err := s.thumbnailOf(ctx, r.URL.Query().Get("of"))
-	sendThumbnail(w, data, err, fileview.NoPicture)
+	var data []byte
+	file, err := s.pictureFile(ctx, r.URL.Query().Get("of"))
+	if err == nil {
+		data, err = s.thumbnails.Get(ctx, file)
+	}
+	sendThumbnail(w, data, err, fileview.NoPicture, cacheControl(file))
 }
 
 func thumbnailAddress(at string) string { return "/web/thumbnail?" + url.Values{"of": {at}}.Encode() }
@@ -41,10 +56,10 @@ func (s *Server) thumbnailOf(ctx context.Context, at string) ([]byte, error) {
 }
 
 // sendThumbnail responds with a JPEG file, or after an error with the SVG file in otherwise.
-func sendThumbnail(w http.ResponseWriter, data []byte, err error, otherwise []byte) {
+func sendThumbnail(w http.ResponseWriter, data []byte, err error, otherwise []byte, caching string) {
 	h := w.Header()
 	h.Set("Content-Type", "image/jpeg")
-	h.Set("Cache-Control", keepPicture)
+	h.Set("Cache-Control", caching)
 	if err != nil {
 		data = otherwise
 		if !errors.Is(err, thumbnail.ErrUnusable) {
@@ -72,7 +87,7 @@ func (s *Server) picture(w http.ResponseWriter, r *http.Request) {
 	}
 
 	w.Header().Set("Content-Type", "image/jpeg")
-	w.Header().Set("Cache-Control", keepPicture)
+	w.Header().Set("Cache-Control", cacheControl(file))
 	_, _ = w.Write(data)
 }
 

@@ -92,7 +92,7 @@ func fileAddress(root, file string, more ...string) string {
 
 // mediaAddress returns the address of the image, audio or video at a path of the form CID/name/name.
 func mediaAddress(at, kind string) string {
-	return (&url.URL{Path: "/data/" + at, RawQuery: url.Values{"type": {kind}}.Encode()}).String()
+	return (&url.URL{Path: "/data/" + at, RawQuery: url.Values{"type": {kind}, "decrypt": {"true"}}.Encode()}).String()
 }
 
 // addContent adds the text of a file, or the address at which the browser gets it. The extension

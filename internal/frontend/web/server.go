@@ -161,6 +161,8 @@ func New(c Config) *Server {
 	s.action("POST /web/members/invite/replace", s.memberPage, s.inviteReplacement)
 	s.action("POST /web/members/steward", s.memberPage, s.changeSteward)
 	s.routes.HandleFunc("POST /web/computer/key", s.private(s.saveKey))
+	s.page("GET "+sheetPath, s.sheetPage)
+	s.action("POST "+sheetPath, s.sheetPage, s.changeKeys)
 	s.action("POST /web/members/secret", s.memberPage, s.rotateSecret)
 	s.action("POST /web/members/invite", s.memberPage, s.createInvite)
 	s.action("POST /web/members/invite/close", s.memberPage, s.closeInvite)

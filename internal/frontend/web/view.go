@@ -134,6 +134,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, name
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Cache-Control", "no-store") // a page can have keys, or names of private files
 	w.WriteHeader(status)
 	_, _ = w.Write(withPrefix(r, page.Bytes()))
 }

@@ -73,6 +73,10 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 		return nil
 	case it.State == pinset.StateUnknown:
 		return &itemReason{"circle-question-mark", "unknown", "Not known, because no other member answers."}
+	case it.State == pinset.StateOneKey:
+		return &itemReason{"lock", "short", "Only one computer can open it, and its key exists nowhere else."}
+	case it.State == pinset.StateNoKey:
+		return &itemReason{"lock", "short", "No member has its key."}
 	case it.State == pinset.StatePartlyFound && it.Remnant == nil:
 		return &itemReason{"clock", "busy", "Partly found: " + english.Plural(it.Omitted, "entry", "entries") + " of the folder could not be read properly."}
 	case it.State == pinset.StatePartlyFound:

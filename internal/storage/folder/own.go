@@ -66,14 +66,23 @@ const (
 	maxKeySize   = 110
 )
 
-// isSavedKey reports whether a file is a copy of a peer's key, under any name. A browser saves it
+// A sheet has the keys for private items; see package privacy. Only files of about its size are read.
+const (
+	SheetBeginning = "# pinfold key sheet"
+	minSheetSize   = 950 // in bytes
+	maxSheetSize   = 1600
+)
+
+// isSavedKey reports whether a file is a sheet or a copy of a peer's key, under any name. A browser saves it
 // among the downloads, which people follow, and every member could then act as that peer.
 func isSavedKey(path string, info fs.FileInfo) bool {
-	if !ModeOf(info).IsRegular() || info.Size() < minKeySize || info.Size() > maxKeySize {
+	size := info.Size()
+	fits := size >= minKeySize && size <= maxKeySize || size >= minSheetSize && size <= maxSheetSize
+	if !ModeOf(info).IsRegular() || !fits {
 		return false
 	}
 	text, _ := readFile(path) // a file that cannot be read is not stored either
-	return bytes.HasPrefix(text, []byte(keyBeginning))
+	return bytes.HasPrefix(text, []byte(keyBeginning)) || bytes.Contains(text, []byte(SheetBeginning+". "))
 }
 
 // contains reports whether a path leads to such a file, or into such a directory.

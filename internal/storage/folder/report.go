@@ -33,7 +33,7 @@ var reasons = []struct {
 	{Unreadable, "could not read %s", "entry", "entries", "earlier content of these entries is kept, if there is any. Make them readable, or leave them out with --ignore or " + IgnoreFile},
 	{Changed, "%s changed while being read", "file", "files", "what was stored can be a mix of old and new, until the files are read again"},
 	{Hidden, "left out %s", "hidden entry", "hidden entries", "to include hidden files and folders, add again with --hidden"},
-	{Secret, "left out %s that may contain secrets", "hidden entry", "hidden entries", "to include secrets, which everybody who can read the cluster then has, add or follow the folder again with --hidden"},
+	{Secret, "left out %s that may contain secrets", "hidden entry", "hidden entries", "to include secrets, which everybody who can read the item then has, add or follow the folder again with --hidden. A new item with --private keeps them for you alone"},
 	{Link, "left out the data behind %s", "symbolic link", "symbolic links", "to include that data, add again with --dereference-symlinks"},
 	{Special, "left out %s (socket, pipe or device)", "special file", "special files", ""},
 	{Own, "left out %s with the data or keys of pinfold or IPFS", "entry", "entries", ""},

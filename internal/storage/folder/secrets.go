@@ -111,11 +111,16 @@ func (v *Version) Lacks(paths []string) (lacking []string, err error) {
 }
 
 // PrivateError returns the question about some results of Private, as an error that wraps pinset.ErrSecrets.
-func (t *Tree) PrivateError(paths []string) error {
-	err := pinset.Errorf(pinset.KindConflict, "%s has hidden files that can be secrets, because they are private or in a home folder: %s. Everybody who can read the cluster would get them",
-		t.path, pinset.NamePaths(paths, len(paths))).WithHint("to leave secrets out, add --no-secrets. To store them all, add --hidden")
+func (t *Tree) PrivateError(paths []string, isEncrypted bool) error {
+	who, offer := "Everybody who can read the cluster", ". To keep others from reading, use --private"
+	if isEncrypted {
+		who, offer = "Each reader of the item", ""
+	}
+
+	err := pinset.Errorf(pinset.KindConflict, "%s has hidden files that can be secrets, because they are private or in a home folder: %s. %s would get them%s",
+		t.path, pinset.NamePaths(paths, len(paths)), who, offer).WithHint("to leave secrets out, add --no-secrets. To store them all, add --hidden")
 	if paths[0] == "" {
-		err = pinset.Errorf(pinset.KindConflict, "%s is hidden and private, so it can be a secret. Everybody who can read the cluster would get it", t.path).
+		err = pinset.Errorf(pinset.KindConflict, "%s is hidden and private, so it can be a secret. %s would get it%s", t.path, who, offer).
 			WithHint("to store it, add --hidden")
 	}
 	return err.WithCause(pinset.ErrSecrets)

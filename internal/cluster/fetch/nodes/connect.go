@@ -169,6 +169,9 @@ func (ns *Nodes) connectNode(ctx context.Context, id peer.ID, node pinset.NodeID
 		}
 	}
 
+	if ctx.Err() != nil { // the fetch has ended, and a tunnel would stay open for nothing
+		return err
+	}
 	own, ownErr := ns.NodeOf(ctx, ns.cfg.Self)
 	if ownErr != nil || IsLink(own) { // another cluster, used as the IPFS node, cannot reach the tunnel's local address
 		return errors.Join(err, ownErr)

@@ -45,7 +45,9 @@ type Answer struct {
 // AddLasting takes the answer that the item gets without its surplus copies. The state stays, but the
 // work is not finished while that answer lacks copies.
 func (a *Answer) AddLasting(lasting Answer, now time.Time) {
-	isKept := func(s pinset.State) bool { return s == pinset.StateSafe || s == pinset.StatePartlyFound }
+	isKept := func(s pinset.State) bool {
+		return s == pinset.StateSafe || s == pinset.StatePartlyFound || s.LacksKeys()
+	}
 	isOnlyOffline := lasting.State == pinset.StateNoCopyOnline &&
 		(lasting.Copies >= lasting.Want || lasting.Remnant != nil && lasting.Remnant.Short == 0)
 	if !isKept(a.State) || isKept(lasting.State) || isOnlyOffline {
@@ -69,7 +71,7 @@ func (a *Answer) IsCoded() bool { return a.Split != nil && a.Split.Raid != 0 }
 // still lack files.
 func (a *Answer) HasMinimum() bool {
 	isOnlyOmitted := a.State == pinset.StatePartlyFound && a.Omitted > 0 && a.Remnant == nil
-	return a.State == pinset.StateSafe || isOnlyOmitted
+	return a.State == pinset.StateSafe || a.State.LacksKeys() || isOnlyOmitted
 }
 
 // Coming returns how many assigned copies of data that exists are on their way. An item can be safe meanwhile,

@@ -133,7 +133,7 @@ func Cluster(c Counts, findings []health.Finding, p Proofs) pinset.Verdict {
 		return pinset.VerdictUnknown
 	case isPending || c.Coming+c.Moving > 0 || has(pinset.StateFetching, pinset.StateWaiting, pinset.StateUnknown) || slices.Contains(gaps, health.Note):
 		return pinset.VerdictBusy
-	case has(pinset.StateNotFound, pinset.StatePartlyFound) || found(health.Note):
+	case has(pinset.StateNotFound, pinset.StatePartlyFound, pinset.StateOneKey, pinset.StateNoKey) || found(health.Note):
 		return pinset.VerdictNoted
 	}
 	return pinset.VerdictOK

@@ -29,6 +29,7 @@ type Circumstances struct {
 	DiskAway    map[peer.ID]bool          // members whose disk is not mounted or has failed
 	CannotWrite map[peer.ID]pinset.Reason // members that keep their copies, but can make no new one
 	Busy        map[peer.ID]bool          // members that are fetching something
+	KeyCopies   map[string]int            // see identity.Authority.KeyCopies
 	Name        func(peer.ID) string
 }
 
@@ -72,16 +73,16 @@ func Item(f *Facts, c Circumstances, fetches Fetches) Answer {
 		a.IsStalled = true
 	}
 
-	a.addPins(f.Pins)
+	a.addPins(f.Pins, c.KeyCopies)
 	a.State = Proven(a.State, !c.CutOff)
 	return a
 }
 
 // Complete is the quick way to the state, the date and the omitted entries of a CID. It is right only
 // if the CID has its minimum of copies, and one of them is online.
-func Complete(pins []pinset.Pin) Answer {
+func Complete(pins []pinset.Pin, c Circumstances) Answer {
 	a := Answer{State: pinset.StateSafe}
-	a.addPins(pins)
+	a.addPins(pins, c.KeyCopies)
 	return a
 }
 
@@ -97,8 +98,9 @@ func Proven(s pinset.State, isCurrent bool) pinset.State {
 // OfTheRest returns the state of each item that a complete list of the items that are not safe lacks.
 func OfTheRest(isCurrent bool) pinset.State { return Proven(pinset.StateSafe, isCurrent) }
 
-// addPins adds what the pins themselves say: when the data goes, and whether it lacks files.
-func (a *Answer) addPins(pins []pinset.Pin) {
+// addPins adds what the pins themselves say: when the data goes, and whether it lacks files or keys.
+func (a *Answer) addPins(pins []pinset.Pin, keyCopies map[string]int) {
+	keys := 2
 	stays := false
 	for i := range pins {
 		p := &pins[i]
@@ -112,12 +114,21 @@ func (a *Answer) addPins(pins []pinset.Pin) {
 			a.Until = end
 		}
 		a.Omitted = max(a.Omitted, p.Omitted())
+		if p.ReadingKeys() != nil {
+			keys = min(keys, p.KeyCopies(keyCopies))
+		}
 	}
 
 	if stays {
 		a.Until = time.Time{}
 	}
-	if a.Omitted > 0 && a.State == pinset.StateSafe {
+	switch {
+	case a.State != pinset.StateSafe:
+	case keys == 0:
+		a.State = pinset.StateNoKey
+	case keys == 1:
+		a.State = pinset.StateOneKey
+	case a.Omitted > 0:
 		a.State = pinset.StatePartlyFound
 	}
 }

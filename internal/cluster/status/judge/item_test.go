@@ -194,7 +194,7 @@ func TestDateAndOmittedEntries(t *testing.T) {
 		"one owner keeps it":     {[]pinset.Pin{{CID: k, ExpireAt: soon}, {CID: k, Owner: "bob"}}, pinset.StateSafe, time.Time{}},
 		"it lacks files":         {[]pinset.Pin{pinset.Pin{CID: k}.WithOmitted(10)}, pinset.StatePartlyFound, time.Time{}},
 	} {
-		for _, got := range []judge.Answer{judge.Item(withAllCopies(tc.pins...), judge.Circumstances{}, nil), judge.Complete(tc.pins)} {
+		for _, got := range []judge.Answer{judge.Item(withAllCopies(tc.pins...), judge.Circumstances{}, nil), judge.Complete(tc.pins, judge.Circumstances{})} {
 			if got.State != tc.state || !got.Until.Equal(tc.until) || !got.HasMinimum() {
 				t.Errorf("%s: State = %v, Until = %v, HasMinimum = %t; want %v, %v, true", name, got.State, got.Until, got.HasMinimum(), tc.state, tc.until)
 			}

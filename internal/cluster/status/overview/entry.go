@@ -225,7 +225,7 @@ func (l *lookups) entryOf(ctx context.Context, pins []pinset.Pin, old *entry) (e
 		local, err = l.ag.tracker.Local(ctx, pins[0].CID)
 		c.isDerivedHere = local.Status == pinset.StatusPinned
 	case it == nil:
-		complete := Item{Answer: judge.Complete(pins)}
+		complete := Item{Answer: judge.Complete(pins, l.scan.now)}
 		complete.Holders = found.Have
 		e.details = l.withAllCopies(&c, pins, &complete)
 	default:

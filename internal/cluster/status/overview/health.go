@@ -19,7 +19,18 @@ func (ag *Aggregator) Health() []health.Finding {
 
 // checkItems puts the counts into findings, for `pinfold health` and for notifications.
 func (ag *Aggregator) checkItems(s *snapshot) []health.Finding {
-	return slices.Concat(ag.checkShortages(&s.shortages), ag.checkNotes(s), ag.checkUnfinished(s), checkConflicts(s), s.oneHousehold)
+	return slices.Concat(ag.checkShortages(&s.shortages), checkKeys(s), ag.checkNotes(s), ag.checkUnfinished(s), checkConflicts(s), s.oneHousehold)
+}
+
+// checkKeys reports the private items that too few can open.
+func checkKeys(s *snapshot) (out []health.Finding) {
+	if a := s.sum.In(pinset.StateNoKey); a.Items > 0 {
+		out = append(out, kindNoKey.Found(health.Args{"summary": describe(pinset.StateNoKey, a)}))
+	}
+	if a := s.sum.In(pinset.StateOneKey); a.Items > 0 {
+		out = append(out, kindOneKey.Found(health.Args{"summary": describe(pinset.StateOneKey, a)}))
+	}
+	return out
 }
 
 // checkNotes reports what is worth knowing about the items, although nothing was lost.

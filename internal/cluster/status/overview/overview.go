@@ -336,7 +336,7 @@ func (t *tally) addFetches(it Item, a Affected) {
 
 func (t *tally) addCopies(it Item, a Affected) {
 	t.worst.add(worstOf(&it))
-	if it.IsMoving || it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound {
+	if it.IsMoving || it.State != pinset.StateSafe && it.State != pinset.StatePartlyFound && !it.State.LacksKeys() {
 		t.addObstacles(it, a)
 	}
 }

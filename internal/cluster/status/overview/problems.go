@@ -83,6 +83,20 @@ var (
 		Meaning: "no member has ever found some items",
 	})
 
+	kindOneKey = health.Declare(health.Kind{
+		Code: "one-key", Severity: health.Warning,
+		Title:   "{summary}",
+		Cure:    pinset.Advise("on that computer, print the key: %s\nTo see which: %s", pinset.DoKeyPrint, show(pinset.StateOneKey)),
+		Meaning: "the key of a private item would be lost with one computer",
+	})
+
+	kindNoKey = health.Declare(health.Kind{
+		Code: "no-key", Severity: health.Warning,
+		Title:   "{summary}",
+		Cure:    pinset.Advise("on its owner's new computer, give the sheet: %s\nTo see which: %s", pinset.DoKeyAdd.With("FILE"), show(pinset.StateNoKey)),
+		Meaning: "no member can open a private item; its data stays",
+	})
+
 	kindPartial = health.Declare(health.Kind{
 		Code: "partial", Severity: health.Note, InOverview: true,
 		Title:   "{summary}",

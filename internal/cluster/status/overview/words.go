@@ -19,9 +19,11 @@ func describe(s pinset.State, a Affected) string {
 	switch s {
 	case pinset.StateFetching:
 		return "members are fetching " + a.String()
+	case pinset.StateOneKey:
+		return "only one computer can open " + a.String()
 	case pinset.StatePartlyFound, pinset.StateNotFound:
 		one, many = "was", "were"
-	case pinset.StateNoCopyOnline:
+	case pinset.StateNoCopyOnline, pinset.StateNoKey:
 		one, many = "has", "have"
 	}
 
@@ -95,7 +97,7 @@ func (o *Overview) aboutItems() (title string, about []pinset.State) {
 		return titleCutOff, nil
 	}
 
-	for _, states := range [][]pinset.State{{pinset.StateShortOfCopies, pinset.StateRefused}, {pinset.StateFetching, pinset.StateWaiting}} {
+	for _, states := range [][]pinset.State{{pinset.StateShortOfCopies, pinset.StateRefused}, {pinset.StateNoKey, pinset.StateOneKey}, {pinset.StateFetching, pinset.StateWaiting}} {
 		if title, about = o.counting(states...); title != "" {
 			return title, about
 		}

@@ -215,6 +215,7 @@ document.addEventListener('click', (event) => {
 	const opener = event.target.closest('[data-open]')
 	if (opener) document.getElementById(opener.dataset.open).showModal()
 	event.target.closest('[data-cancel]')?.closest('dialog').close() // unlike a submit button, the Enter key never chooses it
+	if (event.target.closest('[data-print]')) print()
 	const copy = event.target.closest('[data-copy]')
 	if (copy) navigator.clipboard.writeText(document.getElementById(copy.dataset.copy).textContent.trim()).then(() => { copy.querySelector('span').textContent = 'Copied' })
 })

@@ -12,8 +12,9 @@ const isSecret = (name) => /^\.(ssh|gnupg|aws|kube|env(rc)?([^a-z].*)?|secret.*|
 // homeMarks has names by which a home folder is known.
 const homeMarks = ['.bashrc', '.bash_history', '.zshrc', '.zsh_history', '.profile', '.Xauthority', '.CFUserTextEncoding', 'NTUSER.DAT']
 
-// isSavedKey reports whether a file is a copy of a peer's key, under any name.
-const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ')
+// isSavedKey reports whether a file is a sheet or a copy of a peer's key, under any name.
+const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ') ||
+	file.size >= 950 && file.size <= 1600 && (await file.text()).includes('# pinfold key sheet. ')
 
 const omissions = {
 	unreadable: (n) => `Could not read ${n('entry', 'entries')}`,
@@ -29,7 +30,7 @@ function uploadOptions() {
 	const field = (name) => document.getElementById('upload-' + name)
 	return {
 		hidden: field('hidden')?.value ?? '', dates: field('dates')?.checked ?? true, split: field('split')?.checked,
-		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '',
+		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '', isPrivate: field('private')?.checked,
 	}
 }
 
@@ -64,12 +65,13 @@ function chosenEntries(files, depth = 0) {
 // choose returns the files to upload, each with its path, and a note about the rest. It asks
 // before strangers get hidden files, and about those that can be secrets. A browser does not tell who may read a file.
 async function choose(roots, options) {
+	if (options.isPrivate && !options.hidden) options = { ...options, hidden: 'all' } // nobody else reads them
 	const hiddenRoots = options.hidden === 'all' ? [] : roots.filter((root) => root.name[0] === '.' && root.name !== '.DS_Store')
-	const refused = hiddenRoots.filter((root) => !confirm(`“${root.name}” is hidden, so it can be a secret. Everybody who can read the cluster would get it. Add it?`))
+	const refused = hiddenRoots.filter((root) => !confirm(`“${root.name}” is hidden, so it can be a secret. Everybody who can read the cluster would get it, unless you choose “Private” under Options. Add it?`))
 	roots = roots.filter((root) => !refused.includes(root))
 
 	let chosen = await chooseBy(roots, options)
-	const why = chosen.hasHome ? 'it has a home folder, where they hold passwords' : 'membersOnly' in document.body.dataset ? '' : 'strangers can read the files of this cluster'
+	const why = chosen.hasHome ? 'it has a home folder, where they hold passwords. To keep others from reading, choose “Private” under Options' : 'membersOnly' in document.body.dataset ? '' : 'strangers can read the files of this cluster'
 	if (!options.hidden && chosen.hidden.length && why) chosen = await chooseBy(roots, { ...options, hidden: askAboutHidden(chosen, why) })
 	return { ...chosen, note: `${chosen.note} ${noteAbout({ hidden: [], secret: refused.map((root) => root.name) })}`.trim() }
 }

@@ -42,7 +42,7 @@ async function addUpload(target, read) {
 // checkHidden asks before a new version gets hidden files, unless the last one has some of them.
 async function checkHidden(upload) {
 	const isStored = (path) => fetch(`${prefix}/data/${upload.other.cid}/${path.split('/').slice(1).map(encodeURIComponent).join('/')}?format=stat`).then((r) => r.ok, () => false)
-	if (!upload.hidden.length || (await Promise.all(upload.hidden.slice(0, 10).map(isStored))).includes(true)) return
+	if (!upload.hidden.length || upload.options.isPrivate || (await Promise.all(upload.hidden.slice(0, 10).map(isStored))).includes(true)) return
 	Object.assign(upload, await upload.read({ ...upload.options, hidden: askAboutHidden(upload, 'its last version was added without them') }))
 }
 
@@ -51,6 +51,8 @@ function uploadNext() {
 	const next = uploads.find((u) => u.waits)
 	if (current || !next) return
 	next.waits = false
+	if (next.options.isPrivate && next.into) return fail(next, 'That folder is not private. Add the files as a new item.')
+	if (next.options.isPrivate && !nameInPrivate(next)) return fail(next, 'A private file needs a name that all members may see.')
 	const room = Number(document.querySelector('[data-room]')?.dataset.room ?? Infinity)
 	if (!next.files.length) return fail(next, next.note || 'This folder is empty.')
 	const shared = Number(document.querySelector('[data-room]')?.dataset.shared ?? 0) // larger data goes to the members in parts
@@ -62,6 +64,14 @@ function uploadNext() {
 	current = next
 	if (next.choice || next.into) send(next)
 	else checkName(next)
+}
+
+// nameInPrivate asks for the name of a private item that is one file, whose own name can be the secret.
+function nameInPrivate(upload) {
+	if (upload.isNamed || upload.files[0]?.path !== upload.name) return true
+	const name = prompt(`All members will see the name of this private item. What shall “${upload.name}” be called?`)?.trim()
+	if (name) Object.assign(upload, { name, isNamed: true })
+	return upload.isNamed
 }
 
 // A browser does not tell the path of a file. So two uploads with the same name can be
@@ -99,7 +109,7 @@ async function lossOfVersion({ other, files, name, isAlbum }) {
 }
 
 function send(upload) {
-	const { dates, split, raid } = upload.options, body = formOf(upload, dates)
+	const { dates, split, raid, isPrivate } = upload.options, body = formOf(upload, dates)
 	const request = upload.request = new XMLHttpRequest()
 	const began = Date.now()
 	request.upload.onprogress = (event) => {
@@ -115,8 +125,9 @@ function send(upload) {
 	if (dates) for (const name of ['preserve-mtime', 'raw-content']) query.set(name, true)
 	if (split) query.set('split', true)
 	if (raid) query.set('raid', raid)
+	if (isPrivate) query.set('private', true)
+	if (isPrivate || upload.choice === 'version') query.set('name', upload.name)
 	if (upload.choice === 'version') {
-		query.set('name', upload.name)
 		query.set('version-of', upload.other.cid)
 	} else {
 		query.set('no-version', true)
@@ -183,6 +194,7 @@ function addedToFolder(made, { files, note }) {
 function explain(upload, response) {
 	let problem = {}
 	try { problem = JSON.parse(response) } catch {}
+	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First print your key: This computer, Key.')
 	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
 	const why = [problem.message, !isForTerminal && problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
 	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused')

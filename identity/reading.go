@@ -1,0 +1,82 @@
+package identity
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/pinfold/pinfold/internal/cbor"
+)
+
+// ReadingSeed returns the secret of the member's key for private items. It follows from the seed, and not from the
+// scalar of Ed25519, which a quantum computer gets from the peer ID.
+func (k Key) ReadingSeed() []byte { return RendezvousKey(k.seed()).derive("pinfold/reading/1") }
+
+// These fields are newer than version 1 of the format, like shareKeysField.
+const (
+	readerField  = "reader"
+	readingField = "reading"
+)
+
+// Reading is what a member says about its keys for private items.
+type Reading struct {
+	Key        string   `cbor:"key,omitempty"`      // ID of its own key
+	MoreKeys   []string `cbor:"morekeys,omitempty"` // IDs of the keys that it has taken from sheets
+	IsSaved    bool     `cbor:"keysaved,omitempty"` // whether its own key also exists on a sheet or another disk
+	HasPrivate bool     `cbor:"private,omitempty"`  // whether it has ever added a private item
+}
+
+// Reading returns zero for a member with an older program.
+func (r Record) Reading() (out Reading) {
+	if raw, exists := r.extra[readingField]; !exists || cbor.Unmarshal(raw, &out) != nil {
+		return Reading{}
+	}
+	return out
+}
+
+// ReadingKey returns the public key with which others make the member a reader, or "".
+func (r Record) ReadingKey() (public string) {
+	_ = cbor.Unmarshal(r.extra[readerField], &public) // any other value counts as none
+	return public
+}
+
+// WithReading returns the record with other results of ReadingKey and Reading.
+func (r Record) WithReading(public string, reading Reading) Record {
+	extra := cbor.Extra{} // copies of a record share the old map
+	maps.Copy(extra, r.extra)
+	extra[readerField], _ = cbor.Marshal(public) // cannot fail for these types
+	extra[readingField], _ = cbor.Marshal(reading)
+	r.extra = extra
+	return r
+}
+
+// KeyCopies counts in how many places each reading key exists, by its ID. It is nil unless a member has ever added a private item.
+func (a *Authority) KeyCopies(without func(Record) bool) map[string]int {
+	if !a.HasPrivate() {
+		return nil
+	}
+	copies := map[string]int{}
+	for _, m := range slices.Concat(a.Members(), a.Absentees()) {
+		if without != nil && without(m) {
+			continue
+		}
+		r := m.Reading()
+		copies[r.Key]++
+		if r.IsSaved {
+			copies[r.Key]++
+		}
+		for _, id := range r.MoreKeys {
+			copies[id] += 2 // with the sheet from which it has come
+		}
+	}
+	return copies
+}
+
+// HasPrivate reports whether a present or former member has ever added a private item.
+func (a *Authority) HasPrivate() bool {
+	return slices.ContainsFunc(a.EverMembers(), func(id peer.ID) bool {
+		r, _ := a.LastRecord(id)
+		return r.Reading().HasPrivate
+	})
+}

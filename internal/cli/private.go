@@ -1,0 +1,246 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ipfs/go-cid"
+	"github.com/urfave/cli/v2"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/daemon"
+	"github.com/pinfold/pinfold/internal/features/privacy"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// privateFlags are for `add` and `follow add`.
+func privateFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "private", Usage: "encrypt the files and their names, so that the members keep them but cannot read them"},
+		&cli.StringFlag{Name: "readers", Usage: "like --private, but the members `NAME,…` can read them too; your own name alone removes the others", DefaultText: "as before"},
+	}
+}
+
+// privateChoice returns nil for what the user has not said.
+func privateChoice(c *cli.Context) (isPrivate *bool, readers *[]string) {
+	if c.IsSet("readers") {
+		isPrivate, readers = new(true), new([]string{})
+		for name := range strings.FieldsFuncSeq(c.String("readers"), func(r rune) bool { return r == ',' }) {
+			*readers = append(*readers, strings.TrimSpace(name))
+		}
+	}
+	if c.IsSet("private") {
+		isPrivate = new(c.Bool("private"))
+	}
+	return isPrivate, readers
+}
+
+func addsPrivate(c *cli.Context) bool { return c.Bool("private") || c.IsSet("readers") }
+
+// prepareAdd asks the peer whether the arguments of `add` may be added. For private ones, the result has each path.
+func prepareAdd(c *cli.Context, args []string) (map[string]*privacy.Prepared, error) {
+	var ins inputs
+	for _, arg := range args {
+		in := input{path: arg}
+		if arg != "-" {
+			in.path, _ = filepath.Abs(arg) // the scan reports the error
+			in.name = folder.Name(in.path)
+		}
+		ins = append(ins, in)
+	}
+
+	switch {
+	case addsPrivate(c):
+		return preparePrivate(c, ins)
+	case c.IsSet("private") || c.Bool("only-hash"):
+		return nil, nil
+	}
+	return nil, checkPaths(c, privacy.AddPlain, ins.paths()...)
+}
+
+func (ins inputs) paths() (paths []string) {
+	for _, in := range ins {
+		if in.path != "-" {
+			paths = append(paths, in.path)
+		}
+	}
+	return paths
+}
+
+func preparePrivate(c *cli.Context, ins inputs) (map[string]*privacy.Prepared, error) {
+	if err := checkPrivateFlags(c, ins); err != nil {
+		return nil, err
+	}
+	running, err := connect(c)
+	if err != nil {
+		return nil, err
+	}
+
+	all := map[string]*privacy.Prepared{}
+	for _, item := range newItems(c, ins) {
+		use := privacy.Use{Purpose: privacy.AddPrivate, Item: item.NewName}
+		_, use.Readers = privateChoice(c)
+		if c.String("api") == "" { // a peer elsewhere must not learn the paths
+			use.Paths = asBytes(item.inputs.paths())
+		}
+		prepared, err := restclient.Call(c.Context, running, privacy.Prepare, api.BodyOf(use))
+		if err != nil {
+			return nil, err
+		}
+
+		if prepared.Text != "" && explainsAdd(c) {
+			fmt.Fprintln(c.App.ErrWriter, wrap(oneLine(prepared.Text)+".", 2))
+		}
+		for _, in := range item.inputs {
+			all[in.path] = &prepared
+		}
+	}
+	return all, nil
+}
+
+func checkPrivateFlags(c *cli.Context, ins inputs) error {
+	if c.IsSet("private") && !c.Bool("private") {
+		return pinset.Invalid("give either --readers or --private=false")
+	}
+	for _, name := range []string{"to", "owner", "only-hash", "like-ipfs", "cid-version", "raw-leaves", "chunker"} {
+		if c.IsSet(name) {
+			return pinset.Invalid("--%s does not work with a private item", name).WithHint("leave it out")
+		}
+	}
+
+	for _, in := range ins {
+		info, err := os.Stat(in.path)
+		isFolder := in.path != "-" && err == nil && info.IsDir()
+		switch {
+		case err != nil && in.path != "-":
+			return pinset.Wrap(pinset.KindNotFound, err, "add %s", in.path)
+		case c.String("name") == "" && (!isFolder || c.Bool("wrap-with-directory")):
+			return pinset.Invalid("all members see the name of a private item, and a file's own name can be the secret").WithHint("choose one with --name")
+		}
+	}
+	return nil
+}
+
+func asBytes(paths []string) (all [][]byte) {
+	for _, path := range paths {
+		all = append(all, []byte(path))
+	}
+	return all
+}
+
+// checkPaths returns an error if some paths may not be used for privacy.AddPlain or privacy.SaveFiles.
+func checkPaths(c *cli.Context, purpose string, paths ...string) error {
+	if c.String("api") != "" || c.IsSet("disk") { // no peer on this computer takes part
+		dir, err := givenDirectory(c)
+		if err != nil {
+			return nil //nolint:nilerr // a computer without a data directory has no such paths
+		}
+		return daemon.PrivatePaths(dir).Check(purpose, paths...)
+	}
+
+	running, err := connect(c)
+	if err != nil {
+		return nil //nolint:nilerr // the command fails later, when it has checked its arguments
+	}
+	_, err = restclient.Call(c.Context, running, privacy.Prepare, api.BodyOf(privacy.Use{Purpose: purpose, Paths: asBytes(paths)}))
+	if pinset.KindOf(err) == pinset.KindNotFound { // the peer still runs the program from before an upgrade
+		return nil
+	}
+	return err
+}
+
+// describeVersion returns zero unless a path is in a private item. The read that follows reports any error.
+func describeVersion(c *cli.Context, running *restclient.Client, path string, owner *string) privacy.Version {
+	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/ipfs/"), "/")
+	root := parseCID(first)
+	if !root.Defined() {
+		return privacy.Version{}
+	}
+	v, _ := restclient.Call(c.Context, running, privacy.Describe, privacy.VersionQuery{CID: root, Owner: owner})
+	return v
+}
+
+// checkVersion says what a read of a private item gives. It returns an error if the user has named only the item,
+// and would not get its files. item is zero for a CID.
+func checkVersion(c *cli.Context, running *restclient.Client, path string, item pinset.Item) error {
+	var owner *string
+	if len(item.Versions) > 0 {
+		owner = new(item.Newest().Owner)
+	}
+	v := describeVersion(c, running, path, owner)
+	isNewest := owner != nil && !c.IsSet("version")
+
+	switch {
+	case !v.IsPrivate || c.Bool("car"):
+	case v.Doubt != "" && isNewest:
+		return pinset.Errorf(pinset.KindConflict, "the newest version of %q may not be its owner's: %s", item.Name, v.Doubt).
+			WithHint("list its versions: %s\nThen choose one with --version", pinset.DoPinVersions.With(shell.Quote(item.Name)))
+	case v.Doubt != "":
+		printProblem(c.App.ErrWriter, "warning", v.Doubt)
+	case v.Advice != "" && owner != nil:
+		return pinset.Forbidden("%q is private, and this computer has no key for it", item.Name).WithHint("%s", v.Todo)
+	case v.IsClosed:
+		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("%q is %s. You get its encrypted folder", cmp.Or(item.Name, path), v.Text))
+	case c.Command.Name == "get" && !c.Bool("json") && v.CanRead:
+		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("%q is %s", cmp.Or(item.Name, path), v.Text))
+	}
+	return nil
+}
+
+// clientToSave returns the client that saves some versions at a path. It never decrypts into a folder that is followed in plain.
+func clientToSave(c *cli.Context, running *restclient.Client, to string, paths iter.Seq[string]) (*restclient.Client, error) {
+	if c.Bool("car") {
+		return running.WithDecryption(false), nil
+	}
+	refusal := checkTarget(c, to)
+	if refusal == nil {
+		return running, nil
+	}
+	for path := range paths {
+		if describeVersion(c, running, path, nil).CanRead {
+			return nil, refusal
+		}
+	}
+	return running.WithDecryption(false), nil
+}
+
+func checkTarget(c *cli.Context, to string) error {
+	full, err := filepath.Abs(to)
+	return cmp.Or(err, checkPaths(c, privacy.SaveFiles, full))
+}
+
+// privateRoots yields the versions of all private items.
+func privateRoots(c *cli.Context, running *restclient.Client) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for p := range running.Pins(c.Context) { // the download reports an error
+			if p.IsPrivate() && !yield(p.CID.String()) {
+				return
+			}
+		}
+	}
+}
+
+// printPrivacy says who can open a version, if it is private.
+func printPrivacy(c *cli.Context, running *restclient.Client, id cid.Cid, pins []pinset.Pin) {
+	if !slices.ContainsFunc(pins, pinset.Pin.IsFromFiles) && !slices.ContainsFunc(pins, pinset.Pin.IsPrivate) {
+		return
+	}
+	v := describeVersion(c, running, id.String(), nil)
+	if v.IsPrivate {
+		fmt.Fprintln(c.App.Writer, wrap(oneLine(v.Text), 2))
+	}
+	if v.Doubt != "" {
+		printProblem(c.App.ErrWriter, "warning", v.Doubt)
+	}
+	if v.Advice != "" {
+		printProblem(c.App.ErrWriter, "hint", layOut(c.App, v.Todo))
+	}
+}

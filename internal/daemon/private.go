@@ -1,0 +1,51 @@
+package daemon
+
+import (
+	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/features/privacy"
+	"github.com/pinfold/pinfold/internal/storage/disk"
+)
+
+const (
+	followsDir = "follows" // in the directory of a cluster; see follow.Config
+	privateDir = "private" // in the directory of a peer; see privacy.Keys
+)
+
+// PrivatePaths returns what all clusters of a computer know of its private and its followed folders.
+func PrivatePaths(dir datadir.Dir) privacy.Paths {
+	return privacy.Paths{File: dir.Home().Path("private-paths"), Followed: func() (all []string, _ error) {
+		for _, c := range dir.LocalClusters() {
+			folders, err := follow.PlainFolders(c.Path(followsDir))
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, folders...)
+		}
+		return all, nil
+	}}
+}
+
+// ReadingKeys returns the keys for private items of all peers of a computer. It skips those that cannot be read.
+func ReadingKeys(dir datadir.Dir) (all []private.Key) {
+	for _, d := range dir.PeerDirs() {
+		member, err := identity.ReadKeyCopy(d.KeyFile())
+		if err != nil {
+			continue
+		}
+		all = append(all, private.KeyOf(member))
+		if keys, err := privacy.OpenKeys(d.Path(privateDir), member, nil); err == nil {
+			all = append(all, keys.All()[1:]...)
+		}
+	}
+	return all
+}
+
+func (b *base) openReadingKeys() (*privacy.Keys, error) {
+	return privacy.OpenKeys(b.opts.Dir.Path(privateDir), b.key, func() bool {
+		seeded, _ := b.settings.config().KeyFromSeed()
+		return seeded.ID() == b.key.ID() || disk.Exists(b.opts.Dir.KeyElsewhereFile())
+	})
+}

@@ -1,0 +1,202 @@
+package privacy
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Encryption makes one version of a private item.
+type Encryption struct {
+	Plan
+	service *Service
+	readers []private.Recipient
+	pieces  string // path of their file
+
+	turn   chan struct{} // has a value while a goroutine finds a piece; the first one can wait for the network
+	mu     sync.Mutex
+	known  map[private.Sum]private.Piece // nil until the first piece is needed
+	log    *os.File                      // gets the new pieces
+	folder *private.Folder
+	index  record
+}
+
+// Begin implements cluster.Privacy.
+func (s *Service) Begin(ctx context.Context, in cluster.PrivateAdd) (cluster.Encryption, error) {
+	if in.Item.Key.ID == 0 { // an add in parts that was interrupted has sent plain blocks, too
+		namesakes, err := s.itemsNamed(ctx, in.Name)
+		for _, it := range namesakes {
+			if len(it.Versions) == 0 && !s.IsPrivate(it) && it.Unfinished[0].By.Overlaps(s.members.AsAdder()) {
+				in.Item = it
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	p, err := s.Plan(in)
+	if err != nil {
+		return nil, err
+	}
+	return s.NewEncryption(p), s.Commit(ctx, p)
+}
+
+// NewEncryption returns the Encryption for a plan that was committed. It holds nothing open until Encrypt is called.
+func (s *Service) NewEncryption(p Plan) *Encryption {
+	self := private.Recipient{Peer: s.keys.member.ID(), Key: s.keys.own.Public}
+	return &Encryption{Plan: p, service: s, readers: append([]private.Recipient{self}, p.Others...), pieces: s.store.piecesPath(p.Item.Key.ID, p.Origin), turn: make(chan struct{}, 1)}
+}
+
+// Keys implements cluster.Encryption.
+func (e *Encryption) Keys() []string { return keyIDs(e.readers) }
+
+func keyIDs(readers []private.Recipient) (ids []string) {
+	for _, r := range readers {
+		ids = append(ids, private.KeyID(r.Key))
+	}
+	return slices.Sorted(slices.Values(ids))
+}
+
+// Encrypt implements cluster.Encryption. It can be called again for another attempt.
+func (e *Encryption) Encrypt(ctx context.Context, name string, root files.Node, opts private.Options) (dir files.Directory, end func()) {
+	opts.Find = func(sum private.Sum) (private.Piece, bool) { return e.find(ctx, sum) }
+	opts.Made = e.note
+	opts.Index = e.sealIndex
+	folder := private.Encrypt(ctx, name, root, opts)
+	e.folder = folder
+
+	return folder, func() {
+		folder.End()
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if e.log != nil {
+			_ = e.log.Close() // see store.piecesPath
+			e.log = nil
+		}
+	}
+}
+
+func (e *Encryption) find(ctx context.Context, sum private.Sum) (private.Piece, bool) {
+	e.turn <- struct{}{}
+	defer func() { <-e.turn }()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.known == nil {
+		e.known = map[private.Sum]private.Piece{}
+		e.loadPieces(ctx)
+	}
+	p, ok := e.known[sum]
+	return p, ok
+}
+
+// loadPieces reads the item's file, or else its newest own version. After an error, files are sent again.
+func (e *Encryption) loadPieces(ctx context.Context) {
+	if readPieces(e.pieces, func(p private.Piece) { e.known[p.Sum] = p }) == nil {
+		return
+	}
+
+	s := e.service
+	last, signed := s.NewestOwn(ctx, e.Item.Versions)
+	if !last.CID.Defined() {
+		return
+	}
+	var all []private.Piece
+	_ = private.Pieces(s.DecryptingOwn(ctx), s.cfg.Reader(ctx, last.CID), signed, func(p private.Piece) { e.known[p.Sum], all = p, append(all, p) })
+	_ = writePieces(e.pieces, all) // an interrupted add would otherwise find only its own lines there
+}
+
+// note lets a later attempt make the same object.
+func (e *Encryption) note(p private.Piece) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.known[p.Sum] = p
+	if e.log == nil {
+		e.log, _ = os.OpenFile(e.pieces, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600) // see store.piecesPath
+		_, _ = e.log.WriteString("\n")                                               // ends a line that a crash has cut
+	}
+	_, _ = e.log.WriteString(p.String() + "\n")
+}
+
+func (e *Encryption) sealIndex(lines []byte) ([]byte, error) {
+	s := e.service
+	digest := sha256.Sum256(fmt.Appendln(slices.Clip(lines), e.Keys()))
+	last, err := s.store.load(e.Item.Key.ID)
+	if err == nil && !bytes.Equal(last.Digest, digest[:]) {
+		last.Digest = digest[:]
+		last.Index, err = private.SealIndex(s.keys.member, e.Name, s.cfg.Clock.Now(), e.readers, lines)
+	}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.index = last
+	return last.Index, err
+}
+
+// Finish implements cluster.Encryption.
+func (e *Encryption) Finish(item pinset.ItemID) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.service.store
+	isNew := !st.has(item)
+	err := st.change(item, func(r *record) {
+		r.Index, r.Digest = e.index.Index, e.index.Digest
+		if isNew { // otherwise, a later command can have changed them
+			r.Readers = e.Others
+		}
+	})
+
+	// A former reader knows the keys of the older pieces, so only those of this version stay.
+	path := st.piecesPath(item, "")
+	if path != e.pieces {
+		_ = os.Remove(e.pieces) // there is none if no piece was new
+	}
+	return errors.Join(err, writePieces(path, e.folder.Pieces()))
+}
+
+// Without implements cluster.Privacy. The result has the signed date of the old version, and those of its readers that
+// still read.
+func (s *Service) Without(ctx context.Context, old pinset.Pin, paths []string) (dir files.Directory, keys []string, end func(), err error) {
+	ctx = s.DecryptingOwn(ctx)
+	signed, err := s.open(ctx, old)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	plan, err := s.Plan(cluster.PrivateAdd{Name: old.Name, Item: pinset.Item{Key: old.ItemKey(), Versions: []pinset.Pin{old}}})
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	plan.Others = slices.DeleteFunc(plan.Others, func(r private.Recipient) bool { return signed.Readers[private.KeyID(r.Key)] == "" })
+	readers := s.NewEncryption(plan).readers
+
+	dag := s.cfg.Reader(ctx, old.CID)
+	known := map[private.Sum]private.Piece{}
+	if err := private.Pieces(ctx, dag, signed, func(p private.Piece) { known[p.Sum] = p }); err != nil {
+		return nil, nil, nil, err
+	}
+	name, tree, err := private.Without(ctx, dag, old.CID, signed, paths)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+
+	folder := private.Encrypt(ctx, name, tree, private.Options{
+		Find: func(sum private.Sum) (private.Piece, bool) { return known[sum], known[sum].Object != cid.Undef },
+		Made: func(private.Piece) {},
+		Index: func(lines []byte) ([]byte, error) {
+			return private.SealIndex(s.keys.member, signed.Name, signed.Time, readers, lines)
+		},
+	})
+	return folder, keyIDs(readers), folder.End, nil
+}

@@ -1,0 +1,165 @@
+package privacy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ipfs/go-cid"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// The endpoints of this package.
+var (
+	Describe = api.Endpoint[VersionQuery, Version]{Method: "GET", Path: "/versions/{cid}/readers", Scope: pinset.ScopeRead, ForOwners: true,
+		Doc: "Say whether a version is private, who can open it, and for a reader, who has signed it."}
+	Prepare = api.Endpoint[api.Body[Use], Prepared]{Method: "POST", Path: "/private/uses", Scope: pinset.ScopeAdmin, BeforePinset: true,
+		Doc: "Check that paths on this computer may be added as private or as plain, or may get decrypted files. Private paths are remembered. Paths need the unix socket."}
+	GetSheet = api.Endpoint[api.None, Sheet]{Method: "GET", Path: "/private/sheet", Scope: pinset.ScopeAdmin, BeforePinset: true,
+		Doc: "Return the keys for private items, as a text to print. This needs the unix socket."}
+	ConfirmSheet = api.Endpoint[api.Body[Typed], api.None]{Method: "POST", Path: "/private/sheet", Scope: pinset.ScopeAdmin, BeforePinset: true,
+		Doc: "Confirm with its last six characters that the sheet exists."}
+	AddKeys = api.Endpoint[api.Body[Typed], AddedKeys]{Method: "POST", Path: "/private/keys", Scope: pinset.ScopeAdmin, BeforePinset: true,
+		Doc: "Take the keys on a sheet, or a saved key, to open the private items of an earlier computer."}
+)
+
+// VersionQuery contains the parameters of Describe.
+type VersionQuery struct {
+	CID   cid.Cid `path:"cid"`    // CID of the version
+	Owner *string `query:"owner"` // owner of the pin; by default, the first one who has pinned the CID
+}
+
+// The purposes of a Use.
+const (
+	AddPrivate = "private"
+	AddPlain   = "plain"
+	SaveFiles  = "get"
+)
+
+// Use is what a command is about to do with some paths.
+type Use struct {
+	Purpose string   `json:"purpose"`         // private or plain for an add, or get
+	Paths   [][]byte `json:"paths,omitempty"` // full paths, in base64
+
+	Item    cluster.NewName `json:"item,omitzero"`     // for private: as in POST /name-conflicts
+	Readers *[]string       `json:"readers,omitempty"` // for private: as in POST /add
+}
+
+// Prepared describes a private add.
+type Prepared struct {
+	Text      string `json:"text,omitempty"`       // says who can open it, for people
+	HasOthers bool   `json:"has_others,omitempty"` // whether another member may read it, and so its secrets
+	HasNew    bool   `json:"has_new,omitempty"`    // whether one of them could not open the last version
+}
+
+// Sheet has the keys for private items.
+type Sheet struct {
+	Text    string `json:"text"`
+	IsSaved bool   `json:"saved,omitempty"` // whether the key is known to exist outside this computer
+}
+
+// Typed is a text from a person.
+type Typed struct {
+	Text string `json:"text"`
+}
+
+// AddedKeys is the answer of AddKeys.
+type AddedKeys struct {
+	New int `json:"new"` // number of keys that this computer did not have
+}
+
+// Routes returns the endpoints of this package with their handlers.
+func (s *Service) Routes() []api.Route {
+	return []api.Route{
+		api.Handle(Describe, s.DescribeCID),
+		api.Handle(Prepare, func(ctx context.Context, in api.Body[Use]) (Prepared, error) { return s.prepare(ctx, in.Value) }),
+		api.Answer(GetSheet, func(ctx context.Context) (Sheet, error) {
+			if !api.CallerOf(ctx).Local {
+				return Sheet{}, pinset.Forbidden("the API never sends the key").WithHint("run %q on the computer where pinfold runs, without --api", pinset.DoKeyPrint)
+			}
+			return Sheet{s.keys.sheet(s.cfg.ClusterName, s.members.LastNameOf(s.keys.member.ID())), s.keys.existsTwice()}, nil
+		}),
+		api.Act(ConfirmSheet, func(ctx context.Context, in api.Body[Typed]) error {
+			if err := s.keys.confirm(in.Value.Text); err != nil {
+				return err
+			}
+			_ = s.Publish(ctx) // the peer repeats this by itself
+			return nil
+		}),
+		api.Handle(AddKeys, func(ctx context.Context, in api.Body[Typed]) (out AddedKeys, err error) {
+			keys, err := private.ParseKeys(in.Value.Text)
+			if err == nil {
+				out.New, err = s.keys.add(keys)
+			}
+			_ = s.Publish(ctx) // likewise
+			return out, err
+		}),
+	}
+}
+
+func (s *Service) prepare(ctx context.Context, u Use) (out Prepared, err error) {
+	if len(u.Paths) > 0 && !api.CallerOf(ctx).Local {
+		return out, pinset.Forbidden("only the commands on this computer may ask about its paths")
+	}
+	var paths []string
+	for _, path := range u.Paths {
+		paths = append(paths, string(path))
+	}
+
+	if u.Purpose != AddPrivate {
+		return out, s.cfg.Paths.Check(u.Purpose, paths...)
+	}
+	if out, err = s.prepareAdd(ctx, u); err == nil {
+		err = s.UsePaths(paths...)
+	}
+	return out, err
+}
+
+// UsePaths remembers private paths, unless one of them may not be private.
+func (s *Service) UsePaths(paths ...string) error {
+	if err := eachPath(paths, s.cfg.Paths.CheckPrivate); err != nil {
+		return err
+	}
+	return eachPath(paths, s.cfg.Paths.Remember)
+}
+
+func eachPath(paths []string, f func(string) error) error {
+	for _, path := range paths {
+		if err := f(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) prepareAdd(ctx context.Context, u Use) (out Prepared, err error) {
+	in := cluster.PrivateAdd{Name: u.Item.Name, Readers: u.Readers}
+	u.Item.Own = true
+	continued, err := s.cfg.Cluster.NameConflicts(ctx, "", []cluster.NewName{u.Item})
+	if err == nil && len(continued) > 0 {
+		in.Item, err = s.cfg.Cluster.ItemWith(ctx, continued[0])
+	}
+	if err != nil {
+		return out, err
+	}
+
+	// The user can still choose to continue an item of this name from another folder, which has its own readers.
+	namesakes, err := s.itemsNamed(ctx, in.Name)
+	if err != nil {
+		return out, err
+	}
+	mayContinue := slices.IndexFunc(namesakes, s.isOwnPrivate)
+	if mayContinue >= 0 && len(continued) == 0 {
+		in.Item = namesakes[mayContinue]
+	}
+
+	plan, err := s.Plan(in)
+	out = Prepared{HasOthers: len(plan.Others) > 0, HasNew: plan.HasNew}
+	if mayContinue < 0 || len(continued) > 0 || u.Readers != nil || !out.HasOthers { // otherwise, that choice decides
+		out.Text = s.Explain(plan)
+	}
+	return out, err
+}

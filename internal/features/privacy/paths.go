@@ -1,0 +1,117 @@
+package privacy
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/pinfold/pinfold/pinset"
+)
+
+// Paths knows what is private on this computer, for all its clusters. A forgotten flag must not reveal it.
+type Paths struct {
+	File string
+	// Followed returns the folders that are followed in plain. Their next scan would send what is put there.
+	Followed func() ([]string, error)
+}
+
+// changingPaths is shared by the peers of a program, as their file is.
+var changingPaths sync.Mutex
+
+func (p Paths) load() (all [][]byte, err error) {
+	raw, err := os.ReadFile(p.File)
+	if err == nil {
+		err = json.Unmarshal(raw, &all)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, pinset.Invalid("read %s: %w", p.File, err).WithHint("move the file away. Then add your private folders again, with --private")
+	}
+	return all, nil
+}
+
+// resolved returns a path without symbolic links, as far as it exists.
+func resolved(path string) string {
+	if real, err := filepath.EvalSymlinks(path); err == nil || filepath.Dir(path) == path {
+		return filepath.Clean(real)
+	}
+	return filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
+}
+
+// isWithin reports whether a path is a folder, or inside it. A disk can ignore case, so it also compares the files.
+func isWithin(path, folder string) bool {
+	path, folder = resolved(path), resolved(folder)
+	outer, outerErr := os.Stat(folder)
+	for ; path != folder; path = filepath.Dir(path) {
+		if info, err := os.Stat(path); err == nil && outerErr == nil && os.SameFile(info, outer) {
+			return true
+		}
+		if filepath.Dir(path) == path {
+			return false
+		}
+	}
+	return true
+}
+
+// Remember notes a private path.
+func (p Paths) Remember(path string) error {
+	changingPaths.Lock()
+	defer changingPaths.Unlock()
+	all, err := p.load()
+	if err != nil || slices.ContainsFunc(all, func(known []byte) bool { return string(known) == resolved(path) }) {
+		return err
+	}
+	raw, _ := json.Marshal(append(all, []byte(resolved(path)))) // cannot fail; a path need not be UTF-8
+	return writeFile(p.File, raw)
+}
+
+// CheckPlain returns an error if a path is at, inside or above a private one.
+func (p Paths) CheckPlain(paths ...string) error {
+	all, err := p.load()
+	for _, known := range all {
+		for _, path := range paths {
+			if isWithin(path, string(known)) || isWithin(string(known), path) {
+				return pinset.Errorf(pinset.KindConflict, "you have added %s as private, and all members could read it now", known).WithHint(chooseHint)
+			}
+		}
+	}
+	return err
+}
+
+// CheckPrivate returns an error if a path is inside a folder that is followed in plain.
+func (p Paths) CheckPrivate(path string) error {
+	followed, err := p.Followed()
+	for _, folder := range followed {
+		if isWithin(path, folder) {
+			return pinset.Errorf(pinset.KindConflict, "%s is followed without --private, so all members get what is in it", folder).
+				WithHint("use a folder outside it, or first stop following it: %s", pinset.DoFollowRm.With("NAME"))
+		}
+	}
+	return err
+}
+
+// Check returns an error if some paths may not be used for AddPlain or SaveFiles.
+func (p Paths) Check(purpose string, paths ...string) error {
+	switch purpose {
+	case AddPlain:
+		return p.CheckPlain(paths...)
+	case SaveFiles:
+		return eachPath(paths, p.checkTarget)
+	}
+	return pinset.Invalid("purpose is %q: want private, plain or get", purpose)
+}
+
+// checkTarget returns an error if decrypted files may not be saved at or below a path.
+func (p Paths) checkTarget(path string) error {
+	followed, err := p.Followed()
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(followed, func(folder string) bool { return isWithin(folder, path) }); i >= 0 {
+		path = followed[i]
+	}
+	return p.CheckPrivate(path)
+}

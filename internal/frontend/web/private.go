@@ -1,0 +1,52 @@
+package web
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/features/privacy"
+	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/pinset"
+)
+
+const sheetPath = "/web/computer/sheet"
+
+// sheetPage shows the keys for private items. It offers no download, because people follow their downloads.
+func (s *Server) sheetPage(r *http.Request, v *view) (string, error) {
+	sheet, err := restclient.Get(r.Context(), s.API, privacy.GetSheet)
+	v.Title = "Key for private items"
+	v.Data = sheet
+	return "sheet", err
+}
+
+// changeKeys confirms the sheet, or takes the keys of an earlier one.
+func (s *Server) changeKeys(r *http.Request) (*notice, error) {
+	typed := api.BodyOf(privacy.Typed{Text: r.PostForm.Get("text")})
+	if r.PostForm.Get("form") == "confirm" {
+		_, err := restclient.Call(r.Context(), s.API, privacy.ConfirmSheet, typed)
+		return &notice{Text: "The sheet counts as a second copy of your key"}, err
+	}
+	_, err := restclient.Call(r.Context(), s.API, privacy.AddKeys, typed)
+	return &notice{Text: "This computer now opens what that key opens"}, err
+}
+
+// privacyOf returns zero for a plain item.
+func (s *Server) privacyOf(r *http.Request, p *pinset.Pin) privacy.Version {
+	v, _ := restclient.Call(r.Context(), s.API, privacy.Describe, privacy.VersionQuery{CID: p.CID, Owner: &p.Owner}) // the pin still tells
+	v.IsPrivate = v.IsPrivate || p.IsPrivate()
+	return v
+}
+
+// chosenPrivacy returns the value of the field "readers" for a follow.SourceRequest.
+func chosenPrivacy(r *http.Request) *bool {
+	if choice := r.PostForm.Get("readers"); choice != "" {
+		return new(choice == "private")
+	}
+	return nil
+}
+
+// asksForPrivacy reports whether the hint of an error is about the flag that the field "readers" stands for.
+func asksForPrivacy(err error) bool {
+	return err != nil && strings.HasPrefix(pinset.TodoOf(err).Advice, "add --private")
+}
