@@ -31,7 +31,7 @@ func ExportLines(export Exporter) iter.Seq2[[]byte, error] {
 		var encoder Encoder
 		end, signature, err := export(func(e pinset.Export, signature []byte) error {
 			return WriteHead(e, signature, func(line any) error { return send(json.Marshal(line)) })
-		}, func(p pinset.Pin) error { return send(encoder.Pin(nil, Pin{Pin: p.WithoutUnlisted()}), nil) })
+		}, func(p pinset.Pin) error { return send(encoder.Pin(nil, Pin{Pin: p}), nil) })
 		if err == nil {
 			err = send(json.Marshal(ExportEnd{Pins: &end.Pins, Digest: hex.EncodeToString(end.Digest[:]), Signature: signature}))
 		}

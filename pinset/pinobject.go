@@ -29,7 +29,7 @@ type PinObject struct {
 	Reference   *string           `json:"reference"`   // always null; the field exists for clients of ipfs-cluster
 	Timestamp   time.Time         `json:"timestamp"`   // when the pin was created
 	pinFields
-	Private     bool     `json:"private,omitempty"`      // whether the item is encrypted; an export leaves it out
+	Private     bool     `json:"private,omitempty"`      // whether the item is encrypted
 	ReadingKeys []string `json:"reading_keys,omitempty"` // IDs of the keys that open this version of a private item
 	Change      *Change  `json:"change,omitempty"`       // change of the pinset that the request has made
 	Changed     []string `json:"changed,omitzero"`       // names of the options that a request with merge=true has changed

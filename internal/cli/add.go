@@ -34,7 +34,7 @@ func addCommand() *cli.Command {
 			"then returns when they have all parts.\n\nAdding the same path again makes a new version: see `pinfold pin versions`.\n" +
 			"It keeps the files that others have added to the item.\n" +
 			"To add files to an item: pinfold add beach.jpg --to holiday/2019\n\n" +
-			"With --private, only you can open the item. First print its key: pinfold key print\n\n" +
+			"With --private, only you can open the item. First run: pinfold key print\n\n" +
 			"What cannot be read is skipped and named, and the exit code is then not 0. A\nfile .pinfoldignore in a directory works like .gitignore.\n\nExample: pinfold add -r holiday/",
 		Flags: slices.Concat(pinFlags(), privateFlags(), importFlags(), readFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "add directories"},

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/urfave/cli/v2"
 
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -106,8 +107,10 @@ func listDeleted(c *cli.Context, running *restclient.Client) error {
 			}
 		}
 
-		if running, err = clientToSave(c, running, to, slices.Values([]string{q.CID.String()})); err != nil {
-			return err
+		if slices.ContainsFunc(files, func(f save.File) bool { return private.IsMadeUp(parseCID(f.Link.CID)) }) {
+			if err := checkTarget(c, to); err != nil {
+				return err
+			}
 		}
 		var result save.Result
 		result, err = save.Files(c.Context, running, files, to, options)

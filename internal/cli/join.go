@@ -292,15 +292,15 @@ func leaveCommand() *cli.Command {
 func leave(c *cli.Context, running *restclient.Client, o leaveOptions) error {
 	removed := wasRemoved(c, running)
 	query := api.LeaveQuery{Force: o.force, Ask: !o.yes && asker(c) != nil}
-	if query.Ask {
-		plan, err := restclient.Call(c.Context, running, api.LeaveCluster, api.LeaveQuery{DryRun: true, Force: o.force})
-		if err != nil {
-			return err
-		}
-		for _, q := range plan.Questions { // the peer refuses unless all get a yes
-			if plan.Refusal == "" && agrees(c, "If you leave, "+q.Text+". Leave anyway?") {
-				query.Yes = append(query.Yes, q.Code)
-			}
+	plan, err := restclient.Call(c.Context, running, api.LeaveCluster, api.LeaveQuery{DryRun: true, Force: o.force})
+	if err != nil && query.Ask {
+		return err
+	}
+	for _, q := range plan.Questions { // the peer refuses unless all get a yes
+		if query.Ask && plan.Refusal == "" && agrees(c, "If you leave, "+q.Text+". Leave anyway?") {
+			query.Yes = append(query.Yes, q.Code)
+		} else if !query.Ask && q.Code == pinset.LastReader {
+			printProblem(c.App.ErrWriter, "warning", advise(c, "%s. This works also after leaving: %s", q.Text, pinset.DoKeySave.With("FILE")))
 		}
 	}
 

@@ -35,7 +35,7 @@ func keyCommand() *cli.Command {
 				Flags:       []cli.Flag{&cli.StringFlag{Name: "confirm", Usage: "print nothing, and confirm the sheet with its last six `CHARACTERS`"}},
 				Action:      withoutAPI(withPeer(printSheet)),
 			},
-			{Name: "add", Usage: "open the private items of an earlier computer, with its sheet or saved key", ArgsUsage: "FILE", Action: withPeer(addKeys)},
+			{Name: "add", Usage: "open private items with an earlier sheet or saved key", ArgsUsage: "FILE", Action: withPeer(addKeys)},
 		},
 	}
 }
@@ -67,6 +67,10 @@ func saveKey(c *cli.Context) error {
 		printProblem(c.App.ErrWriter, "warning", "this copy can be lost together with the container. Print the key, and keep it on another disk:\n"+dir.Do(pinset.DoKeySave).String()+" -")
 	case !elsewhere:
 		printProblem(c.App.ErrWriter, "warning", "this copy would be lost together with this computer's disk. Save the key on another disk, such as a USB stick")
+	}
+
+	if daemon.HasFurtherKeys(dir) {
+		printProblem(c.App.ErrWriter, "warning", advise(c, "this file lacks the keys that you have added for older private items. Keep their sheet, or print one with all: %s", pinset.DoKeyPrint))
 	}
 
 	const done = "Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s"
@@ -149,6 +153,9 @@ const maxKeyFile = 64 << 10
 
 // readKeyFile reads a sheet or a saved key, from the standard input if name is -.
 func readKeyFile(c *cli.Context, name string) (string, error) {
+	if strings.HasPrefix(strings.ToUpper(name), "AGE-SECRET-KEY") {
+		return "", pinset.Invalid("this needs a file with the key, and not the key itself").WithHint("to type it in, give - as the file, and end with Ctrl-D")
+	}
 	from := stdin(c)
 	if name != "-" {
 		f, err := openFile(name)

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -76,8 +77,11 @@ func openPrivateItems(c *cli.Context, disks *rescue.Disks, items []pinset.Pin, t
 			continue
 		}
 		signed, err := private.Open(ctx, disks.DAG(), p.CID)
+		if errors.Is(err, pinset.ErrPrivate) {
+			err = errors.New("for its sheet, add --key FILE")
+		}
 		if err != nil {
-			printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q stays encrypted: %s. For a sheet, add --key FILE", cmp.Or(p.Name, p.CID.String()), pinset.Message(err))))
+			printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q stays encrypted: %s", cmp.Or(p.Name, p.CID.String()), pinset.Message(err))))
 			continue
 		}
 		items[i].Name, signedAt[p.CID], opened = signed.Name, signed.Time, append(opened, p.CID)

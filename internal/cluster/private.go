@@ -21,6 +21,8 @@ type Privacy interface {
 	IsPrivate(pinset.Item) bool
 	// CheckPlain returns an error if files with this name may be meant for a private item.
 	CheckPlain(ctx context.Context, name string) error
+	// NoteImport must be called before a private pin is imported.
+	NoteImport(context.Context) error
 	// Without returns a version without some paths, in which the objects that exist already are only linked.
 	Without(ctx context.Context, old pinset.Pin, paths []string) (_ files.Directory, keys []string, end func(), err error)
 	// DecryptingOwn returns a context that opens the versions which this user has signed.

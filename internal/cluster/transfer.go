@@ -210,6 +210,12 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			clear(seen)
 		}
 
+		if l.Pin.IsPrivate() && !o.DryRun && c.privacy != nil {
+			if err := c.privacy.NoteImport(ctx); err != nil {
+				return out, err
+			}
+		}
+
 		hasPublic = hasPublic || l.Public
 		seen[key] = true
 		group = append(group, l)

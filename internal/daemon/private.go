@@ -43,6 +43,9 @@ func ReadingKeys(dir datadir.Dir) (all []private.Key) {
 	return all
 }
 
+// HasFurtherKeys reports whether a peer has keys for private items that do not follow from its own key.
+func HasFurtherKeys(dir datadir.Dir) bool { return privacy.HasFurtherKeys(dir.Path(privateDir)) }
+
 func (b *base) openReadingKeys() (*privacy.Keys, error) {
 	return privacy.OpenKeys(b.opts.Dir.Path(privateDir), b.key, func() bool {
 		seeded, _ := b.settings.config().KeyFromSeed()

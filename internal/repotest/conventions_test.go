@@ -77,6 +77,8 @@ var contextValues = map[string]string{
 	"internal/network/httpserver/reverse.go": "the reverse proxy through which a request has come",
 	"internal/network/httpserver/rules.go":   "what the caller of a request may do without a token",
 	"internal/network/kuborpc/path.go":       "the linked clusters through which a request has come",
+	"internal/dag/private/session.go":        "the keys with which the caller of a request may read, like its rights",
+	"internal/dag/private/view.go":           "that a listing wants the content of small files, which passes through ipld.DAGService",
 	"internal/stall/stall.go":                "the watched work to which a call belongs, like a span in a trace",
 	"internal/progress/progress.go":          "the shown work to which a call belongs, likewise",
 	"internal/progress/download.go":          "how long the reads of a command wait, like its deadline",

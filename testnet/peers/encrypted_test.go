@@ -250,6 +250,7 @@ func TestNewComputerNeedsTheSheet(t *testing.T) {
 		next.types("! follow add ~/Papers", "key add")
 		next.write("Other/letter", "dear Ann")
 		next.types("! follow add ~/Other", "--private=false")
+		next.types("! add -r ~/Other", "does not know where")
 
 		next.types("key add "+filepath.Join(bob.home, "sheet"), "now opens")
 		noKey.AwaitEnd(healthOf(t, ann.Client))
@@ -271,8 +272,24 @@ func TestNewComputerNeedsTheSheet(t *testing.T) {
 		next.types("add -r --private --new-version ~/Taxes")
 		next.types("pin diff Taxes", "2026")
 
+		next.types("add -r ~/Other")
+
 		next.printSheet()
 		oneKey.AwaitEnd(healthOf(t, ann.Client))
+	})
+}
+
+func TestImportKeepsAnItemPrivate(t *testing.T) {
+	withFriends(t, func(t *testing.T, r *daemontest.Rig, ann, _, _ friend) {
+		ann.write("Papers/will", "to Bob")
+		ann.types("add -r --readers p2 ~/Papers")
+		ann.types("state export ~/export")
+
+		next := friend{t, r.Elsewhere().Join(nil), ann.home}
+		next.types("state import ~/export")
+		next.types("pin ls", "(private)")
+		next.types("! add -r --new-version ~/Papers", "--private=false")
+		next.types("! follow add ~/Papers", "--private=false")
 	})
 }
 
@@ -312,7 +329,7 @@ func TestWithdrawalFromAPrivateItem(t *testing.T) {
 }
 
 func TestAlarmOfAPrivateFolderCountsItsFiles(t *testing.T) {
-	withFriends(t, func(t *testing.T, _ *daemontest.Rig, ann, _, _ friend) {
+	withFriends(t, func(t *testing.T, _ *daemontest.Rig, ann, _, cleo friend) {
 		for i := range 40 {
 			ann.write(fmt.Sprint("Papers/letters/", i), fmt.Sprint("letter ", i))
 		}
@@ -322,6 +339,10 @@ func TestAlarmOfAPrivateFolderCountsItsFiles(t *testing.T) {
 		ann.run("follow sync Papers")
 
 		ann.types("follow ls", "40 of 41")
+		ann.write("open/note", "for all")
+		ann.types("follow add ~/open")
+		ann.types("! pin deleted Papers --restore ~/open/back", "followed without --private")
+		cleo.types("! pin deleted Papers", "is private")
 		ann.types("pin deleted Papers --restore ~/back")
 		wantSame(t, "a restored file", string(daemontest.Must(os.ReadFile(filepath.Join(ann.home, "back/letters/7")))), "letter 7")
 	})

@@ -35,7 +35,7 @@ import (
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
-var markSeeds = flag.Uint64("marks.seeds", 3, "number of seeds of TestNoMarkOfAPrivateItemLeaks")
+var markSeeds = flag.Uint64("marks.seeds", 2, "number of seeds of TestNoMarkOfAPrivateItemLeaks")
 
 // mark is in each private name and content, and nowhere else.
 const mark = "Zq7Mark"

@@ -212,6 +212,7 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 		say("these share links go on: %s", listOf(links, len(links)))
 	}
 	p.links = ops
+	p.Effects = append(p.Effects, r.roles.changer.keyCosts(ctx, Leaver{ID: old})...)
 
 	keepGuests := func() (rivals []peer.ID) {
 		if p.guests, rivals = guestsOf(a, old, by); len(p.guests) > 0 {
@@ -246,7 +247,6 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 		say("%s", closedSecretCost)
 	}
 
-	p.Effects = append(p.Effects, r.roles.changer.keyCosts(ctx, Leaver{ID: old})...)
 	p.Loss, _ = r.roles.LossOf(ctx, append([]peer.ID{old}, p.rivals...))
 	return p, nil
 }

@@ -84,7 +84,8 @@ func (im *Importer) addBuilt(ctx context.Context, path string, f builtFile) (roo
 			return nil, err
 		}
 	}
-	if size, _ := f.Size(); im.opts.Progress { // bytes in memory have a size
+	if im.opts.Progress {
+		size, _ := f.Size() // bytes in memory have a size
 		err = im.report(pinset.Added{Path: path, Bytes: uint64(size)})
 	}
 	return root, err

@@ -3,6 +3,7 @@ package items
 import (
 	"cmp"
 	"context"
+	"errors"
 	gopath "path"
 	"slices"
 	"strings"
@@ -60,6 +61,9 @@ func (s *Service) DeletedFiles(ctx context.Context, q FileQuery) (DeletedFiles, 
 			continue
 		}
 		d, err := dagwalk.Compare(ctx, s.cluster.TreeOf(ctx, v.CID), s.cluster.TreeOf(ctx, newer.CID))
+		if errors.Is(err, pinset.ErrPrivate) && newer.CID == newest.CID && !s.opens(ctx, newest) {
+			return out, err
+		}
 		if err != nil {
 			out.Unread = append(out.Unread, v.VersionNumber())
 			continue
@@ -75,6 +79,11 @@ func (s *Service) DeletedFiles(ctx context.Context, q FileQuery) (DeletedFiles, 
 		newer = v
 	}
 	return out, ctx.Err()
+}
+
+func (s *Service) opens(ctx context.Context, v pinset.Pin) bool {
+	_, err := s.cluster.TreeOf(ctx, v.CID).DAG.Get(ctx, v.CID)
+	return err == nil
 }
 
 // laterFiles contains what later versions have added, while the versions are read backwards.

@@ -91,8 +91,8 @@ func (s *Service) Describe(ctx context.Context, item pinset.Item, v pinset.Pin) 
 			d.Todo = pinset.Advise("%s\nOr ask %s to get the files for you", d.Todo, english.WordSeries(d.Readers, "or"))
 		}
 	}
-	if d.Doubt == "" && v.IsPrivate() && v.ReadingKeys() == nil {
-		d.Doubt = "an older pinfold has changed this version, and what it has added is not encrypted" + lastReal(item)
+	if v.IsPrivate() && v.ReadingKeys() == nil {
+		d.Doubt = "an older pinfold has changed the encrypted folder of this version" + lastReal(item)
 	}
 
 	d.Text = "private: no member can open it"

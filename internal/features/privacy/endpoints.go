@@ -1,6 +1,7 @@
 package privacy
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -109,6 +110,9 @@ func (s *Service) prepare(ctx context.Context, u Use) (out Prepared, err error) 
 		paths = append(paths, string(path))
 	}
 
+	if u.Purpose == AddPlain && len(paths) > 0 {
+		return out, cmp.Or(s.cfg.Paths.CheckPlain(paths...), s.checkUnplaced(ctx))
+	}
 	if u.Purpose != AddPrivate {
 		return out, s.cfg.Paths.Check(u.Purpose, paths...)
 	}

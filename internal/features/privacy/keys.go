@@ -54,6 +54,9 @@ func OpenKeys(dir string, member identity.Key, isSaved func() bool) (*Keys, erro
 	return k, nil
 }
 
+// HasFurtherKeys reports whether a directory of OpenKeys has keys from sheets.
+func HasFurtherKeys(dir string) bool { return disk.Exists(filepath.Join(dir, moreKeysFile)) }
+
 func (k *Keys) path(name string) string { return filepath.Join(k.dir, name) }
 
 // All returns the member's own key, and then the further ones.
@@ -135,11 +138,12 @@ func (k *Keys) sheet(cluster, member string) string {
 #
 # On a new computer:  pinfold key add FILE
 # From a disk:        pinfold get --all --disk DIR --key FILE -o OUT
-# Without pinfold, run this in an item's folder, as: sh SCRIPT FILE OUT
+# Without pinfold, save this without the #, and in an item's folder run:
+# sh SCRIPT FILE OUT
 #
 #   %s
 #
-# FILE needs only the key. It has no letters B, I and O after its 1.
+# FILE needs only what follows. After its 1, a key has no B, I and O.
 
 %s
 `, folder.SheetBeginning, cluster, member, k.member.ID(), strings.ReplaceAll(strings.TrimSpace(script), "\n> ", "\n#   "), strings.Join(secrets, "\n"))

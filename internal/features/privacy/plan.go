@@ -141,6 +141,33 @@ func (s *Service) Commit(ctx context.Context, p Plan) error {
 	return s.Publish(ctx)
 }
 
+// NoteImport implements cluster.Privacy. The importer can be the owner, whose folders this computer does not know.
+func (s *Service) NoteImport(ctx context.Context) error {
+	if disk.Exists(s.keys.path(addedFile)) {
+		return nil
+	}
+	if err := writeFile(s.keys.path(addedFile), []byte(wasRestored)); err != nil {
+		return err
+	}
+	return s.Publish(ctx)
+}
+
+// checkUnplaced returns an error while this user has a private item whose files can be anywhere on this computer.
+func (s *Service) checkUnplaced(ctx context.Context) error {
+	if !s.mayLackPaths() {
+		return nil
+	}
+	for item, err := range pinset.Items(s.cfg.State.QueryPins(ctx, pinset.PinQuery{})) {
+		if err != nil {
+			return err
+		}
+		if s.isOwnPrivate(item) && !s.store.has(item.Key.ID) {
+			return pinset.Errorf(pinset.KindConflict, "this computer does not know where the files of your private item %q are, so these can be some", item.Name).WithHint(chooseHint)
+		}
+	}
+	return nil
+}
+
 // mayLackPaths reports whether this user has had private folders that this computer does not know.
 func (s *Service) mayLackPaths() bool {
 	note, err := os.ReadFile(s.keys.path(addedFile))

@@ -25,7 +25,7 @@ func (s *Server) export(c *call) error {
 	end, signature, err := c.daemon.Export(c.ctx(), func(e pinset.Export, signature []byte) error {
 		return api.WriteHead(e, signature, write)
 	}, func(p pinset.Pin) error {
-		return st.Append(func(b []byte) []byte { return append(encoder.Pin(b, api.Pin{Pin: p.WithoutUnlisted()}), '\n') })
+		return st.Append(func(b []byte) []byte { return append(encoder.Pin(b, api.Pin{Pin: p}), '\n') })
 	})
 	if err == nil {
 		err = write(api.ExportEnd{Pins: &end.Pins, Digest: hex.EncodeToString(end.Digest[:]), Signature: signature})

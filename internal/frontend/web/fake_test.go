@@ -35,6 +35,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
@@ -452,6 +453,10 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}})
 	case "POST /acts/plan", "POST /acts":
 		lines = a.answerAct(r)
+	case "GET /private/sheet":
+		lines = append(lines, privacy.Sheet{Text: "# pinfold key sheet\n\nAGE-SECRET-KEY-PQ-1" + strings.Repeat("Q", 52) + "ABC123\n"})
+	case "POST /private/sheet", "POST /private/keys":
+		lines = append(lines, struct{}{})
 	case "GET /withdrawals":
 		p := a.items[0].Pin
 		lines = append(lines, []items.Withdrawal{{ID: "abc", Item: p.Name, Path: "private/tax.pdf", By: a.members[0].ID, At: time.Now(), Left: items.Left{Newest: p},

@@ -137,6 +137,8 @@ var formUses = map[string]formUse{
 	"unlisted-delete": {Given: withFinding(unlisted.Code), Page: "/", Sends: "POST /unlisted/delete"},
 
 	"follow-cancel": {After: "follow-folder"},
+	"sheet-confirm": {Page: "/web/computer/sheet", Fill: fields{"text": "ABC123"}, Sends: "POST /private/sheet.*ABC123"},
+	"sheet-add":     {Page: "/web/computer/sheet", Fill: fields{"text": "AGE-SECRET"}, Sends: "POST /private/keys.*AGE-SECRET"},
 	"key-save":      {Page: "/web/computer", Sends: "POST /web/computer/key"},
 	"member-move":   {Page: "/web/members?do=move&member=" + testPeer("attic").String(), Sends: "GET /web/members.*replace="},
 	"replace":       {After: "member-move", Sends: "POST /peers/.*/replace.*step=move"},

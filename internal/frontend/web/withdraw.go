@@ -43,12 +43,12 @@ func (s *Server) withdrawalsPage(r *http.Request, v *view) (string, error) {
 
 // withdrawFile takes the file or folder in the parameter "file" out of all versions.
 func (s *Server) withdrawFile(r *http.Request) (*notice, error) {
-	ref, err := parseRef(r.PathValue("cid"))
+	it, err := s.shownItem(r) // the address lacks the owner of a followed folder
 	if err != nil {
 		return nil, err
 	}
 	file := cleanPath(r.URL.Query().Get("file"))
-	act := items.Act{Action: items.Withdraw, Items: []items.Ref{{Name: ref.CID.String(), Owner: &ref.Owner}}, RawPath: []byte(file), Copies: r.PostForm.Has("copies")}
+	act := items.Act{Action: items.Withdraw, Items: []items.Ref{{Name: it.Pin.CID.String(), Owner: &it.Pin.Owner}}, RawPath: []byte(file), Copies: r.PostForm.Has("copies")}
 	if act, err = s.answered(r, act); err != nil {
 		return nil, err
 	}

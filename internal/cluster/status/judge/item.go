@@ -114,7 +114,7 @@ func (a *Answer) addPins(pins []pinset.Pin, keyCopies map[string]int) {
 			a.Until = end
 		}
 		a.Omitted = max(a.Omitted, p.Omitted())
-		if p.ReadingKeys() != nil {
+		if p.IsPrivate() && !p.IsDerived() && !p.IsPlaceholder() { // a version that an older member has made names no keys
 			keys = min(keys, p.KeyCopies(keyCopies))
 		}
 	}

@@ -30,7 +30,7 @@ function uploadOptions() {
 	const field = (name) => document.getElementById('upload-' + name)
 	return {
 		hidden: field('hidden')?.value ?? '', dates: field('dates')?.checked ?? true, split: field('split')?.checked,
-		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '', isPrivate: field('private')?.checked,
+		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '', isPrivate: sessionStorage.uploadsPrivate === 'true',
 	}
 }
 
@@ -67,11 +67,11 @@ function chosenEntries(files, depth = 0) {
 async function choose(roots, options) {
 	if (options.isPrivate && !options.hidden) options = { ...options, hidden: 'all' } // nobody else reads them
 	const hiddenRoots = options.hidden === 'all' ? [] : roots.filter((root) => root.name[0] === '.' && root.name !== '.DS_Store')
-	const refused = hiddenRoots.filter((root) => !confirm(`“${root.name}” is hidden, so it can be a secret. Everybody who can read the cluster would get it, unless you choose “Private” under Options. Add it?`))
+	const refused = hiddenRoots.filter((root) => !confirm(`“${root.name}” is hidden, so it can be a secret. Everybody who can read the cluster would get it, unless you choose “Private” on the page Add. Add it?`))
 	roots = roots.filter((root) => !refused.includes(root))
 
 	let chosen = await chooseBy(roots, options)
-	const why = chosen.hasHome ? 'it has a home folder, where they hold passwords. To keep others from reading, choose “Private” under Options' : 'membersOnly' in document.body.dataset ? '' : 'strangers can read the files of this cluster'
+	const why = chosen.hasHome ? 'it has a home folder, where they hold passwords. To keep others from reading, choose “Private” on the page Add' : 'membersOnly' in document.body.dataset ? '' : 'strangers can read the files of this cluster'
 	if (!options.hidden && chosen.hidden.length && why) chosen = await chooseBy(roots, { ...options, hidden: askAboutHidden(chosen, why) })
 	return { ...chosen, note: `${chosen.note} ${noteAbout({ hidden: [], secret: refused.map((root) => root.name) })}`.trim() }
 }

@@ -15,7 +15,7 @@ const addItem = (entry) => addUpload({ name: entry.name }, (options) => choose([
 async function addUpload(target, read) {
 	const row = document.getElementById('upload').content.firstElementChild.cloneNode(true)
 	const upload = { path: '', ...target, row, read, options: uploadOptions() }
-	row.querySelector('bdi').textContent = upload.name
+	row.querySelector('bdi').textContent = upload.name + (upload.options.isPrivate ? ' (private)' : '')
 	row.querySelector('.cancel').onclick = () => {
 		if (upload === current) return upload.request.abort()
 		uploads.splice(uploads.indexOf(upload), 1)
@@ -51,7 +51,7 @@ function uploadNext() {
 	const next = uploads.find((u) => u.waits)
 	if (current || !next) return
 	next.waits = false
-	if (next.options.isPrivate && next.into) return fail(next, 'That folder is not private. Add the files as a new item.')
+	if (next.options.isPrivate && next.into) return fail(next, 'Private files cannot go into an item that exists. Add them as a new one, or untick “Private” on the page Add.')
 	if (next.options.isPrivate && !nameInPrivate(next)) return fail(next, 'A private file needs a name that all members may see.')
 	const room = Number(document.querySelector('[data-room]')?.dataset.room ?? Infinity)
 	if (!next.files.length) return fail(next, next.note || 'This folder is empty.')
@@ -194,10 +194,11 @@ function addedToFolder(made, { files, note }) {
 function explain(upload, response) {
 	let problem = {}
 	try { problem = JSON.parse(response) } catch {}
-	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First print your key: This computer, Key.')
+	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First choose “Print your key first” on the page Add.')
+	if (/^add --private/.test(problem.hint)) return fail(upload, 'You have a private item with this name. Tick “Private” on the page Add, or use another name.')
 	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
 	const why = [problem.message, !isForTerminal && problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
-	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused')
+	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused' && !/ is private/.test(problem.message))
 }
 
 function fail(upload, why, isFull = false) {
@@ -265,4 +266,10 @@ document.addEventListener('click', async (event) => {
 	scrollTo(0, 0)
 })
 addEventListener('beforeunload', (event) => { if (hasOpenUploads()) event.preventDefault() })
-document.addEventListener('replaced', () => { if (!document.body.classList.contains('add')) document.getElementById('upload-options')?.remove() })
+document.addEventListener('replaced', () => { if (!document.body.classList.contains('add')) document.querySelectorAll('#upload-options, #upload-privacy').forEach((e) => e.remove()) })
+
+// The choice to upload in private holds for the whole tab, so that a visit to another page reveals nothing.
+const showPrivacy = () => document.querySelectorAll('#upload-private').forEach((box) => { box.checked = uploadOptions().isPrivate })
+document.addEventListener('change', (event) => { if (event.target.id === 'upload-private') sessionStorage.uploadsPrivate = event.target.checked })
+document.addEventListener('replaced', showPrivacy)
+showPrivacy()
