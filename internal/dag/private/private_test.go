@@ -124,7 +124,9 @@ func (o *owner) add(t *testing.T, root files.Node, readers ...identity.Key) cid.
 			o.pieces.Store(p.Sum, p)
 			o.made = append(o.made, p)
 		},
-		Index: func(lines []byte) ([]byte, error) { return SealIndex(o.key, "Papers", time.Unix(1e9, 0), recipients, lines) },
+		Index: func(lines []byte) ([]byte, error) {
+			return SealIndex(o.key, "Papers", time.Unix(1e9, 0), recipients, lines)
+		},
 	})
 	defer folder.End()
 	return importFolder(t, o.dag, folder)
