@@ -220,8 +220,8 @@ func checkTarget(c *cli.Context, to string) error {
 // privateRoots yields the versions of all private items.
 func privateRoots(c *cli.Context, running *restclient.Client) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for p := range running.Pins(c.Context) { // the download reports an error
-			if p.IsPrivate() && !yield(p.CID.String()) {
+		for p, err := range running.Pins(c.Context) {
+			if err != nil || p.IsPrivate() && !yield(p.CID.String()) { // the download reports the error
 				return
 			}
 		}

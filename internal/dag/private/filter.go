@@ -196,8 +196,8 @@ func (o *objects) Next() bool {
 			return false
 		}
 		o.node, t.node = t.node, nil
-		if o.seen.Visit(t.object.Piece.Object) {
-			o.name = t.object.Piece.Object.String()
+		if o.seen.Visit(t.object.Object) {
+			o.name = t.object.Object.String()
 			return true
 		}
 	}
@@ -442,7 +442,7 @@ func (f knownFile) ModTime() time.Time { return f.known.ModTime }
 func (f *Folder) link(file knownFile) (tasks []*task, _ error) {
 	var offset int64
 	for _, o := range file.known.Objects {
-		t := &task{done: make(chan struct{}), object: o, node: unixfs.Imported(o.Piece.Object, o.DAGSize)}
+		t := &task{done: make(chan struct{}), object: o, node: unixfs.Imported(o.Object, o.DAGSize)}
 		if replay := file.known.Replay; replay != nil {
 			t.node = replay.of(o, offset)
 		}

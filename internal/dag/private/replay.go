@@ -29,7 +29,7 @@ type LastObject struct {
 
 // of returns the stand-in for the object whose piece begins at an offset in the file.
 func (r *Replay) of(o Object, offset int64) files.Node {
-	recording := unixfs.Recording{Root: o.Piece.Object, Size: o.DAGSize, Failed: r.Failed}
+	recording := unixfs.Recording{Root: o.Object, Size: o.DAGSize, Failed: r.Failed}
 	if o.Root != nil {
 		recording.Inner = [][]byte{o.Root}
 	}

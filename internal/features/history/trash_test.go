@@ -22,7 +22,7 @@ func TestEmptyingWaitsForAThirdMembersRemoval(t *testing.T) {
 		late.State.Unseen = remover.ID()
 
 		go func() {
-			if _, err := admin.History.EmptyTrash(t.Context(), nil, true); err != nil {
+			if _, err := admin.EmptyTrash(t.Context(), nil, true); err != nil {
 				t.Error(err)
 			}
 		}()
