@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -372,4 +374,24 @@ func TestOnlyAnAdminWhoAsksGetsPlainFiles(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPageWithdrawsFromAFollowedPrivateFolder(t *testing.T) {
+	withFriends(t, func(t *testing.T, _ *daemontest.Rig, ann, bob, cleo friend) {
+		ann.write("Papers/diary", "dear diary")
+		ann.write("Papers/will", "to Bob")
+		ann.types("follow add --readers p2 ~/Papers")
+		item := "/web/items/" + ann.newest("Papers").CID.String()
+		for who, isReader := range map[*daemontest.Peer]bool{ann.Peer: true, bob.Peer: true, cleo.Peer: false} {
+			page := browse(t, who, http.MethodGet, item, nil).Body.String()
+			if !strings.Contains(page, "p1 and p2 can open it") || strings.Contains(page, "diary") != isReader {
+				t.Errorf("for a reader: %t, the page is:\n%s", isReader, page)
+			}
+		}
+
+		question := browse(t, ann.Peer, http.MethodPost, item+"/withdraw?file=diary", url.Values{"form": {"file"}}).Body.String()
+		if !strings.Contains(question, "Before you go on") {
+			t.Errorf("the page does not ask:\n%s", question)
+		}
+	})
 }

@@ -292,7 +292,7 @@ func (s *reasonScene) page(path string) string {
 // browse logs in at a peer, and sends a request to its page. In virtual time, a peer has no port for its own.
 func browse(t *testing.T, p *daemontest.Peer, method, path string, form url.Values) *httptest.ResponseRecorder {
 	server := web.New(web.Config{
-		API:      p.Client,
+		API:      p.WithDecryption(true),
 		Log:      slog.New(slog.DiscardHandler),
 		Addrs:    func() []string { return []string{"http://127.0.0.1"} },
 		AddToken: func(_ context.Context, t api.Token, _ string) (string, api.Token, error) { return "token", t, nil },
