@@ -33,6 +33,23 @@ const (
 type Key struct {
 	private crypto.PrivKey
 	id      peer.ID
+	further string
+}
+
+// furtherLine begins each line after the first one in a saved key.
+const furtherLine = "AGE-"
+
+// Further returns the keys for private items that were saved with this one, each on its own line.
+func (k Key) Further() string { return k.further }
+
+// WithFurther returns a key that is saved together with some more of these.
+func (k Key) WithFurther(lines string) Key {
+	for line := range strings.FieldsSeq(lines) {
+		if strings.HasPrefix(line, furtherLine) && !strings.Contains(k.further, line) {
+			k.further += line + "\n"
+		}
+	}
+	return k
 }
 
 // NewKey generates a random Ed25519 key.
@@ -84,7 +101,8 @@ func parseKey(path string, text []byte) (Key, error) {
 		return Key{}, fmt.Errorf("load key %s: the file does not start with %q", path, keyLine)
 	}
 
-	raw, err := base64.StdEncoding.DecodeString(body)
+	encoded, _, _ := strings.Cut(body, "\n"+furtherLine)
+	raw, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
 		return Key{}, fmt.Errorf("load key %s: the file is damaged", path)
 	}
@@ -93,7 +111,8 @@ func parseKey(path string, text []byte) (Key, error) {
 	if err != nil || !canSign(private) {
 		return Key{}, fmt.Errorf("load key %s: the file is damaged", path)
 	}
-	return KeyFrom(private)
+	key, err := KeyFrom(private)
+	return key.WithFurther(body), err
 }
 
 // canSign reports whether the private and the public half of a key fit together.
@@ -103,14 +122,19 @@ func canSign(private crypto.PrivKey) bool {
 	return valid
 }
 
+// Text returns the contents of the key's file.
+func (k Key) Text() ([]byte, error) {
+	raw, err := crypto.MarshalPrivateKey(k.private)
+	return []byte(keyLine + base64.StdEncoding.EncodeToString(raw) + "\n" + k.further), err
+}
+
 // Save writes the key to a file with mode 0600.
 func (k Key) Save(path string) error {
-	raw, err := crypto.MarshalPrivateKey(k.private)
-	if err != nil {
-		return fmt.Errorf("save key: %w", err)
+	text, err := k.Text()
+	if err == nil {
+		err = disk.WriteFile(path, text)
 	}
-	text := keyLine + base64.StdEncoding.EncodeToString(raw) + "\n"
-	if err := disk.WriteFile(path, []byte(text)); err != nil {
+	if err != nil {
 		return fmt.Errorf("save key: %w", err)
 	}
 	return nil

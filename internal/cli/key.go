@@ -69,10 +69,6 @@ func saveKey(c *cli.Context) error {
 		printProblem(c.App.ErrWriter, "warning", "this copy would be lost together with this computer's disk. Save the key on another disk, such as a USB stick")
 	}
 
-	if daemon.HasFurtherKeys(dir) {
-		printProblem(c.App.ErrWriter, "warning", advise(c, "this file lacks the keys that you have added for older private items. Keep their sheet, or print one with all: %s", pinset.DoKeyPrint))
-	}
-
 	const done = "Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s"
 	return printResult(c, map[string]peer.ID{"id": id}, fmt.Sprintf(done, pinset.DoKeyRestore.With("FILE").At(dir.Program())))
 }

@@ -182,7 +182,7 @@ func (a *adder) withoutPrivate(ctx context.Context, dir files.Directory) (files.
 }
 
 func errPrivateForLife(name string) error {
-	return pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", name).
+	return pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", name).WithCause(pinset.ErrMayBePrivate).
 		WithHint("add --private. For another, plain item, add --private=false")
 }
 

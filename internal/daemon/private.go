@@ -11,7 +11,6 @@ import (
 
 const (
 	followsDir = "follows" // in the directory of a cluster; see follow.Config
-	privateDir = "private" // in the directory of a peer; see privacy.Keys
 )
 
 // PrivatePaths returns what all clusters of a computer know of its private and its followed folders.
@@ -36,18 +35,15 @@ func ReadingKeys(dir datadir.Dir) (all []private.Key) {
 			continue
 		}
 		all = append(all, private.KeyOf(member))
-		if keys, err := privacy.OpenKeys(d.Path(privateDir), member, nil); err == nil {
+		if keys, err := privacy.OpenKeys(d.FurtherKeysFile(), member, nil); err == nil {
 			all = append(all, keys.All()[1:]...)
 		}
 	}
 	return all
 }
 
-// HasFurtherKeys reports whether a peer has keys for private items that do not follow from its own key.
-func HasFurtherKeys(dir datadir.Dir) bool { return privacy.HasFurtherKeys(dir.Path(privateDir)) }
-
 func (b *base) openReadingKeys() (*privacy.Keys, error) {
-	return privacy.OpenKeys(b.opts.Dir.Path(privateDir), b.key, func() bool {
+	return privacy.OpenKeys(b.opts.Dir.FurtherKeysFile(), b.key, func() bool {
 		seeded, _ := b.settings.config().KeyFromSeed()
 		return seeded.ID() == b.key.ID() || disk.Exists(b.opts.Dir.KeyElsewhereFile())
 	})

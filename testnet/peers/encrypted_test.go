@@ -27,6 +27,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -142,6 +143,27 @@ func TestPrivateItemStaysPrivateForLife(t *testing.T) {
 	})
 }
 
+func TestPrivateFolderIsKnownAfterAMove(t *testing.T) {
+	if disk.BirthOf(t.TempDir()) == (disk.Birth{}) {
+		t.Skip("this file system does not say when a folder was made")
+	}
+	withFriends(t, func(t *testing.T, _ *daemontest.Rig, ann, _, _ friend) {
+		ann.write("Papers/2026/will", "to Bob")
+		ann.write("attic/note", "old things")
+		ann.types("add -r --readers p2 ~/Papers")
+		daemontest.NoError(t, os.Rename(filepath.Join(ann.home, "Papers"), filepath.Join(ann.home, "attic", "box")))
+
+		for _, line := range []string{"add -r ~/attic/box", "add -r ~/attic", "add ~/attic/box/2026/will", "follow add ~/attic"} {
+			ann.types("! "+line, "when it was", "--private=false")
+		}
+		ann.types("add ~/attic/note")
+
+		daemontest.NoError(t, os.RemoveAll(filepath.Join(ann.home, "attic", "box")))
+		ann.write("attic/box/2026/list", "with the same inodes")
+		ann.types("add -r ~/attic")
+	})
+}
+
 func TestOnlyAPersonChoosesTheReaders(t *testing.T) {
 	for _, command := range []string{"add -r", "follow add"} {
 		t.Run(command, func(t *testing.T) {
@@ -240,6 +262,7 @@ func TestNewComputerNeedsTheSheet(t *testing.T) {
 		if said := strings.Join(plan.Costs, "\n"); !strings.Contains(said, "no other member can open") {
 			t.Errorf("an eviction says: %s", said)
 		}
+		ann.types("! invite --replace p2", "no other member can open")
 
 		next := sitsAt(t, r.Prepare(map[string]string{"name": "p2"}))
 		invite := daemontest.Must(restclient.Call(t.Context(), ann.Client, rights.InviteReplacement, rights.ReplacementInvite{ID: old})).Text
@@ -278,6 +301,27 @@ func TestNewComputerNeedsTheSheet(t *testing.T) {
 
 		next.printSheet()
 		oneKey.AwaitEnd(healthOf(t, ann.Client))
+
+		next.types("key save ~/Other/saved")
+		next.types("add -r ~/Other")
+		ann.types("! cat Other/saved")
+		r.End(next.Peer)
+
+		third := friend{t, r.Prepare(map[string]string{"name": "p2"}), next.home}
+		third.types("key restore ~/Other/saved")
+		daemontest.Must(daemon.Join(t.Context(), third.Options(), r.Invite()))
+		r.Run(third.Peer)
+		time.Sleep(time.Hour)
+		third.types("cat Taxes/2026 --version 1", "little")
+	})
+}
+
+func TestLeaverHearsOfTheLastKey(t *testing.T) {
+	withFriends(t, func(_ *testing.T, _ *daemontest.Rig, _, bob, _ friend) {
+		bob.write("Papers/will", "to Ann")
+		bob.printSheet()
+		bob.types("add -r --private ~/Papers")
+		bob.types("leave", "no other member can open")
 	})
 }
 

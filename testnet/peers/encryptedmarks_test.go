@@ -27,12 +27,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 var markSeeds = flag.Uint64("marks.seeds", 2, "number of seeds of TestNoMarkOfAPrivateItemLeaks")
@@ -155,6 +157,7 @@ func liveWithMarks(t *testing.T, dice *rand.Rand) {
 			ann.Node.(*ipfsclienttest.Fake).SlowImports(0)
 			r.Run(ann.Peer)
 			time.Sleep(time.Minute)
+			guessPlaceholder(t, r.Peers[2], ann, name)
 		case 4:
 			write("followed")
 			r.Net.Divide(*ann.Host)
@@ -198,6 +201,17 @@ func liveWithMarks(t *testing.T, dice *rand.Rand) {
 	}
 	r.End(r.Peers[2])
 	lookForMarkBelow(t, string(r.Peers[2].Dir))
+}
+
+// guessPlaceholder fails if a member can confirm the path of an unfinished add.
+func guessPlaceholder(t *testing.T, member *daemontest.Peer, adder friend, name string) {
+	from := cluster.NameAt(name, filepath.Join(adder.home, name)).From
+	for p, err := range member.Daemon.State().Pins(t.Context(), "") {
+		daemontest.NoError(t, err)
+		if p.CID == pinset.PlaceholderCID(fmt.Sprintf("%s %q %q %s", adder.ID(t), name, from, p.Raid)) {
+			t.Errorf("the placeholder of %s follows from its path", name)
+		}
+	}
 }
 
 // The cluster is gone. The sheet is left, and the disk of a friend who is no reader.

@@ -87,7 +87,8 @@ func CheckChangeable(p pinset.Pin, owner string) error {
 	}
 	switch source, isFollowed := pinset.PurposeSource.NameOf(p.Owner); {
 	case p.IsPrivate():
-		return refuse(pinset.Advise("change the folder on the computer that has added it, and add it again"), "this item is private, so its files cannot be changed one by one")
+		return pinset.Errorf(pinset.KindRefused, "this item is private, so its files cannot be changed one by one").WithCause(pinset.ErrPrivate).
+			WithHint("change the folder on the computer that has added it, and add it again")
 	case isFollowed:
 		return refuse(pinset.Advise("make this change at the source. If that is stopped, follow it again"), "this folder is a version of the source %q, and only the source changes it", source)
 	case p.Type().Purpose == pinset.PurposeList:

@@ -83,12 +83,13 @@ func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	return key.ID(), true, d.noteKeyElsewhere()
 }
 
-// WriteKey writes the contents of the key file to w, and then ends the reminder to save the key.
+// WriteKey writes what SaveKey saves to w, and then ends the reminder to save the key.
 func (d Dir) WriteKey(w io.Writer) error {
-	if _, err := d.existingKey(); err != nil {
+	key, err := d.existingKey()
+	if err != nil {
 		return err
 	}
-	text, err := os.ReadFile(d.KeyFile())
+	text, err := key.Text()
 	if err != nil {
 		return err
 	}
@@ -99,12 +100,20 @@ func (d Dir) WriteKey(w io.Writer) error {
 	return disk.WriteFile(d.KeySavedFile(), nil)
 }
 
-// existingKey is like LoadKey, but creates no key.
+// FurtherKeysFile returns the path of the keys for the private items of earlier computers.
+func (d Dir) FurtherKeysFile() string { return filepath.Join(d.Path("private"), "keys") }
+
+// existingKey is like LoadKey, but creates no key. The result has all that a copy needs.
 func (d Dir) existingKey() (identity.Key, error) {
 	if !disk.Exists(d.KeyFile()) {
 		return identity.Key{}, pinset.NotFound("there is no member in %s", d).WithHint("%s", d.Do(pinset.DoUp))
 	}
-	return d.LoadKey()
+	further, err := os.ReadFile(d.FurtherKeysFile())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return identity.Key{}, err
+	}
+	key, err := d.LoadKey()
+	return key.WithFurther(string(further)), err
 }
 
 // RestoreKey makes a saved key the key of a new peer, and returns the peer's ID. The error has

@@ -46,10 +46,10 @@ func (k Key) Secret() string { return k.secret.String() }
 // A key that was typed from paper can be in lower case, in groups, or on several lines.
 var typedKey = regexp.MustCompile(`AGE-SECRET-KEY-PQ-1[A-Z0-9]{0,58}`)
 
-// ParseKeys returns the keys on a sheet, or the one that follows from a saved key of a member.
+// ParseKeys returns the keys on a sheet, or those of a saved key of a member.
 func ParseKeys(text string) (keys []Key, err error) {
 	if member, err := identity.ParseKey([]byte(text)); err == nil {
-		return []Key{KeyOf(member)}, nil
+		keys, text = []Key{KeyOf(member)}, member.Further()
 	}
 
 	for _, typed := range typedKey.FindAllString(strings.ToUpper(strings.Join(strings.Fields(text), "")), -1) {

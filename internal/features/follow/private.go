@@ -117,7 +117,7 @@ func (s source) planPrivacy(ctx context.Context, r SourceRequest, isKnown bool) 
 		plan, err := s.cfg.Privacy.Plan(cluster.PrivateAdd{Name: s.itemName(item.Versions), Item: item, Readers: r.Readers})
 		return &plan, err
 	case s.isPrivate() || hasPins && s.cfg.Privacy.IsPrivate(item):
-		return nil, pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", s.name).
+		return nil, pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", s.name).WithCause(pinset.ErrMayBePrivate).
 			WithHint("add --private. For a plain item, stop following it, and choose another name with --name")
 	case isPlain || isFollowedHere:
 		return nil, nil
@@ -215,16 +215,18 @@ func (s source) withoutNames(all []folder.Omission) []folder.Omission {
 		return all
 	}
 	for i, o := range all {
-		all[i].Paths = nil
-		all[i].Text, _, _ = strings.Cut(o.Text, ": ") // the examples follow
+		all[i] = o.WithoutNames()
 	}
 	return all
 }
 
 // errorWithoutNames returns what a finding may say about a failed pass.
 func (s source) errorWithoutNames(err error) error {
-	if !s.isPrivate() || isForWantOfSpace(err) && !strings.Contains(err.Error(), `"`) {
+	if !s.isPrivate() {
 		return err
+	}
+	if isForWantOfSpace(err) {
+		return pinset.NoSpace("there is not enough disk space").WithHint("%s", pinset.TodoOf(err))
 	}
 	return pinset.Errorf(pinset.KindOf(err), "the reason can name a private file").WithHint("to see it, and to try again: %s", pinset.DoFollowSync.With(pinset.Name(s.name)))
 }

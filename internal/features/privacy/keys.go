@@ -17,11 +17,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The files in the directory of Keys, besides those of store.
+// The files in the directory of Keys, besides the further keys and those of store.
 const (
-	moreKeysFile = "keys"      // the further keys, as age reads them
-	confirmFile  = "confirmed" // exists once a person has typed the end of the sheet; it has the ID of that key
-	addedFile    = "added"     // exists from the first private item of this directory on
+	confirmFile = "confirmed" // exists once a person has typed the end of the sheet; it has the ID of that key
+	addedFile   = "added"     // exists from the first private item of this directory on
 )
 
 // wasRestored is in addedFile if the member had private items before, whose paths this directory does not know.
@@ -29,6 +28,7 @@ const wasRestored = "restored"
 
 // Keys has a member's reading key, and the further keys from its earlier computers. It is safe for concurrent use.
 type Keys struct {
+	file    string // the further keys, as age reads them
 	dir     string
 	member  identity.Key
 	own     private.Key
@@ -39,23 +39,27 @@ type Keys struct {
 	keyring *private.Keyring
 }
 
-// OpenKeys reads the keys in a directory, which need not exist. isSaved reports whether the member's key is also on another disk.
-func OpenKeys(dir string, member identity.Key, isSaved func() bool) (*Keys, error) {
-	k := &Keys{dir: dir, member: member, own: private.KeyOf(member), isSaved: isSaved}
-	text, err := os.ReadFile(k.path(moreKeysFile))
+// OpenKeys reads the further keys in a file, which need not exist. The package keeps its other files beside that.
+// isSaved reports whether the member's key is also on another disk.
+func OpenKeys(file string, member identity.Key, isSaved func() bool) (*Keys, error) {
+	k := &Keys{file: file, dir: filepath.Dir(file), member: member, own: private.KeyOf(member), isSaved: isSaved}
+	if member.Further() != "" {
+		k.more, _ = private.ParseKeys(member.Further()) // a damaged line must not stop the peer; no-key then asks for the sheet
+	}
+
+	text, err := os.ReadFile(file)
 	if err == nil {
-		k.more, err = private.ParseKeys(string(text))
+		var added []private.Key
+		added, err = private.ParseKeys(string(text))
+		k.more = union(k.more, added)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, pinset.Invalid("read %s: %v", k.path(moreKeysFile), pinset.Message(err)).
+		return nil, pinset.Invalid("read %s: %v", file, pinset.Message(err)).
 			WithOpenHint("move the file away. Then give your sheets again: %s", pinset.DoKeyAdd.With("FILE"))
 	}
 	k.keyring = private.NewKeyring(k.All()...)
 	return k, nil
 }
-
-// HasFurtherKeys reports whether a directory of OpenKeys has keys from sheets.
-func HasFurtherKeys(dir string) bool { return disk.Exists(filepath.Join(dir, moreKeysFile)) }
 
 func (k *Keys) path(name string) string { return filepath.Join(k.dir, name) }
 
@@ -76,13 +80,8 @@ func (k *Keys) ring() *private.Keyring {
 func (k *Keys) add(keys []private.Key) (int, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	all := append([]private.Key{k.own}, k.more...)
+	all := union(append([]private.Key{k.own}, k.more...), keys)
 	var text []byte
-	for _, key := range keys {
-		if !slices.ContainsFunc(all, func(known private.Key) bool { return known.ID == key.ID }) {
-			all = append(all, key)
-		}
-	}
 	for _, key := range all[1:] {
 		text = fmt.Appendln(text, key.Secret())
 	}
@@ -91,11 +90,20 @@ func (k *Keys) add(keys []private.Key) (int, error) {
 	if added == 0 {
 		return 0, nil
 	}
-	if err := writeFile(k.path(moreKeysFile), text); err != nil {
+	if err := writeFile(k.file, text); err != nil {
 		return 0, err
 	}
 	k.more, k.keyring = all[1:], private.NewKeyring(all...)
 	return added, nil
+}
+
+func union(all, more []private.Key) []private.Key {
+	for _, key := range more {
+		if !slices.ContainsFunc(all, func(known private.Key) bool { return known.ID == key.ID }) {
+			all = append(all, key)
+		}
+	}
+	return all
 }
 
 func writeFile(path string, content []byte) error {

@@ -1,6 +1,7 @@
 package privacy
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,7 +24,13 @@ type Paths struct {
 // changingPaths is shared by the peers of a program, as their file is.
 var changingPaths sync.Mutex
 
-func (p Paths) load() (all [][]byte, err error) {
+// place is a private file or folder. Its birth finds it again after it has moved on its disk.
+type place struct {
+	Path  []byte     `json:"path"` // need not be UTF-8
+	Birth disk.Birth `json:"birth,omitzero"`
+}
+
+func (p Paths) load() (all []place, err error) {
 	raw, err := os.ReadFile(p.File)
 	if err == nil {
 		err = json.Unmarshal(raw, &all)
@@ -61,24 +69,63 @@ func (p Paths) Remember(path string) error {
 	changingPaths.Lock()
 	defer changingPaths.Unlock()
 	all, err := p.load()
-	if err != nil || slices.ContainsFunc(all, func(known []byte) bool { return string(known) == resolved(path) }) {
+	now := place{[]byte(resolved(path)), disk.BirthOf(resolved(path))}
+	if err != nil || slices.ContainsFunc(all, func(known place) bool { return bytes.Equal(known.Path, now.Path) && known.Birth == now.Birth }) {
 		return err
 	}
-	raw, _ := json.Marshal(append(all, []byte(resolved(path)))) // cannot fail; a path need not be UTF-8
+
+	// An editor makes a new file each time that it saves, and a folder that has moved is found now.
+	all = slices.DeleteFunc(all, func(known place) bool { return bytes.Equal(known.Path, now.Path) && !isFolder(path) })
+	for i, known := range all {
+		if known.Birth == now.Birth {
+			all[i].Birth = disk.Birth{}
+		}
+	}
+	raw, _ := json.Marshal(append(all, now)) // cannot fail
 	return writeFile(p.File, raw)
 }
 
-// CheckPlain returns an error if a path is at, inside or above a private one.
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// CheckPlain returns an error if a path is at, inside or above a private one, wherever that is now.
 func (p Paths) CheckPlain(paths ...string) error {
 	all, err := p.load()
+	moved := map[disk.Birth][]byte{}
 	for _, known := range all {
 		for _, path := range paths {
-			if isWithin(path, string(known)) || isWithin(string(known), path) {
-				return pinset.Errorf(pinset.KindConflict, "you have added %s as private, and all members could read it now", known).WithHint(chooseHint)
+			if isWithin(path, string(known.Path)) || isWithin(string(known.Path), path) {
+				return errMayBePrivate("you have added %s as private, and all members could read it now", known.Path)
 			}
 		}
+		if known.Birth != (disk.Birth{}) && known.Birth != disk.BirthOf(string(known.Path)) {
+			moved[known.Birth] = known.Path
+		}
 	}
-	return err
+	if len(moved) == 0 {
+		return err
+	}
+
+	return eachPath(paths, func(path string) error {
+		return visitAround(resolved(path), func(at string) error {
+			if was, isPrivate := moved[disk.BirthOf(at)]; isPrivate {
+				return errMayBePrivate("you have added %s as private when it was %s, and all members could read it now", at, was)
+			}
+			return nil
+		})
+	})
+}
+
+// visitAround visits the folders above a path, and all that is at or below it.
+func visitAround(path string, visit func(string) error) error {
+	for above := filepath.Dir(path); above != filepath.Dir(above); above = filepath.Dir(above) {
+		if err := visit(above); err != nil {
+			return err
+		}
+	}
+	return filepath.WalkDir(path, func(at string, _ fs.DirEntry, _ error) error { return visit(at) }) // the add reports what cannot be read
 }
 
 // CheckPrivate returns an error if a path is inside a folder that is followed in plain.

@@ -143,6 +143,7 @@ func (s *Service) Commit(ctx context.Context, p Plan) error {
 
 // NoteImport implements cluster.Privacy. The importer can be the owner, whose folders this computer does not know.
 func (s *Service) NoteImport(ctx context.Context) error {
+	s.earlier.Store(nil)
 	if disk.Exists(s.keys.path(addedFile)) {
 		return nil
 	}
@@ -157,15 +158,46 @@ func (s *Service) checkUnplaced(ctx context.Context) error {
 	if !s.mayLackPaths() {
 		return nil
 	}
-	for item, err := range pinset.Items(s.cfg.State.QueryPins(ctx, pinset.PinQuery{})) {
+	keys, err := s.earlierItems(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, key := range keys {
+		if s.store.has(key.ID) {
+			continue
+		}
+		item, err := pinset.FindItem(ctx, s.cfg.State, key)
 		if err != nil {
 			return err
 		}
-		if s.isOwnPrivate(item) && !s.store.has(item.Key.ID) {
-			return pinset.Errorf(pinset.KindConflict, "this computer does not know where the files of your private item %q are, so these can be some", item.Name).WithHint(chooseHint)
+		if s.isOwnPrivate(item) {
+			return errMayBePrivate("this computer does not know where the files of your private item %q are, so these can be some", item.Name)
 		}
 	}
 	return nil
+}
+
+// earlierItems returns this user's private items. Those that this computer has not added come only with the pinset
+// or with an import, so it reads all pins once after each of these.
+func (s *Service) earlierItems(ctx context.Context) (keys []pinset.ItemKey, _ error) {
+	if known := s.earlier.Load(); known != nil {
+		return *known, nil
+	}
+
+	isWhole := s.cfg.State.CheckPinset() == nil
+	for item, err := range pinset.Items(s.cfg.State.QueryPins(ctx, pinset.PinQuery{})) {
+		if err != nil {
+			return nil, err
+		}
+		if s.isOwnPrivate(item) {
+			keys = append(keys, item.Key)
+		}
+	}
+	if isWhole {
+		s.earlier.Store(&keys)
+	}
+	return keys, nil
 }
 
 // mayLackPaths reports whether this user has had private folders that this computer does not know.
@@ -187,12 +219,15 @@ func (s *Service) mayLackPaths() bool {
 // the user's own record of an earlier source has it as plain.
 func (s *Service) CheckFollow(path string, isKnown bool) error {
 	if !isKnown && s.mayLackPaths() {
-		return pinset.Errorf(pinset.KindConflict, "your earlier computer had private items, and this one cannot tell whether %s is one of them", path).WithHint(chooseHint)
+		return errMayBePrivate("your earlier computer had private items, and this one cannot tell whether %s is one of them", path)
 	}
 	return s.cfg.Paths.CheckPlain(path)
 }
 
-const chooseHint = "add --private. If all members may read these files, add --private=false"
+func errMayBePrivate(format string, args ...any) error {
+	return pinset.Errorf(pinset.KindConflict, format, args...).WithCause(pinset.ErrMayBePrivate).
+		WithHint("add --private. For another item, which all members may read, add --private=false")
+}
 
 // CheckPlain implements cluster.Privacy.
 func (s *Service) CheckPlain(ctx context.Context, name string) error {
@@ -201,7 +236,7 @@ func (s *Service) CheckPlain(ctx context.Context, name string) error {
 	}
 	items, err := s.itemsNamed(ctx, name)
 	if slices.ContainsFunc(items, s.isOwnPrivate) {
-		return pinset.Errorf(pinset.KindConflict, "you have a private item with the name %q", name).WithHint(chooseHint + ", which makes another item")
+		return errMayBePrivate("you have a private item with the name %q", name)
 	}
 	return err
 }

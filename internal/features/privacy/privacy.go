@@ -12,6 +12,7 @@ package privacy
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
@@ -49,6 +50,7 @@ type Service struct {
 	members *members.Members
 	keys    *Keys
 	store   *store
+	earlier atomic.Pointer[[]pinset.ItemKey] // see earlierItems
 }
 
 // New returns a Service.

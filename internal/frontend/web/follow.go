@@ -193,7 +193,7 @@ func (s *Server) startFollowing(request follow.SourceRequest, earlier, done stri
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("under “Hidden files”, choose whether to keep them")
 		case errors.Is(err, pinset.ErrOneKey):
 			return pinset.Errorf(pinset.KindRefused, "%s", pinset.Message(err)).WithHint("%s", pinset.DoKeyPrint)
-		case asksForPrivacy(err):
+		case errors.Is(err, pinset.ErrMayBePrivate):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose who can read it")
 		case errors.Is(err, pinset.ErrOtherFolder):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose another name, or tick “Continue the item of this name”")

@@ -2,7 +2,6 @@ package web
 
 import (
 	"net/http"
-	"strings"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/privacy"
@@ -44,9 +43,4 @@ func chosenPrivacy(r *http.Request) *bool {
 		return new(choice == "private")
 	}
 	return nil
-}
-
-// asksForPrivacy reports whether the hint of an error is about the flag that the field "readers" stands for.
-func asksForPrivacy(err error) bool {
-	return err != nil && strings.HasPrefix(pinset.TodoOf(err).Advice, "add --private")
 }

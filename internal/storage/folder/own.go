@@ -59,11 +59,12 @@ func (own ownData) is(path string, info fs.FileInfo) bool {
 	return info.Name() == blocksDir || slices.ContainsFunc(marks, func(m [2]string) bool { return has(m[0]) && has(m[1]) })
 }
 
-// A saved key is one line; see identity.Key.Save. An editor can change its end.
+// A saved key is one line, and one for each further key; see identity.Key.Text. An editor can change its end.
 const (
 	keyBeginning = "pinfold-key-1 "
 	minKeySize   = 106 // in bytes
 	maxKeySize   = 110
+	furtherSize  = 78
 )
 
 // A sheet has the keys for private items; see package privacy. Only files of about its size are read.
@@ -77,7 +78,7 @@ const (
 // among the downloads, which people follow, and every member could then act as that peer.
 func isSavedKey(path string, info fs.FileInfo) bool {
 	size := info.Size()
-	fits := size >= minKeySize && size <= maxKeySize || size >= minSheetSize && size <= maxSheetSize
+	fits := size >= minKeySize && size <= maxSheetSize && (size >= minSheetSize || (size-minKeySize)%furtherSize <= maxKeySize-minKeySize)
 	if !ModeOf(info).IsRegular() || !fits {
 		return false
 	}

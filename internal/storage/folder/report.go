@@ -48,6 +48,14 @@ type Omission struct {
 	Paths  []string `json:"paths"` // the first 1000, each beginning with the name of the folder
 	Text   string   `json:"text"`  // all of this, for people
 	pinset.Todo
+
+	summary string // Text without its examples
+}
+
+// WithoutNames returns an omission that names no entry.
+func (o Omission) WithoutNames() Omission {
+	o.Paths, o.Text = nil, o.summary
+	return o
 }
 
 // IsFault reports whether the user has to expect that the entries were stored.
@@ -91,7 +99,8 @@ func Report(name func(*Tree) string, trees ...*Tree) (out []Omission) {
 			noun = r.many
 		}
 
-		o.Text = fmt.Sprintf(r.format, fmt.Sprint(o.Count, " ", noun)) + ": " + strings.Join(examples, ", ")
+		o.summary = fmt.Sprintf(r.format, fmt.Sprint(o.Count, " ", noun))
+		o.Text = o.summary + ": " + strings.Join(examples, ", ")
 		if more := o.Count - len(examples); more > 0 {
 			o.Text += fmt.Sprintf(" and %d more", more)
 		}

@@ -195,10 +195,10 @@ function explain(upload, response) {
 	let problem = {}
 	try { problem = JSON.parse(response) } catch {}
 	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First choose “Print your key first” on the page Add.')
-	if (/^add --private/.test(problem.hint)) return fail(upload, 'You have a private item with this name. Tick “Private” on the page Add, or use another name.')
+	if (problem.cause === 'may-be-private') return fail(upload, 'You have a private item with this name. Tick “Private” on the page Add, or use another name.')
 	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
 	const why = [problem.message, !isForTerminal && problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
-	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused' && !/ is private/.test(problem.message))
+	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused' && problem.cause !== 'private')
 }
 
 function fail(upload, why, isFull = false) {
