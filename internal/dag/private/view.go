@@ -79,7 +79,7 @@ type slice struct {
 }
 
 // leafSize is the most that one block of a view has. Each one also decrypts the end of its object.
-const leafSize = 512 << 10
+const leafSize = 2 << 20
 
 const parallelReads = 16
 
