@@ -436,7 +436,7 @@ func TestExtremeRecordsAreSurvived(t *testing.T) {
 func TestPackageImportsNoClockOrNetwork(t *testing.T) {
 	allowed := []string{
 		"bytes", "cmp", "crypto/sha256", "encoding/binary", "fmt", "math", "math/bits", "slices", "strconv", "strings", "sync",
-		"github.com/hashicorp/golang-lru/v2", "github.com/pinfold/pinfold/internal/cache", "github.com/libp2p/go-libp2p/core/peer", "github.com/multiformats/go-multihash", "github.com/pinfold/pinfold/pinset",
+		"github.com/hashicorp/golang-lru/v2", "github.com/pinfold/pinfold/internal/work/cache", "github.com/libp2p/go-libp2p/core/peer", "github.com/multiformats/go-multihash", "github.com/pinfold/pinfold/pinset",
 	}
 	files, err := os.ReadDir(".")
 	if err != nil {

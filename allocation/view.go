@@ -9,7 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multihash"
 
-	"github.com/pinfold/pinfold/internal/cache"
+	"github.com/pinfold/pinfold/internal/work/cache"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/epoch"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 const (

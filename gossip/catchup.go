@@ -9,7 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/catchup"
+	"github.com/pinfold/pinfold/internal/work/catchup"
 )
 
 // settleTime is how long after a change of connections the topic is not expected to bring everything. It

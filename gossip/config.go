@@ -12,8 +12,8 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
+	"github.com/pinfold/pinfold/internal/work/catchup"
 	"github.com/pinfold/pinfold/pinset"
 )
 

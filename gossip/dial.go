@@ -292,8 +292,8 @@ func (n *Network) disconnectStrangers(now time.Time) {
 // describeDialError returns the reason for a failed dial in one line.
 func describeDialError(err error) string {
 	const maxListed = 3 // addresses in the result
-	var d *swarm.DialError
-	if !errors.As(err, &d) || len(d.DialErrors) == 0 {
+	d, isDial := errors.AsType[*swarm.DialError](err)
+	if !isDial || len(d.DialErrors) == 0 {
 		return strings.Join(strings.Fields(pinset.Message(err)), " ")
 	}
 
@@ -328,10 +328,11 @@ func plainAddress(a ma.Multiaddr) string {
 // plainDialCause says why the dial of one address has failed. It looks at the text, because each
 // transport and each operating system has its own types of errors.
 func plainDialCause(err error) string {
+	_, isDNS := errors.AsType[*net.DNSError](err)
 	switch text := err.Error(); {
 	case errors.Is(err, swarm.ErrGaterDisallowedConnection):
 		return "not dialed, because network.bootstrap is empty and network.relays does not name it"
-	case errors.As(err, new(*net.DNSError)):
+	case isDNS:
 		return "its name is not known"
 	case strings.Contains(text, "refused"):
 		return "nothing listens there"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // In a cluster of up to fullMeshMembers members, every member connects to all others, so

@@ -18,7 +18,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // Link connects to the members of another cluster, which this peer uses as its IPFS node.

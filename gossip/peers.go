@@ -17,7 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

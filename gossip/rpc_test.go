@@ -49,8 +49,8 @@ func TestProxyConnection(t *testing.T) {
 		}
 
 		_ = c.SetReadDeadline(time.Now().Add(-time.Second))
-		var late net.Error
-		if _, err := c.Read(make([]byte, 1)); !errors.As(err, &late) || !late.Timeout() {
+		_, err = c.Read(make([]byte, 1))
+		if late, ok := errors.AsType[net.Error](err); !ok || !late.Timeout() {
 			t.Errorf("read past its deadline: %v", err)
 		}
 		if err := c.Close(); err != nil {

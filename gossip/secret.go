@@ -16,7 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // A peer that has only a shared secret asks hosts for the invite; see AwaitInvite. This file has the

@@ -14,7 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/pinfold/pinfold/gossip/internal/wire"
-	"github.com/pinfold/pinfold/internal/catchup"
+	"github.com/pinfold/pinfold/internal/work/catchup"
 )
 
 const syncProtocol protocol.ID = "/pinfold/sync/1"

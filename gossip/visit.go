@@ -17,7 +17,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // A visit is one request of a stranger, and its answer. Each side ends its message by closing its

@@ -19,7 +19,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -124,7 +124,7 @@ func (c *call) swarmConnect() error {
 	for _, a := range c.args {
 		_, id, _ := strings.Cut(a, "/p2p/")
 		err := c.s.deps.Node.Connect(context.WithoutCancel(c.ctx), a)
-		if e := new(pinset.Error); errors.As(err, &e) && e.Kind == pinset.KindUnavailable && e.Err != nil {
+		if e, ok := errors.AsType[*pinset.Error](err); ok && e.Kind == pinset.KindUnavailable && e.Err != nil {
 			return errorf("connect %s failure: %v", id, e.Err)
 		}
 		if err != nil {

@@ -385,7 +385,7 @@ func (im *carImport) pinAll(file string, roots []cid.Cid) (lines []byte, err err
 // pinRoot pins one root, and says what its DAG lacks. As on Kubo, a root gets no pin if its own block is missing.
 func (im *carImport) pinRoot(k cid.Cid) (missing string, err error) {
 	_, err = im.s.deps.Node.DAGSize(im.ctx, k, pinset.Direct)
-	if notFound := (ipld.ErrNotFound{}); errors.As(err, &notFound) {
+	if notFound, ok := errors.AsType[ipld.ErrNotFound](err); ok {
 		return notFound.Error(), nil
 	}
 	if err != nil {

@@ -49,8 +49,8 @@ func FuzzRequest(f *testing.F) {
 		}
 
 		err = c.parse(tail)
-		var plain *textError
-		isBadRequest := errors.As(err, &plain) && plain.status == http.StatusBadRequest
+		plain, isText := errors.AsType[*textError](err)
+		isBadRequest := isText && plain.status == http.StatusBadRequest
 		if err != nil && !isBadRequest && pinset.KindOf(err) != pinset.KindInvalid {
 			t.Fatalf("parse %q?%q: %v, want status 400, KindInvalid or no error", at, query, err)
 		}

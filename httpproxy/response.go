@@ -240,31 +240,33 @@ func errorText(err error) string {
 // plain returns an error of the IPFS node as Kubo would report it, without the prefixes
 // that pinfold has added. Errors of pinfold itself, such as a full disk, stay as they are.
 func plain(err error) error {
-	var fromKubo *ipfsclient.RPCError
-	var missing ipld.ErrNotFound
-	var e *pinset.Error
+	fromKubo, isFromKubo := errors.AsType[*ipfsclient.RPCError](err)
+	missing, isMissing := errors.AsType[ipld.ErrNotFound](err)
 	kind := pinset.KindOf(err)
 	switch {
 	case err == nil, pinset.HintOf(err) != "", statusOf(err) != http.StatusInternalServerError:
 		return err
-	case errors.As(err, &fromKubo):
+	case isFromKubo:
 		if fromKubo.Command == "" { // the error comes from another cluster, and the prefix says from which one
 			return err
 		}
 		return errors.New(fromKubo.Message)
 	case errors.Is(err, context.DeadlineExceeded):
 		return context.DeadlineExceeded
-	case errors.As(err, &missing): // only a request with --offline does not wait for a missing block
+	case isMissing: // only a request with --offline does not wait for a missing block
 		return fmt.Errorf("block was not found locally (offline): %w", missing)
 	case kind != pinset.KindNotFound && kind != pinset.KindInvalid:
 		return err
 	}
 
-	for errors.As(err, &e) {
-		if e.Err == nil {
+	for {
+		e, ok := errors.AsType[*pinset.Error](err)
+		switch {
+		case !ok:
+			return err
+		case e.Err == nil:
 			return e
 		}
 		err = e.Err
 	}
-	return err
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // A member creates an invite by writing its terms under InvitePrefix. The newcomer signs a

@@ -20,8 +20,8 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // Members whose limits differ by one accept different blocks, and never agree again. So these tests

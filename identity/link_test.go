@@ -9,7 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/identity/identitytest"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // link returns the change that creates a link for peer 5, also with an invalid scope.

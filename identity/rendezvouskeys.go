@@ -12,8 +12,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // RendezvousHashKey is the key under which admins store the hash of the current rendezvous key. The

@@ -19,7 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/program"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -240,12 +240,12 @@ func TestClientOutlivesRestarts(t *testing.T) {
 		})
 	}
 
-	changed, err := restclient.Call(t.Context(), c, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: map[string]string{"tracker.concurrency": "3"}}))
+	changed, err := c.Call(t.Context(), api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: map[string]string{"tracker.concurrency": "3"}}))
 	if err != nil || !changed.Restarts {
 		t.Fatalf("change = %+v, %v; want a restart", changed, err)
 	}
 	awaitRestart(func() (bool, error) {
-		last, err := restclient.Get(t.Context(), c, api.LastChange)
+		last, err := c.Get(t.Context(), api.LastChange)
 		return err == nil && !last.Restarts, err
 	})
 	if got := settingsOf(t, bob); got["tracker.concurrency"] != "3" || got["api.listen"] != "" {
@@ -282,7 +282,7 @@ func TestPeerInUseJoinsNoOtherCluster(t *testing.T) {
 
 	_, err := whole(bob).Join(t.Context(), other, nil)
 	wantError(t, restclient.Public(err), client.ErrConflict, "runs only that peer")
-	_, err = restclient.Call(t.Context(), whole(bob), api.CreateCluster, api.BodyOf(api.NewCluster{Name: "second"}))
+	_, err = whole(bob).Call(t.Context(), api.CreateCluster, api.BodyOf(api.NewCluster{Name: "second"}))
 	wantError(t, restclient.Public(err), client.ErrConflict, "runs only that peer")
 
 	// The command line creates further peers in its own process.
@@ -290,7 +290,7 @@ func TestPeerInUseJoinsNoOtherCluster(t *testing.T) {
 	wantError(t, restclient.Public(err), client.ErrConflict, "runs only that peer")
 
 	// This is what `pinfold down` does.
-	noError(t, restclient.Do(t.Context(), whole(bob), api.StopProgram, api.None{}))
+	noError(t, whole(bob).Do(t.Context(), api.StopProgram, api.None{}))
 	<-bob.Done()
 
 	cfg.Invite = other

@@ -61,8 +61,8 @@ func IsLost(err error) bool {
 }
 
 func isKuboError(err error) bool {
-	var rpc *RPCError
-	return errors.As(err, &rpc)
+	_, ok := errors.AsType[*RPCError](err)
+	return ok
 }
 
 func isNotFound(err error) bool {
@@ -115,18 +115,18 @@ func (c *Client) unusable(reason error, detail string) *pinset.Error {
 
 func (c *Client) transportError(ctx context.Context, command string, err error) error {
 	cause := context.Cause(ctx)
-	var op *net.OpError
-	var cert *tls.CertificateVerificationError
+	op, isOp := errors.AsType[*net.OpError](err)
+	cert, isCert := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case errors.Is(cause, ErrTimeout):
 		return c.unusable(ErrTimeout, command)
 	case cause != nil:
 		return fmt.Errorf("ipfs %s: %w", command, cause)
-	case errors.As(err, &op) && op.Op == "dial" && errors.Is(err, fs.ErrPermission):
+	case isOp && op.Op == "dial" && errors.Is(err, fs.ErrPermission):
 		return c.unusable(ErrUnauthorized, op.Err.Error()).WithHint("give the user who runs pinfold write access to the socket and access to its directory")
-	case errors.As(err, &op) && op.Op == "dial":
+	case isOp && op.Op == "dial":
 		return c.unusable(ErrNotRunning, op.Err.Error())
-	case errors.As(err, &cert):
+	case isCert:
 		return c.unusable(ErrCertificate, cert.Err.Error())
 	case containsAny(err.Error(), "malformed HTTP", "first record does not look like a TLS handshake", "readLoopPeekFailLocked"):
 		return c.unusable(ErrNotIPFS, strings.ReplaceAll(err.Error(), "\n", " "))

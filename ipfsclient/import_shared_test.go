@@ -15,7 +15,7 @@ import (
 
 	blocks "github.com/ipfs/go-block-format"
 
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 const attributesField = "attrs" // newer than version 1 of the format, like omittedField

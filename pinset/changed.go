@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 )
 
 // Kind classifies an error. Info returns the exit code and the HTTP status for it.
@@ -204,8 +204,8 @@ func HintOf(err error) string { return TodoOf(err).Advice }
 // TodoOf returns the hint of the outermost error in err's chain that has one, with its actions.
 func TodoOf(err error) Todo {
 	for err != nil {
-		var e *Error
-		if !errors.As(err, &e) {
+		e, ok := errors.AsType[*Error](err)
+		if !ok {
 			return Todo{}
 		}
 		if e.Hint != "" {

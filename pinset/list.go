@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // Order is the sort order of a list of pins. Pins that compare equal are sorted by key.

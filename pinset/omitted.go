@@ -5,7 +5,7 @@ import (
 	"maps"
 	"math"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // omittedField is newer than version 1 of the format, which accepts any value in it. So it stays among

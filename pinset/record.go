@@ -3,7 +3,7 @@ package pinset
 import (
 	"strings"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // RecordPrefix is the beginning of every record's key. A key has the form /r/KIND/ID, where KIND

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // These fields say what a version is for. They are newer than version 1 of the format, and name their CID, like omittedField.

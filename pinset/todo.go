@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 )
 
 // Action is something that a user can do about a problem. The terminal prints a command for it, and

@@ -3,7 +3,7 @@ package pinset
 import (
 	"testing"
 
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 )
 
 func TestNameNeverBecomesAFlag(t *testing.T) {

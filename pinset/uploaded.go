@@ -3,7 +3,7 @@ package pinset
 import (
 	"context"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // uploadRecord returns the value of the field "upload". It names its CID, because members of version 1

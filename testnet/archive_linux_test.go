@@ -17,7 +17,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
@@ -155,7 +154,7 @@ func (a *archive) run(p *testnet.Peer, args ...string) {
 
 // scan makes a pass, and waits until the member has the version.
 func (a *archive) scan() {
-	source, err := restclient.Call(a.tb.Context(), a.importer.Client, follow.Sync, follow.SyncQuery{Name: "archive"})
+	source, err := a.importer.Client.Call(a.tb.Context(), follow.Sync, follow.SyncQuery{Name: "archive"})
 	must(a.tb, err)
 	a.newest = source.Versions[0].CID
 	a.awaitCopy()

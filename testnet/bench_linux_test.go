@@ -305,7 +305,7 @@ func (c *benchCluster) addPinfold(b *testing.B) {
 	c.pids = append(c.pids, up.Process.Pid)
 
 	kubotest.Eventually(b, testnettest.Timeout, "the peer knows all members", func() error {
-		a, err := restclient.Get(b.Context(), peer, members.GetAgreement)
+		a, err := peer.Get(b.Context(), members.GetAgreement)
 		if err == nil && a.Members <= c.peers {
 			err = fmt.Errorf("it knows %d", a.Members)
 		}

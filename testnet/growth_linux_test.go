@@ -18,7 +18,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
@@ -61,11 +60,11 @@ func TestOneChangeReadsLittle(t *testing.T) {
 
 	request := follow.SourceRequest{Source: folder, Name: "archive", Keep: uint32(*growthVersions), Options: map[string]string{"replication": "2", "split": fmt.Sprint(*growthSplit)}}
 	measure(fmt.Sprintf("first copy of %d MB", size/1e6), 1, func() (follow.Source, error) {
-		return restclient.Call(t.Context(), p.Client, follow.Add, api.BodyOf(request))
+		return p.Client.Call(t.Context(), follow.Add, api.BodyOf(request))
 	})
 	read := measure("one change", *growthVersions-1, func() (follow.Source, error) {
 		changeFolder(t, folder)
-		return restclient.Call(t.Context(), p.Client, follow.Sync, follow.SyncQuery{Name: "archive"})
+		return p.Client.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: "archive"})
 	})
 	if read > uint64(size)/2 {
 		t.Errorf("a change of 100 bytes has read %d bytes, in a folder of %d", read, size)

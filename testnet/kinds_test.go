@@ -35,7 +35,7 @@ func TestEveryKindSurvivesGCAndKill9(t *testing.T) {
 	n := testnettest.Start(t, testnet.Options{Peers: 4, Give: "9MB"})
 	ctx := t.Context()
 	steward := n.Peers[0].Client
-	_, err := restclient.Call(ctx, steward, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
+	_, err := steward.Call(ctx, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "2"}))
 	must(t, err)
 	connect(t, source, n)
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -92,20 +91,20 @@ func (p *Peer) look(ctx context.Context) (View, error) {
 		}
 	}
 
-	all, err := restclient.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames})
+	all, err := p.Client.Call(ctx, overview.ListItems, overview.ItemQuery{Limit: maxNames})
 	if err != nil {
 		return v, err
 	}
 	v.Items = namesOf(all)
 	v.unsafe = all.Total - all.Counts[pinset.StateSafe]
 
-	here, err := restclient.Call(ctx, p.Client, overview.ListItems, overview.ItemQuery{Limit: maxNames, Here: true})
+	here, err := p.Client.Call(ctx, overview.ListItems, overview.ItemQuery{Limit: maxNames, Here: true})
 	if err != nil {
 		return v, err
 	}
 	v.Copies = namesOf(here)
 
-	agreement, err := restclient.Get(ctx, p.Client, members.GetAgreement)
+	agreement, err := p.Client.Get(ctx, members.GetAgreement)
 	v.Digest = agreement.Digest
 	return v, err
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -165,7 +164,7 @@ func BenchmarkRescue(b *testing.B) {
 		o.step("`list add`, until all that exists is safe", func() {
 			o.run(0, "list", "add", "--origins", stranger.Addresses()[0], "art", file)
 			o.await("the live addresses are safe", func() error {
-				all, err := restclient.Get(b.Context(), o.members[0].Client, lists.All)
+				all, err := o.members[0].Client.Get(b.Context(), lists.All)
 				if err == nil && all[0].Counts[pinset.StateSafe] < len(live) {
 					err = fmt.Errorf("counts = %v", all[0].Counts)
 				}
@@ -233,14 +232,14 @@ func (o *operator) await(what string, check func() error) {
 func (o *operator) awaitSafe(items int) {
 	o.await("all is safe", func() error {
 		for _, p := range o.members {
-			q, err := restclient.Call(o.b.Context(), p.Client, api.GetQueue, api.QueueQuery{Limit: 1})
+			q, err := p.Client.Call(o.b.Context(), api.GetQueue, api.QueueQuery{Limit: 1})
 			if err != nil || len(q.Running)+q.Waiting > 0 {
 				return fmt.Errorf("%s has %d jobs: %v", p.Name, q.Waiting, err)
 			}
 		}
 
 		for _, p := range o.members {
-			for view, err := range restclient.Stream(o.b.Context(), p.Client, overview.Follow, overview.Query{}) {
+			for view, err := range p.Client.Stream(o.b.Context(), overview.Follow, overview.Query{}) {
 				if err != nil || view.Counting || view.Coming > 0 || view.Items != items || view.Counts[pinset.StateSafe] != items {
 					return fmt.Errorf("%s says %q: %v", p.Name, view.Title, err)
 				}

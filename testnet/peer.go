@@ -137,7 +137,7 @@ func (p *Peer) Start(ctx context.Context) error {
 // change pins.
 func (p *Peer) awaitMembers(ctx context.Context, count int) error {
 	return p.await(ctx, func(ctx context.Context) error {
-		a, err := restclient.Get(ctx, p.Client, members.GetAgreement)
+		a, err := p.Client.Get(ctx, members.GetAgreement)
 		if err == nil && a.Members < count {
 			err = fmt.Errorf("the member knows %d of %d members", a.Members, count)
 		}

@@ -20,7 +20,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
@@ -88,7 +87,7 @@ func TestPowerCutDuringAScanLeavesNoMissingBlock(t *testing.T) {
 		restart()
 	}
 
-	_, err := restclient.Call(t.Context(), p.Client, follow.Add, api.BodyOf(source))
+	_, err := p.Client.Call(t.Context(), follow.Add, api.BodyOf(source))
 	must(t, errors.Join(err, cutPower(p.Dir), p.Kill()))
 	restart()
 	expectFolder(t, p, folder)

@@ -19,7 +19,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -65,7 +64,7 @@ func backUp(t *testing.T, folder string, kubo ...string) {
 		}
 	}
 
-	saved, err := restclient.Call(t.Context(), p.Client, follow.Add, api.BodyOf(source))
+	saved, err := p.Client.Call(t.Context(), follow.Add, api.BodyOf(source))
 	must(t, err)
 	note("saved")
 	kubotest.Eventually(t, time.Hour, "the friend has a copy", func() error {
@@ -125,12 +124,12 @@ func scanUntil(t *testing.T, p *testnet.Peer, source follow.SourceRequest, perce
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := restclient.Call(ctx, p.Client, follow.Add, api.BodyOf(source))
+		_, err := p.Client.Call(ctx, follow.Add, api.BodyOf(source))
 		ended <- err
 	}()
 
 	for {
-		all, _ := restclient.Get(ctx, p.Client, api.GetWork) // the other request fails, too
+		all, _ := p.Client.Get(ctx, api.GetWork) // the other request fails, too
 		if len(all) > 0 && all[0].TotalBytes > 0 && all[0].Bytes*100 >= all[0].TotalBytes*percent {
 			return all[0]
 		}

@@ -45,7 +45,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 	self, err := p3.Client.Self(t.Context())
 	if err == nil {
 		handover := rights.Change{Action: rights.GiveSteward, Member: self.Peer.ID} // the steward cannot leave
-		_, err = restclient.Call(t.Context(), p1, rights.ChangeRights, api.BodyOf(handover))
+		_, err = p1.Call(t.Context(), rights.ChangeRights, api.BodyOf(handover))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -56,14 +56,14 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := restclient.Do(t.Context(), p, rights.Drain, rights.ByID{ID: self.Peer.ID}); err != nil {
+		if err := p.Do(t.Context(), rights.Drain, rights.ByID{ID: self.Peer.ID}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	for i, p := range []*restclient.Client{p1, p2} {
 		kubotest.Eventually(t, testnettest.Timeout, "the others have all data of a draining peer", func() error {
-			if a, err := restclient.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 4-i {
+			if a, err := p.Get(t.Context(), members.GetAgreement); err != nil || a.Members != 4-i {
 				return fmt.Errorf("the cluster has %d members: %w", a.Members, err)
 			}
 			for s, err := range p3.Client.StatusAll(t.Context(), nil, nil) {
@@ -81,7 +81,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 			}
 			return err
 		})
-		if _, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{}); err != nil {
+		if _, err := p.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -124,7 +124,7 @@ func TestReplaceTheClusterAbove(t *testing.T) {
 	}
 
 	base := below.Peers[0].Client
-	if err := restclient.Do(t.Context(), base, link.Remove, link.ByName{Name: "old"}); err != nil {
+	if err := base.Do(t.Context(), link.Remove, link.ByName{Name: "old"}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -165,7 +165,7 @@ func awaitConnected(t *testing.T, n *testnet.Network) {
 
 func inviteLink(t *testing.T, n *testnet.Network, name string) string {
 	t.Helper()
-	invite, err := restclient.Call(t.Context(), n.Peers[0].Client, link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: string(pinset.ScopePin)}))
+	invite, err := n.Peers[0].Client.Call(t.Context(), link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: string(pinset.ScopePin)}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func inviteLink(t *testing.T, n *testnet.Network, name string) string {
 // linkedPins returns how many pins other clusters have in this one.
 func linkedPins(t *testing.T, n *testnet.Network) (pins uint64) {
 	t.Helper()
-	links, err := restclient.Get(t.Context(), n.Peers[0].Client, link.List)
+	links, err := n.Peers[0].Client.Get(t.Context(), link.List)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +187,7 @@ func linkedPins(t *testing.T, n *testnet.Network) (pins uint64) {
 
 func setPolicy(t *testing.T, n *testnet.Network, key, value string) {
 	t.Helper()
-	if _, err := restclient.Call(t.Context(), n.Peers[0].Client, rights.SetPolicy, api.BodyOf(map[string]string{key: value})); err != nil {
+	if _, err := n.Peers[0].Client.Call(t.Context(), rights.SetPolicy, api.BodyOf(map[string]string{key: value})); err != nil {
 		t.Fatal(err)
 	}
 }

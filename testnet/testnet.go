@@ -16,7 +16,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -157,7 +156,7 @@ func (n *Network) startPeer(ctx context.Context, p *Peer, i int, link string) (e
 			join = append(join, "--cluster", n.opts.Cluster)
 		}
 		if i > 0 {
-			invite, err := restclient.Call(ctx, n.Peers[0].Client, rights.Invite, rights.DefaultInvite())
+			invite, err := n.Peers[0].Client.Call(ctx, rights.Invite, rights.DefaultInvite())
 			if err != nil {
 				return fmt.Errorf("get invite from %s: %w", n.Peers[0].Name, err)
 			}

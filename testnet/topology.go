@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/link"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -55,7 +54,7 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 		opts.Dir = DefaultDir() + "-" + c.name
 		opts.Links = nil
 		for i, below := range c.uses {
-			invite, err := restclient.Call(ctx, started[below].Peers[0].Client, link.Invite, api.BodyOf(link.LinkRequest{Name: fmt.Sprintf("%s-p%d", c.name, i+1), Scope: string(pinset.ScopePin)}))
+			invite, err := started[below].Peers[0].Client.Call(ctx, link.Invite, api.BodyOf(link.LinkRequest{Name: fmt.Sprintf("%s-p%d", c.name, i+1), Scope: string(pinset.ScopePin)}))
 			if err != nil {
 				return out, fmt.Errorf("create a link to %s: %w", below, err)
 			}
@@ -71,7 +70,7 @@ func StartLinked(ctx context.Context, topology string, opts Options) (out []*Net
 		started[c.name] = n
 		if len(c.uses) > 0 && c.uses[0] == c.uses[1] { // both peers use the same cluster as their IPFS node, so their copies count as one
 			n.copies = 1
-			if _, err := restclient.Call(ctx, n.Peers[0].Client, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "1"})); err != nil {
+			if _, err := n.Peers[0].Client.Call(ctx, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "1"})); err != nil {
 				return out, fmt.Errorf("set the policy of cluster %s: %w", c.name, err)
 			}
 		}

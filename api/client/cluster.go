@@ -99,7 +99,7 @@ type overview struct {
 //
 // The problems of the cluster are no errors. The error is [ErrUnavailable] if the peer does not answer.
 func (c *Client) ClusterStatus(ctx context.Context) (ClusterStatus, error) {
-	o, err := restclient.Get(ctx, c.peer(), getOverview)
+	o, err := c.peer().Get(ctx, getOverview)
 	if err != nil {
 		return ClusterStatus{}, restclient.Public(err)
 	}
@@ -203,7 +203,7 @@ const PerRegion = -2
 //
 // The error is [ErrUnavailable] if the peer does not answer.
 func (c *Client) Policy(ctx context.Context) (Policy, error) {
-	rules, err := restclient.Get(ctx, c.peer(), getPolicy)
+	rules, err := c.peer().Get(ctx, getPolicy)
 	if err != nil {
 		return Policy{}, restclient.Public(err)
 	}
@@ -234,5 +234,5 @@ func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
 	if p.Trash != 0 {
 		rules["trash"] = p.Trash.String()
 	}
-	return restclient.Public(restclient.Do(ctx, c.peer(), setPolicy, api.BodyOf(rules)))
+	return restclient.Public(c.peer().Do(ctx, setPolicy, api.BodyOf(rules)))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate/internal/blocklog"
 	"github.com/pinfold/pinfold/crdtstate/internal/compaction"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // Forgery is a snapshot that no compaction has made.

@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/spelling"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,7 +23,7 @@ import (
 func storedSourceName(c *cli.Context, running *restclient.Client, name string) string {
 	names := spelling.Names{}
 	if spelling.CanVary(name) {
-		sources, _ := restclient.Get(c.Context, running, follow.List)
+		sources, _ := running.Get(c.Context, follow.List)
 		for _, s := range sources {
 			names.Add(s.Name)
 		}

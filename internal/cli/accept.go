@@ -12,8 +12,8 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/shell"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,7 +38,7 @@ func followAccept(c *cli.Context, running *restclient.Client) error {
 	if err := checkSourceName(name); err != nil {
 		return err
 	}
-	files, err := restclient.Call(c.Context, running, follow.ListInbox, follow.InboxQuery{Name: name})
+	files, err := running.Call(c.Context, follow.ListInbox, follow.InboxQuery{Name: name})
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func followAccept(c *cli.Context, running *restclient.Client) error {
 
 	send := func() ([]follow.InboxFile, error) {
 		defer showWork(c, running, pinset.WorkScan, name)()
-		return restclient.Call(c.Context, running, follow.Accept, api.BodyOf(r))
+		return running.Call(c.Context, follow.Accept, api.BodyOf(r))
 	}
 	after, err := send()
 	if errors.Is(err, pinset.ErrRiskyFiles) {
@@ -141,7 +141,7 @@ func dropsFlag() cli.Flag {
 
 // askAboutInbox reports whether the user wants to remove the drops of a source with it.
 func askAboutInbox(c *cli.Context, running *restclient.Client, name string) bool {
-	sources, _ := restclient.Get(c.Context, running, follow.List) // after an error, the drops stay
+	sources, _ := running.Get(c.Context, follow.List) // after an error, the drops stay
 	i := slices.IndexFunc(sources, func(s follow.Source) bool { return (s.Name == name || s.Item == name) && s.Inbox != nil })
 	if i < 0 {
 		return false

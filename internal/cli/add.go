@@ -19,7 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/privacy"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -318,7 +317,7 @@ func folderPatterns(c *cli.Context, path string, again *api.VersionRef) ([]strin
 	}
 	name := cmp.Or(c.String("name"), save.Shorten(folder.Name(path), pinset.MaxName))
 	if c.Bool("only-hash") { // changes nothing
-		known, err := restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path, Name: name, DryRun: true}))
+		known, err := running.Call(c.Context, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path, Name: name, DryRun: true}))
 		return append(known, ignorePatterns(c)...), err
 	}
 
@@ -326,7 +325,7 @@ func folderPatterns(c *cli.Context, path string, again *api.VersionRef) ([]strin
 	if again != nil {
 		change.Continues, change.Unignore = *again, nil
 	}
-	return restclient.Call(c.Context, running, follow.Patterns, api.BodyOf(change))
+	return running.Call(c.Context, follow.Patterns, api.BodyOf(change))
 }
 
 // readable leaves out the inputs of which nothing can be stored.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 )
 
 // waitState matches the values of --wait, which is the only flag whose value is optional.

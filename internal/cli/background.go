@@ -5,7 +5,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cli/background"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -76,7 +75,7 @@ func startInBackground(c *cli.Context) error {
 	}
 
 	if running := background.AnyPeer(dir); running != nil && !background.Listening(dir.Socket()) {
-		if _, err := restclient.Get(c.Context, running, api.StartClusters); err != nil {
+		if _, err := running.Get(c.Context, api.StartClusters); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,7 @@ func reportChanged(c *cli.Context, running *restclient.Client, root string, path
 		r.Owner = &status.Pins[i].Owner
 	}
 	if err == nil {
-		_, err = restclient.Call(c.Context, running, folders.ReportChanged, r)
+		_, err = running.Call(c.Context, folders.ReportChanged, r)
 	}
 	return pinset.Wrap(pinset.KindOf(err), err, "record that %q changed while it was read", path.Join(root, paths[0]))
 }
@@ -49,7 +49,7 @@ func checkSteady(c *cli.Context, running *restclient.Client, saved ...string) er
 
 	mixed := 0
 	for _, root := range roots {
-		changed, err := restclient.Call(c.Context, running, folders.ListChanged, folders.ChangedQuery{CID: root})
+		changed, err := running.Call(c.Context, folders.ListChanged, folders.ChangedQuery{CID: root})
 		if err != nil {
 			return fmt.Errorf("check that no file changed while it was stored: %w", err)
 		}

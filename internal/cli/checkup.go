@@ -50,7 +50,7 @@ func checkOtherCluster(ctx context.Context, k api.Cluster) []health.Finding {
 	defer cancel()
 
 	dir := datadir.Dir(k.Directory)
-	o, err := restclient.Get(ctx, restclient.New(dir.Socket(), ""), overview.Get)
+	o, err := restclient.New(dir.Socket(), "").Get(ctx, overview.Get)
 	if err != nil {
 		f := kindOtherClusterFails.Found(health.Args{"cluster": k.Name, "problem": "it does not answer"}).About(k.Name)
 		return []health.Finding{f.WithCure(pinset.Advise("to see why: %s", dir.Do(pinset.DoClusterLs)))}

@@ -14,8 +14,8 @@ import (
 	"github.com/pinfold/pinfold/internal/cli/background"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/text/shell"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -110,7 +110,7 @@ func withPeer(do func(*cli.Context, *restclient.Client) error) cli.ActionFunc {
 // shows returns the Action of a command that gets a value from the peer and prints it.
 func shows[T any](e api.Endpoint[api.None, T], text func(*cli.Context, T)) cli.ActionFunc {
 	return withPeer(func(c *cli.Context, running *restclient.Client) error {
-		v, err := restclient.Get(c.Context, running, e)
+		v, err := running.Get(c.Context, e)
 		if err != nil {
 			return err
 		}

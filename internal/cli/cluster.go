@@ -76,7 +76,7 @@ func clusterCommand() *cli.Command {
 func changeClusters[In any](c *cli.Context, e api.Endpoint[In, api.None], in In, local func(home datadir.Dir) error) error {
 	if c.String("api") != "" {
 		return withPeer(func(c *cli.Context, running *restclient.Client) error {
-			return restclient.Do(c.Context, running, e, in)
+			return running.Do(c.Context, e, in)
 		})(c)
 	}
 	home, err := givenDirectory(c)
@@ -116,7 +116,7 @@ func startCluster(c *cli.Context, dir datadir.Dir, command pinset.ActionKind) (n
 		return "next: " + dir.Do(pinset.DoUp).String(), nil
 	}
 
-	all, err := restclient.Get(c.Context, running, api.StartClusters)
+	all, err := running.Get(c.Context, api.StartClusters)
 	if err != nil {
 		return "", err
 	}
@@ -140,7 +140,7 @@ func listClusters(c *cli.Context) error {
 
 	all := home.Clusters()
 	if running := background.AnyPeer(home); running != nil {
-		if all, err = restclient.Get(c.Context, running, api.ListClusters); err != nil {
+		if all, err = running.Get(c.Context, api.ListClusters); err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,7 @@ func stateCompact(c *cli.Context, running *restclient.Client) error {
 	if err := running.Compact(c.Context); err != nil {
 		return err
 	}
-	steward, err := restclient.Get(c.Context, running, rights.GetSteward)
+	steward, err := running.Get(c.Context, rights.GetSteward)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -152,7 +152,7 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 		return err
 	}
 
-	changed, err := restclient.Call(c.Context, running, api.ChangeConfig, api.BodyOf(change))
+	changed, err := running.Call(c.Context, api.ChangeConfig, api.BodyOf(change))
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func changeConfig(c *cli.Context, change api.ConfigChange) error {
 	}
 	if change.Set[webhookKey] != "" {
 		running.Notify = nil
-		test, _ := restclient.Call(c.Context, running, events.TestWebhook, api.None{}) // an error counts as no answer
+		test, _ := running.Call(c.Context, events.TestWebhook, api.None{}) // an error counts as no answer
 		done += " " + test.String()
 	}
 	return printDone(c, done, changed.Warnings...)
@@ -212,7 +212,7 @@ func awaitChange(c *cli.Context, running *restclient.Client) (api.ConfigChanged,
 		if err := wait.Sleep(c.Context, 100*time.Millisecond); err != nil {
 			return api.ConfigChanged{}, err
 		}
-		changed, err := restclient.Get(c.Context, running, api.LastChange)
+		changed, err := running.Get(c.Context, api.LastChange)
 		if err == nil && !changed.Restarts || pinset.KindOf(err) == pinset.KindConflict {
 			return changed, err
 		}
@@ -231,6 +231,6 @@ func hasFailed(c *cli.Context) bool {
 	if other == nil {
 		return !dir.IsUp()
 	}
-	all, _ := restclient.Get(c.Context, other, api.ListClusters) // after an error, the caller asks again
+	all, _ := other.Get(c.Context, api.ListClusters) // after an error, the caller asks again
 	return slices.ContainsFunc(all, func(k api.Cluster) bool { return datadir.Dir(k.Directory) == dir && k.Error != "" })
 }

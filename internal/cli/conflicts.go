@@ -59,7 +59,7 @@ func conflictText(item pinset.Item, i int) string {
 // unmergedFiles names the files of a version that the newest one lacks, after an introduction. It
 // returns "" if none are known.
 func unmergedFiles(c *cli.Context, running *restclient.Client, v pinset.Pin, introduction string) string {
-	files, err := restclient.Call(c.Context, running, items.ListOnlyFiles, items.OnlyQuery{CID: v.CID, Owner: &v.Owner, Unmerged: true})
+	files, err := running.Call(c.Context, items.ListOnlyFiles, items.OnlyQuery{CID: v.CID, Owner: &v.Owner, Unmerged: true})
 	if err != nil || files.Count == 0 {
 		return ""
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -50,7 +50,7 @@ func findFileQuery(c *cli.Context, running *restclient.Client, s selection, arg 
 
 // listFileVersions lists the versions of an item in which a file has changed.
 func listFileVersions(c *cli.Context, running *restclient.Client, q items.FileQuery) error {
-	versions, err := restclient.Call(c.Context, running, items.ListFileVersions, q)
+	versions, err := running.Call(c.Context, items.ListFileVersions, q)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func listDeleted(c *cli.Context, running *restclient.Client) error {
 	warnOfConflicts(c, running, itemOf(versions))
 
 	options := saveOptionsOf(c, running)
-	found, err := restclient.Call(c.Context, running, items.ListDeleted, q)
+	found, err := running.Call(c.Context, items.ListDeleted, q)
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func diffVersions(c *cli.Context, running *restclient.Client, s selection, args 
 
 	args = append(args, "", "")
 	q := items.DiffQuery{FileQuery: at, From: args[1], To: args[2]}
-	diff, err := restclient.Call(c.Context, running, items.DiffVersions, q)
+	diff, err := running.Call(c.Context, items.DiffVersions, q)
 	if err != nil {
 		return err
 	}

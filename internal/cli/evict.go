@@ -41,19 +41,19 @@ func evict(c *cli.Context, running *restclient.Client, id peer.ID, change rights
 		return pinset.Invalid("evict %s: that is this computer", name).WithHint("pinfold leave")
 	}
 
-	before, err := restclient.Get(c.Context, running, rights.ListInvites)
+	before, err := running.Get(c.Context, rights.ListInvites)
 	if err != nil {
 		return err
 	}
 
-	shares, _ := restclient.Get(c.Context, running, gateway.ListShares) // only for the message
+	shares, _ := running.Get(c.Context, gateway.ListShares) // only for the message
 	change.Member = id
 	done, err := changeRights(c, running, change)
 	if err != nil {
 		return err
 	}
 
-	after, _ := restclient.Get(c.Context, running, rights.ListInvites) // the member is evicted even if this fails
+	after, _ := running.Get(c.Context, rights.ListInvites) // the member is evicted even if this fails
 	// Another admin can have evicted the witness at the same moment, so the check does not prove that the others have all.
 	copies := advise(c, "Ask %s to keep their disk until this says that all items are safe: %s", name, pinset.DoStatus)
 	if done.Loss != "" {
@@ -125,12 +125,12 @@ func memberOrFormer(c *cli.Context, running *restclient.Client, name string) (pe
 		return id, notFound
 	}
 
-	list, err := restclient.Get(c.Context, running, rights.ListInvites)
+	list, err := running.Get(c.Context, rights.ListInvites)
 	if err != nil {
 		return "", err
 	}
 
-	steward, err := restclient.Get(c.Context, running, rights.GetSteward)
+	steward, err := running.Get(c.Context, rights.GetSteward)
 	if err != nil {
 		return "", err
 	}

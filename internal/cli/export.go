@@ -56,7 +56,7 @@ func stateExport(c *cli.Context) error {
 	if c.Bool("car") {
 		var root cid.Cid
 		var about exportdag.About
-		if about, err = restclient.Get(c.Context, running, publish.GetAbout); err == nil {
+		if about, err = running.Get(c.Context, publish.GetAbout); err == nil {
 			root, err = writeCAR(c.Context, f, lines, about)
 		}
 		done = root.String()

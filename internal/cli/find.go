@@ -48,7 +48,7 @@ func findFiles(c *cli.Context, running *restclient.Client) error {
 	}
 
 	var files, unread int
-	_, err := forEach(restclient.Stream(c.Context, running, items.FindFiles, q), func(f items.Found) error {
+	_, err := forEach(running.Stream(c.Context, items.FindFiles, q), func(f items.Found) error {
 		if f.IsPrivate {
 			printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q is %s", f.Item, f.Unread)))
 		} else if f.File == nil {

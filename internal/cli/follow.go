@@ -18,7 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -94,7 +94,7 @@ func followSync(c *cli.Context, running *restclient.Client) error {
 	q.Renews = int(renews)
 
 	stop := showWork(c, running, pinset.WorkScan, q.Name)
-	s, err := restclient.Call(c.Context, running, follow.Sync, q)
+	s, err := running.Call(c.Context, follow.Sync, q)
 	stop()
 	if err != nil {
 		sayThatScanGoesOn(c, running, q.Name)
@@ -111,7 +111,7 @@ func sayThatScanGoesOn(c *cli.Context, running *restclient.Client, name string) 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), nameLookTime)
 	defer cancel()
 
-	all, _ := restclient.Get(ctx, running, api.GetWork) // a peer that does not answer scans nothing
+	all, _ := running.Get(ctx, api.GetWork) // a peer that does not answer scans nothing
 	for _, w := range all {
 		if w.Kind == pinset.WorkScan && strings.HasPrefix(w.Name, name) && w.Step != follow.StepFetching {
 			fmt.Fprint(c.App.ErrWriter, advise(c, "\nThe backup of %q goes on while pinfold runs.\n  to see how far it is: %s\n  to stop it: %s\n",
@@ -196,7 +196,7 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 	defer awaitHolders(c, running)(&err)
 	send := func() (follow.Source, error) {
 		defer showWork(c, running, pinset.WorkScan, r.LikelyName())()
-		return restclient.Call(c.Context, running, follow.Add, api.BodyOf(r))
+		return running.Call(c.Context, follow.Add, api.BodyOf(r))
 	}
 	s, err := send()
 	for err != nil {
@@ -285,7 +285,7 @@ func askAboutEarlier(c *cli.Context, running *restclient.Client, r *follow.Sourc
 	if asker(c) == nil || c.Bool("yes") || r.From.Defined() {
 		return "", nil
 	}
-	sources, err := restclient.Get(c.Context, running, follow.List)
+	sources, err := running.Get(c.Context, follow.List)
 	i := slices.IndexFunc(sources, r.Continues)
 	if i < 0 {
 		return "", err
@@ -464,7 +464,7 @@ func followRemove(c *cli.Context, running *restclient.Client) error {
 	if q.Unpin && !q.Drops {
 		q.Drops = askAboutInbox(c, running, q.Name)
 	}
-	if err := restclient.Do(c.Context, running, follow.Remove, q); err != nil {
+	if err := running.Do(c.Context, follow.Remove, q); err != nil {
 		return err
 	}
 	pins := "its items stay"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 )
 
 // People type what they know from other programs. pinfold has one name for each thing, and answers with it.

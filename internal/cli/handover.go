@@ -10,7 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/split"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -67,7 +67,7 @@ func unmuteCommand() *cli.Command {
 func changeMute(endpoint api.Endpoint[overview.MuteRequest, health.Finding]) cli.ActionFunc {
 	return withPeer(func(c *cli.Context, running *restclient.Client) error {
 		request := overview.MuteRequest{Code: c.Args().First(), Subject: c.Args().Get(1), For: c.Duration("for")}
-		f, err := restclient.Call(c.Context, running, endpoint, request)
+		f, err := running.Call(c.Context, endpoint, request)
 		if err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ const firstCountTime = 32 * time.Second
 func awaitFirstCount(ctx context.Context, running *restclient.Client) {
 	ctx, cancel := context.WithTimeout(ctx, firstCountTime)
 	defer cancel()
-	for o, err := range restclient.Stream(ctx, running, overview.Follow, overview.Query{Follow: true}) {
+	for o, err := range running.Stream(ctx, overview.Follow, overview.Query{Follow: true}) {
 		if err != nil || !o.Reading { // the next request reports an error
 			return
 		}
@@ -143,7 +143,7 @@ func eventsCommand() *cli.Command {
 			if c.Bool("follow") {
 				return followEvents(c, running, query)
 			}
-			n, err := forEach(restclient.Stream(c.Context, running, events.List, query), func(e health.Event) error { return show(c, e, printEvent) })
+			n, err := forEach(running.Stream(c.Context, events.List, query), func(e health.Event) error { return show(c, e, printEvent) })
 			if n == 0 && err == nil && !c.Bool("json") {
 				_, err = fmt.Fprintln(c.App.Writer, "no events")
 			}
@@ -157,7 +157,7 @@ func eventsCommand() *cli.Command {
 func followEvents(c *cli.Context, running *restclient.Client, query events.Query) error {
 	query.Follow = true
 	for hasSaid := false; ; {
-		n, err := forEach(restclient.Stream(c.Context, running, events.List, query), func(e health.Event) error {
+		n, err := forEach(running.Stream(c.Context, events.List, query), func(e health.Event) error {
 			query.After = int(e.ID)
 			query.Last = 0
 			return show(c, e, printEvent)

@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/progress"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -44,7 +44,7 @@ func awaitHolders(c *cli.Context, running *restclient.Client) (stop func(*error)
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		wait.Every(ctx, time.Second, func() {
-			all, err := restclient.Get(ctx, &watcher, api.GetWork)
+			all, err := watcher.Get(ctx, api.GetWork)
 			if err != nil { // the command itself reports a peer that fails
 				return
 			}

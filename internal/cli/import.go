@@ -17,7 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/textfile"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -96,7 +96,7 @@ func saveImport(c *cli.Context, source, file string) (*os.File, error) {
 		_, err = io.Copy(f, stdin(c))
 	} else {
 		lines := json.NewEncoder(f)
-		_, err = forEach(restclient.Stream(c.Context, running, publish.Read, publish.Source{Path: source}), func(line json.RawMessage) error { return lines.Encode(line) })
+		_, err = forEach(running.Stream(c.Context, publish.Read, publish.Source{Path: source}), func(line json.RawMessage) error { return lines.Encode(line) })
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

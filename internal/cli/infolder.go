@@ -17,9 +17,9 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
-	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/text/shell"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -349,7 +349,7 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 		}
 
 		q := folders.RemoveQuery{CID: at.CID, Path: at.Path, Owner: at.Owner, Links: o.links, DryRun: true}
-		_, err = restclient.Call(c.Context, running, folders.RemoveFromFolder, q)
+		_, err = running.Call(c.Context, folders.RemoveFromFolder, q)
 		if errors.Is(err, pinset.ErrStillShared) && asker(c) != nil {
 			q.Links, err = askAboutLinks(c, answers, pinset.Message(err)), c.Err()
 		}
@@ -361,7 +361,7 @@ func removeFromFolders(c *cli.Context, running *restclient.Client, o removeOptio
 	}
 
 	for i, at := range changes {
-		made, err := restclient.Call(c.Context, running, folders.RemoveFromFolder, at)
+		made, err := running.Call(c.Context, folders.RemoveFromFolder, at)
 		if err != nil {
 			return err
 		}

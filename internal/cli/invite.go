@@ -42,7 +42,7 @@ func inviteCommand() *cli.Command {
 				"joined with the invite stay. `pinfold invite ls` shows the IDs.",
 			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 				id := c.Args().First()
-				if err := restclient.Do(c.Context, running, rights.CloseInvite, rights.ByInvite{ID: id}); err != nil {
+				if err := running.Do(c.Context, rights.CloseInvite, rights.ByInvite{ID: id}); err != nil {
 					return err
 				}
 				return printResult(c, map[string]string{"closed": id}, "closed invite "+id)
@@ -63,7 +63,7 @@ func createInvite(c *cli.Context, running *restclient.Client) error {
 		return inviteReplacement(c, running, c.Duration("expire-in"))
 	}
 
-	invite, err := restclient.Call(c.Context, running, rights.Invite, rights.InviteOptions{
+	invite, err := running.Call(c.Context, rights.Invite, rights.InviteOptions{
 		Uses: c.Int("uses"), ExpireIn: c.Duration("expire-in"), Role: c.String("role"), Note: c.String("note"), Kubo: c.Bool("kubo"),
 	})
 	if err != nil {

@@ -196,7 +196,7 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 	}
 
 	if err == nil {
-		joined, err = restclient.Call(c.Context, running, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
+		joined, err = running.Call(c.Context, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
 	}
 	return joined, "pinfold is restarting\nnext: " + options.Dir.Do(pinset.DoStatus).String(), err
 }
@@ -214,7 +214,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		return joined, err
 	default:
 		running = restclient.New(options.Dir.Socket(), "")
-		all, err := restclient.Get(c.Context, running, api.ListClusters)
+		all, err := running.Get(c.Context, api.ListClusters)
 		if err != nil {
 			return joined, err
 		}
@@ -233,7 +233,7 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		request.Settings["ipfs.node"] = "kubo"
 	}
 	if err = options.RetryJoin(c.Context, func() (err error) {
-		joined, err = restclient.Call(c.Context, running, api.JoinCluster, api.BodyOf(request))
+		joined, err = running.Call(c.Context, api.JoinCluster, api.BodyOf(request))
 		return err
 	}); err != nil {
 		return joined, err
@@ -253,7 +253,7 @@ func agreesToKubo(c *cli.Context, running *restclient.Client, text string) bool 
 		return false
 	}
 	settings, _ := running.Config(c.Context)
-	clusters, _ := restclient.Get(c.Context, running, api.ListClusters)
+	clusters, _ := running.Get(c.Context, api.ListClusters)
 	isMember := slices.ContainsFunc(clusters, func(k api.Cluster) bool { return k.ID == string(invite.Cluster) })
 	return !isMember && daemon.HasUnaskedKubo(settings) && agrees(c, daemon.KuboQuestion)
 }
@@ -292,7 +292,7 @@ func leaveCommand() *cli.Command {
 func leave(c *cli.Context, running *restclient.Client, o leaveOptions) error {
 	removed := wasRemoved(c, running)
 	query := api.LeaveQuery{Force: o.force, Ask: !o.yes && asker(c) != nil}
-	plan, err := restclient.Call(c.Context, running, api.LeaveCluster, api.LeaveQuery{DryRun: true, Force: o.force})
+	plan, err := running.Call(c.Context, api.LeaveCluster, api.LeaveQuery{DryRun: true, Force: o.force})
 	if err != nil && query.Ask {
 		return err
 	}
@@ -309,7 +309,7 @@ func leave(c *cli.Context, running *restclient.Client, o leaveOptions) error {
 		return err
 	}
 
-	result, err := restclient.Call(c.Context, running, api.LeaveCluster, query)
+	result, err := running.Call(c.Context, api.LeaveCluster, query)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/textfile"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon"
@@ -103,7 +103,7 @@ func restoreKey(c *cli.Context) error {
 func printSheet(c *cli.Context, running *restclient.Client) error {
 	typed := c.String("confirm")
 	if !c.IsSet("confirm") {
-		sheet, err := restclient.Get(c.Context, running, privacy.GetSheet)
+		sheet, err := running.Get(c.Context, privacy.GetSheet)
 		if err == nil {
 			err = printResult(c, sheet, strings.TrimSpace(sheet.Text))
 		}
@@ -121,7 +121,7 @@ func printSheet(c *cli.Context, running *restclient.Client) error {
 		}
 	}
 
-	if _, err := restclient.Call(c.Context, running, privacy.ConfirmSheet, api.BodyOf(privacy.Typed{Text: typed})); err != nil {
+	if _, err := running.Call(c.Context, privacy.ConfirmSheet, api.BodyOf(privacy.Typed{Text: typed})); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.App.ErrWriter, "The sheet counts as a second copy of your key. Keep it secret, and away from this computer.")
@@ -133,7 +133,7 @@ func addKeys(c *cli.Context, running *restclient.Client) error {
 	if err != nil {
 		return err
 	}
-	added, err := restclient.Call(c.Context, running, privacy.AddKeys, api.BodyOf(privacy.Typed{Text: text}))
+	added, err := running.Call(c.Context, privacy.AddKeys, api.BodyOf(privacy.Typed{Text: text}))
 	if err != nil {
 		return err
 	}

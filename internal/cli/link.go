@@ -49,7 +49,7 @@ func linkCommand() *cli.Command {
 				"pinfold pin rm --owner NAME CID",
 			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
 				name := c.Args().First()
-				if err := restclient.Do(c.Context, running, link.Remove, link.ByName{Name: name}); err != nil {
+				if err := running.Do(c.Context, link.Remove, link.ByName{Name: name}); err != nil {
 					return err
 				}
 				return printResult(c, map[string]string{"removed": name}, "removed link "+name)
@@ -71,7 +71,7 @@ func linkInvite(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 
-	invite, err := restclient.Call(c.Context, running, link.Invite, api.BodyOf(l))
+	invite, err := running.Call(c.Context, link.Invite, api.BodyOf(l))
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -164,7 +164,7 @@ func addToList(c *cli.Context, running *restclient.Client) error {
 // showListChanges notes the options of a list. The result prints those that have changed since.
 func showListChanges(c *cli.Context, running *restclient.Client, name string) func() {
 	read := func() (set follow.Options, exists bool) {
-		all, _ := restclient.Get(c.Context, running, lists.All) // the command itself reports a peer that fails
+		all, _ := running.Get(c.Context, lists.All) // the command itself reports a peer that fails
 		i := slices.IndexFunc(all, func(l lists.List) bool { return l.Name == name })
 		if i < 0 {
 			return nil, false
@@ -216,7 +216,7 @@ func addRecords(c *cli.Context, running *restclient.Client, options lists.Option
 
 func listSender(c *cli.Context, running *restclient.Client) func(lists.AddRequest) iter.Seq2[lists.Tally, error] {
 	return func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
-		return restclient.Stream(c.Context, running, lists.Add, r)
+		return running.Stream(c.Context, lists.Add, r)
 	}
 }
 
@@ -241,7 +241,7 @@ func showAddressList(c *cli.Context, running *restclient.Client) error {
 		return pinset.Invalid("--field and --name-field need --against")
 	}
 
-	rows := restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c), State: c.String("filter")})
+	rows := running.Stream(c.Context, lists.Show, lists.ShowQuery{ByName: listNamed(c), State: c.String("filter")})
 	if c.Bool("csv") {
 		return lists.WriteCSV(c.App.Writer, rows)
 	}
@@ -282,7 +282,7 @@ func showAddressList(c *cli.Context, running *restclient.Client) error {
 }
 
 func showAgainstFile(c *cli.Context, running *restclient.Client) error {
-	rows := restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: listNamed(c)})
+	rows := running.Stream(c.Context, lists.Show, lists.ShowQuery{ByName: listNamed(c)})
 	report, err := lists.Against(readList(c, c.String("against")), rows, c.String("filter"))
 	if err != nil {
 		return err
@@ -314,7 +314,7 @@ func showAgainstFile(c *cli.Context, running *restclient.Client) error {
 }
 
 func printListLinks(c *cli.Context, running *restclient.Client) error {
-	links := restclient.Stream(c.Context, running, lists.Links, lists.LinksQuery{ByName: listNamed(c), Pairs: c.Bool("add")})
+	links := running.Stream(c.Context, lists.Links, lists.LinksQuery{ByName: listNamed(c), Pairs: c.Bool("add")})
 	if c.Bool("add") {
 		total, err := lists.AddAll(listNamed(c), lists.Options{}, lists.RecordsOf(links), listSender(c, running))
 		if errors.Is(err, lists.ErrEmpty) {
@@ -348,7 +348,7 @@ func removeAddressList(c *cli.Context, running *restclient.Client) error {
 
 	list := listNamed(c)
 	stop := showWork(c, running, pinset.WorkRemove, list.Name)
-	removed, err := restclient.Call(c.Context, running, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
+	removed, err := running.Call(c.Context, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
 	stop()
 	if pinset.KindOf(err) == pinset.KindRefused && !c.Bool("force") {
 		return pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("to remove it anyway: %s", pinset.DoListRm.With("--force", pinset.Name(list.Name)))
@@ -364,7 +364,7 @@ func removeAddressList(c *cli.Context, running *restclient.Client) error {
 // confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.
 // At a terminal, it asks whether to go on.
 func confirmRescueRemoval(c *cli.Context, running *restclient.Client) error {
-	o, err := restclient.Get(c.Context, running, overview.Get)
+	o, err := running.Get(c.Context, overview.Get)
 	isFull := func(o overview.Obstacle) bool { return o.Reason.NeedsLentSpace() || o.Reason == pinset.ReasonDiskFull }
 	if err != nil || !slices.ContainsFunc(o.Obstacles, isFull) {
 		return nil // a token may be allowed to remove pins, but not to read the overview

@@ -58,7 +58,7 @@ func describeList(l lists.List) string {
 
 // printListItems prints one line for each list.
 func printListItems(c *cli.Context, running *restclient.Client) error {
-	all, err := restclient.Get(c.Context, running, lists.All)
+	all, err := running.Get(c.Context, lists.All)
 	for _, l := range all {
 		fmt.Fprintln(c.App.Writer, wrap(describeList(l), 2))
 	}
@@ -78,7 +78,7 @@ func statusOfList(c *cli.Context, running *restclient.Client, path string) error
 		return printResult(c, r, fmt.Sprintf("  %-15s  %s", r.State.Words(), oneLine(cmp.Or(r.Name, r.Address))))
 	}
 	if c.Bool("files") {
-		_, err := forEach(restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list}), func(r lists.Row) error {
+		_, err := forEach(running.Stream(c.Context, lists.Show, lists.ShowQuery{ByName: list}), func(r lists.Row) error {
 			if r.State == pinset.StateSafe {
 				return nil
 			}
@@ -87,7 +87,7 @@ func statusOfList(c *cli.Context, running *restclient.Client, path string) error
 		return err
 	}
 
-	all, err := restclient.Get(c.Context, running, lists.All)
+	all, err := running.Get(c.Context, lists.All)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func statusOfList(c *cli.Context, running *restclient.Client, path string) error
 		if all[i].Counts[state] == 0 {
 			continue
 		}
-		for r, err := range restclient.Stream(c.Context, running, lists.Show, lists.ShowQuery{ByName: list, State: state.String()}) {
+		for r, err := range running.Stream(c.Context, lists.Show, lists.ShowQuery{ByName: list, State: state.String()}) {
 			if err != nil {
 				return err
 			}

@@ -15,7 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/gologshim"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 )
 
 // silenceLibraries turns off the three logs that libraries write to standard error. Those of IPFS

@@ -11,7 +11,7 @@ import (
 	logging "github.com/ipfs/go-log/v2"
 	"github.com/libp2p/go-libp2p/gologshim"
 
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 )
 
 func TestLogIsPrintedAsSentences(t *testing.T) {

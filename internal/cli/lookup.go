@@ -115,7 +115,7 @@ func findItem(c *cli.Context, running *restclient.Client, q items.ResolveQuery) 
 }
 
 func resolve(c *cli.Context, running *restclient.Client, q items.ResolveQuery) (items.Resolved, error) {
-	found, err := restclient.Call(c.Context, running, items.Resolve, q)
+	found, err := running.Call(c.Context, items.Resolve, q)
 	if found.Warning != "" {
 		printProblem(c.App.ErrWriter, "warning", found.Warning)
 	}

@@ -44,12 +44,12 @@ func peersCommand() *cli.Command {
 }
 
 func printPeers(c *cli.Context, running *restclient.Client, peers []pinset.Peer) error {
-	agreement, err := restclient.Get(c.Context, running, members.GetAgreement)
+	agreement, err := running.Get(c.Context, members.GetAgreement)
 	if err != nil {
 		return err
 	}
 
-	capacity, err := restclient.Get(c.Context, running, cluster.GetCapacity)
+	capacity, err := running.Get(c.Context, cluster.GetCapacity)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func idCommand() *cli.Command {
 				return err
 			}
 
-			node, _ := restclient.Get(c.Context, running, gateway.GetNode) // the rest is useful without it
+			node, _ := running.Get(c.Context, gateway.GetNode) // the rest is useful without it
 			if c.Bool("json") {
 				return printJSON(c, struct {
 					api.Peer
@@ -253,12 +253,12 @@ func drainCommand() *cli.Command {
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "stop", Usage: "stop draining and take new items again"}},
 		Action: memberAction(func(c *cli.Context, running *restclient.Client, id peer.ID) (string, error) {
 			if c.Bool("stop") {
-				return "The member takes new items again.", restclient.Do(c.Context, running, rights.Undrain, rights.ByID{ID: id})
+				return "The member takes new items again.", running.Do(c.Context, rights.Undrain, rights.ByID{ID: id})
 			}
 			if name := c.Args().First(); name != "" {
-				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), restclient.Do(c.Context, running, rights.Drain, rights.ByID{ID: id})
+				return fmt.Sprintf("%s hands over its data. `pinfold status` on %[1]s shows when it can leave.", name), running.Do(c.Context, rights.Drain, rights.ByID{ID: id})
 			}
-			if err := restclient.Do(c.Context, running, rights.Drain, rights.ByID{ID: id}); err != nil {
+			if err := running.Do(c.Context, rights.Drain, rights.ByID{ID: id}); err != nil {
 				return "", err
 			}
 
@@ -329,7 +329,7 @@ func mirrorCommand() *cli.Command {
 				if c.Bool("all") == (c.Args().First() != "") {
 					return pinset.Invalid("%s: give the name of a member, or --all", c.Command.HelpName).WithHint("pinfold peers")
 				}
-				if err := restclient.Do(c.Context, running, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
+				if err := running.Do(c.Context, do, members.Mirrored{Of: cmp.Or(c.Args().First(), pinset.MirrorAll)}); err != nil {
 					return err
 				}
 				return printDone(c, inCluster(c.App, done)+note)

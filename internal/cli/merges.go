@@ -15,7 +15,7 @@ import (
 )
 
 func statusMerges(c *cli.Context, running *restclient.Client) error {
-	merges, err := restclient.Get(c.Context, running, history.ListMerges)
+	merges, err := running.Get(c.Context, history.ListMerges)
 	if err != nil {
 		return err
 	}

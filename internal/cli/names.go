@@ -14,7 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -68,11 +68,11 @@ func (k nameKind) names(ctx context.Context, running *restclient.Client, pattern
 		running.QueryPins(ctx, url.Values{"name": {pattern}}, nil)(func(p pinset.Pin, err error) bool { return more(p.Name, err) })
 		names = append(names, listName.names(ctx, running, pattern)...)
 	case removedName:
-		restclient.Stream(ctx, running, history.ListRemoved, history.Query{Name: pattern})(func(r history.Removed, err error) bool { return more(r.Pin.Name, err) })
+		running.Stream(ctx, history.ListRemoved, history.Query{Name: pattern})(func(r history.Removed, err error) bool { return more(r.Pin.Name, err) })
 	case memberName:
 		running.KnownPeers(ctx)(func(p pinset.Peer, err error) bool { return more(p.Name, err) })
 	case listName:
-		all, _ := restclient.Get(ctx, running, lists.All)
+		all, _ := running.Get(ctx, lists.All)
 		for _, l := range all {
 			names = append(names, l.Name)
 		}
@@ -95,8 +95,8 @@ func (k nameKind) find(ctx context.Context, running *restclient.Client, arg stri
 // of this computer, and into the trash. line contains the words that the user has typed after "pinfold".
 func lookElsewhere(c *cli.Context, line []string, cause error) error {
 	kind := kindOfArguments(strings.TrimPrefix(c.Command.HelpName, c.App.HelpName+" "))
-	var notFound *pinset.Error
-	if kind == "" || !errors.As(cause, &notFound) || pinset.KindOf(cause) != pinset.KindNotFound {
+	notFound, ok := errors.AsType[*pinset.Error](cause)
+	if kind == "" || !ok || pinset.KindOf(cause) != pinset.KindNotFound {
 		return cause
 	}
 	here, err := connect(c)

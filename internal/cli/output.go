@@ -15,7 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

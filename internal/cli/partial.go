@@ -19,7 +19,7 @@ func describeRemnant(r *pinset.Remnant) string {
 
 // missingFiles lists the files that the remnant of a pin lacks.
 func missingFiles(c *cli.Context, running *restclient.Client, s pinset.Summary) error {
-	_, err := forEach(restclient.Stream(c.Context, running, remnants.ListMissing, api.ByCID{CID: s.CID}), func(f remnants.MissingFile) error {
+	_, err := forEach(running.Stream(c.Context, remnants.ListMissing, api.ByCID{CID: s.CID}), func(f remnants.MissingFile) error {
 		state := "missing"
 		if f.HasSome {
 			state = "partial"

@@ -16,9 +16,9 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/text/shell"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -195,7 +195,7 @@ func (b *pinBatch) isAddedItem(r pinRequest) bool {
 	if b.selection.owner == nil || r.imported {
 		return false
 	}
-	found, err := restclient.Call(b.c.Context, b.running, items.Resolve, items.ResolveQuery{Ref: b.selection.ref(r.arg)})
+	found, err := b.running.Call(b.c.Context, items.Resolve, items.ResolveQuery{Ref: b.selection.ref(r.arg)})
 	return err == nil && len(found.Versions) == 1 && found.Versions[0].IsPersonal()
 }
 
@@ -203,7 +203,7 @@ func (b *pinBatch) isAddedItem(r pinRequest) bool {
 func (b *pinBatch) rename(r pinRequest, options url.Values) (p api.Pin, err error) {
 	act := items.Act{Action: items.Rename, Items: []items.Ref{b.selection.ref(r.arg)}, Name: options.Get("name")}
 	act.Items[0].AllVersions = len(r.versions) == 0
-	plan, err := restclient.Call(b.c.Context, b.running, items.PlanAct, api.BodyOf(act))
+	plan, err := b.running.Call(b.c.Context, items.PlanAct, api.BodyOf(act))
 	if err != nil {
 		return p, err
 	}
@@ -216,7 +216,7 @@ func (b *pinBatch) rename(r pinRequest, options url.Values) (p api.Pin, err erro
 
 	act.Answer = plan.Answer
 	changed := p.Changed
-	_, err = forEach(restclient.Stream(b.c.Context, b.running, items.DoAct, api.BodyOf(act)), func(d items.Done) error {
+	_, err = forEach(b.running.Stream(b.c.Context, items.DoAct, api.BodyOf(act)), func(d items.Done) error {
 		p.Pin = d.Pin.Pin
 		p.Changed = slices.Concat(d.Pin.Changed, changed)
 		return nil

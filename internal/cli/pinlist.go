@@ -166,7 +166,7 @@ func pinList(c *cli.Context, running *restclient.Client, add func(*pinTable, api
 
 // defaultCopies returns the number of copies in the policy, such as 2..3.
 func defaultCopies(c *cli.Context, running *restclient.Client) string {
-	rules, _ := restclient.Get(c.Context, running, rights.GetPolicy) // the list is useful without it
+	rules, _ := running.Get(c.Context, rights.GetPolicy) // the list is useful without it
 	if i := slices.IndexFunc(rules, func(r pinset.Rule) bool { return r.Key == "replication" }); i >= 0 {
 		return rules[i].Value
 	}
@@ -223,7 +223,7 @@ func listRemoved(c *cli.Context, running *restclient.Client) error {
 	if err != nil {
 		return err
 	}
-	_, err = printRemovedPins(c, restclient.Stream(c.Context, running, history.ListRemoved, filter), namesOf(c, running))
+	_, err = printRemovedPins(c, running.Stream(c.Context, history.ListRemoved, filter), namesOf(c, running))
 	return err
 }
 

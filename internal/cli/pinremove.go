@@ -82,7 +82,7 @@ func pinRemove(c *cli.Context, running *restclient.Client, o removeOptions) erro
 
 	note, last := trashNote, ""
 	var gone []gateway.RemovedData
-	_, err = forEach(restclient.Stream(c.Context, running, items.DoAct, api.BodyOf(act)), func(d items.Done) (err error) {
+	_, err = forEach(running.Stream(c.Context, items.DoAct, api.BodyOf(act)), func(d items.Done) (err error) {
 		p := d.Pin.Pin
 		if p.IsNewRescue(time.Now()) {
 			note = pinset.UndoNote
@@ -126,7 +126,7 @@ func notPinned(arg string, isFirstOfMany bool) error {
 
 // planAct gets the plan of an act, and the user's answers to its questions. With yes, the user passes those that a script may.
 func planAct(c *cli.Context, running *restclient.Client, act *items.Act, yes bool) (items.Plan, error) {
-	plan, err := restclient.Call(c.Context, running, items.PlanAct, api.BodyOf(*act))
+	plan, err := running.Call(c.Context, items.PlanAct, api.BodyOf(*act))
 	if err != nil {
 		return plan, err
 	}

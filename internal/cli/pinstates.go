@@ -36,14 +36,14 @@ func (u unsafeItems) load(ctx context.Context, running *restclient.Client, cids 
 	ctx, cancel := context.WithTimeout(ctx, statesTime)
 	defer cancel()
 
-	o, err := restclient.Get(ctx, running, overview.Get)
+	o, err := running.Get(ctx, overview.Get)
 	if err != nil {
 		return err
 	}
 
 	// A CID can be an older version. The overview and the list of items leave those out, even if they lack files.
 	for _, k := range cids {
-		it, err := restclient.Call(ctx, running, overview.GetItem, overview.OneItem{CID: k})
+		it, err := running.Call(ctx, overview.GetItem, overview.OneItem{CID: k})
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (u unsafeItems) find(ctx context.Context, running *restclient.Client, isCut
 	q := overview.ItemQuery{Rows: true, Order: overview.ItemsByName, Limit: statesPage}
 	q.States = slices.DeleteFunc(pinset.States(), func(s pinset.State) bool { return s == pinset.StateSafe })
 	for ; q.Offset < maxStates; q.Offset += q.Limit {
-		page, err := restclient.Call(ctx, running, overview.ListItems, q)
+		page, err := running.Call(ctx, overview.ListItems, q)
 		if err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 )
 
 // plain replaces control characters, so that names cannot control the user's terminal. Both

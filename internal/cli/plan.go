@@ -29,7 +29,7 @@ func explainCommand() *cli.Command {
 				return err
 			}
 
-			e, err := restclient.Call(c.Context, running, plan.Explain, api.ByCID{CID: cids[0]})
+			e, err := running.Call(c.Context, plan.Explain, api.ByCID{CID: cids[0]})
 			if err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ func planCommand() *cli.Command {
 		Flags:       []cli.Flag{&cli.StringSliceFlag{Name: "if", Usage: "`CHANGE` to simulate; can be repeated"}},
 		Subcommands: []*cli.Command{balanceCommand()},
 		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
-			plan, err := restclient.Call(c.Context, running, plan.Get, plan.Query{If: c.StringSlice("if")})
+			plan, err := running.Call(c.Context, plan.Get, plan.Query{If: c.StringSlice("if")})
 			if err != nil {
 				return err
 			}

@@ -16,8 +16,8 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -91,7 +91,7 @@ func preparePrivate(c *cli.Context, ins inputs) (map[string]*privacy.Prepared, e
 		if c.String("api") == "" { // a peer elsewhere must not learn the paths
 			use.Paths = asBytes(item.inputs.paths())
 		}
-		prepared, err := restclient.Call(c.Context, running, privacy.Prepare, api.BodyOf(use))
+		prepared, err := running.Call(c.Context, privacy.Prepare, api.BodyOf(use))
 		if err != nil {
 			return nil, err
 		}
@@ -150,7 +150,7 @@ func checkPaths(c *cli.Context, purpose string, paths ...string) error {
 	if err != nil {
 		return nil //nolint:nilerr // the command fails later, when it has checked its arguments
 	}
-	_, err = restclient.Call(c.Context, running, privacy.Prepare, api.BodyOf(privacy.Use{Purpose: purpose, Paths: asBytes(paths)}))
+	_, err = running.Call(c.Context, privacy.Prepare, api.BodyOf(privacy.Use{Purpose: purpose, Paths: asBytes(paths)}))
 	if pinset.KindOf(err) == pinset.KindNotFound { // the peer still runs the program from before an upgrade
 		return nil
 	}
@@ -164,7 +164,7 @@ func describeVersion(c *cli.Context, running *restclient.Client, path string, ow
 	if !root.Defined() {
 		return privacy.Version{}
 	}
-	v, _ := restclient.Call(c.Context, running, privacy.Describe, privacy.VersionQuery{CID: root, Owner: owner})
+	v, _ := running.Call(c.Context, privacy.Describe, privacy.VersionQuery{CID: root, Owner: owner})
 	return v
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -173,7 +173,7 @@ func showWork(c *cli.Context, running *restclient.Client, kind, name string) (st
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		for wait.Sleep(ctx, 500*time.Millisecond) == nil {
-			all, _ := restclient.Get(ctx, running, api.GetWork) // the command itself reports a peer that fails
+			all, _ := running.Get(ctx, api.GetWork) // the command itself reports a peer that fails
 			if i := slices.IndexFunc(all, func(w pinset.Work) bool { return w.Kind == kind && strings.HasPrefix(w.Name, name) }); i >= 0 {
 				bar.set(all[i])
 			}

@@ -15,7 +15,7 @@ import (
 // confirmOpening is the question before others can read a whole cluster. who says who that is, as a sentence.
 // isAsked says that a person is asked even if the search finds nothing.
 func confirmOpening(c *cli.Context, running *restclient.Client, who string, isAsked bool) error {
-	o, err := restclient.Get(c.Context, running, items.PlanOpening)
+	o, err := running.Get(c.Context, items.PlanOpening)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func confirmPublic(c *cli.Context, running *restclient.Client, changes map[strin
 	if public, _ := strconv.ParseBool(changes["public"]); !public { // the peer refuses an invalid value
 		return nil
 	}
-	rules, err := restclient.Get(c.Context, running, rights.GetPolicy)
+	rules, err := running.Get(c.Context, rights.GetPolicy)
 	if err != nil {
 		return err
 	}

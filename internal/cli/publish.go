@@ -17,7 +17,7 @@ func shownToStrangers() string {
 
 func statePublish(c *cli.Context, running *restclient.Client) error {
 	if c.Bool("stop") {
-		if _, err := restclient.Get(c.Context, running, publish.Stop); err != nil {
+		if _, err := running.Get(c.Context, publish.Stop); err != nil {
 			return err
 		}
 		return printDone(c, "stopped publishing; those who have read the list can keep it")
@@ -29,7 +29,7 @@ func statePublish(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 
-	p, err := restclient.Get(c.Context, running, publish.Start)
+	p, err := running.Get(c.Context, publish.Start)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 

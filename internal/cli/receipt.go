@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,7 +34,7 @@ func receiptCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			doc, err := restclient.Call(c.Context, running, audit.GetReceipt, api.ByCID{CID: cids[0]})
+			doc, err := running.Call(c.Context, audit.GetReceipt, api.ByCID{CID: cids[0]})
 			if err != nil {
 				return err
 			}
@@ -92,7 +92,7 @@ func checkReceipt(c *cli.Context, doc audit.SignedReceipt) (found audit.ReceiptC
 	}
 
 	if running, err := connect(c); err == nil {
-		if found, err := restclient.Call(c.Context, running, audit.VerifyReceipt, audit.VerifyQuery{Steward: steward, Receipt: doc}); err == nil {
+		if found, err := running.Call(c.Context, audit.VerifyReceipt, audit.VerifyQuery{Steward: steward, Receipt: doc}); err == nil {
 			return found, nil
 		}
 	}
@@ -193,7 +193,7 @@ func auditCommand() *cli.Command {
 		},
 		Subcommands: []*cli.Command{receiptCommand(), reportCommand(), verifyReceiptCommand()},
 		Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
-			a, err := restclient.Call(c.Context, running, audit.Get, audit.Query{Since: c.Duration("since"), Challenges: c.Int("challenge")})
+			a, err := running.Call(c.Context, audit.Get, audit.Query{Since: c.Duration("since"), Challenges: c.Int("challenge")})
 			if err != nil {
 				return err
 			}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -36,7 +36,7 @@ func replace(c *cli.Context, running *restclient.Client) error {
 	if err != nil {
 		return err
 	}
-	plan, err := restclient.Call(c.Context, running, rights.PlanReplacement, query)
+	plan, err := running.Call(c.Context, rights.PlanReplacement, query)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func replace(c *cli.Context, running *restclient.Client) error {
 	}
 
 	yes := rights.Replacement{ID: plan.Old, By: query.By, Step: plan.Step, Force: c.Bool("force")}
-	if _, err := restclient.Call(c.Context, running, rights.Replace, yes); err != nil {
+	if _, err := running.Call(c.Context, rights.Replace, yes); err != nil {
 		return err
 	}
 
@@ -65,7 +65,7 @@ func replace(c *cli.Context, running *restclient.Client) error {
 func replacementOf(c *cli.Context, running *restclient.Client) (rights.ReplacementQuery, error) {
 	name := c.Args().First()
 	var by peer.ID
-	requests, err := restclient.Get(c.Context, running, rights.ListNewComputers)
+	requests, err := running.Get(c.Context, rights.ListNewComputers)
 	if err == nil && c.NArg() > 1 {
 		by, err = memberNamed(c, running, c.Args().Get(1))
 	}
@@ -126,7 +126,7 @@ func inviteReplacement(c *cli.Context, running *restclient.Client, expireIn time
 		return pinset.Invalid("an invite for a new computer works once, and gives the role of the old one").WithHint("leave out --uses, --role and --note")
 	}
 
-	plan, err := restclient.Call(c.Context, running, rights.PlanReplacement, rights.ReplacementQuery{Of: c.String("replace")})
+	plan, err := running.Call(c.Context, rights.PlanReplacement, rights.ReplacementQuery{Of: c.String("replace")})
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func inviteReplacement(c *cli.Context, running *restclient.Client, expireIn time
 		return err
 	}
 
-	invite, err := restclient.Call(c.Context, running, rights.InviteReplacement, rights.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn, Kubo: c.Bool("kubo")})
+	invite, err := running.Call(c.Context, rights.InviteReplacement, rights.ReplacementInvite{ID: plan.Old, ExpireIn: expireIn, Kubo: c.Bool("kubo")})
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func awaitPlace(c *cli.Context, running *restclient.Client) {
 	})
 	awaitPeer(c, func(ctx context.Context) bool {
 		self, _ := running.Self(ctx)
-		requests, _ := restclient.Get(ctx, running, rights.ListNewComputers)
+		requests, _ := running.Get(ctx, rights.ListNewComputers)
 		waits := self.State == "joining" || slices.ContainsFunc(requests, func(n rights.NewComputer) bool { return n.Starting })
 		if waits && !c.Bool("json") {
 			say()

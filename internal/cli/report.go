@@ -38,14 +38,14 @@ func makeReport(c *cli.Context, running *restclient.Client) error {
 		return pinset.Invalid("--version needs the name of an item").WithHint("usage: pinfold audit report NAME --version N")
 	}
 	if !c.Bool("html") {
-		doc, err := restclient.Call(c.Context, running, audit.GetReport, q)
+		doc, err := running.Call(c.Context, audit.GetReport, q)
 		if err != nil {
 			return err
 		}
 		return printJSON(c, doc)
 	}
 
-	page, err := restclient.Call(c.Context, running, audit.GetReportPage, q)
+	page, err := running.Call(c.Context, audit.GetReportPage, q)
 	if err != nil {
 		return err
 	}

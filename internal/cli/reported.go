@@ -16,7 +16,7 @@ import (
 
 // volunteerSums returns what the archive's volunteers report, or "" if it has none.
 func volunteerSums(c *cli.Context, running *restclient.Client) string {
-	lists, _ := restclient.Get(c.Context, running, publish.List) // fails if the user's token is limited to its own pins
+	lists, _ := running.Get(c.Context, publish.List) // fails if the user's token is limited to its own pins
 	if p := publish.Reported(lists); p != nil {
 		return volunteer.DescribeSums(p.Volunteers)
 	}
@@ -39,7 +39,7 @@ func reportedCopies(c *cli.Context, running *restclient.Client, s pinset.Summary
 		return nil
 	}
 
-	copies, _ := restclient.Call(c.Context, running, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in volunteerSums
+	copies, _ := running.Call(c.Context, volunteer.ListCopies, api.ByCID{CID: data}) // fails as in volunteerSums
 	return copies
 }
 

@@ -104,7 +104,7 @@ func restore(c *cli.Context, running *restclient.Client, o restoreOptions, args 
 	}
 
 	missing := 0
-	_, err = forEach(restclient.Stream(c.Context, running, items.DoAct, api.BodyOf(act)), func(r items.Done) error {
+	_, err = forEach(running.Stream(c.Context, items.DoAct, api.BodyOf(act)), func(r items.Done) error {
 		if r.Missing {
 			missing++
 		}

@@ -82,11 +82,11 @@ func planWithGuests(c *cli.Context, running *restclient.Client, change *rights.C
 
 func dryRun(c *cli.Context, running *restclient.Client, change rights.Change) (rights.Outcome, error) {
 	change.DryRun = true
-	return restclient.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
+	return running.Call(c.Context, rights.ChangeRights, api.BodyOf(change))
 }
 
 func commitChange(c *cli.Context, running *restclient.Client, change rights.Change) (changed, error) {
-	outcome, err := restclient.Call(c.Context, running, rights.ChangeRights, api.BodyOf(change))
+	outcome, err := running.Call(c.Context, rights.ChangeRights, api.BodyOf(change))
 	return changed{Done: err == nil, Outcome: outcome}, err
 }
 

@@ -35,7 +35,7 @@ func ruleCommand() *cli.Command {
 		}, {
 			Name: "rm", Usage: "remove a rule", ArgsUsage: "RULE",
 			Action: withPeer(func(c *cli.Context, running *restclient.Client) error {
-				if _, err := restclient.Call(c.Context, running, rules.Remove, rules.ByID{ID: c.Args().First()}); err != nil {
+				if _, err := running.Call(c.Context, rules.Remove, rules.ByID{ID: c.Args().First()}); err != nil {
 					return err
 				}
 				return printDone(c, "removed the rule; the members delete its extra copies after the grace time")
@@ -68,7 +68,7 @@ func addRule(c *cli.Context, running *restclient.Client) (err error) {
 		}
 	}
 
-	added, err := restclient.Call(c.Context, running, rules.Set, rules.Change{ByID: rules.ByID{ID: c.Args().First()}, Rule: r})
+	added, err := running.Call(c.Context, rules.Set, rules.Change{ByID: rules.ByID{ID: c.Args().First()}, Rule: r})
 	if err != nil {
 		return err
 	}

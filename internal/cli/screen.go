@@ -47,7 +47,7 @@ func printScreen(c *cli.Context, running *restclient.Client) (err error) {
 	if s.self, err = running.Self(c.Context); err != nil {
 		return err
 	}
-	if s.overview, err = restclient.Get(c.Context, running, overview.Get); err != nil {
+	if s.overview, err = running.Get(c.Context, overview.Get); err != nil {
 		return err
 	}
 	if s.findings, err = withOtherClusters(c, s.overview.Findings); err != nil {
@@ -58,7 +58,7 @@ func printScreen(c *cli.Context, running *restclient.Client) (err error) {
 		return printJSON(c, s.overview)
 	}
 
-	if s.agreement, err = restclient.Get(c.Context, running, members.GetAgreement); err != nil {
+	if s.agreement, err = running.Get(c.Context, members.GetAgreement); err != nil {
 		return err
 	}
 	for p, err := range running.KnownPeers(c.Context) {

@@ -11,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/config"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -139,7 +138,7 @@ func setPolicy(c *cli.Context, change rights.Change) error {
 		return err
 	}
 
-	rules, err := restclient.Get(c.Context, running, rights.GetPolicy)
+	rules, err := running.Get(c.Context, rights.GetPolicy)
 	if err != nil {
 		return err
 	}

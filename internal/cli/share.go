@@ -14,7 +14,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -85,7 +85,7 @@ func addShare(c *cli.Context, running *restclient.Client) error {
 		q.Owner = &versions[len(versions)-1].Owner
 	}
 
-	made, err := restclient.Call(c.Context, running, gateway.AddShare, api.BodyOf(q))
+	made, err := running.Call(c.Context, gateway.AddShare, api.BodyOf(q))
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func printShares(c *cli.Context, list gateway.Shares) {
 // removeShare ends all links that have the given name, CID or URL. Several versions of an item
 // have the same name.
 func removeShare(c *cli.Context, running *restclient.Client) error {
-	list, err := restclient.Get(c.Context, running, gateway.ListShares)
+	list, err := running.Get(c.Context, gateway.ListShares)
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func removeShare(c *cli.Context, running *restclient.Client) error {
 			continue
 		}
 		ended[s.CID] = true
-		if _, err := restclient.Call(c.Context, running, gateway.RemoveShare, api.ByCID{CID: s.CID}); err != nil {
+		if _, err := running.Call(c.Context, gateway.RemoveShare, api.ByCID{CID: s.CID}); err != nil {
 			return err
 		}
 	}
@@ -259,14 +259,14 @@ func otherShares(all []gateway.Share, name string) (text string) {
 // warnOfShares names the links that still show data which was just removed or restored.
 func warnOfShares(c *cli.Context, running *restclient.Client, removed ...gateway.RemovedData) {
 	if len(removed) > 1 {
-		if all, err := restclient.Get(c.Context, running, gateway.ListShares); err == nil && len(all.Shares) == 0 {
+		if all, err := running.Get(c.Context, gateway.ListShares); err == nil && len(all.Shares) == 0 {
 			return // this saves a request for each item
 		}
 	}
 
 	named := map[cid.Cid]bool{}
 	for _, data := range removed {
-		list, _ := restclient.Call(c.Context, running, gateway.ListShowing, data) // the token of an owner sees no links
+		list, _ := running.Call(c.Context, gateway.ListShowing, data) // the token of an owner sees no links
 		for _, s := range list.Shares {
 			if !named[s.CID] && !c.Bool("json") {
 				printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("the share link to %q still shows this data", s.Name))
@@ -280,7 +280,7 @@ func warnOfShares(c *cli.Context, running *restclient.Client, removed ...gateway
 // sharesAfterEviction returns lines about the links that an eviction has ended, and about those
 // through which the evicted member can read future versions.
 func sharesAfterEviction(c *cli.Context, running *restclient.Client, before gateway.Shares, member string) (text string) {
-	after, err := restclient.Get(c.Context, running, gateway.ListShares)
+	after, err := running.Get(c.Context, gateway.ListShares)
 	if err != nil {
 		after = before
 	}

@@ -114,7 +114,7 @@ func statusFiles(c *cli.Context, running *restclient.Client, id cid.Cid) error {
 		}
 	}
 
-	n, err := forEach(restclient.Stream(c.Context, running, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
+	n, err := forEach(running.Stream(c.Context, split.ListFilesAtRisk, api.ByCID{CID: id}), func(f split.FileAtRisk) error {
 		state := pinset.FormatCopies(f.Copies, 0, f.Online)
 		switch {
 		case f.Copies == 0 && s.Split != nil && s.Split.Raid != 0:
@@ -140,7 +140,7 @@ func listParts(c *cli.Context, running *restclient.Client, cids []cid.Cid) error
 		return pinset.Invalid("--parts needs the name or the CID of an item").WithHint("pinfold pin ls --parts NAME")
 	}
 	for _, id := range cids {
-		_, err := forEach(restclient.Stream(c.Context, running, split.ListParts, api.ByCID{CID: id}), func(p split.Part) error {
+		_, err := forEach(running.Stream(c.Context, split.ListParts, api.ByCID{CID: id}), func(p split.Part) error {
 			if c.Bool("quiet") {
 				return printResult(c, p, p.CID)
 			}

@@ -67,14 +67,14 @@ func stateCommand() *cli.Command {
 }
 
 func stateInfo(c *cli.Context, running *restclient.Client) error {
-	info, err := restclient.Get(c.Context, running, api.GetState)
+	info, err := running.Get(c.Context, api.GetState)
 	if err != nil {
 		return err
 	}
 
 	var steward rights.Steward
 	if info.Next != nil {
-		if steward, err = restclient.Get(c.Context, running, rights.GetSteward); err != nil {
+		if steward, err = running.Get(c.Context, rights.GetSteward); err != nil {
 			return err
 		}
 	}

@@ -111,7 +111,7 @@ func statusAll(c *cli.Context, running *restclient.Client) error {
 	}
 	list := running.StatusAll(c.Context, filter, nil)
 	if c.String("filter") == "short" && !c.Bool("all") && !c.Bool("local") { // the reports answer that, without asking other members
-		list = restclient.Summaries(restclient.Stream(c.Context, running, overview.ListDeficit, api.None{}))
+		list = restclient.Summaries(running.Stream(c.Context, overview.ListDeficit, api.None{}))
 	}
 
 	out := c.App.Writer
@@ -168,7 +168,7 @@ func statusAll(c *cli.Context, running *restclient.Client) error {
 func newestToList(c *cli.Context, running *restclient.Client) pinset.Newest {
 	isUsual := c.String("filter") == "short" || !c.IsSet("filter")
 	if isUsual && !c.Bool("local") && !c.Bool("all-versions") {
-		if o, err := restclient.Get(c.Context, running, overview.Get); err == nil && len(o.Older) == 0 {
+		if o, err := running.Get(c.Context, overview.Get); err == nil && len(o.Older) == 0 {
 			return nil
 		}
 	}

@@ -115,7 +115,7 @@ func giveSteward(c *cli.Context, running *restclient.Client, id peer.ID) error {
 }
 
 func claimSteward(c *cli.Context, running *restclient.Client, change rights.Change) error {
-	old, err := restclient.Get(c.Context, running, rights.GetSteward)
+	old, err := running.Get(c.Context, rights.GetSteward)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func claimSteward(c *cli.Context, running *restclient.Client, change rights.Chan
 		done.Notes = append(done.Notes, "as an admin, this computer now confirms the guests that you have invited, if their invite is still valid: "+strings.Join(guests, ", "))
 	}
 
-	now, _ := restclient.Get(c.Context, running, rights.GetSteward) // the claim is made even if this fails
+	now, _ := running.Get(c.Context, rights.GetSteward) // the claim is made even if this fails
 	if err := done.print(c, "This computer is now the steward."); err != nil || c.Bool("json") {
 		return err
 	}
@@ -177,7 +177,7 @@ func printClaimInTheWay(c *cli.Context, running *restclient.Client, a pinset.Agr
 		return
 	}
 	_, findings, _ := running.Health(c.Context) // the rest of the output is true without this
-	steward, _ := restclient.Get(c.Context, running, rights.GetSteward)
+	steward, _ := running.Get(c.Context, rights.GetSteward)
 	for _, f := range findings {
 		asksForYes := f.Code == rights.NewComputerCode && steward.HasConfirmedClaim()
 		if asksForYes || slices.Contains([]string{"steward-claim", "steward-rival", "steward-unconfirmed", "steward-not-accepted"}, f.Code) {
@@ -247,7 +247,7 @@ func askAboutAccepting(c *cli.Context, running *restclient.Client, change rights
 		return err
 	}
 
-	s, err := restclient.Get(c.Context, running, rights.GetSteward)
+	s, err := running.Get(c.Context, rights.GetSteward)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/features/takeover"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -126,7 +126,7 @@ func (r *takeOverReport) add(c *cli.Context, running *restclient.Client, q takeo
 			q.Pins[i].Name = ""
 		}
 
-		for out, err := range restclient.Stream(c.Context, running, takeover.Run, q) {
+		for out, err := range running.Stream(c.Context, takeover.Run, q) {
 			if err != nil {
 				return nil, err
 			}

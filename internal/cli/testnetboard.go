@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
 )

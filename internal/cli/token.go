@@ -81,7 +81,7 @@ func tokenAdd(c *cli.Context, running *restclient.Client) error {
 
 	var phone api.PhoneAccess
 	if c.Bool("dav") { // ask first, because an error must not hide a token that exists
-		if phone, err = restclient.Get(c.Context, running, api.GetPhoneAccess); err != nil {
+		if phone, err = running.Get(c.Context, api.GetPhoneAccess); err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,7 @@ func trashCommand() *cli.Command {
 
 // trashed yields the removed pins of which a member still has the data.
 func trashed(c *cli.Context, running *restclient.Client, q history.Query) iter.Seq2[history.Removed, error] {
-	return api.Filter(restclient.Stream(c.Context, running, history.ListRemoved, q), func(r *history.Removed) bool { return r.InTrash(time.Now()) })
+	return api.Filter(running.Stream(c.Context, history.ListRemoved, q), func(r *history.Removed) bool { return r.InTrash(time.Now()) })
 }
 
 func listTrash(c *cli.Context, running *restclient.Client, o removedOptions, args []string) error {
@@ -82,7 +82,7 @@ func listTrash(c *cli.Context, running *restclient.Client, o removedOptions, arg
 
 // printTrashSize says what emptying the whole trash frees here.
 func printTrashSize(c *cli.Context, running *restclient.Client) {
-	s, err := restclient.Get(c.Context, running, history.GetTrashSize)
+	s, err := running.Get(c.Context, history.GetTrashSize)
 	if err != nil {
 		return // a token that is bound to an owner may not ask
 	}
@@ -95,7 +95,7 @@ func printTrashSize(c *cli.Context, running *restclient.Client) {
 
 // emptyTrashText does not speak for members that are offline.
 func emptyTrashText(c *cli.Context, running *restclient.Client) string {
-	if a, err := restclient.Get(c.Context, running, members.GetAgreement); err == nil && len(a.Offline) > 0 {
+	if a, err := running.Get(c.Context, members.GetAgreement); err == nil && len(a.Offline) > 0 {
 		return inCluster(c.App, "the trash is empty on the members that are online. For all removed items: pinfold pin ls --removed")
 	}
 	return "the trash is empty"
@@ -104,7 +104,7 @@ func emptyTrashText(c *cli.Context, running *restclient.Client) string {
 // printLoweredPolicy mentions the copies that a change of the policy has put into the trash, and
 // reports whether there are any. No pin was removed for them.
 func printLoweredPolicy(c *cli.Context, running *restclient.Client) bool {
-	all, _ := restclient.Get(c.Context, running, history.ListMassRemovals) // a token that is bound to an owner may not ask
+	all, _ := running.Get(c.Context, history.ListMassRemovals) // a token that is bound to an owner may not ask
 	i := slices.IndexFunc(all, func(m history.MassRemoval) bool { return m.OldReplication != "" })
 	if i >= 0 {
 		fmt.Fprint(c.App.Writer, advise(c, "the further copies of all items, because the policy now asks for one copy\n  an admin can undo that: %s\n", pinset.DoPolicySetReplication.With(all[i].OldReplication)))
@@ -144,7 +144,7 @@ func emptyTrash(c *cli.Context, running *restclient.Client, o removedOptions, ye
 }
 
 func emptyAndReport(c *cli.Context, running *restclient.Client, q history.EmptyQuery) error {
-	emptied, err := restclient.Call(c.Context, running, history.EmptyTrash, q)
+	emptied, err := running.Call(c.Context, history.EmptyTrash, q)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func emptiedText(member string, freed pinset.Amount, erasure pinset.Erasure) str
 }
 
 func acceptEmptying(c *cli.Context, running *restclient.Client) error {
-	freed, err := restclient.Get(c.Context, running, history.AcceptEmptying)
+	freed, err := running.Get(c.Context, history.AcceptEmptying)
 	if err != nil {
 		return err
 	}

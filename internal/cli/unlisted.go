@@ -88,7 +88,7 @@ func unlistedNote(it unlisted.Item) string {
 }
 
 func pinUnlisted(c *cli.Context, running *restclient.Client) error {
-	r, err := restclient.Call(c.Context, running, unlisted.Pin, unlisted.Selection{Items: c.Args().Slice()})
+	r, err := running.Call(c.Context, unlisted.Pin, unlisted.Selection{Items: c.Args().Slice()})
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func deleteUnlisted(c *cli.Context, running *restclient.Client) error {
 			return err
 		}
 	}
-	r, err := restclient.Call(c.Context, running, unlisted.Delete, unlisted.Selection{Items: c.Args().Slice()})
+	r, err := running.Call(c.Context, unlisted.Delete, unlisted.Selection{Items: c.Args().Slice()})
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func agreeToDelete(c *cli.Context, running *restclient.Client) (bool, error) {
 		return false, pinset.Invalid("this data may be the last copy").WithHint("name the items, or delete all of them: pinfold unlisted delete --yes")
 	}
 
-	items, err := restclient.Get(c.Context, running, unlisted.List)
+	items, err := running.Get(c.Context, unlisted.List)
 	if err == nil {
 		items, err = unlisted.Selection{Items: c.Args().Slice()}.ToDelete(items)
 	}

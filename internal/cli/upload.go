@@ -278,7 +278,7 @@ func nameConflicts(c *cli.Context, running *restclient.Client, names []cluster.N
 			break
 		}
 
-		pins, err := restclient.Call(c.Context, running, cluster.FindNameConflicts, q)
+		pins, err := running.Call(c.Context, cluster.FindNameConflicts, q)
 		if err != nil && pinset.KindOf(err) != pinset.KindForbidden { // a token that may only add cannot read names
 			return nil, err
 		}

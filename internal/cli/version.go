@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
 )
 
@@ -17,18 +18,21 @@ func buildVersion() string {
 	if !ok {
 		return Version
 	}
-	return withCommit(Version, info.Settings)
+	return withCommit(Version, info)
 }
 
-// withCommit adds the commit to the version of a development build. Go records none for `go run`,
-// or outside a clone.
-func withCommit(version string, build []debug.BuildSetting) string {
-	for _, s := range build {
-		if s.Key == "vcs.revision" && strings.HasSuffix(version, "-dev") {
-			return fmt.Sprintf("%s+%.8s", version, s.Value)
+// withCommit adds the commit to the version of a development build. Go records none for `go run`.
+func withCommit(version string, build *debug.BuildInfo) string {
+	commit, _ := module.PseudoVersionRev(build.Main.Version) // after `go install MODULE@COMMIT`; otherwise ""
+	for _, s := range build.Settings {
+		if s.Key == "vcs.revision" {
+			commit = s.Value
 		}
 	}
-	return version
+	if commit == "" || !strings.HasSuffix(version, "-dev") {
+		return version
+	}
+	return fmt.Sprintf("%s+%.8s", version, commit)
 }
 
 // versionNote returns a line that says that the command and the running peer are different

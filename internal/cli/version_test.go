@@ -7,14 +7,16 @@ import (
 )
 
 func TestOnlyADevelopmentBuildNamesItsCommit(t *testing.T) {
-	build := []debug.BuildSetting{{Key: "vcs", Value: "git"}, {Key: "vcs.revision", Value: "9bdfa5e8801064629ace4ca2928b58416ebe668b"}}
+	build := &debug.BuildInfo{Settings: []debug.BuildSetting{{Key: "vcs", Value: "git"}, {Key: "vcs.revision", Value: "9bdfa5e8801064629ace4ca2928b58416ebe668b"}}}
 	for version, want := range map[string]string{"1.0.0-dev": "1.0.0-dev+9bdfa5e8", "1.0.0": "1.0.0", "1.1.0-rc.1": "1.1.0-rc.1"} {
 		if got := withCommit(version, build); got != want {
 			t.Errorf("withCommit(%s) = %s, want %s", version, got, want)
 		}
 	}
-	if got := withCommit("1.0.0-dev", nil); got != "1.0.0-dev" {
-		t.Errorf("without a commit: %s, want 1.0.0-dev", got)
+	for installed, want := range map[string]string{"(devel)": "1.0.0-dev", "v0.0.0-20270101120000-9bdfa5e88010": "1.0.0-dev+9bdfa5e8"} {
+		if got := withCommit("1.0.0-dev", &debug.BuildInfo{Main: debug.Module{Version: installed}}); got != want {
+			t.Errorf("the module's version is %s: got %s, want %s", installed, got, want)
+		}
 	}
 }
 

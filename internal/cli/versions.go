@@ -43,7 +43,7 @@ func listVersions(c *cli.Context, running *restclient.Client) error {
 	}
 
 	q := items.VersionQuery{CID: at.CID, Owner: at.Owner, Compare: c.Duration("compare")}
-	versions, err := restclient.Call(c.Context, running, items.ListVersions, q)
+	versions, err := running.Call(c.Context, items.ListVersions, q)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func itemOf(versions []pinset.Pin) pinset.Item {
 
 // allVersionsOf returns all versions of a pin's item, the oldest first.
 func allVersionsOf(c *cli.Context, running *restclient.Client, id cid.Cid, owner *string) (pins []pinset.Pin, err error) {
-	versions, err := restclient.Call(c.Context, running, items.ListVersions, items.VersionQuery{CID: id, Owner: owner})
+	versions, err := running.Call(c.Context, items.ListVersions, items.VersionQuery{CID: id, Owner: owner})
 	for _, v := range versions {
 		pins = append(pins, v.Pin)
 	}
@@ -113,7 +113,7 @@ func mergeVersions(c *cli.Context, running *restclient.Client) error {
 		return pinset.Invalid("%s: this command needs an item without a path", arg)
 	}
 
-	made, err := restclient.Call(c.Context, running, folders.MergeVersion, folders.MergeQuery{CID: at.CID, Owner: at.Owner})
+	made, err := running.Call(c.Context, folders.MergeVersion, folders.MergeQuery{CID: at.CID, Owner: at.Owner})
 	if err != nil {
 		return err
 	}

@@ -102,7 +102,7 @@ func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[st
 
 	running := restclient.New(dir.Socket(), "")
 	defer running.Close()
-	share, err := restclient.Get(c.Context, running, volunteer.GetShare)
+	share, err := running.Get(c.Context, volunteer.GetShare)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func changeVolunteer(c *cli.Context, dir datadir.Dir, name string, config map[st
 		return pinset.Errorf(pinset.KindConflict, "your cluster %q already helps %s", name, share.Address).
 			WithHint("to move it to the new name, leave out --give and --set. To help both, choose another name with --cluster")
 	}
-	if err := restclient.Do(c.Context, running, volunteer.Change, api.BodyOf(settings)); err != nil {
+	if err := running.Do(c.Context, volunteer.Change, api.BodyOf(settings)); err != nil {
 		return err
 	}
 	if err := configureVolunteer(c, running, config); err != nil {
@@ -127,7 +127,7 @@ func configureVolunteer(c *cli.Context, running *restclient.Client, config map[s
 		return nil
 	}
 
-	changed, err := restclient.Call(c.Context, running, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: config}))
+	changed, err := running.Call(c.Context, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: config}))
 	if err == nil && changed.Restarts {
 		changed, err = awaitChange(c, running)
 	}
@@ -139,7 +139,7 @@ func configureVolunteer(c *cli.Context, running *restclient.Client, config map[s
 
 // isHelpedArchive reports whether a source is the archive of a volunteer. No pin has that name.
 func isHelpedArchive(c *cli.Context, running *restclient.Client, source string) bool {
-	share, err := restclient.Get(c.Context, running, volunteer.GetShare)
+	share, err := running.Get(c.Context, volunteer.GetShare)
 	return err == nil && share.Source == source
 }
 
@@ -151,7 +151,7 @@ func firstShare(c *cli.Context, dir datadir.Dir, source string) string {
 	running.Notify = func() {
 		fmt.Fprintln(c.App.ErrWriter, "still reading the published list (after Ctrl-C, pinfold goes on)")
 	}
-	s, err := restclient.Call(c.Context, running, follow.Sync, follow.SyncQuery{Name: source})
+	s, err := running.Call(c.Context, follow.Sync, follow.SyncQuery{Name: source})
 	if err != nil {
 		return fmt.Sprintf("cannot choose your share yet, and will keep trying: %v", err)
 	}

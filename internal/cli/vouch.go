@@ -50,7 +50,7 @@ func vouch(c *cli.Context, running *restclient.Client) error {
 	}
 
 	// Only those in the list count, even if more have joined during the question.
-	if err := restclient.Do(c.Context, running, rights.Vouch, api.BodyOf(ids)); err != nil {
+	if err := running.Do(c.Context, rights.Vouch, api.BodyOf(ids)); err != nil {
 		return err
 	}
 	return printResult(c, chosen, "You have vouched for "+strings.Join(names, ", ")+".")
@@ -61,7 +61,7 @@ func chosenNewcomers(c *cli.Context, running *restclient.Client) ([]rights.NewMe
 	if c.Bool("all") == c.Args().Present() {
 		return nil, pinset.Invalid("give either the names of new members, or --all").WithHint("to see them all, and then decide: %s", pinset.DoPeersVouchAll)
 	}
-	all, err := restclient.Get(c.Context, running, rights.ListNewcomers)
+	all, err := running.Get(c.Context, rights.ListNewcomers)
 	if err != nil || c.Bool("all") {
 		return all, err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/spelling"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/text/spelling"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -67,13 +67,13 @@ func withdraw(c *cli.Context, running *restclient.Client, o withdrawOptions, arg
 	if _, err := planAct(c, running, &act, o.yes); err != nil {
 		return err
 	}
-	if _, err := forEach(restclient.Stream(c.Context, running, items.DoAct, api.BodyOf(act)), func(items.Done) error { return nil }); err != nil {
+	if _, err := forEach(running.Stream(c.Context, items.DoAct, api.BodyOf(act)), func(items.Done) error { return nil }); err != nil {
 		return err
 	}
 
 	running.Notify = nil
 	describe := func(search time.Duration) (w items.Withdrawal, err error) {
-		all, err := restclient.Call(c.Context, running, items.ListWithdrawals, items.WithdrawalQuery{Item: newest.ID().String(), Search: search})
+		all, err := running.Call(c.Context, items.ListWithdrawals, items.WithdrawalQuery{Item: newest.ID().String(), Search: search})
 		for _, other := range all {
 			if cmp.Or(string(other.RawPath), other.Path) == strings.Trim(at.Path, "/") {
 				w = other
@@ -130,7 +130,7 @@ func awaitReplacements(c *cli.Context, running *restclient.Client, describe func
 			return err
 		}
 
-		a, err := restclient.Get(c.Context, running, members.GetAgreement)
+		a, err := running.Get(c.Context, members.GetAgreement)
 		isOnline := func(id peer.ID) bool { return !slices.Contains(a.Offline, id) }
 		isStuck := slices.ContainsFunc(w.Left.Having, func(v pinset.Pin) bool { return v.ReplacedBy() == "" })
 		if err != nil || isStuck || idle > 3*time.Second {
@@ -181,7 +181,7 @@ func offerToDelete(c *cli.Context, running *restclient.Client, w items.Withdrawa
 }
 
 func undoWithdrawal(c *cli.Context, running *restclient.Client, arg string) error {
-	all, err := restclient.Call(c.Context, running, items.ListWithdrawals, items.WithdrawalQuery{})
+	all, err := running.Call(c.Context, items.ListWithdrawals, items.WithdrawalQuery{})
 	all = slices.DeleteFunc(all, func(w items.Withdrawal) bool {
 		return w.ID != arg && !spelling.Alike(w.Item+"/"+cmp.Or(string(w.RawPath), w.Path), strings.TrimRight(arg, "/"))
 	})
@@ -195,7 +195,7 @@ func undoWithdrawal(c *cli.Context, running *restclient.Client, arg string) erro
 	}
 
 	for _, w := range all {
-		if err := restclient.Do(c.Context, running, items.UndoWithdrawal, items.UndoQuery{ID: w.ID}); err != nil {
+		if err := running.Do(c.Context, items.UndoWithdrawal, items.UndoQuery{ID: w.ID}); err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 func listWithdrawals(c *cli.Context, running *restclient.Client) error {
-	all, err := restclient.Call(c.Context, running, items.ListWithdrawals, items.WithdrawalQuery{Search: searchTime})
+	all, err := running.Call(c.Context, items.ListWithdrawals, items.WithdrawalQuery{Search: searchTime})
 	if err != nil {
 		return err
 	}

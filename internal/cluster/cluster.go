@@ -19,7 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -103,9 +103,9 @@ func New(ms *members.Members, cfg Config) *Cluster {
 		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher, tasks: wait.NewTasks(),
 	}
 	c.abouts = wait.Requests[pinset.Peer]{Tasks: c.tasks, Wait: answerWait, Timeout: members.TaskTimeout}
-	ask.Handle(ms.Mux(), aboutRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (about, error) { return c.about(ctx), nil })
-	ask.Handle(ms.Mux(), oldPeerRequest, c.oldPeer)
-	ask.Handle(ms.Mux(), storedRequest, c.stored)
+	ms.Mux().Handle(aboutRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (about, error) { return c.about(ctx), nil })
+	ms.Mux().Handle(oldPeerRequest, c.oldPeer)
+	ms.Mux().Handle(storedRequest, c.stored)
 	return c
 }
 

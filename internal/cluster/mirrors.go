@@ -12,7 +12,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
-	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/internal/work/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 

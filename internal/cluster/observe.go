@@ -31,7 +31,7 @@ func (c *Cluster) ObservePeers(ctx context.Context) string {
 	if interval := c.members.Scaled(aboutInterval); time.Since(o.asked) >= interval {
 		o.asked = time.Now()
 		c.tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
-			for id, a := range members.AskConnected(ctx, c.members, aboutRequest, ask.None{}) {
+			for id, a := range c.members.AskConnected(ctx, aboutRequest, ask.None{}) {
 				o.nodeErrors.Store(id, a.Node.Error)
 			}
 		})

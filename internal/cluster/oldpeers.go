@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -57,7 +56,7 @@ func (c *Cluster) newMove(ctx context.Context, given pinset.OldPeers) (*move, er
 	}
 	maps.Copy(m.pairs, given)
 
-	answers := members.AskConnected(ctx, c.members, oldPeerRequest, ask.None{})
+	answers := c.members.AskConnected(ctx, oldPeerRequest, ask.None{})
 	answers[c.self], _ = c.oldPeer(ctx, c.self, ask.None{}) // never fails
 	for _, member := range m.view.Members() {
 		_, hasAnswered := answers[member.ID]
@@ -186,7 +185,7 @@ func (m *move) result(ctx context.Context) *pinset.Move {
 
 // noteLentSpace says which moves no salt can prevent, because they follow from what the members lend.
 func (m *move) noteLentSpace(ctx context.Context) {
-	stored := members.AskConnectedSlow(ctx, m.c.members, storedRequest, ask.None{})
+	stored := m.c.members.AskConnectedSlow(ctx, storedRequest, ask.None{})
 	stored[m.c.self], _ = m.c.stored(ctx, m.c.self, ask.None{}) // without an answer, there is no note
 
 	active := slices.DeleteFunc(m.view.Members(), func(member allocation.Member) bool { return member.State != allocation.Active })

@@ -215,7 +215,7 @@ func (c *Cluster) askAbout(ctx context.Context, p pinset.Peer) pinset.Peer {
 		p.RoundTrip, _ = c.network.Ping(ctx, id)
 	})
 
-	about, err := members.Ask(ctx, c.members, id, aboutRequest, ask.None{})
+	about, err := c.members.Ask(ctx, id, aboutRequest, ask.None{})
 	ping.Wait()
 	if err != nil {
 		p.Error = pinset.Message(err)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 func TestWhatAMemberSaysAboutItselfIsSafeToPrint(t *testing.T) {

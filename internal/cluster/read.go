@@ -8,10 +8,10 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 

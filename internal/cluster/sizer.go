@@ -8,9 +8,9 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/internal/work/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -24,8 +24,8 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/web"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/ipfsnode"
 	"github.com/pinfold/pinfold/internal/tracker"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 )
 

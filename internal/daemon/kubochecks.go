@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

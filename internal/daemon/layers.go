@@ -14,7 +14,6 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/httpproxy"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
@@ -39,9 +38,10 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/httpapi"
 	"github.com/pinfold/pinfold/internal/frontend/web"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/tracker"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/catchup"
+	"github.com/pinfold/pinfold/internal/work/progress"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/metrics"
 )
 

@@ -22,7 +22,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -19,9 +19,9 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/stored"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -17,10 +17,10 @@ import (
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/system/logs"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

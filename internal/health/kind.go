@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 

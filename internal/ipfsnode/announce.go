@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
 	"github.com/pinfold/pinfold/internal/storage/packs"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 const (

@@ -29,9 +29,9 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/internal/ipfsnode/store"
-	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/pinset"
 )
 

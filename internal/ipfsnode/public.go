@@ -62,7 +62,7 @@ func (s *swarm) relays(ctx context.Context, num int) <-chan peer.AddrInfo {
 // newDHT starts a DHT client with the same options as Kubo. It becomes a DHT server when
 // other nodes can reach it. The caller must end ctx before it closes the DHT.
 func newDHT(ctx context.Context, h host.Host, cfg Config) (*dht.IpfsDHT, error) {
-	// go-libp2p-kad-dht v0.42.2 would dial its bootstrap nodes one after the other. So connect here, and give
+	// go-libp2p-kad-dht v0.43.1 would dial its bootstrap nodes one after the other. So connect here, and give
 	// it none.
 	connect := func() []peer.AddrInfo {
 		stop, err := cfg.Nodes.Connect(ctx, h, publicnodes.Entries)

@@ -19,7 +19,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// bbolt v1.4.3 has no checksums for its pages, and panics on a damaged one. So each start reads the whole
+// bbolt v1.5.1 has no checksums for its pages, and panics on a damaged one. So each start reads the whole
 // database, and replaces a damaged one by an empty one. That does not fit the block folder, so all
 // blocks become unlisted data; see owner.go.
 
@@ -62,7 +62,7 @@ func checkDatabase(path string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer file.Close() // bbolt v1.4.3 does not if it panics
+	defer file.Close() // bbolt v1.5.1 does not if it panics
 	defer disk.CatchDamage(&err)()
 
 	opened := func(string, int, os.FileMode) (*os.File, error) { return file, nil }
@@ -82,7 +82,7 @@ func checkDatabase(path string) (err error) {
 
 // checkPages reads all pages. Tx.Check is of no use, because it panics in a goroutine of its own.
 func checkPages(tx *bolt.Tx, fileSize int64) error {
-	if fileSize < tx.Size() { // bbolt v1.4.3 would read whatever follows the file in memory
+	if fileSize < tx.Size() { // bbolt v1.5.1 would read whatever follows the file in memory
 		return errors.New("its end is missing")
 	}
 	if err := checkFreePages(tx); err != nil {

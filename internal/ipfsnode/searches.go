@@ -11,7 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/routing"
 
-	"github.com/pinfold/pinfold/internal/cache"
+	"github.com/pinfold/pinfold/internal/work/cache"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -45,7 +45,7 @@ func isRecorded(tx *bolt.Tx, c cid.Cid) bool {
 }
 
 func (p *pins) addUnlisted(found map[cid.Cid]pinRecord) error {
-	sorted := slices.SortedFunc(maps.Keys(found), compareKeys) // bbolt v1.4.3 is very slow with many keys in random order
+	sorted := slices.SortedFunc(maps.Keys(found), compareKeys) // bbolt v1.5.1 is very slow with many keys in random order
 	return p.change(func(tx *bolt.Tx) error {
 		for _, c := range sorted {
 			if err := tx.Bucket(unlistedBucket).Put(c.Bytes(), found[c].encode()); err != nil {

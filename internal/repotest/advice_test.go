@@ -23,7 +23,7 @@ var notAdvice = map[string][]string{
 	"internal/storage/zipfile/zipfile.go":              {"keeps them where it can"},
 	"internal/ipfsnode/gc.go":                          {"needed by a pin"},
 	"pinset/todo.go":                                   {""},
-	"internal/shell/shell.go":                          {"`"},
+	"internal/text/shell/shell.go":                     {"`"},
 	"internal/tracker/internal/quota/quota.go":         {"are in the trash"},
 	"internal/tracker/internal/reconciler/takeover.go": {"; see `"},
 	"internal/frontend/web/advice.go":                  {"`"},

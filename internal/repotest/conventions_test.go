@@ -45,6 +45,26 @@ func TestDependenciesHaveAReason(t *testing.T) {
 	}
 }
 
+// A comment names the version of a library whose fault the code works around. An upgrade must check that again.
+func TestCommentsNameCurrentVersions(t *testing.T) {
+	mod, err := os.ReadFile("go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	named := regexp.MustCompile(`([\w/-]+)\s+(v\d+\.\d+\.\d+)`)
+	for _, s := range sources(t) {
+		for _, comment := range s.tree.Comments {
+			for _, m := range named.FindAllStringSubmatch(comment.Text(), -1) {
+				required := regexp.MustCompile(`(?im)^\t\S*` + regexp.QuoteMeta(m[1]) + `(/v\d+)? ` + regexp.QuoteMeta(m[2]) + `\b`)
+				if !required.Match(mod) {
+					t.Errorf("%s:%d: go.mod has no %s %s: check whether the workaround is still needed", s.path, s.line(comment.Pos()), m[1], m[2])
+				}
+			}
+		}
+	}
+}
+
 // TestTestsDoNotSleep finds sleeping tests in packages that do not use virtual time. They are slow, and
 // fail on a busy machine. Wait in the virtual time of testing/synctest, or poll with a deadline.
 func TestTestsDoNotSleep(t *testing.T) {
@@ -73,15 +93,15 @@ var contextValues = map[string]string{
 	"internal/cli/client.go":                 "lets tests run every command against a peer in virtual time",
 	"internal/frontend/gateway/access.go":    "who visits the gateway, which passes through boxo's handler",
 	"api/endpoint.go":                        "the caller of a request",
-	"internal/browse/browse.go":              "how long the reads of a request may wait, like its deadline",
+	"internal/work/browse/browse.go":         "how long the reads of a request may wait, like its deadline",
 	"internal/network/httpserver/reverse.go": "the reverse proxy through which a request has come",
 	"internal/network/httpserver/rules.go":   "what the caller of a request may do without a token",
 	"internal/network/kuborpc/path.go":       "the linked clusters through which a request has come",
 	"internal/dag/private/session.go":        "the keys with which the caller of a request may read, like its rights",
 	"internal/dag/private/view.go":           "that a listing wants the content of small files, which passes through ipld.DAGService",
-	"internal/stall/stall.go":                "the watched work to which a call belongs, like a span in a trace",
-	"internal/progress/progress.go":          "the shown work to which a call belongs, likewise",
-	"internal/progress/download.go":          "how long the reads of a command wait, like its deadline",
+	"internal/work/stall/stall.go":           "the watched work to which a call belongs, like a span in a trace",
+	"internal/work/progress/progress.go":     "the shown work to which a call belongs, likewise",
+	"internal/work/progress/download.go":     "how long the reads of a command wait, like its deadline",
 	"internal/ipfsnode/fetcher.go":           "that a read is offline, which passes through boxo's DAG service",
 	"internal/dag/unixfs/file.go":            "that a block is read ahead, which passes through boxo's DAG service",
 	"pinset/upload.go":                       "who waits for an upload, which passes through boxo's importer",

@@ -55,12 +55,24 @@ func TestMakingOfAnswersIsFound(t *testing.T) {
 }
 
 func TestJudgeIsPure(t *testing.T) {
-	allowed := []string{
+	checkPure(t, judgeDir,
 		"cmp", "maps", "slices", "time", "github.com/ipfs/go-cid", "github.com/libp2p/go-libp2p/core/peer",
-		module + "/pinset", module + "/internal/health", module + "/internal/cluster/status/copies",
-	}
+		module+"/pinset", module+"/internal/health", module+"/internal/cluster/status/copies",
+	)
+}
+
+func TestSwarmIsPure(t *testing.T) {
+	checkPure(t, "internal/cluster/fetch/swarm",
+		"cmp", "container/heap", "hash/fnv", "maps", "math/bits", "slices", "time",
+		"github.com/hashicorp/golang-lru/v2/simplelru", "github.com/ipfs/go-cid", "github.com/libp2p/go-libp2p/core/peer",
+		module+"/pinset", module+"/internal/cluster/fetch/lines", module+"/internal/work/cache", module+"/internal/work/wait",
+	)
+}
+
+// checkPure fails if a package has a clock, a goroutine, or other imports than the allowed ones.
+func checkPure(t *testing.T, dir string, allowed ...string) {
 	for _, s := range sources(t) {
-		if s.test || s.dir != judgeDir {
+		if s.test || s.dir != dir {
 			continue
 		}
 
@@ -70,8 +82,11 @@ func TestJudgeIsPure(t *testing.T) {
 			}
 		}
 		for n := range ast.Preorder(s.tree) {
-			if e, ok := n.(*ast.SelectorExpr); ok && lastName(e.X) == "time" && slices.Contains([]string{"Now", "Since", "Until"}, e.Sel.Name) {
+			if e, ok := n.(*ast.SelectorExpr); ok && lastName(e.X) == "time" && slices.Contains([]string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick"}, e.Sel.Name) {
 				t.Errorf("%s:%d: this reads the clock", s.path, s.line(n.Pos()))
+			}
+			if _, ok := n.(*ast.GoStmt); ok {
+				t.Errorf("%s:%d: this starts a goroutine", s.path, s.line(n.Pos()))
 			}
 		}
 	}

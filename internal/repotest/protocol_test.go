@@ -18,8 +18,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/features/audit"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/progress"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -97,7 +97,7 @@ func NewWithDialer(base string, dial func(ctx context.Context, network, addr str
 
 // LoginLinks returns new links to the web page, one for each of its addresses.
 func (c *Client) LoginLinks(ctx context.Context) ([]string, error) {
-	return Get(ctx, c, api.LoginLinks)
+	return c.Get(ctx, api.LoginLinks)
 }
 
 // Close closes idle connections.
@@ -176,9 +176,9 @@ func (c *Client) sendError(ctx context.Context, err error) error {
 		return mine // the files in the request's body could not be read
 	}
 
-	var op *net.OpError
+	op, isOp := errors.AsType[*net.OpError](err)
 	switch {
-	case errors.As(err, &op) && op.Op != "dial":
+	case isOp && op.Op != "dial":
 		return c.readError(err)
 	case errors.Is(err, io.EOF):
 		return c.readError(io.ErrUnexpectedEOF)
@@ -208,11 +208,11 @@ func (c *Client) doJSON(ctx context.Context, q request, value any) error {
 }
 
 func (c *Client) readError(err error) error {
-	var op *net.OpError
+	op, isOp := errors.AsType[*net.OpError](err)
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &op):
+	case isOp:
 		err = op.Err // show only the cause, because the addresses in err are empty for a Unix socket
 	case !errors.Is(err, io.ErrUnexpectedEOF):
 		return pinset.Errorf(pinset.KindUnavailable, "the program at %s is not pinfold, or has another version: %w", c.address, err)

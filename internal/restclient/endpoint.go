@@ -15,43 +15,38 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Conn is a *Client, or a type that embeds one.
-type Conn interface{ self() *Client }
-
-func (c *Client) self() *Client { return c }
-
 // Call sends a request to an endpoint, such as audit.Get, and returns the response.
-func Call[In, Out any](ctx context.Context, c Conn, e api.Endpoint[In, Out], in In) (out Out, err error) {
+func (c *Client) Call[In, Out any](ctx context.Context, e api.Endpoint[In, Out], in In) (out Out, err error) {
 	q, err := newRequest(api.Spec(e), in)
 	if err != nil {
 		return out, err
 	}
 	if _, empty := any(out).(api.None); empty {
-		return out, c.self().doJSON(ctx, q, nil)
+		return out, c.doJSON(ctx, q, nil)
 	}
-	err = c.self().doJSON(ctx, q, &out)
+	err = c.doJSON(ctx, q, &out)
 	return out, err
 }
 
 // Get is like Call, for an endpoint without parameters.
-func Get[Out any](ctx context.Context, c Conn, e api.Endpoint[api.None, Out]) (Out, error) {
-	return Call(ctx, c, e, api.None{})
+func (c *Client) Get[Out any](ctx context.Context, e api.Endpoint[api.None, Out]) (Out, error) {
+	return c.Call(ctx, e, api.None{})
 }
 
 // Do is like Call, for an endpoint whose response has no body.
-func Do[In any](ctx context.Context, c Conn, e api.Endpoint[In, api.None], in In) error {
-	_, err := Call(ctx, c, e, in)
+func (c *Client) Do[In any](ctx context.Context, e api.Endpoint[In, api.None], in In) error {
+	_, err := c.Call(ctx, e, in)
 	return err
 }
 
 // Stream sends a request to an endpoint, such as events.List, and yields the lines of the
 // response. It stops at the first error.
-func Stream[In, Out any](ctx context.Context, c Conn, e api.Stream[In, Out], in In) iter.Seq2[Out, error] {
+func (c *Client) Stream[In, Out any](ctx context.Context, e api.Stream[In, Out], in In) iter.Seq2[Out, error] {
 	q, err := newRequest(api.Spec(e), in)
 	if err != nil {
 		return api.Failed[Out](err)
 	}
-	return eachLine(ctx, c.self(), q, decodeJSON[Out])
+	return eachLine(ctx, c, q, decodeJSON[Out])
 }
 
 // newRequest returns the request with the given parameters. It leaves out query parameters

@@ -19,18 +19,18 @@ import (
 
 // Set changes settings of the running daemon. If one of them is invalid, nothing changes.
 func (c *Client) Set(ctx context.Context, settings map[string]string) (warnings []string, err error) {
-	o, err := Call(ctx, c, api.SetConfig, api.BodyOf(settings))
+	o, err := c.Call(ctx, api.SetConfig, api.BodyOf(settings))
 	return o.Warnings, err
 }
 
 // Pause keeps the daemon from starting new fetches, for the given time or until Resume.
 func (c *Client) Pause(ctx context.Context, d time.Duration) error {
-	return Do(ctx, c, api.Pause, api.PauseQuery{For: max(d, 0)})
+	return c.Do(ctx, api.Pause, api.PauseQuery{For: max(d, 0)})
 }
 
 // Resume lets the daemon start new fetches again after a call of Pause.
 func (c *Client) Resume(ctx context.Context) error {
-	return Do(ctx, c, api.Resume, api.None{})
+	return c.Do(ctx, api.Resume, api.None{})
 }
 
 // Version returns the version of the daemon.
@@ -79,49 +79,49 @@ func (c *Client) Invite(ctx context.Context, options url.Values) (pinset.Invite,
 
 // Join makes the daemon join a cluster, and saves the given settings.
 func (c *Client) Join(ctx context.Context, invite string, settings map[string]string) (joined api.Joined, err error) {
-	return Call(ctx, c, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Settings: settings}))
+	return c.Call(ctx, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Settings: settings}))
 }
 
 // PreviewLeave returns what leaving the cluster would do, or why the daemon would refuse.
 func (c *Client) PreviewLeave(ctx context.Context) (pinset.LeaveResult, error) {
-	return Call(ctx, c, api.LeaveCluster, api.LeaveQuery{DryRun: true})
+	return c.Call(ctx, api.LeaveCluster, api.LeaveQuery{DryRun: true})
 }
 
 // Config lists the daemon's effective settings.
 func (c *Client) Config(ctx context.Context) ([]api.Setting, error) {
-	return Get(ctx, c, api.GetConfig)
+	return c.Get(ctx, api.GetConfig)
 }
 
 // Queue lists running and waiting fetches. Each list of waiting ones has at most limit
 // entries.
 func (c *Client) Queue(ctx context.Context, limit int) (pinset.Queue, error) {
-	return Call(ctx, c, api.GetQueue, api.QueueQuery{Limit: limit})
+	return c.Call(ctx, api.GetQueue, api.QueueQuery{Limit: limit})
 }
 
 // StateInfo describes the replicated state of the daemon's peer.
 func (c *Client) StateInfo(ctx context.Context) (pinset.StateInfo, error) {
-	return Get(ctx, c, api.GetState)
+	return c.Get(ctx, api.GetState)
 }
 
 // Compact asks all members to replace the old history by a snapshot, without waiting.
 func (c *Client) Compact(ctx context.Context) error {
-	return Do(ctx, c, api.Compact, api.None{})
+	return c.Do(ctx, api.Compact, api.None{})
 }
 
 // Tokens lists all tokens, the oldest first.
 func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
-	return Get(ctx, c, api.ListTokens)
+	return c.Get(ctx, api.ListTokens)
 }
 
 // AddToken creates a token with a random text. To choose the text yourself, pass
 // bearer:TEXT or basic:USER:TEXT as the last argument.
 func (c *Client) AddToken(ctx context.Context, t api.Token, secret string) (out api.MadeToken, err error) {
-	return Call(ctx, c, api.AddToken, api.BodyOf(api.NewToken{Token: t, Secret: secret}))
+	return c.Call(ctx, api.AddToken, api.BodyOf(api.NewToken{Token: t, Secret: secret}))
 }
 
 // RevokeToken removes a token by its ID.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
-	return Do(ctx, c, api.RevokeToken, api.ByToken{ID: id})
+	return c.Do(ctx, api.RevokeToken, api.ByToken{ID: id})
 }
 
 // Export yields the lines of an export. Each line is valid only until the next one is

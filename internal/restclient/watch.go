@@ -11,8 +11,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/stream"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/stream"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -10,7 +10,6 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
@@ -19,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
 	"github.com/pinfold/pinfold/internal/tracker/internal/trash"
 	"github.com/pinfold/pinfold/internal/tracker/internal/unsynced"
+	"github.com/pinfold/pinfold/internal/work/catchup"
 	"github.com/pinfold/pinfold/pinset"
 )
 

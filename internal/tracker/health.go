@@ -8,7 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/inode"
+	"github.com/pinfold/pinfold/internal/system/inode"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/tiertest"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/internal/tracker/internal/attempt"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // peak measures the heap until stop is called, which returns the maximum size in bytes.

@@ -28,7 +28,7 @@ import (
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/inode"
+	"github.com/pinfold/pinfold/internal/system/inode"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -20,7 +20,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -51,7 +50,7 @@ const noKeep = "PINFOLD_TRACKER_KEEP=0s"
 
 // testIPFSClusterAbove starts an ipfs-cluster that uses a peer's IPFS proxy at a local port.
 func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo *kubotest.Daemon) {
-	if _, err := restclient.Call(t.Context(), pinfold.Client, rights.SetPolicy, api.BodyOf(map[string]string{"trash": "0"})); err != nil {
+	if _, err := pinfold.Client.Call(t.Context(), rights.SetPolicy, api.BodyOf(map[string]string{"trash": "0"})); err != nil {
 		t.Fatal(err)
 	}
 

@@ -25,7 +25,7 @@ func startClusterWith(t *testing.T, set [][]string) []*peer {
 	n := len(set)
 	peers := []*peer{startPeer(t, nil, set[0]...)}
 	for i := 1; i < n; i++ {
-		inv, err := restclient.Call(t.Context(), restclient.New(peers[0].dir.Socket(), ""), rights.Invite, rights.InviteOptions{Uses: 1, Kubo: true})
+		inv, err := restclient.New(peers[0].dir.Socket(), "").Call(t.Context(), rights.Invite, rights.InviteOptions{Uses: 1, Kubo: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -27,7 +27,7 @@ func TestOwnerCanUnpinAfterPinAddAlone(t *testing.T) {
 			t.Parallel()
 			kubo := kubotest.Start(t)
 			p := startPeer(t, kubo, give)
-			invite, err := restclient.Call(t.Context(), restclient.New(p.dir.Socket(), ""), rights.Invite, rights.DefaultInvite())
+			invite, err := restclient.New(p.dir.Socket(), "").Call(t.Context(), rights.Invite, rights.DefaultInvite())
 			check(t, err)
 			friend := joinPeer(t, invite.Text, "name=p2")
 			kubotest.Eventually(t, testTimeout, "the friend is online", func() error { return seesConnected(t, p, 2) })

@@ -115,8 +115,8 @@ func TestBlockPutRespondsAfterWholeBody(t *testing.T) {
 }
 
 func isTimeout(err error) bool {
-	var ne net.Error
-	return errors.As(err, &ne) && ne.Timeout()
+	ne, ok := errors.AsType[net.Error](err)
+	return ok && ne.Timeout()
 }
 
 // It leaves no goroutine running either.

@@ -239,7 +239,7 @@ func TestGetNamesAFileThatChangedWhileItWasRead(t *testing.T) {
 
 	// A real writer could be held up for a whole read.
 	report := folders.ChangedReport{CID: cid.MustParse(store("db", "mixed")), Paths: [][]byte{[]byte("db")}}
-	if _, err := restclient.Call(t.Context(), restclient.New(datadir.Dir(p.Dir).Socket(), ""), folders.ReportChanged, report); err != nil {
+	if _, err := restclient.New(datadir.Dir(p.Dir).Socket(), "").Call(t.Context(), folders.ReportChanged, report); err != nil {
 		t.Fatal(err)
 	}
 

@@ -16,7 +16,6 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -32,7 +31,7 @@ func awaitCopies(t *testing.T, n *testnet.Network, count int) {
 	kubotest.Eventually(t, testnettest.Timeout, fmt.Sprintf("all agree on %d pins that have their copies", count), func() error {
 		digest := ""
 		for _, p := range n.Peers {
-			a, err := restclient.Get(t.Context(), p.Client, members.GetAgreement)
+			a, err := p.Client.Get(t.Context(), members.GetAgreement)
 			if err != nil {
 				return err
 			}
@@ -159,7 +158,7 @@ func TestAcknowledgedPinsSurviveKill9(t *testing.T) {
 		done := make(chan []cid.Cid)
 		go func() { done <- pinUntil(ctx, victim, round) }()
 		kubotest.Eventually(t, testnettest.Timeout, "some pins are acknowledged", func() error {
-			a, err := restclient.Get(t.Context(), victim.Client, members.GetAgreement)
+			a, err := victim.Client.Get(t.Context(), members.GetAgreement)
 			if err == nil && int(a.Count) < len(acknowledged)+20 {
 				err = fmt.Errorf("%d pins", a.Count)
 			}

@@ -138,8 +138,8 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
 	code := 0
-	var ended *exec.ExitError
-	if err := ts.Exec("pinfold", args[1:]...); errors.As(err, &ended) {
+	err = ts.Exec("pinfold", args[1:]...)
+	if ended, ok := errors.AsType[*exec.ExitError](err); ok {
 		code = ended.ExitCode()
 	} else if err != nil {
 		ts.Fatalf("pinfold: %v", err)

@@ -126,7 +126,7 @@ func (d *Data) pinAddresses(ctx context.Context, a Author, options url.Values) e
 // addList adds a list with a path, and with the CID of a single file.
 func (d *Data) addList(ctx context.Context, a Author) error {
 	entries := lists.Entries{{Address: d.parent + "/item", Name: d.Name}, {Address: d.single.String(), Name: "single"}}
-	for tally, err := range restclient.Stream(ctx, a.API, lists.Add, lists.AddRequest{ByName: lists.ByName{Name: d.Name}, Entries: entries}) {
+	for tally, err := range a.API.Stream(ctx, lists.Add, lists.AddRequest{ByName: lists.ByName{Name: d.Name}, Entries: entries}) {
 		if err != nil || tally.Failed > 0 {
 			return fmt.Errorf("add the list: %v %v", err, tally.Problems)
 		}
@@ -141,7 +141,7 @@ const RuleCopies = 3
 // importCAR is `pin add` of a CAR file, for which a rule asks for a third copy.
 func (d *Data) importCAR(ctx context.Context, a Author) error {
 	rule := rules.Change{ByID: rules.ByID{ID: strings.ToLower(d.Name)}, Rule: rules.Rule{Name: d.Name, Min: RuleCopies, Max: RuleCopies}}
-	if _, err := restclient.Call(ctx, a.Admin, rules.Set, rule); err != nil {
+	if _, err := a.Admin.Call(ctx, rules.Set, rule); err != nil {
 		return err
 	}
 
@@ -170,7 +170,7 @@ func (d *Data) follow(ctx context.Context, a Author) error {
 		d.must(os.WriteFile(filepath.Join(dir, path), data, 0o600))
 	}
 
-	if _, err := restclient.Call(ctx, a.API, follow.Add, api.BodyOf(d.FollowRequest(dir, d.Name))); err != nil {
+	if _, err := a.API.Call(ctx, follow.Add, api.BodyOf(d.FollowRequest(dir, d.Name))); err != nil {
 		return err
 	}
 
@@ -180,14 +180,14 @@ func (d *Data) follow(ctx context.Context, a Author) error {
 	d.addVersion(next)
 	d.must(os.WriteFile(filepath.Join(dir, "b/new"), next["b/new"], 0o600))
 	d.must(os.Remove(filepath.Join(dir, "a/0")))
-	if _, err := restclient.Call(ctx, a.API, follow.Sync, follow.SyncQuery{Name: d.Name}); err != nil {
+	if _, err := a.API.Call(ctx, follow.Sync, follow.SyncQuery{Name: d.Name}); err != nil {
 		return err
 	}
 
-	if _, err := restclient.Call(ctx, a.Admin, rights.SetPolicy, api.BodyOf(map[string]string{"public": "true"})); err != nil {
+	if _, err := a.Admin.Call(ctx, rights.SetPolicy, api.BodyOf(map[string]string{"public": "true"})); err != nil {
 		return err
 	}
-	_, err := restclient.Get(ctx, a.Admin, publish.Start)
+	_, err := a.Admin.Get(ctx, publish.Start)
 	return err
 }
 

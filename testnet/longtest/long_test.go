@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet"
 	"github.com/pinfold/pinfold/testnet/testnettest"

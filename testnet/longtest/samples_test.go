@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/testnet"
 )
 

@@ -22,17 +22,16 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func planOf(t *testing.T, p *daemontest.Peer, act items.Act) (items.Plan, error) {
-	return restclient.Call(t.Context(), p, items.PlanAct, api.BodyOf(act))
+	return p.Call(t.Context(), items.PlanAct, api.BodyOf(act))
 }
 
 func carryOut(t *testing.T, p *daemontest.Peer, act items.Act, answer items.Answer) (done []pinset.Pin, err error) {
 	act.Answer = answer
-	for d, err := range restclient.Stream(t.Context(), p, items.DoAct, api.BodyOf(act)) {
+	for d, err := range p.Stream(t.Context(), items.DoAct, api.BodyOf(act)) {
 		if err != nil {
 			return done, err
 		}
@@ -170,7 +169,7 @@ func TestAllWaysToDestroyRefuseAlike(t *testing.T) {
 		}, "many items are removed"},
 		"a writer empties the trash": {func(t *testing.T, s scene) destruction {
 			return destruction{by: s.bob, command: []string{"trash", "empty", "--yes"}, page: "/web/items/empty", form: url.Values{}, request: func() error {
-				_, err := restclient.Call(t.Context(), s.bob, history.EmptyTrash, history.EmptyQuery{All: true})
+				_, err := s.bob.Call(t.Context(), history.EmptyTrash, history.EmptyQuery{All: true})
 				return err
 			}}
 		}, "admin"},
@@ -244,7 +243,7 @@ func TestPlansRaiseTheirQuestions(t *testing.T) {
 		expect(bob, all, "others-item true")
 		unshared := expect(alice, all)
 
-		daemontest.Must(restclient.Call(t.Context(), alice, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: notes[1].CID.String()})))
+		daemontest.Must(alice.Call(t.Context(), gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: notes[1].CID.String()})))
 		if _, err := carryOut(t, alice, all, unshared); pinset.KindOf(err) != pinset.KindConflict {
 			t.Fatalf("with a link that is newer than the plan: %v, want a conflict", err)
 		}
@@ -289,7 +288,7 @@ func (l *editedItem) step(do func(versions []pinset.Pin)) (back []string) {
 // trash returns the rows of the peer's trash, as editedItem.rows has them.
 func (l *editedItem) trash() (rows [][]string) {
 	var all []history.Removed
-	for r, err := range restclient.Stream(l.Context(), l.peer, history.ListRemoved, history.Query{}) {
+	for r, err := range l.peer.Stream(l.Context(), history.ListRemoved, history.Query{}) {
 		daemontest.NoError(l.T, err)
 		all = append(all, r)
 	}
@@ -455,7 +454,7 @@ func TestFollowedItemCanBeRenamed(t *testing.T) {
 				alice := withRealBlocks(t, 1).Peers[0]
 				dir, before := followPhotos(t, alice)
 				link := gateway.ShareRequest{Path: before[2].CID.String(), Latest: true}
-				daemontest.Must(restclient.Call(t.Context(), alice, gateway.AddShare, api.BodyOf(link)))
+				daemontest.Must(alice.Call(t.Context(), gateway.AddShare, api.BodyOf(link)))
 				mustType(t, alice, "pin", "rm", "Photos", "--version", "1")
 
 				rename(t, alice, dir, before[2])
@@ -468,11 +467,11 @@ func TestFollowedItemCanBeRenamed(t *testing.T) {
 					got = append(got, fmt.Sprint(v.Name, " ", v.VersionNumber(), " ", v.ID() == before[0].ID()))
 				}
 				wantSame(t, "pins", got, []string{"Pictures 1 true", "Pictures 2 true", "Pictures 3 true", "Pictures 4 true"})
-				sources := daemontest.Must(restclient.Get(t.Context(), alice, follow.List))
+				sources := daemontest.Must(alice.Get(t.Context(), follow.List))
 				if len(sources) != 1 || cmp.Or(sources[0].Item, sources[0].Name) != "Pictures" {
 					t.Errorf("sources = %+v, want one", sources)
 				}
-				if links := daemontest.Must(restclient.Get(t.Context(), alice, gateway.ListShares)).Shares; len(links) != 1 || links[0].Unpinned {
+				if links := daemontest.Must(alice.Get(t.Context(), gateway.ListShares)).Shares; len(links) != 1 || links[0].Unpinned {
 					t.Errorf("links = %+v, want one that works", links)
 				}
 			})
@@ -491,7 +490,7 @@ func TestStoppedSourceGoesByTheNameOfItsItem(t *testing.T) {
 
 		other := filepath.Join(t.TempDir(), "Photos")
 		writeOldFile(t, filepath.Join(other, "secret"), "secret")
-		if _, err := restclient.Call(t.Context(), alice, follow.Add, api.BodyOf(follow.SourceRequest{Source: other})); pinset.KindOf(err) != pinset.KindConflict {
+		if _, err := alice.Call(t.Context(), follow.Add, api.BodyOf(follow.SourceRequest{Source: other})); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("following another folder under the first name: %v, want a conflict", err)
 		}
 

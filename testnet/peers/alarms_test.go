@@ -19,7 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -207,7 +206,7 @@ func (l *life) add(p *person) {
 
 // look reads the new messages, and asks for the verdict.
 func (l *life) look(p *person) {
-	for e, err := range restclient.Stream(l.t.Context(), p, events.List, events.Query{After: p.read, Severity: health.Warning}) {
+	for e, err := range p.Stream(l.t.Context(), events.List, events.Query{After: p.read, Severity: health.Warning}) {
 		daemontest.NoError(l.t, err)
 		p.read = int(e.ID)
 		p.messages = append(p.messages, fmt.Sprintf("day %d: %s %s: %s (%s)", l.day, e.Problem, e.Subject, e.Text, e.Detail))

@@ -43,7 +43,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 
 		var a audit.Audit
 		kubotest.Eventually(t, daemontest.Timeout, "both members have reported the pin", func() (err error) {
-			if a, err = restclient.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
+			if a, err = r.Peers[0].Call(t.Context(), audit.Get, audit.Query{Since: time.Hour, Challenges: 0}); err != nil {
 				return err
 			}
 			for _, m := range a.Members {
@@ -55,7 +55,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		})
 
 		short := func() (n int, err error) {
-			for s, err := range restclient.Summaries(restclient.Stream(t.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
+			for s, err := range restclient.Summaries(r.Peers[0].Stream(t.Context(), overview.ListDeficit, api.None{})) {
 				if err != nil || s.CID != root || s.Short != 1 {
 					return n, fmt.Errorf("deficit = %+v, want %s short of 1 copy: %w", s, root, err)
 				}
@@ -75,7 +75,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 
 		challenged := func(what string, met bool, broken int) {
 			kubotest.Eventually(t, daemontest.Timeout, what, func() error { // a busy peer may answer late
-				a, err := restclient.Call(t.Context(), r.Peers[0], audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
+				a, err := r.Peers[0].Call(t.Context(), audit.Get, audit.Query{Since: time.Hour, Challenges: 5})
 				switch {
 				case err != nil:
 					return err
@@ -93,7 +93,7 @@ func TestAuditOfWholeCluster(t *testing.T) {
 		challenged("a member with the blocks passes the check", true, 0)
 		var doc audit.SignedReceipt
 		kubotest.Eventually(t, daemontest.Timeout, "a receipt", func() (err error) {
-			doc, err = restclient.Call(t.Context(), r.Peers[1], audit.GetReceipt, api.ByCID{CID: root})
+			doc, err = r.Peers[1].Call(t.Context(), audit.GetReceipt, api.ByCID{CID: root})
 			if err == nil && len(doc.Claims.Holders) != 2 {
 				err = fmt.Errorf("claims = %+v, want 2 holders", doc.Claims)
 			}

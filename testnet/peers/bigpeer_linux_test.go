@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -125,7 +124,7 @@ func joinMillion(b *testing.B, path string, at *process) {
 	join(b, path, dir, inv)
 	fresh, _ := runWith(b, path, dir, "ipfs.node=kubo", "ipfs.api=http://127.0.0.1:1")
 	kubotest.Eventually(b, time.Hour, "the new peer has all pins", func() error {
-		a, err := restclient.Get(b.Context(), fresh, members.GetAgreement)
+		a, err := fresh.Get(b.Context(), members.GetAgreement)
 		if err == nil && int(a.Count) != *millionPins {
 			err = fmt.Errorf("count = %d, want %d", a.Count, *millionPins)
 		}

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/tiertest"
+	"github.com/pinfold/pinfold/internal/work/catchup"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"

@@ -12,14 +12,13 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 func TestRenewedCertificateIsServedAndBrokenOneIsNot(t *testing.T) {
 	t.Parallel()
 	settings := map[string]string{"proxy.listen": "127.0.0.1:0", "proxy.tls": "true", "web.listen": "127.0.0.1:0"}
 	p := daemontest.NewOverTCP(t, 1, settings).Peers[0]
-	phone := func() api.PhoneAccess { return daemontest.Must(restclient.Get(t.Context(), p, api.GetPhoneAccess)) }
+	phone := func() api.PhoneAccess { return daemontest.Must(p.Get(t.Context(), api.GetPhoneAccess)) }
 
 	wantServed := func(want string) {
 		t.Helper()

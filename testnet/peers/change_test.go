@@ -35,7 +35,7 @@ func TestRefusedChangesLeaveTheSettingsAlone(t *testing.T) {
 		"tracker.keep": "0s", "ipfs.gc": "true", "ipfs.public": "true", "api.allow_remote": "true", "api.anonymous": "admin",
 	} {
 		for _, change := range []api.ConfigChange{{Set: map[string]string{key: value}}, {Unset: []string{key}}} {
-			if _, err := restclient.Call(t.Context(), remote, api.ChangeConfig, api.BodyOf(change)); pinset.KindOf(err) != pinset.KindForbidden {
+			if _, err := remote.Call(t.Context(), api.ChangeConfig, api.BodyOf(change)); pinset.KindOf(err) != pinset.KindForbidden {
 				t.Errorf("%+v with a token: %v", change, err)
 			}
 		}
@@ -45,7 +45,7 @@ func TestRefusedChangesLeaveTheSettingsAlone(t *testing.T) {
 	other := daemontest.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer other.Close()
 	busy := api.ConfigChange{Set: map[string]string{"gateway.listen": other.Addr().String()}}
-	if _, err := restclient.Call(t.Context(), own, api.ChangeConfig, api.BodyOf(busy)); pinset.KindOf(err) != pinset.KindConflict {
+	if _, err := own.Call(t.Context(), api.ChangeConfig, api.BodyOf(busy)); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("a gateway on the port of another program: %v", err)
 	}
 	if after := daemontest.Must(os.ReadFile(o.Dir.Config())); string(after) != string(before) {
@@ -53,7 +53,7 @@ func TestRefusedChangesLeaveTheSettingsAlone(t *testing.T) {
 	}
 
 	rate := api.ConfigChange{Set: map[string]string{"ipfs.send_rate": "2MB"}}
-	if changed, err := restclient.Call(t.Context(), remote, api.ChangeConfig, api.BodyOf(rate)); err != nil || !changed.Restarts {
+	if changed, err := remote.Call(t.Context(), api.ChangeConfig, api.BodyOf(rate)); err != nil || !changed.Restarts {
 		t.Errorf("a rate with a token: %+v, %v", changed, err)
 	}
 }

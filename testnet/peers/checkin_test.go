@@ -18,13 +18,12 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -67,31 +66,31 @@ func TestReportedCopiesAreShownButDoNotCount(t *testing.T) {
 		t.Error("a cluster that does not publish answers")
 	}
 
-	list := daemontest.Must(restclient.Get(ctx, admin, publish.Start))
+	list := daemontest.Must(admin.Get(ctx, publish.Start))
 	for range 3 {
 		daemontest.NoError(t, claimTheOnlyUnit(t, invite, admin.ID(t), cid.MustParse(list.CID)))
 	}
-	list = daemontest.Must(restclient.Get(ctx, admin, publish.Start))
+	list = daemontest.Must(admin.Get(ctx, publish.Start))
 
-	copies := daemontest.Must(restclient.Call(ctx, admin, volunteer.ListCopies, api.ByCID{CID: item}))
+	copies := daemontest.Must(admin.Call(ctx, volunteer.ListCopies, api.ByCID{CID: item}))
 	if len(copies) != 3 || copies[0].Nickname != "Eve" || copies[0].Amount() != "all of it" {
 		t.Errorf("the item's volunteers: %+v", copies)
 	}
 	if s := daemontest.Must(admin.Status(ctx, item, false)); s.Copies > 2 || s.Short == 0 {
 		t.Errorf("the item has %d copies, and lacks %d", s.Copies, s.Short)
 	}
-	if daemontest.Must(restclient.Get(ctx, admin, overview.Get)).State == pinset.StateSafe {
+	if daemontest.Must(admin.Get(ctx, overview.Get)).State == pinset.StateSafe {
 		t.Error("volunteers have made the archive safe")
 	}
 
 	kubotest.Eventually(t, time.Minute, "the other member has the sums", func() error {
-		if p := publish.Reported(daemontest.Must(restclient.Get(ctx, member, publish.List))); p == nil || p.Volunteers.Count != 3 {
+		if p := publish.Reported(daemontest.Must(member.Get(ctx, publish.List))); p == nil || p.Volunteers.Count != 3 {
 			return fmt.Errorf("got %+v", p)
 		}
 		return nil
 	})
 
-	shared := daemontest.Must(restclient.Call(ctx, admin, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: item.String()})))
+	shared := daemontest.Must(admin.Call(ctx, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: item.String()})))
 	host := daemontest.Must(url.Parse(shared.Shares[0].URL)).Host
 	for _, address := range []string{"/ipfs/" + list.CID, list.Share} {
 		resp := daemontest.Must(http.Get("http://" + host + address + "/page"))

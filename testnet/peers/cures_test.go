@@ -105,7 +105,7 @@ func TestAlarmsEndWhenAMemberLendsMore(t *testing.T) {
 		r := daemontest.New(t, 0, nil)
 		r.World.SimulatedDAG = func(cid.Cid) (pinset.Progress, bool) { return pinset.Progress{Blocks: 40, Bytes: 10e6}, true }
 		alice, mirror := r.Join(nil), r.Join(map[string]string{"give": "25MB"})
-		daemontest.NoError(t, restclient.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}))
+		daemontest.NoError(t, mirror.Do(t.Context(), members.AddMirror, members.Mirrored{Of: "p1"}))
 		for i := range 5 {
 			r.PinAt(alice, i, alice.ID(t))
 		}
@@ -142,13 +142,13 @@ func TestAlarmEndsWhenTheVersionsAreMerged(t *testing.T) {
 		alice.Daemon.Network().Cut(bob.ID(t))
 		bob.Daemon.Network().Cut(alice.ID(t))
 		daemontest.Must(alice.AddToFolder(t.Context(), api.FolderAdd{CID: album}, daemontest.NamedFiles("b")))
-		daemontest.Must(restclient.Call(t.Context(), bob, folders.RemoveFromFolder, folders.RemoveQuery{CID: album, Path: "a"}))
+		daemontest.Must(bob.Call(t.Context(), folders.RemoveFromFolder, folders.RemoveQuery{CID: album, Path: "a"}))
 		alice.Daemon.Network().Heal()
 		bob.Daemon.Network().Heal()
 		alarm := healthtest.Await(t, "version-conflict", healthOf(t, alice.Client))
 
 		time.Sleep(time.Minute)
-		daemontest.Must(restclient.Call(t.Context(), alice, folders.MergeVersion, folders.MergeQuery{CID: album}))
+		daemontest.Must(alice.Call(t.Context(), folders.MergeVersion, folders.MergeQuery{CID: album}))
 		alarm.AwaitEnd(healthOf(t, alice.Client))
 	})
 }
@@ -180,8 +180,8 @@ func TestAlarmAboutAVoidChangeEndsAfterAnHour(t *testing.T) {
 		appoint(t, r, former)
 		steward.Daemon.Network().Cut(former.ID(t))
 		former.Daemon.Network().Cut(steward.ID(t))
-		daemontest.NoError(t, restclient.Do(t.Context(), steward, rights.SetRole, rights.RoleChange{ID: former.ID(t), Role: "writer"}))
-		daemontest.Must(restclient.Call(t.Context(), former, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "4"})))
+		daemontest.NoError(t, steward.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: former.ID(t), Role: "writer"}))
+		daemontest.Must(former.Call(t.Context(), rights.SetPolicy, api.BodyOf(map[string]string{"replication": "4"})))
 		steward.Daemon.Network().Heal()
 		former.Daemon.Network().Heal()
 		alarm := healthtest.Await(t, "change-void", healthOf(t, steward.Client))
@@ -240,7 +240,7 @@ func TestAlarmsEndWhenTheSecretIsOpened(t *testing.T) {
 	}()
 	waiting := healthtest.Await(t, "no-cluster-yet", healthOf(t, host.Client))
 
-	daemontest.Must(restclient.Get(t.Context(), admin, rights.RotateSecret))
+	daemontest.Must(admin.Get(t.Context(), rights.RotateSecret))
 	unopened.AwaitEnd(healthOf(t, admin.Client))
 	daemontest.NoError(t, <-opened)
 	host.Runs(joined)

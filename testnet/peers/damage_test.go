@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -122,7 +121,7 @@ func damageOneAfterTheOther(t *testing.T, store string, damages []damaged) {
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, d.what+": they agree, and all is well", func() error {
-			a, err := restclient.Get(t.Context(), bob, members.GetAgreement)
+			a, err := bob.Get(t.Context(), members.GetAgreement)
 			if err == nil && a.Agree != 2 {
 				err = fmt.Errorf("agreement = %+v, want 2 that agree", a)
 			}

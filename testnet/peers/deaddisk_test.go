@@ -6,7 +6,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
 
@@ -18,7 +17,7 @@ func drainedPair(t *testing.T) (r *daemontest.Rig, alice, bob *daemontest.Peer, 
 	daemontest.AwaitMembers(t, alice, 2)
 	return r, alice, bob, func() uint64 {
 		t.Helper()
-		if err := restclient.Do(t.Context(), alice, rights.Drain, rights.ByID{ID: alice.ID(t)}); err != nil {
+		if err := alice.Do(t.Context(), rights.Drain, rights.ByID{ID: alice.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)

@@ -77,7 +77,7 @@ func (p friend) write(path, content string) { writeOldFile(p.T, filepath.Join(p.
 
 // printSheet saves the sheet as ~/sheet, and confirms it.
 func (p friend) printSheet() {
-	text := daemontest.Must(restclient.Get(p.Context(), p.Client, privacy.GetSheet)).Text
+	text := daemontest.Must(p.Client.Get(p.Context(), privacy.GetSheet)).Text
 	p.write("sheet", text)
 	text = strings.TrimSpace(text)
 	p.types("key print --confirm " + text[len(text)-6:])
@@ -265,7 +265,7 @@ func TestNewComputerNeedsTheSheet(t *testing.T) {
 		ann.types("! invite --replace p2", "no other member can open")
 
 		next := sitsAt(t, r.Prepare(map[string]string{"name": "p2"}))
-		invite := daemontest.Must(restclient.Call(t.Context(), ann.Client, rights.InviteReplacement, rights.ReplacementInvite{ID: old})).Text
+		invite := daemontest.Must(ann.Client.Call(t.Context(), rights.InviteReplacement, rights.ReplacementInvite{ID: old})).Text
 		daemontest.Must(daemon.Join(t.Context(), next.Options(), invite))
 		r.Run(next.Peer)
 		time.Sleep(time.Hour)

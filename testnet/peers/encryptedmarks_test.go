@@ -31,7 +31,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/privacy"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -236,7 +235,7 @@ func TestSheetAndOneDiskBringAPrivateItemBack(t *testing.T) {
 	}
 
 	for name, p := range map[string]*daemontest.Peer{"kubo": onKubo, "embedded": embedded} {
-		sheet := strings.TrimSpace(daemontest.Must(restclient.Get(t.Context(), p, privacy.GetSheet)).Text)
+		sheet := strings.TrimSpace(daemontest.Must(p.Get(t.Context(), privacy.GetSheet)).Text)
 		writeOldFile(t, filepath.Join(home, name+".sheet"), sheet)
 		must(p, "key", "print", "--confirm", sheet[len(sheet)-6:])
 		must(p, "add", "-r", "--private", "--wait", "pinned:2", "--name", name, filepath.Join(home, "Papers"))

@@ -21,7 +21,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -332,7 +331,7 @@ func TestBlockThatAllHaveLostMakesTheSplitPinLost(t *testing.T) {
 				time.Sleep(time.Minute)
 				for range 100 {
 					time.Sleep(3 * time.Second)
-					if o, err := restclient.Get(t.Context(), c.Peers[0].Client, overview.Get); err != nil || o.State != pinset.StateLost {
+					if o, err := c.Peers[0].Client.Get(t.Context(), overview.Get); err != nil || o.State != pinset.StateLost {
 						t.Fatalf("overview = %+v, %v; want the state lost", o, err)
 					}
 				}

@@ -19,13 +19,13 @@ import (
 )
 
 // expectFound compares the results of a search with lines such as "Photos/a.jpg 1-2", in any order.
-func expectFound(t *testing.T, c restclient.Conn, q items.FindQuery, want ...string) {
+func expectFound(t *testing.T, c *restclient.Client, q items.FindQuery, want ...string) {
 	t.Helper()
 	lacking := map[string]bool{}
 	for _, line := range want {
 		lacking[line] = true
 	}
-	for f, err := range restclient.Stream(t.Context(), c, items.FindFiles, q) {
+	for f, err := range c.Stream(t.Context(), items.FindFiles, q) {
 		daemontest.NoError(t, err)
 		line := f.Path() + " " + f.VersionRanges()
 		if f.File == nil {
@@ -53,17 +53,17 @@ func TestFindAndDiffWithoutACopyWhileAFriendIsOff(t *testing.T) {
 		awaitVersions(t, asker, first, 2)
 		awaitVersions(t, asker, other, 1)
 		time.Sleep(time.Minute)
-		expectFound(t, asker, items.FindQuery{Pattern: "JPG"}, "Photos/1.jpg 2", "Photos/2.jpg 2", "Photos/3.jpg 2", "Letters/4.jpg 1")
+		expectFound(t, asker.Client, items.FindQuery{Pattern: "JPG"}, "Photos/1.jpg 2", "Photos/2.jpg 2", "Photos/3.jpg 2", "Letters/4.jpg 1")
 
 		r.End(friend)
 		time.Sleep(time.Minute)
 		began := time.Now()
-		expectFound(t, asker, items.FindQuery{Pattern: "[134].*", AllVersions: true}, "Photos/1.jpg 1-2", "Photos/3.jpg 2", "Letters 1 unread")
+		expectFound(t, asker.Client, items.FindQuery{Pattern: "[134].*", AllVersions: true}, "Photos/1.jpg 1-2", "Photos/3.jpg 2", "Letters 1 unread")
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("the search has waited for %v", took)
 		}
 
-		diff := daemontest.Must(restclient.Call(t.Context(), asker, items.DiffVersions, items.DiffQuery{FileQuery: items.FileQuery{CID: second}}))
+		diff := daemontest.Must(asker.Call(t.Context(), items.DiffVersions, items.DiffQuery{FileQuery: items.FileQuery{CID: second}}))
 		if diff.Counts != (pinset.FileChanges{Added: 1}) || diff.Files[0].File.Name != "3.jpg" {
 			t.Errorf("diff = %+v, want that 3.jpg was added", diff)
 		}
@@ -89,7 +89,7 @@ func TestBoundTokenFindsOnlyItsOwnersFiles(t *testing.T) {
 	app := restclient.New(base, daemontest.Must(p.AddToken(t.Context(), api.Token{Note: "app", Scopes: []string{"read"}, Owner: "app"}, "")).Text)
 	expectFound(t, app, items.FindQuery{Pattern: "txt", AllVersions: true}, "site/index.txt 1")
 	for _, q := range []items.FindQuery{{Pattern: "txt", Item: private.String()}, {Pattern: "txt", Owner: new("")}} {
-		for f, err := range restclient.Stream(t.Context(), app, items.FindFiles, q) {
+		for f, err := range app.Stream(t.Context(), items.FindFiles, q) {
 			if err == nil {
 				t.Errorf("%+v finds %s", q, f.Path())
 			}
@@ -97,7 +97,7 @@ func TestBoundTokenFindsOnlyItsOwnersFiles(t *testing.T) {
 	}
 
 	for _, to := range []cid.Cid{newer, own} {
-		_, err := restclient.Call(t.Context(), app, items.DiffVersions, items.DiffQuery{FileQuery: items.FileQuery{CID: to}, From: private.String()})
+		_, err := app.Call(t.Context(), items.DiffVersions, items.DiffQuery{FileQuery: items.FileQuery{CID: to}, From: private.String()})
 		if pinset.KindOf(err) != pinset.KindNotFound || !regexp.MustCompile(" (is|has) no").MatchString(err.Error()) {
 			t.Errorf("comparing with the item of another owner: %v", err)
 		}

@@ -28,7 +28,6 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -130,7 +129,7 @@ func checkFixturePins(t *testing.T, p *daemontest.Peer) {
 		}
 
 		got[pin.Name] = nil
-		for _, v := range daemontest.Must(restclient.Call(ctx, p, items.ListVersions, items.VersionQuery{CID: pin.CID})) {
+		for _, v := range daemontest.Must(p.Call(ctx, items.ListVersions, items.VersionQuery{CID: pin.CID})) {
 			body, _, err := p.Read(ctx, v.Pin.CID.String())
 			daemontest.NoError(t, err)
 			got[pin.Name] = append(got[pin.Name], string(daemontest.Must(io.ReadAll(body))))
@@ -158,10 +157,10 @@ func checkFixtureSettings(t *testing.T, p *daemontest.Peer) {
 	if policy := p.Daemon.State().Authority().Policy(); policy.Min != 2 || policy.Max != 4 {
 		t.Errorf("policy: %+v", policy)
 	}
-	if list := daemontest.Must(restclient.Get(t.Context(), p, rules.List)); len(list) != 1 || list[0].Rule.Name != "*.jpg" {
+	if list := daemontest.Must(p.Get(t.Context(), rules.List)); len(list) != 1 || list[0].Rule.Name != "*.jpg" {
 		t.Errorf("rules: %+v", list)
 	}
-	if list := daemontest.Must(restclient.Get(t.Context(), p, gateway.ListShares)); len(list.Shares) != 1 {
+	if list := daemontest.Must(p.Get(t.Context(), gateway.ListShares)); len(list.Shares) != 1 {
 		t.Errorf("shares: %+v", list)
 	}
 }
@@ -226,7 +225,7 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 		if got := daemontest.Must(io.ReadAll(body)); !bytes.Equal(got, []byte("a new pin")) {
 			t.Errorf("read: %q", got)
 		}
-		if a := daemontest.Must(restclient.Get(t.Context(), carol, members.GetAgreement)); a.Count != 6 {
+		if a := daemontest.Must(carol.Get(t.Context(), members.GetAgreement)); a.Count != 6 {
 			t.Errorf("agreement: %+v", a)
 		}
 

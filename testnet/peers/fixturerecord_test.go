@@ -29,7 +29,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
@@ -38,7 +37,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/rules"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/sim"
 )
@@ -216,7 +215,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	alice := r.Peers[0]
 	bob := r.Peers[1]
 	r.SetPolicy("replication", "2..4")
-	daemontest.Must(restclient.Get(ctx, alice, rights.RotateSecret))
+	daemontest.Must(alice.Get(ctx, rights.RotateSecret))
 	awaitSecret(t, alice, bob)
 	var roots []cid.Cid
 	for _, name := range []string{"letter", "diary", "archive", "latest"} {
@@ -229,8 +228,8 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 		}
 	}
 
-	daemontest.Must(restclient.Call(ctx, bob, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
-	daemontest.Must(restclient.Call(ctx, bob, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
+	daemontest.Must(bob.Call(ctx, rules.Set, rules.Change{ByID: rules.ByID{ID: "photos"}, Rule: rules.Rule{Name: "*.jpg", Min: -1, Max: -1}}))
+	daemontest.Must(bob.Call(ctx, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: roots[0].String()})))
 	facts.Invite = newInvite(t, alice, rights.InviteOptions{})
 	facts.Token = daemontest.Must(alice.AddToken(ctx, api.Token{Note: "kept", Scopes: []string{"pin"}, Owner: "carol"}, "")).Text
 	revoked := daemontest.Must(alice.AddToken(ctx, api.Token{Note: "revoked", Scopes: []string{"read"}}, ""))
@@ -243,7 +242,7 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 				return fmt.Errorf("status = %+v, %v; want at least 2 copies", s, err)
 			}
 		}
-		if facts.Receipt, err = restclient.Call(ctx, bob, audit.GetReceipt, api.ByCID{CID: roots[0]}); err == nil && len(facts.Receipt.Claims.Holders) < 2 {
+		if facts.Receipt, err = bob.Call(ctx, audit.GetReceipt, api.ByCID{CID: roots[0]}); err == nil && len(facts.Receipt.Claims.Holders) < 2 {
 			err = fmt.Errorf("claims = %+v, want at least 2 holders", facts.Receipt.Claims)
 		}
 		return err
@@ -258,9 +257,9 @@ func fillFixture(t *testing.T, r *daemontest.Rig) (facts fixtureFacts) {
 	daemontest.Must(bob.Daemon.Fetcher().Confirm(ctx, alice.ID(t), roots[:1]))
 	daemontest.Must(bob.Recover(ctx, roots[0]))
 	daemontest.Must(bob.PreviewLeave(ctx))
-	daemontest.Must(restclient.Call(ctx, bob, audit.Get, audit.Query{Since: time.Hour, Challenges: 5}))
-	daemontest.Must(restclient.Get(ctx, bob, link.GetTree))
-	facts.Report = daemontest.Must(restclient.Call(ctx, bob, audit.GetReport, audit.ReportQuery{}))
+	daemontest.Must(bob.Call(ctx, audit.Get, audit.Query{Since: time.Hour, Challenges: 5}))
+	daemontest.Must(bob.Get(ctx, link.GetTree))
+	facts.Report = daemontest.Must(bob.Call(ctx, audit.GetReport, audit.ReportQuery{}))
 
 	awaitAgreement(r)
 	lines, _ := alice.ExportState(t)

@@ -25,7 +25,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -44,7 +43,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		second := addTo(t, other, first, "d", "c.jpg")
 		awaitCopy(t, other, second) // the only copy so far
 		awaitCopy(t, holder, second)
-		third, err := restclient.Call(t.Context(), holder, folders.RemoveFromFolder, folders.RemoveQuery{CID: first, Path: "d/b.jpg"})
+		third, err := holder.Call(t.Context(), folders.RemoveFromFolder, folders.RemoveQuery{CID: first, Path: "d/b.jpg"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +55,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 
 		restore := func(k cid.Cid, path string) cid.Cid {
 			t.Helper()
-			made, err := restclient.Call(t.Context(), other, folders.RestoreFile, api.FolderChange{CID: k, Path: path})
+			made, err := other.Call(t.Context(), folders.RestoreFile, api.FolderChange{CID: k, Path: path})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -64,7 +63,7 @@ func TestChangeAFolderThatAnotherMemberHolds(t *testing.T) {
 		}
 
 		remove := func(k cid.Cid, path string) {
-			daemontest.Must(restclient.Call(t.Context(), other, folders.RemoveFromFolder, folders.RemoveQuery{CID: k, Path: path}))
+			daemontest.Must(other.Call(t.Context(), folders.RemoveFromFolder, folders.RemoveQuery{CID: k, Path: path}))
 		}
 
 		fourth := restore(first, "d/b.jpg")
@@ -94,9 +93,9 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 		awaitVersions(t, other, first, 1)
 		move := func(q folders.MoveQuery) (api.NewVersion, error) {
 			q.CID = first
-			return restclient.Call(t.Context(), other, folders.MoveInFolder, q)
+			return other.Call(t.Context(), folders.MoveInFolder, q)
 		}
-		daemontest.Must(restclient.Call(t.Context(), other, folders.MakeFolder, folders.NewFolderQuery{CID: first, Name: "e"}))
+		daemontest.Must(other.Call(t.Context(), folders.MakeFolder, folders.NewFolderQuery{CID: first, Name: "e"}))
 		daemontest.Must(move(folders.MoveQuery{Path: "d/b.jpg", Into: new(""), Name: new("c #1?.jpg")}))
 		last := cid.MustParse(daemontest.Must(move(folders.MoveQuery{Path: "d", Into: new("e")})).CID)
 		awaitVersions(t, holder, first, 4)
@@ -110,7 +109,7 @@ func TestMoveInAFolderThatAnotherMemberHolds(t *testing.T) {
 			}
 		}
 
-		if _, err := restclient.Call(t.Context(), other, folders.MakeFolder, folders.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
+		if _, err := other.Call(t.Context(), folders.MakeFolder, folders.NewFolderQuery{CID: first, Name: "e"}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("a folder in place of another one: %v", err)
 		}
 	}
@@ -153,7 +152,7 @@ func BenchmarkFirstThumbnails(b *testing.B) {
 			root := addAlbum(b, "Photos", files.NewMapDirectory(photos), holder)
 			for name, p := range map[string]*daemontest.Peer{"holder": holder, "other": other} {
 				kubotest.Eventually(b, time.Minute, "the page knows the copy", func() error {
-					if it, err := restclient.Call(b.Context(), p, overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
+					if it, err := p.Call(b.Context(), overview.GetItem, overview.OneItem{CID: root}); err != nil || len(it.Holders) == 0 {
 						return fmt.Errorf("item = %+v, want a holder: %w", it, err)
 					}
 					return nil

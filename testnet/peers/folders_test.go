@@ -21,7 +21,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -51,7 +50,7 @@ func addAlbum(t testing.TB, name string, dir files.Directory, holders ...*daemon
 func awaitVersions(t testing.TB, p *daemontest.Peer, k cid.Cid, n int) (versions []items.Version) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, "the peer knows all versions", func() (err error) {
-		if versions, err = restclient.Call(t.Context(), p, items.ListVersions, items.VersionQuery{CID: k}); err == nil && len(versions) != n {
+		if versions, err = p.Call(t.Context(), items.ListVersions, items.VersionQuery{CID: k}); err == nil && len(versions) != n {
 			err = fmt.Errorf("%d versions, want %d", len(versions), n)
 		}
 		return err
@@ -71,7 +70,7 @@ func awaitCopy(t testing.TB, p *daemontest.Peer, k cid.Cid) {
 
 func expectFiles(t *testing.T, p *daemontest.Peer, k cid.Cid, want string) {
 	t.Helper()
-	page, err := restclient.Call(t.Context(), p, folders.ListFolder, folders.FolderQuery{CID: k, Search: "."})
+	page, err := p.Call(t.Context(), folders.ListFolder, folders.FolderQuery{CID: k, Search: "."})
 	var names []string
 	for _, e := range page.Entries {
 		names = append(names, e.Name)
@@ -115,7 +114,7 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 		b.Daemon.Network().Cut(a.ID(t))
 		addTo(t, a, common, "", "5.jpg")
 		time.Sleep(time.Minute)
-		if _, err := restclient.Call(t.Context(), b, folders.RemoveFromFolder, folders.RemoveQuery{CID: common, Path: "1.jpg"}); err != nil {
+		if _, err := b.Call(t.Context(), folders.RemoveFromFolder, folders.RemoveQuery{CID: common, Path: "1.jpg"}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -128,29 +127,29 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 				t.Errorf("removing one side of a conflict: %v", err)
 			}
 		}
-		if _, err := restclient.Call(t.Context(), a, folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: versions[4].Pin.CID.String()}); pinset.KindOf(err) != pinset.KindConflict {
+		if _, err := a.Call(t.Context(), folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: versions[4].Pin.CID.String()}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("restoring a version over a conflict: %v", err)
 		}
 
 		// Neither side has removed the file of the other one.
-		for _, v := range daemontest.Must(restclient.Call(t.Context(), a, items.ListFileVersions, items.FileQuery{CID: first, Path: "5.jpg"})) {
+		for _, v := range daemontest.Must(a.Call(t.Context(), items.ListFileVersions, items.FileQuery{CID: first, Path: "5.jpg"})) {
 			if v.Change != "absent" && v.Change != "added" {
 				t.Errorf("5.jpg in version %d: %s", v.Version, v.Change)
 			}
 		}
-		for _, f := range daemontest.Must(restclient.Call(t.Context(), a, items.ListDeleted, items.FileQuery{CID: first})).Files {
+		for _, f := range daemontest.Must(a.Call(t.Context(), items.ListDeleted, items.FileQuery{CID: first})).Files {
 			if f.File.Name != "1.jpg" {
 				t.Errorf("%s counts as deleted", f.File.Name)
 			}
 		}
 
-		page := daemontest.Must(restclient.Call(t.Context(), b, overview.ListItems, overview.ItemQuery{Search: "Photos", Limit: 10}))
+		page := daemontest.Must(b.Call(t.Context(), overview.ListItems, overview.ItemQuery{Search: "Photos", Limit: 10}))
 		if !slices.ContainsFunc(page.Items, func(it overview.Item) bool { return it.Conflict }) {
 			t.Errorf("the list shows no conflict: %+v", page.Items)
 		}
 
 		apart := versions[3]
-		merged, err := restclient.Call(t.Context(), b, folders.MergeVersion, folders.MergeQuery{CID: apart.Pin.CID})
+		merged, err := b.Call(t.Context(), folders.MergeVersion, folders.MergeQuery{CID: apart.Pin.CID})
 		if !apart.Conflict || err != nil {
 			t.Fatalf("merge %+v: %v; want a version in conflict, and no error", apart, err)
 		}
@@ -160,10 +159,10 @@ func TestConcurrentChangesToAFolderLoseNoFiles(t *testing.T) {
 
 		expectFiles(t, a, cid.MustParse(merged.CID), "2.jpg 3.jpg 4.jpg 5.jpg")
 
-		if _, err := restclient.Call(t.Context(), a, folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: common.String()}); pinset.KindOf(err) != pinset.KindConflict {
+		if _, err := a.Call(t.Context(), folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: common.String()}); pinset.KindOf(err) != pinset.KindConflict {
 			t.Errorf("undoing a change that the user has not seen: %v", err)
 		}
-		_, err = restclient.Call(t.Context(), a, folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: merged.CID})
+		_, err = a.Call(t.Context(), folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: merged.CID})
 		if newest := awaitVersions(t, a, first, 6)[5]; err != nil || newest.Pin.CID != first {
 			t.Errorf("the newest version is %s, want %s: %v", newest.Pin.CID, first, err)
 		}
@@ -178,7 +177,7 @@ func TestOnlyConcurrentAdditionsAreMergedWithoutACommand(t *testing.T) {
 	}
 	removes := func(path string) change {
 		return func(t *testing.T, p *daemontest.Peer, k cid.Cid) {
-			daemontest.Must(restclient.Call(t.Context(), p, folders.RemoveFromFolder, folders.RemoveQuery{CID: k, Path: path}))
+			daemontest.Must(p.Call(t.Context(), folders.RemoveFromFolder, folders.RemoveQuery{CID: k, Path: path}))
 		}
 	}
 	addsOtherB := func(t *testing.T, p *daemontest.Peer, k cid.Cid) {
@@ -225,7 +224,7 @@ func TestOnlyConcurrentAdditionsAreMergedWithoutACommand(t *testing.T) {
 				time.Sleep(time.Minute)
 
 				for _, p := range r.Peers {
-					versions := daemontest.Must(restclient.Call(t.Context(), p, items.ListVersions, items.VersionQuery{CID: first}))
+					versions := daemontest.Must(p.Call(t.Context(), items.ListVersions, items.VersionQuery{CID: first}))
 					hasConflict := slices.ContainsFunc(versions, func(v items.Version) bool { return v.Conflict })
 					if want := tc.want == ""; hasConflict != want {
 						t.Fatalf("conflict = %t, want %t", hasConflict, want)
@@ -273,13 +272,13 @@ func TestReturningToAnOlderVersionKeepsTheItemAsLongAsBefore(t *testing.T) {
 
 		second := addTo(t, a, first, "", "2.jpg")
 		change(second, time.Now().Add(time.Hour), 1)
-		daemontest.Must(restclient.Call(ctx, a, folders.RemoveFromFolder, folders.RemoveQuery{CID: second, Path: "2.jpg"}))
+		daemontest.Must(a.Call(ctx, folders.RemoveFromFolder, folders.RemoveQuery{CID: second, Path: "2.jpg"}))
 		expectFirst("a removal", 2, 1)
 
 		third := addTo(t, a, first, "", "3.jpg")
 		change(first, time.Now().Add(time.Hour), 1)
 		change(third, time.Time{}, 3)
-		daemontest.Must(restclient.Call(ctx, a, folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: third.String()}))
+		daemontest.Must(a.Call(ctx, folders.RestoreVersion, folders.RestoreQuery{CID: first, Over: third.String()}))
 		expectFirst("an undo", 3, 3)
 	})
 }
@@ -324,7 +323,7 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 		daemontest.NoError(t, err)
 		expect := func(k cid.Cid, owner, name string, want int) {
 			t.Helper()
-			versions, err := restclient.Call(ctx, a, items.ListVersions, items.VersionQuery{CID: k, Owner: &owner})
+			versions, err := a.Call(ctx, items.ListVersions, items.VersionQuery{CID: k, Owner: &owner})
 			if err != nil || len(versions) != want || versions[0].Pin.Name != name {
 				t.Errorf("%s has the versions %v, want %d: %v", name, versions, want, err)
 			}
@@ -333,7 +332,7 @@ func TestChangingAFolderLeavesItemsWithTheSameData(t *testing.T) {
 		_, err = a.AddToFolder(ctx, api.FolderAdd{CID: root, Owner: second.Owner}, daemontest.NamedFiles("3.jpg"))
 		daemontest.NoError(t, err)
 		expect(root, "", "Photos", 1)
-		made, err := restclient.Call(ctx, a, folders.RemoveFromFolder, folders.RemoveQuery{CID: root, Path: "1.jpg"})
+		made, err := a.Call(ctx, folders.RemoveFromFolder, folders.RemoveQuery{CID: root, Path: "1.jpg"})
 		daemontest.NoError(t, err)
 		expect(twin, made.Owner, "Photos", 2)
 		expect(twin, "", "Twin", 1)
@@ -364,7 +363,7 @@ func TestRefusedChangesToAFolder(t *testing.T) {
 			k    cid.Cid
 			says string
 		}{{small, root, "must fetch all of it"}, {a, foreign, "belongs to another program"}} {
-			if _, err := restclient.Call(t.Context(), row.p, folders.RemoveFromFolder, folders.RemoveQuery{CID: row.k, Path: "1.jpg"}); err == nil || !strings.Contains(err.Error(), row.says) {
+			if _, err := row.p.Call(t.Context(), folders.RemoveFromFolder, folders.RemoveQuery{CID: row.k, Path: "1.jpg"}); err == nil || !strings.Contains(err.Error(), row.says) {
 				t.Errorf("%v, want %q", err, row.says)
 			}
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,7 +26,7 @@ var followFiles = flag.Int("follow.files", 30, "number of files in the folder th
 
 func syncSource(t *testing.T, p *daemontest.Peer, name string) follow.Source {
 	t.Helper()
-	s, err := restclient.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name})
+	s, err := p.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: name})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +36,7 @@ func syncSource(t *testing.T, p *daemontest.Peer, name string) follow.Source {
 func awaitSource(t *testing.T, p *daemontest.Peer, name, what string, want func(follow.Source) bool) {
 	t.Helper()
 	kubotest.Eventually(t, time.Minute, what, func() error {
-		all, err := restclient.Get(t.Context(), p, follow.List)
+		all, err := p.Get(t.Context(), follow.List)
 		if err == nil && !slices.ContainsFunc(all, func(s follow.Source) bool { return s.Name == name && want(s) }) {
 			err = fmt.Errorf("the sources are %+v", all)
 		}
@@ -113,7 +112,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 	alice, bob := r.Peers[0], r.Peers[1]
 	first := kuboAdd(t, own, "first", "--pin-name", "first")
 	alice.Follow(t, follow.SourceRequest{Source: "node", Name: "mine"})
-	if err := restclient.Do(t.Context(), bob, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
+	if err := bob.Do(t.Context(), members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -137,12 +136,12 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 	if s := bob.Follow(t, follow.SourceRequest{Source: "node:" + own.API, Name: "hers", Once: true}); s.Pins != 2 {
 		t.Errorf("one pass of another Kubo: %+v", s)
 	}
-	if err := restclient.Do(t.Context(), bob, follow.Remove, follow.RemoveQuery{Name: "hers", Unpin: true}); err != nil {
+	if err := bob.Do(t.Context(), follow.Remove, follow.RemoveQuery{Name: "hers", Unpin: true}); err != nil {
 		t.Error(err)
 	}
 
 	own.Run("files", "mkdir", "/site")
-	if _, err := restclient.Call(t.Context(), alice, follow.Add, api.BodyOf(follow.SourceRequest{Source: "mfs:/site"})); pinset.KindOf(err) != pinset.KindNotFound {
+	if _, err := alice.Call(t.Context(), follow.Add, api.BodyOf(follow.SourceRequest{Source: "mfs:/site"})); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("empty MFS path: %v", err)
 	}
 
@@ -183,7 +182,7 @@ func TestFollowFolder(t *testing.T) {
 		if err := os.Rename(dir, dir+".away"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := restclient.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: name}); err == nil || !p.WaitsToWarnOf(t, "source-failed") {
+		if _, err := p.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: name}); err == nil || !p.WaitsToWarnOf(t, "source-failed") {
 			t.Errorf("missing folder: %v, %+v", err, p.Warnings(t))
 		}
 

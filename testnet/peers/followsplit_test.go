@@ -15,7 +15,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -121,7 +120,7 @@ func TestSplitFolderGetsNewPermissionsWithIgnoreCtime(t *testing.T) {
 
 	daemontest.NoError(t, os.Chmod(file, 0o400))
 	got := syncSource(t, adder, "films").Versions
-	want := daemontest.Must(restclient.Call(t.Context(), adder, follow.Sync, follow.SyncQuery{Name: "films", Reread: true})).Versions
+	want := daemontest.Must(adder.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: "films", Reread: true})).Versions
 	if len(got) != 2 || got[0].CID != want[0].CID {
 		t.Errorf("the versions are %+v, but reading all files gives %+v", got, want)
 	}

@@ -23,7 +23,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -110,13 +109,13 @@ func TestEmptyingTheTrashFreesWhatItSaid(t *testing.T) {
 
 			random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 			for _, root := range order {
-				versions := daemontest.Must(restclient.Call(ctx, p, items.ListVersions, items.VersionQuery{CID: root, Compare: time.Minute}))
+				versions := daemontest.Must(p.Call(ctx, items.ListVersions, items.VersionQuery{CID: root, Compare: time.Minute}))
 				alone := versions[slices.IndexFunc(versions, func(v items.Version) bool { return v.Pin.CID == root })].Alone
 				daemontest.Must(p.Unpin(ctx, pinset.Removal{CID: root, Force: true}))
 				delete(living, root)
 
-				said := daemontest.Must(restclient.Get(ctx, p, history.GetTrashSize))
-				did := daemontest.Must(restclient.Call(ctx, p, history.EmptyTrash, history.EmptyQuery{All: true})).Members[0]
+				said := daemontest.Must(p.Get(ctx, history.GetTrashSize))
+				did := daemontest.Must(p.Call(ctx, history.EmptyTrash, history.EmptyQuery{All: true})).Members[0]
 				if !said.Exact || did.Erasure != pinset.Erased || did.Freed.Bytes != said.Bytes {
 					t.Errorf("the trash's size was %+v, but emptying it did %+v", said, did)
 				}
@@ -157,7 +156,7 @@ func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 		}
 
 		first := addSeeded(t, "Archive", seededFolder{"common": 3, "old": 1}, holder, friend)
-		daemontest.NoError(t, restclient.Do(ctx, friend, members.AddMirror, members.Mirrored{Of: "p1"}))
+		daemontest.NoError(t, friend.Do(ctx, members.AddMirror, members.Mirrored{Of: "p1"}))
 		setMirror(t, asker, "the mirror is complete", func(m pinset.Mirror) bool { return m.Pins == 1 && m.Behind == 0 })
 		friendID := friend.ID(t)
 		r.End(friend)
@@ -174,7 +173,7 @@ func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 			}
 		}
 
-		versions := daemontest.Must(restclient.Call(ctx, asker, items.ListVersions, items.VersionQuery{CID: first, Compare: time.Minute}))
+		versions := daemontest.Must(asker.Call(ctx, items.ListVersions, items.VersionQuery{CID: first, Compare: time.Minute}))
 		for i, seed := range []byte{1, 4, 5} {
 			if versions[i].Alone == nil {
 				t.Fatalf("the size of version %d alone is unknown", i+1)
@@ -182,13 +181,13 @@ func TestSharedDataCountsOnceWithoutACopyWhileAFriendIsOff(t *testing.T) {
 			expectAbout(fmt.Sprintf("version %d alone", i+1), *versions[i].Alone, seed)
 		}
 
-		m := daemontest.Must(restclient.Get(ctx, asker, cluster.ListMirrors))[0]
+		m := daemontest.Must(asker.Get(ctx, cluster.ListMirrors))[0]
 		expectAbout("the mirror's size", m.Bytes, 1, 2, 3, 4, 5)
 		expectAbout("what the mirror lacks", m.Missing, 2, 4, 5)
 
 		r.End(holder)
 		time.Sleep(5 * time.Minute)
-		for _, v := range daemontest.Must(restclient.Call(ctx, asker, items.ListVersions, items.VersionQuery{CID: first, Compare: time.Minute})) {
+		for _, v := range daemontest.Must(asker.Call(ctx, items.ListVersions, items.VersionQuery{CID: first, Compare: time.Minute})) {
 			l, _ := asker.Daemon.Tracker().Local(ctx, v.Pin.CID) // by now, it stands in for the holders of some versions
 			if hasCopy := l.Status == pinset.StatusPinned; hasCopy != (v.Alone != nil) {
 				t.Errorf("a version says %q; a copy is online: %t", v.Cost(), hasCopy)

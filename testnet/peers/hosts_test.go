@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -97,7 +96,7 @@ func TestItemsOfAMemberPresumedReplacedAreNotLost(t *testing.T) {
 		for _, pause := range []time.Duration{20 * time.Second, time.Hour} {
 			time.Sleep(pause)
 			for _, p := range []*daemontest.Peer{admin, next} {
-				if o := daemontest.Must(restclient.Get(t.Context(), p, overview.Get)); o.Counts[pinset.StateNoCopyOnline] != 20 {
+				if o := daemontest.Must(p.Get(t.Context(), overview.Get)); o.Counts[pinset.StateNoCopyOnline] != 20 {
 					t.Errorf("after %v: %v", pause, o.Counts)
 				}
 			}
@@ -247,7 +246,7 @@ func TestAllIsRightAfterAMemberHasLeft(t *testing.T) {
 		daemontest.NoError(t, r.Peers[3].RemovePeer(t.Context(), r.Peers[3].ID(t)))
 		time.Sleep(5 * time.Minute)
 		for _, p := range r.Peers[:3] {
-			if o := daemontest.Must(restclient.Get(t.Context(), p, overview.Get)); o.Verdict != pinset.VerdictOK {
+			if o := daemontest.Must(p.Get(t.Context(), overview.Get)); o.Verdict != pinset.VerdictOK {
 				t.Errorf("the verdict is %v: %+v", o.Verdict, o.Findings)
 			}
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -24,7 +23,7 @@ import (
 
 func createInvite(t *testing.T, p *daemontest.Peer, o rights.InviteOptions) pinset.Invite {
 	t.Helper()
-	invite, err := restclient.Call(t.Context(), p, rights.Invite, o)
+	invite, err := p.Call(t.Context(), rights.Invite, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,18 +52,18 @@ func TestInvitesEnd(t *testing.T) {
 		r.Start(carol)
 		eventuallyAt(t, alice, carol, "it is bob's keeper", func(m pinset.Peer) bool { return m.Role == "keeper" && m.InvitedBy == bob.ID(t) })
 		join(mallory, once, identity.ErrInviteUsedUp)
-		if _, err := restclient.Call(t.Context(), carol, rights.Invite, rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := carol.Call(t.Context(), rights.Invite, rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper invites: %v", err)
 		}
 
 		short := createInvite(t, alice, rights.InviteOptions{ExpireIn: time.Second})
 		closed := createInvite(t, alice, rights.InviteOptions{})
 		ofBob := createInvite(t, bob, rights.InviteOptions{})
-		if err := restclient.Do(t.Context(), bob, rights.CloseInvite, rights.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
+		if err := bob.Do(t.Context(), rights.CloseInvite, rights.ByInvite{ID: closed.ID}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer closes the invite of another: %v", err)
 		}
 
-		daemontest.NoError(t, restclient.Do(t.Context(), alice, rights.CloseInvite, rights.ByInvite{ID: closed.ID}))
+		daemontest.NoError(t, alice.Do(t.Context(), rights.CloseInvite, rights.ByInvite{ID: closed.ID}))
 		changeAt(t, alice, rights.Change{Action: rights.Evict, Member: bob.ID(t), Guests: rights.KeepGuests})
 		time.Sleep(3 * time.Second)
 		r.End(bob)
@@ -79,7 +78,7 @@ func TestNewcomerWaitsForAWriter(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := daemontest.New(t, 3, nil)
 		maker, writer := r.Peers[0], r.Peers[1]
-		if err := restclient.Do(t.Context(), maker, rights.SetRole, rights.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
+		if err := maker.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: r.Peers[2].ID(t), Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -137,7 +136,7 @@ func TestHealthNamesBothWhoUsedOneInvite(t *testing.T) {
 
 		awaitFinding(true)
 		alarm := healthtest.Await(t, "invite-overused", healthOf(t, alice.Client))
-		if err := restclient.Do(t.Context(), alice, rights.CloseInvite, rights.ByInvite{ID: invite.ID}); err != nil {
+		if err := alice.Do(t.Context(), rights.CloseInvite, rights.ByInvite{ID: invite.ID}); err != nil {
 			t.Fatal(err)
 		}
 		awaitFinding(false)
@@ -164,12 +163,12 @@ func TestAdmissionEndsBeforeTheFirstStart(t *testing.T) {
 				daemontest.NoError(t, err)
 				time.Sleep(2 * time.Minute)
 				if c.rotate {
-					daemontest.Must(restclient.Get(t.Context(), alice, rights.RotateSecret))
+					daemontest.Must(alice.Get(t.Context(), rights.RotateSecret))
 				}
 
 				r.Run(late)
 				time.Sleep(time.Minute)
-				if a, err := restclient.Get(t.Context(), alice, members.GetAgreement); err != nil || a.Members != 1 {
+				if a, err := alice.Get(t.Context(), members.GetAgreement); err != nil || a.Members != 1 {
 					t.Fatalf("want 1 member: %+v, %v", a, err)
 				}
 				ended := healthtest.Await(t, "invite-ended", healthOf(t, late.Client))

@@ -26,7 +26,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/publish"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -182,7 +181,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	item := addFolder(t, member, daemontest.Noise(1, 600_000))
 	var published publish.Published
 	kubotest.Eventually(t, time.Minute, "the name and the list are announced", func() (err error) {
-		if published, err = restclient.Get(t.Context(), member, publish.Start); err != nil {
+		if published, err = member.Get(t.Context(), publish.Start); err != nil {
 			return err
 		}
 		if published.Error != "" || !slices.Contains(n.requestsFor(cid.MustParse(published.CID)), "ADD_PROVIDER") {
@@ -209,7 +208,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	}
 
 	kubotest.Eventually(t, time.Minute, "the volunteer has the item", func() error {
-		if _, err := restclient.Call(t.Context(), v, follow.Sync, follow.SyncQuery{Name: source}); err != nil {
+		if _, err := v.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: source}); err != nil {
 			return err
 		}
 		return has(v)

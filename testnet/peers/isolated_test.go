@@ -18,7 +18,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -50,14 +49,14 @@ func TestIsolatedClusterRefusesWhatWouldLeak(t *testing.T) {
 		p := foundIsolated(daemontest.New(t, 0, nil), nil)
 		errOf := func(_ any, err error) error { return err }
 		policy := func(key, value string) error {
-			return errOf(restclient.Call(ctx, p, rights.SetPolicy, api.BodyOf(map[string]string{key: value})))
+			return errOf(p.Call(ctx, rights.SetPolicy, api.BodyOf(map[string]string{key: value})))
 		}
 		source := func(text string) error {
-			return errOf(restclient.Call(ctx, p, follow.Add, api.BodyOf(follow.SourceRequest{Source: text})))
+			return errOf(p.Call(ctx, follow.Add, api.BodyOf(follow.SourceRequest{Source: text})))
 		}
 		for name, err := range map[string]error{
 			"public=true": policy("public", "true"), "isolated=false": policy("isolated", "false"),
-			"publish": errOf(restclient.Get(ctx, p, publish.Start)), "link": errOf(restclient.Call(ctx, p, link.Invite, api.BodyOf(link.LinkRequest{Name: "south"}))),
+			"publish": errOf(p.Get(ctx, publish.Start)), "link": errOf(p.Call(ctx, link.Invite, api.BodyOf(link.LinkRequest{Name: "south"}))),
 			"name": source("/ipns/example.org"), "list": source("list:/ipns/example.org"), "node": source("node:/ip4/192.0.2.7/tcp/5001"),
 		} {
 			if pinset.KindOf(err) != pinset.KindConflict || !strings.Contains(err.Error(), "isolated") {

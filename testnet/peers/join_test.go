@@ -18,7 +18,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // farAway forwards TCP connections to an address, and delays them by half a round trip in
@@ -126,7 +125,7 @@ func joinFrom(b *testing.B, r *daemontest.Rig, roundTrip time.Duration, pins int
 	r.Start(p)
 	defer r.End(p)
 	for tick := time.NewTicker(10 * time.Millisecond); ; <-tick.C {
-		if a, err := restclient.Get(b.Context(), p, members.GetAgreement); err == nil && int(a.Count) == pins {
+		if a, err := p.Get(b.Context(), members.GetAgreement); err == nil && int(a.Count) == pins {
 			tick.Stop()
 			return
 		}
@@ -136,7 +135,7 @@ func joinFrom(b *testing.B, r *daemontest.Rig, roundTrip time.Duration, pins int
 // farInvite returns an invite with the address of farAway.
 func farInvite(t testing.TB, r *daemontest.Rig, roundTrip time.Duration) string {
 	t.Helper()
-	text, err := restclient.Call(t.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
+	text, err := r.Peers[0].Call(t.Context(), rights.Invite, rights.DefaultInvite())
 	if err != nil {
 		t.Fatal(err)
 	}

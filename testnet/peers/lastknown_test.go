@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,8 +34,8 @@ func checkCopy(t *testing.T, when string, p *daemontest.Peer, k cid.Cid, holder 
 	}
 	strict := hasCopy(daemontest.Must(p.Daemon.Reporter().ReportedCopies(t.Context(), k)))
 	state := overviewOf(t, p).State
-	item := daemontest.Must(restclient.Call(t.Context(), p, overview.GetItem, overview.OneItem{CID: k}))
-	listed := daemontest.Must(restclient.Call(t.Context(), p, overview.ListItems, overview.ItemQuery{Limit: 1})).Items[0]
+	item := daemontest.Must(p.Call(t.Context(), overview.GetItem, overview.OneItem{CID: k}))
+	listed := daemontest.Must(p.Call(t.Context(), overview.ListItems, overview.ItemQuery{Limit: 1})).Items[0]
 
 	for view, got := range map[string]shownCopy{
 		"item":       {item.State, slices.Contains(item.Holders, holder), strict},

@@ -123,7 +123,7 @@ func TestAllWaysToLeaveRefuseAlike(t *testing.T) {
 			time.Sleep(time.Minute)
 
 			next := r.Join(map[string]string{"name": "p2"})
-			daemontest.Must(restclient.Call(t.Context(), r.Peers[0], rights.Replace, rights.Replacement{ID: old.ID(t), By: next.ID(t), Step: rights.StepDrain}))
+			daemontest.Must(r.Peers[0].Call(t.Context(), rights.Replace, rights.Replacement{ID: old.ID(t), By: next.ID(t), Step: rights.StepDrain}))
 			r.End(next)
 			r.PinAt(r.Peers[0], 1, r.Peers[0].ID(t))
 			return old
@@ -252,7 +252,7 @@ func TestOnlyTheSocketDeletesTheTrashByLeaving(t *testing.T) {
 			client = restclient.New(base, daemontest.Must(p.AddToken(t.Context(), api.Token{Scopes: []string{"admin"}}, "")).Text)
 			defer client.Close()
 		}
-		daemontest.Must(restclient.Call(t.Context(), client, api.LeaveCluster, api.LeaveQuery{}))
+		daemontest.Must(client.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{}))
 		if !hasStopped(t, p) {
 			t.Fatal("the peer has not left")
 		}
@@ -275,13 +275,13 @@ func TestEvictionWithSinceRestoresWithinItsRequest(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		change := rights.Change{Action: rights.Evict, Member: thief.ID(t), Since: 5 * time.Minute, DryRun: true}
-		daemontest.Must(restclient.Call(t.Context(), admin, rights.ChangeRights, api.BodyOf(change)))
+		daemontest.Must(admin.Call(t.Context(), rights.ChangeRights, api.BodyOf(change)))
 		if _, _, err := admin.PinOf(t.Context(), daemontest.SimulatedCID(1), ""); err == nil {
 			t.Fatal("the dry run has restored the pin")
 		}
 
 		change.DryRun = false
-		out := daemontest.Must(restclient.Call(t.Context(), admin, rights.ChangeRights, api.BodyOf(change)))
+		out := daemontest.Must(admin.Call(t.Context(), rights.ChangeRights, api.BodyOf(change)))
 		if out.Restored != 1 || len(out.Warnings) > 0 {
 			t.Errorf("%d pins are back, with the warnings %q; want 1, and none", out.Restored, out.Warnings)
 		}

@@ -19,7 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -192,7 +191,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 		const n = 30
 		keptIn(r, n, 2)
 		p := r.Peers[3]
-		if err := restclient.Do(t.Context(), r.Peers[0], rights.Drain, rights.ByID{ID: p.ID(t)}); err != nil { // the founder is an admin
+		if err := r.Peers[0].Do(t.Context(), rights.Drain, rights.ByID{ID: p.ID(t)}); err != nil { // the founder is an admin
 			t.Fatal(err)
 		}
 
@@ -206,7 +205,7 @@ func TestDrainCopiesBeforeUnpinning(t *testing.T) {
 		})
 
 		eventuallyAt(t, r.Peers[1], p, "the others see the member as draining", func(m pinset.Peer) bool { return m.State == "draining" })
-		if err := restclient.Do(t.Context(), p, rights.Undrain, rights.ByID{ID: p.ID(t)}); err != nil {
+		if err := p.Do(t.Context(), rights.Undrain, rights.ByID{ID: p.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -229,7 +228,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 		boss, other := r.Peers[0], r.Peers[1]
 		id := other.ID(t)
 		daemontest.AwaitMembers(t, boss, 2)
-		if err := restclient.Do(t.Context(), boss, rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"}); err != nil {
+		if err := boss.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -241,7 +240,7 @@ func TestAdminCommandsOnRunningPeers(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := restclient.Call(t.Context(), other, rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := other.Call(t.Context(), rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a keeper changes the policy: %v", err)
 		}
 
@@ -269,7 +268,7 @@ func TestSharedIPFSNodeIsReported(t *testing.T) {
 		eventuallyAt(t, r.Peers[0], p, "the other peers see the shared IPFS node", func(m pinset.Peer) bool {
 			return slices.Equal(m.SharesIPFS, []peer.ID{r.Peers[1].ID(t)})
 		})
-		sum, err := restclient.Get(t.Context(), r.Peers[0], cluster.GetCapacity)
+		sum, err := r.Peers[0].Get(t.Context(), cluster.GetCapacity)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -477,7 +476,7 @@ func TestReplaceMovesNothingElse(t *testing.T) {
 
 		by := r.Join(map[string]string{"tracker.grace": "10m"})
 		daemontest.AwaitMembers(t, r.Peers[0], 4)
-		if _, err := restclient.Call(t.Context(), r.Peers[0], rights.Replace, rights.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
+		if _, err := r.Peers[0].Call(t.Context(), rights.Replace, rights.Replacement{ID: old.ID(t), By: by.ID(t)}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -19,7 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/link"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -174,7 +173,7 @@ func TestStatusShowsProblemsOfClusterBelow(t *testing.T) {
 			}},
 		{"closed", pinset.StatusQueued, `cluster base: access denied: an admin has removed the link "top-p1"`,
 			func(t *testing.T, c *clusterBelow) {
-				if err := restclient.Do(t.Context(), c.Peers[0], link.Remove, link.ByName{Name: "top-p1"}); err != nil {
+				if err := c.Peers[0].Do(t.Context(), link.Remove, link.ByName{Name: "top-p1"}); err != nil {
 					t.Fatal(err)
 				}
 			}, nil},
@@ -266,7 +265,7 @@ func TestPeerLendsSpaceOfClusterBelow(t *testing.T) {
 		lends("after the user has chosen a size", 5e11)
 		setGive(t, above, "0")
 		lends("after the user has chosen zero", 0)
-		daemontest.Must(restclient.Call(t.Context(), above, api.ChangeConfig, api.BodyOf(api.ConfigChange{Unset: []string{"give"}})))
+		daemontest.Must(above.Call(t.Context(), api.ChangeConfig, api.BodyOf(api.ConfigChange{Unset: []string{"give"}})))
 		lends("without the user's choice", 2e12)
 	})
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -93,7 +92,7 @@ func (l *kuboLevels) awaitTypes(k cid.Cid, want string) {
 func (l *kuboLevels) emptyTrash(admins ...*daemontest.Peer) {
 	l.Helper()
 	for _, admin := range admins {
-		if _, err := restclient.Call(l.Context(), admin, history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
+		if _, err := admin.Call(l.Context(), history.EmptyTrash, history.EmptyQuery{All: true}); err != nil {
 			l.Fatal(err)
 		}
 	}
@@ -203,7 +202,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := restclient.Call(t.Context(), l.base.Peers[0], history.EmptyTrash, history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{shared}}}); err != nil {
+	if _, err := l.base.Peers[0].Call(t.Context(), history.EmptyTrash, history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{shared}}}); err != nil {
 		t.Fatal(err)
 	}
 	l.awaitTypes(shared, "")
@@ -290,7 +289,7 @@ func (l *kuboLevels) lostData(t *testing.T) {
 	proven := func(want bool) {
 		t.Helper()
 		kubotest.Eventually(t, time.Minute, fmt.Sprintf("the member proves that it has the data: %v", want), func() error {
-			a, err := restclient.Call(t.Context(), auditor, audit.Get, audit.Query{Since: time.Hour, Challenges: 100})
+			a, err := auditor.Call(t.Context(), audit.Get, audit.Query{Since: time.Hour, Challenges: 100})
 			if err != nil {
 				return err
 			}

@@ -28,7 +28,6 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -36,7 +35,7 @@ import (
 
 func addRows(t *testing.T, p *daemontest.Peer, replication string, rows ...lists.Entry) {
 	t.Helper()
-	collect(t, restclient.Stream(t.Context(), p, lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Replication: replication}, Entries: rows}))
+	collect(t, p.Stream(t.Context(), lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Replication: replication}, Entries: rows}))
 }
 
 func TestListIsOneItem(t *testing.T) {
@@ -48,11 +47,11 @@ func TestListIsOneItem(t *testing.T) {
 		huge := daemontest.SimulatedCID(4)
 		p := newRig(t, map[cid.Cid]uint64{one: 1024, two: 1024, huge: 500 << 20}).Peers[0]
 		items := func(q overview.ItemQuery) overview.ItemPage {
-			return daemontest.Must(restclient.Call(t.Context(), p, overview.ListItems, q))
+			return daemontest.Must(p.Call(t.Context(), overview.ListItems, q))
 		}
 		expect := func(when string, state pinset.State) {
 			t.Helper()
-			o := daemontest.Must(restclient.Get(t.Context(), p, overview.Get))
+			o := daemontest.Must(p.Get(t.Context(), overview.Get))
 			page := items(overview.ItemQuery{Order: overview.ItemsByName, Limit: 10})
 			if o.State != state || o.Items != 2 || !maps.Equal(o.Counts, page.Counts) {
 				t.Fatalf("%s: the overview is %+v, and the items are %v", when, o, page.Counts)

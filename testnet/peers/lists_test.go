@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -31,7 +30,7 @@ var art = lists.ByName{Name: "art"}
 func add(t *testing.T, p *daemontest.Peer, replication, text string) lists.Tally {
 	t.Helper()
 	send := func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
-		return restclient.Stream(t.Context(), p, lists.Add, r)
+		return p.Stream(t.Context(), lists.Add, r)
 	}
 	total, err := lists.AddAll(art, lists.Options{Replication: replication}, lists.Read(strings.NewReader(text), lists.Choice{}), send)
 	daemontest.NoError(t, err)
@@ -53,7 +52,7 @@ func awaitProgress(t *testing.T, p *daemontest.Peer, want string) {
 	var got string
 	for range 100 {
 		got = ""
-		for _, l := range daemontest.Must(restclient.Get(t.Context(), p, lists.All)) {
+		for _, l := range daemontest.Must(p.Get(t.Context(), lists.All)) {
 			got += l.Progress()
 		}
 		if got == want {
@@ -97,7 +96,7 @@ func TestListFromAddToRestore(t *testing.T) {
 			t.Errorf("health has %+v", f)
 		}
 
-		rows := collect(t, restclient.Stream(t.Context(), a, lists.Show, lists.ShowQuery{ByName: art, State: "not-found"}))
+		rows := collect(t, a.Stream(t.Context(), lists.Show, lists.ShowQuery{ByName: art, State: "not-found"}))
 		if len(rows) != 1 || rows[0].Name != "gone" || rows[0].Copies != 0 {
 			t.Errorf("not found: %+v", rows)
 		}
@@ -115,19 +114,19 @@ func TestListFromAddToRestore(t *testing.T) {
 		expectCopies("2")
 
 		const gateway = "https://gateway.example.org"
-		collect(t, restclient.Stream(t.Context(), a, lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Gateway: new(gateway)}}))
+		collect(t, a.Stream(t.Context(), lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Gateway: new(gateway)}}))
 		if got := daemontest.Must(a.Status(t.Context(), dead, true)).Pins[0].Gateway; got != gateway {
 			t.Errorf("the gateway is %q", got)
 		}
-		if l := daemontest.Must(restclient.Get(t.Context(), a, lists.All))[0]; l.Replication != "2" || l.Gateway != gateway {
+		if l := daemontest.Must(a.Get(t.Context(), lists.All))[0]; l.Replication != "2" || l.Gateway != gateway {
 			t.Errorf("the list is %+v", l)
 		}
-		collect(t, restclient.Stream(t.Context(), a, lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Gateway: new("")}}))
+		collect(t, a.Stream(t.Context(), lists.Add, lists.AddRequest{ByName: art, Options: lists.Options{Gateway: new("")}}))
 
-		removed := daemontest.Must(restclient.Call(t.Context(), a, lists.Remove, lists.RemoveQuery{ByName: art}))
+		removed := daemontest.Must(a.Call(t.Context(), lists.Remove, lists.RemoveQuery{ByName: art}))
 		awaitProgress(t, a, "")
 		undo := history.RestoreQuery{Query: history.Query{Owner: &removed.Owner, Since: removed.Since}}
-		if restored := collect(t, restclient.Stream(t.Context(), a, history.Restore, undo)); len(restored) != 4 {
+		if restored := collect(t, a.Stream(t.Context(), history.Restore, undo)); len(restored) != 4 {
 			t.Errorf("restored %d pins", len(restored))
 		} else if slices.ContainsFunc(restored, func(r history.Restored) bool { return r.Missing }) {
 			t.Errorf("what was never found counts as lost: %+v", restored)
@@ -148,11 +147,11 @@ func TestRemovalOfALongOldListNeedsForce(t *testing.T) {
 		}
 		daemontest.NoError(t, p.Daemon.Cluster().ChangePins(t.Context(), old, func(i int, _ pinset.Pin, _ bool) (pinset.Pin, bool) { return old[i], true }))
 
-		if _, err := restclient.Call(t.Context(), p, lists.Remove, lists.RemoveQuery{ByName: art}); pinset.KindOf(err) != pinset.KindRefused {
+		if _, err := p.Call(t.Context(), lists.Remove, lists.RemoveQuery{ByName: art}); pinset.KindOf(err) != pinset.KindRefused {
 			t.Errorf("without force: %v", err)
 		}
-		removed := daemontest.Must(restclient.Call(t.Context(), p, lists.Remove, lists.RemoveQuery{ByName: art, Force: true}))
-		if left := daemontest.Must(restclient.Get(t.Context(), p, lists.All)); removed.Pins != rows || len(left) > 0 {
+		removed := daemontest.Must(p.Call(t.Context(), lists.Remove, lists.RemoveQuery{ByName: art, Force: true}))
+		if left := daemontest.Must(p.Get(t.Context(), lists.All)); removed.Pins != rows || len(left) > 0 {
 			t.Errorf("removed %d pins, and left %+v", removed.Pins, left)
 		}
 	})
@@ -203,7 +202,7 @@ func TestPathsAndLinks(t *testing.T) {
 		image := fmt.Sprintf("ipfs://%s/a b.png", picture)
 		expectLinks(image)
 
-		daemontest.Must(restclient.Call(t.Context(), p, lists.Remove, lists.RemoveQuery{ByName: art}))
+		daemontest.Must(p.Call(t.Context(), lists.Remove, lists.RemoveQuery{ByName: art}))
 		add(t, p, "", root+"\n"+deadCID)
 		awaitProgress(t, p, "1 of 2 safe, 1 not found")
 		expectLinks(image, otherDeadCID)
@@ -242,7 +241,7 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 		const progress = "3 of 4 safe, 1 not found"
 		awaitProgress(t, a, progress)
 		cids := map[string]string{}
-		for _, row := range collect(t, restclient.Stream(t.Context(), a, lists.Show, lists.ShowQuery{ByName: art})) {
+		for _, row := range collect(t, a.Stream(t.Context(), lists.Show, lists.ShowQuery{ByName: art})) {
 			cids[strings.TrimPrefix(row.Address, "ipfs://"+root+"/")] = row.CID
 		}
 		if len(cids) != 4 {
@@ -254,15 +253,15 @@ func TestPathWaitsUntilItsFolderTurnsUp(t *testing.T) {
 		if cids["none.png"] != "" {
 			t.Errorf("the report has %v, want no CID for none.png", cids)
 		}
-		if removed := collect(t, restclient.Stream(t.Context(), a, history.ListRemoved, history.Query{})); len(removed) > 0 {
+		if removed := collect(t, a.Stream(t.Context(), history.ListRemoved, history.Query{})); len(removed) > 0 {
 			t.Errorf("replaced lookups count as removed: %+v", removed)
 		}
 
-		removed := daemontest.Must(restclient.Call(t.Context(), a, lists.Remove, lists.RemoveQuery{ByName: art}))
+		removed := daemontest.Must(a.Call(t.Context(), lists.Remove, lists.RemoveQuery{ByName: art}))
 		awaitProgress(t, a, "")
 		time.Sleep(time.Minute)
 		undo := history.RestoreQuery{Query: history.Query{Owner: &removed.Owner, Since: removed.Since}}
-		for _, restored := range collect(t, restclient.Stream(t.Context(), a, history.Restore, undo)) {
+		for _, restored := range collect(t, a.Stream(t.Context(), history.Restore, undo)) {
 			if restored.Missing {
 				t.Errorf("restored as missing: %+v", restored)
 			}

@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -25,7 +24,7 @@ import (
 func linksOf(t *testing.T, p *daemontest.Peer) (addresses []string, leftOut map[lists.Omission]int) {
 	t.Helper()
 	leftOut = map[lists.Omission]int{}
-	for _, l := range collect(t, restclient.Stream(t.Context(), p, lists.Links, lists.LinksQuery{ByName: art})) {
+	for _, l := range collect(t, p.Stream(t.Context(), lists.Links, lists.LinksQuery{ByName: art})) {
 		if l.LeftOut != nil {
 			leftOut[l.LeftOut.Kind]++
 		} else {
@@ -56,24 +55,24 @@ func TestTokensWithADeadPictureArePartlySaved(t *testing.T) {
 		add(t, a, "", fmt.Sprintf("%s Dunes\n%s Harbour\n%s Index", dunes, harbour, index))
 		awaitProgress(t, a, "3 of 3 safe")
 
-		pairs := restclient.Stream(t.Context(), a, lists.Links, lists.LinksQuery{ByName: art, Pairs: true})
+		pairs := a.Stream(t.Context(), lists.Links, lists.LinksQuery{ByName: art, Pairs: true})
 		daemontest.Must(lists.AddAll(art, lists.Options{}, lists.RecordsOf(pairs), func(r lists.AddRequest) iter.Seq2[lists.Tally, error] {
-			return restclient.Stream(t.Context(), a, lists.Add, r)
+			return a.Stream(t.Context(), lists.Add, r)
 		}))
 		const progress = "0 of 4 safe, 3 partly found, 1 not found"
 		awaitProgress(t, b, progress)
 
 		var got []string
-		for _, row := range collect(t, restclient.Stream(t.Context(), b, lists.Show, lists.ShowQuery{ByName: art})) {
+		for _, row := range collect(t, b.Stream(t.Context(), lists.Show, lists.ShowQuery{ByName: art})) {
 			got = append(got, row.Name+" "+row.Note)
 		}
 		if want := []string{"Dunes image: not found", "Harbour image: not found", "Harbour/image ", "Index link: partly found"}; !slices.Equal(got, want) {
 			t.Errorf("the report has %q", got)
 		}
 
-		removed := daemontest.Must(restclient.Call(t.Context(), a, lists.Remove, lists.RemoveQuery{ByName: art}))
+		removed := daemontest.Must(a.Call(t.Context(), lists.Remove, lists.RemoveQuery{ByName: art}))
 		awaitProgress(t, b, "")
-		collect(t, restclient.Stream(t.Context(), a, history.Restore, history.RestoreQuery{Query: history.Query{Owner: &removed.Owner, Since: removed.Since}}))
+		collect(t, a.Stream(t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{Owner: &removed.Owner, Since: removed.Since}}))
 		awaitProgress(t, b, progress)
 
 		daemontest.Must(a.Unpin(t.Context(), pinset.Removal{CID: cid.MustParse(deadCID), Owner: removed.Owner}))
@@ -89,7 +88,7 @@ func TestRowWithTooFewCopiesIsShortAndHasASize(t *testing.T) {
 		p := newRig(t, map[cid.Cid]uint64{one: 1024}).Peers[0]
 		add(t, p, "3", one.String()+"\n"+deadCID)
 		awaitProgress(t, p, "0 of 2 safe, 1 not found, 1 short of copies")
-		if l := daemontest.Must(restclient.Get(t.Context(), p, lists.All))[0]; l.Bytes != 1024 {
+		if l := daemontest.Must(p.Get(t.Context(), lists.All))[0]; l.Bytes != 1024 {
 			t.Errorf("the list is %+v", l)
 		}
 	})

@@ -12,13 +12,12 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func overviewOf(t *testing.T, p *daemontest.Peer) *overview.Overview {
 	t.Helper()
-	return new(daemontest.Must(restclient.Get(t.Context(), p, overview.Get)))
+	return new(daemontest.Must(p.Get(t.Context(), overview.Get)))
 }
 
 func importLines(t *testing.T, p *daemontest.Peer, lines string) {

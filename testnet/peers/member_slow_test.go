@@ -9,7 +9,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -34,7 +33,7 @@ func TestReturningMemberFetchesHistoryFirst(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{Force: true}); err != nil { // both are still fetching
+	if _, err := p.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{Force: true}); err != nil { // both are still fetching
 		t.Fatal(err)
 	}
 

@@ -22,7 +22,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/audit"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -211,7 +210,7 @@ func TestLeaveStopsDaemon(t *testing.T) {
 		}
 
 		time.Sleep(time.Minute) // until the other's report has arrived
-		w, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{})
+		w, err := p.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -262,7 +261,7 @@ func TestLeaveKeepsPinsThatNobodyElseHolds(t *testing.T) {
 			return nil
 		})
 
-		w, err := restclient.Call(t.Context(), goes, api.LeaveCluster, api.LeaveQuery{Force: true})
+		w, err := goes.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{Force: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -285,7 +284,7 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 		}
 
 		awaitReport(t, r.Peers[0], p.ID(t))
-		if _, err := restclient.Call(t.Context(), p, api.LeaveCluster, api.LeaveQuery{}); err != nil {
+		if _, err := p.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -308,7 +307,7 @@ func TestFormerMemberJoinsAgain(t *testing.T) {
 func awaitReport(t *testing.T, at *daemontest.Peer, id peer.ID) {
 	t.Helper()
 	kubotest.Eventually(t, daemontest.Timeout, "the member has reported what it holds", func() error {
-		a, err := restclient.Call(t.Context(), at, audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
+		a, err := at.Call(t.Context(), audit.Get, audit.Query{Since: time.Hour, Challenges: 0})
 		if err != nil {
 			return err
 		}

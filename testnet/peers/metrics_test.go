@@ -19,7 +19,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -140,7 +139,7 @@ func TestMetricsShowADeadNodeAtOnce(t *testing.T) {
 		time.Sleep(12 * time.Minute)
 		want("after the delay", `problems{code="ipfs-offline",state="firing"} 1`)
 
-		daemontest.Must(restclient.Call(t.Context(), p, overview.Mute, overview.MuteRequest{Code: "ipfs-offline"}))
+		daemontest.Must(p.Call(t.Context(), overview.Mute, overview.MuteRequest{Code: "ipfs-offline"}))
 		want("after a mute", `ipfs_up 0`, `problems{code="ipfs-offline",state="muted"} 1`)
 
 		p.Node.(*ipfsclienttest.Fake).Start()

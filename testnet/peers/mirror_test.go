@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -40,7 +39,7 @@ func pinOnce(r *daemontest.Rig, p *daemontest.Peer, i int) peer.ID {
 func setMirror(t *testing.T, p *daemontest.Peer, what string, want func(pinset.Mirror) bool) {
 	t.Helper()
 	kubotest.Eventually(t, daemontest.Timeout, what, func() error {
-		all, err := restclient.Get(t.Context(), p, cluster.ListMirrors)
+		all, err := p.Get(t.Context(), cluster.ListMirrors)
 		if err == nil && (len(all) != 1 || !want(all[0])) {
 			err = fmt.Errorf("the mirrors are %+v", all)
 		}
@@ -57,7 +56,7 @@ func TestMirrorFollowsMember(t *testing.T) {
 		alice := r.Peers[0].ID(t)
 		mirror := r.Peers[2]
 		self := mirror.ID(t)
-		if err := restclient.Do(t.Context(), mirror, members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
+		if err := mirror.Do(t.Context(), members.AddMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -77,7 +76,7 @@ func TestMirrorFollowsMember(t *testing.T) {
 		caught := func(m pinset.Mirror) bool { return m.Pins == uint64(hers) && m.Behind == 0 && !m.Changed.IsZero() }
 		setMirror(t, mirror, "the mirror is complete", func(m pinset.Mirror) bool { return m.Self && caught(m) })
 		setMirror(t, r.Peers[1], "the others know the state of the mirror", caught)
-		if err := restclient.Do(t.Context(), mirror, members.RemoveMirror, members.Mirrored{Of: "p1"}); err != nil {
+		if err := mirror.Do(t.Context(), members.RemoveMirror, members.Mirrored{Of: "p1"}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -105,7 +104,7 @@ func TestMirrorGetsAllPartsOfWhatAMemberAddsAgain(t *testing.T) {
 		ctx := t.Context()
 		bob := r.Join(nil)
 		alice, mirror := r.Join(map[string]string{"give": "0"}), r.Join(nil)
-		daemontest.NoError(t, restclient.Do(ctx, mirror, members.AddMirror, members.Mirrored{Of: "p2"}))
+		daemontest.NoError(t, mirror.Do(ctx, members.AddMirror, members.Mirrored{Of: "p2"}))
 
 		var root cid.Cid
 		for added, err := range bob.Add(ctx, daemontest.NamedFiles("a"), url.Values{"split": {"true"}, "replication": {"1"}, "user-allocations": {bob.ID(t).String()}}) {
@@ -135,7 +134,7 @@ func TestMirrorGetsAllPartsOfWhatAMemberAddsAgain(t *testing.T) {
 
 		daemontest.Must(bob.Unpin(ctx, pinset.Removal{CID: root}))
 		r.AwaitPins(0)
-		for _, err := range restclient.Stream(ctx, bob, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{root}}}) {
+		for _, err := range bob.Stream(ctx, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{root}}}) {
 			daemontest.NoError(t, err)
 		}
 		if p := daemontest.Must(bob.Daemon.State().Pin(ctx, root, "")); !p.By.Includes(pinset.AddersOf(alice.ID(t))) {

@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/dag/parts"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -126,7 +125,7 @@ func TestEveryFrontEndReadsACodedPinWithTwoMembersOff(t *testing.T) {
 	stranger := kubotest.Start(t)
 	c := &coded{Rig: daemontest.NewOverTCP(t, 0, nil), data: daemontest.Noise(1, 1_500_000)}
 	c.keep(6, map[string]string{"node.listen": daemontest.AnyPort, "gateway.listen": "127.0.0.1:0"}, files.NewBytesFile(c.data), pinset.Pin{Raid: pinset.UsualRaid})
-	shares := daemontest.Must(restclient.Call(t.Context(), c.Peers[0], gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: c.root.String()})))
+	shares := daemontest.Must(c.Peers[0].Call(t.Context(), gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: c.root.String()})))
 	c.lose(t, 2, false)
 
 	download := func(frontEnd, url string, header http.Header) {

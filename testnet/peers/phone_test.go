@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // Access can be switched off while the peer does not run, and then nobody logs the phones out.
@@ -18,7 +17,7 @@ func TestLostPhoneStaysOutWhenAccessIsSwitchedOnAgain(t *testing.T) {
 	p := daemontest.NewOverTCP(t, 1, nil).Peers[0]
 	ctx := t.Context()
 	phone := daemontest.Must(p.AddToken(ctx, api.Token{Note: "web page in Safari on iPhone over your network", Scopes: []string{"admin"}}, ""))
-	daemontest.NoError(t, restclient.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
+	daemontest.NoError(t, p.Do(ctx, api.SetPhoneAccess, api.Switch{On: true}))
 	if slices.ContainsFunc(daemontest.Must(p.Tokens(ctx)), func(token api.Token) bool { return token.ID == phone.ID }) {
 		t.Error("the phone is still logged in")
 	}
@@ -34,9 +33,9 @@ func TestLoginLinksEndWithAccessForPhones(t *testing.T) {
 		return resp.StatusCode
 	}
 
-	daemontest.NoError(t, restclient.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
+	daemontest.NoError(t, p.Do(ctx, api.SetPhoneAccess, api.Switch{On: true}))
 	old := daemontest.Must(p.LoginLinks(ctx))[0]
-	daemontest.NoError(t, restclient.Do(ctx, p, api.SetPhoneAccess, api.Switch{}))
+	daemontest.NoError(t, p.Do(ctx, api.SetPhoneAccess, api.Switch{}))
 	if status := logIn(old); status != http.StatusUnauthorized {
 		t.Errorf("a link from before: status %d", status)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/plan"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -28,7 +27,7 @@ func unequal(t *testing.T, pins int) *daemontest.Rig {
 	r.AwaitPins(pins)
 	kubotest.Eventually(t, daemontest.Timeout, "all peers know all sizes", func() error {
 		for _, p := range r.Peers {
-			if o, err := restclient.Call(t.Context(), p, plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
+			if o, err := p.Call(t.Context(), plan.Get, plan.Query{}); err != nil || o.Unsized > 0 {
 				return fmt.Errorf("%s does not know the size of %d pins: %w", p.Dir, o.Unsized, err)
 			}
 		}
@@ -44,7 +43,7 @@ func TestPlanComesTrue(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := unequal(t, 60)
-		o, err := restclient.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p4"}})
+		o, err := r.Peers[0].Call(t.Context(), plan.Get, plan.Query{If: []string{"leave:p4"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +57,7 @@ func TestPlanComesTrue(t *testing.T) {
 			t.Fatalf("Short.After = %d, want 0", o.Short.After)
 		}
 
-		if _, err := restclient.Call(t.Context(), r.Peers[3], api.LeaveCluster, api.LeaveQuery{}); err != nil {
+		if _, err := r.Peers[3].Call(t.Context(), api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -98,7 +97,7 @@ func TestExplainAndBalance(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
 		r := unequal(t, 40)
-		e, err := restclient.Call(t.Context(), r.Peers[1], plan.Explain, api.ByCID{CID: daemontest.SimulatedCID(7)})
+		e, err := r.Peers[1].Call(t.Context(), plan.Explain, api.ByCID{CID: daemontest.SimulatedCID(7)})
 		if err != nil || len(e.Pins) != 1 {
 			t.Fatalf("Explain = %+v, %v; want one pin", e, err)
 		}
@@ -118,7 +117,7 @@ func TestExplainAndBalance(t *testing.T) {
 			}
 		}
 
-		b, err := restclient.Get(t.Context(), r.Peers[1], plan.GetBalance)
+		b, err := r.Peers[1].Get(t.Context(), plan.GetBalance)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +132,7 @@ func TestExplainAndBalance(t *testing.T) {
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, "the members use what is assigned to them", func() error {
-			b, err := restclient.Get(t.Context(), r.Peers[1], plan.GetBalance)
+			b, err := r.Peers[1].Get(t.Context(), plan.GetBalance)
 			for _, m := range b.Members {
 				if err == nil && m.Used != m.Assigned.Bytes {
 					err = fmt.Errorf("%s uses %d bytes and is assigned %d", m.Name, m.Used, m.Assigned.Bytes)
@@ -142,7 +141,7 @@ func TestExplainAndBalance(t *testing.T) {
 			return err
 		})
 
-		_, err = restclient.Call(t.Context(), r.Peers[0], plan.Get, plan.Query{If: []string{"leave:p9"}})
+		_, err = r.Peers[0].Call(t.Context(), plan.Get, plan.Query{If: []string{"leave:p9"}})
 		if pinset.KindOf(err) != pinset.KindNotFound {
 			t.Errorf("plan for an unknown member: %v", err)
 		}

@@ -124,7 +124,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	visit(first+"web/clusters/join", url.Values{"form": {"join"}, "invite": {invite}, "give": {"1000000"}}, "Cannot lend")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}, "give": {"0.01"}}, "You have joined “choir”")
 	visit(first+"web/clusters/join", url.Values{"invite": {invite}}, "You are already in “choir”")
-	if all := daemontest.Must(restclient.Get(t.Context(), own, api.ListClusters)); len(all) != 3 || slices.ContainsFunc(all, func(c api.Cluster) bool { return !c.Running }) {
+	if all := daemontest.Must(own.Get(t.Context(), api.ListClusters)); len(all) != 3 || slices.ContainsFunc(all, func(c api.Cluster) bool { return !c.Running }) {
 		t.Errorf("the clusters are %+v, want three that run", all)
 	}
 
@@ -132,10 +132,10 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 	address := func(name string) string { return daemontest.Must(url.Parse(up[name].Web)).Host }
 	limited := daemontest.Must(own.AddToken(t.Context(), api.Token{Scopes: []string{"read", "pin", "add"}}, "")).Text
 	guest := restclient.New(address("archive"), limited)
-	if _, err := restclient.Call(t.Context(), guest, api.ClusterLogin, api.ByCluster{Cluster: "family"}); pinset.KindOf(err) != pinset.KindForbidden {
+	if _, err := guest.Call(t.Context(), api.ClusterLogin, api.ByCluster{Cluster: "family"}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("login link for a limited token: %v", err)
 	}
-	if _, err := restclient.Get(t.Context(), guest, api.ListClusters); pinset.KindOf(err) != pinset.KindForbidden {
+	if _, err := guest.Get(t.Context(), api.ListClusters); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("list of clusters for a limited token: %v", err)
 	}
 	if _, err := restclient.New(address("family"), limited).Self(t.Context()); pinset.KindOf(err) != pinset.KindUnauthorised {
@@ -145,7 +145,7 @@ func TestPageSwitchesRenamesAndJoins(t *testing.T) {
 }
 
 func inviteFrom(t *testing.T, c *restclient.Client) string {
-	return daemontest.Must(restclient.Call(t.Context(), c, rights.Invite, rights.DefaultInvite())).Text
+	return daemontest.Must(c.Call(t.Context(), rights.Invite, rights.DefaultInvite())).Text
 }
 
 func TestLentSpaceOfAllClustersMustFitTheDisk(t *testing.T) {
@@ -292,7 +292,7 @@ func TestStopDuringARestartIsNoError(t *testing.T) {
 			defer stop()
 			again := api.BodyOf(api.Join{Invite: invite, Again: true})
 			own := restclient.New(o.Dir.Socket(), "")
-			_, err := restclient.Call(ctx, own, api.JoinCluster, again)
+			_, err := own.Call(ctx, api.JoinCluster, again)
 			if err != nil && ctx.Err() == nil {
 				t.Error(err)
 			}

@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -185,7 +184,7 @@ func TestEmbeddedNodeFollowsTheKuboOfThisComputer(t *testing.T) {
 	r := daemontest.NewOverTCP(t, 0, nil)
 	r.World = nil
 	p := r.Join(map[string]string{"ipfs.node": "embedded", "ipfs.listen": daemontest.AnyPort, "give": "10MB"})
-	daemontest.Must(restclient.Call(t.Context(), p, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node"})))
+	daemontest.Must(p.Call(t.Context(), follow.Add, api.BodyOf(follow.SourceRequest{Source: "node"})))
 	if self := daemontest.Must(p.Self(t.Context())); self.Pins != 1 {
 		t.Errorf("the cluster has %d pins, want that of the Kubo", self.Pins)
 	}

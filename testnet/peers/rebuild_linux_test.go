@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -51,7 +50,7 @@ func TestArchiveIsRebuiltFromItsVolunteer(t *testing.T) {
 	archive.SetPolicy("public", "true")
 	var list publish.Published
 	kubotest.Eventually(t, time.Minute, "the name and the list are announced", func() (err error) {
-		list, err = restclient.Get(ctx, member, publish.Start)
+		list, err = member.Get(ctx, publish.Start)
 		if err != nil || list.Error != "" || !slices.Contains(n.requestsFor(cid.MustParse(list.CID)), "ADD_PROVIDER") {
 			return fmt.Errorf("published = %+v, %v; want an ADD_PROVIDER for its CID", list, err)
 		}
@@ -66,8 +65,8 @@ func TestArchiveIsRebuiltFromItsVolunteer(t *testing.T) {
 	volunteers.Add(v, "")
 	source, _ := follow.DefaultName(list.Name)
 	kubotest.Eventually(t, time.Minute, "the volunteer has read the list", func() error {
-		_, err := restclient.Call(ctx, v, follow.Sync, follow.SyncQuery{Name: source})
-		share, _ := restclient.Get(ctx, v, volunteer.GetShare) // zero after an error
+		_, err := v.Call(ctx, follow.Sync, follow.SyncQuery{Name: source})
+		share, _ := v.Get(ctx, volunteer.GetShare) // zero after an error
 		if share.Items < len(items) {
 			return fmt.Errorf("share = %+v, %v", share, err)
 		}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/publish"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -51,10 +50,10 @@ func TestImportIsSearchedForOnlyIfStrangersKnowIt(t *testing.T) {
 	private, privateCAR := exportFile(t, ann), exportFile(t, ann, "--car")
 
 	old.SetPolicy("public", "true")
-	list := daemontest.Must(restclient.Get(t.Context(), ann, publish.Start)).CID
+	list := daemontest.Must(ann.Get(t.Context(), publish.Start)).CID
 	listCAR := daemontest.Must(io.ReadAll(daemontest.Must(ann.CAR(t.Context(), list))))
 	var listLines []byte
-	for line, err := range restclient.Stream(t.Context(), ann, publish.Read, publish.Source{Path: list}) {
+	for line, err := range ann.Stream(t.Context(), publish.Read, publish.Source{Path: list}) {
 		daemontest.NoError(t, err)
 		listLines = fmt.Appendf(listLines, "%s\n", line)
 	}

@@ -47,7 +47,7 @@ func meetAll(r *daemontest.Rig) {
 // lineOf returns the members that can hold a pin, in the order of its allocation.
 func lineOf(r *daemontest.Rig, c cid.Cid) (line []peer.ID) {
 	r.T.Helper()
-	e, err := restclient.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
+	e, err := r.Peers[0].Call(r.T.Context(), plan.Explain, api.ByCID{CID: c})
 	if err != nil {
 		r.T.Fatal(err)
 	}
@@ -199,7 +199,7 @@ func awaitRefused(r *daemontest.Rig, c cid.Cid, by peer.ID) {
 func notShort(r *daemontest.Rig, c cid.Cid) {
 	r.T.Helper()
 	kubotest.Eventually(r.T, daemontest.Timeout, "not listed as lacking copies", func() error {
-		for s, err := range restclient.Summaries(restclient.Stream(r.T.Context(), r.Peers[0], overview.ListDeficit, api.None{})) {
+		for s, err := range restclient.Summaries(r.Peers[0].Stream(r.T.Context(), overview.ListDeficit, api.None{})) {
 			if err != nil {
 				return err
 			}
@@ -216,7 +216,7 @@ func notShort(r *daemontest.Rig, c cid.Cid) {
 func lineSays(r *daemontest.Rig, c cid.Cid, refuser, standIn peer.ID) {
 	r.T.Helper()
 	kubotest.Eventually(r.T, daemontest.Timeout, "explain shows who refuses and who keeps a temporary copy", func() error {
-		e, err := restclient.Call(r.T.Context(), r.Peers[0], plan.Explain, api.ByCID{CID: c})
+		e, err := r.Peers[0].Call(r.T.Context(), plan.Explain, api.ByCID{CID: c})
 		if err != nil {
 			return err
 		}

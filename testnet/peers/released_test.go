@@ -36,7 +36,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -216,7 +215,7 @@ func versionsNamed(t *testing.T, p *daemontest.Peer, name string) (pins []pinset
 		if pin.Name != name {
 			continue
 		}
-		for _, v := range daemontest.Must(restclient.Call(t.Context(), p, items.ListVersions, items.VersionQuery{CID: pin.CID, Owner: &pin.Owner})) {
+		for _, v := range daemontest.Must(p.Call(t.Context(), items.ListVersions, items.VersionQuery{CID: pin.CID, Owner: &pin.Owner})) {
 			pins = append(pins, v.Pin)
 		}
 		return pins
@@ -239,7 +238,7 @@ func filesOfVersions(t *testing.T, p *daemontest.Peer, name string) (versions []
 	t.Helper()
 	for _, v := range versionsNamed(t, p, name) {
 		files := map[string]string{}
-		for _, e := range daemontest.Must(restclient.Call(t.Context(), p, folders.ListFolder, folders.FolderQuery{CID: v.CID})).Entries {
+		for _, e := range daemontest.Must(p.Call(t.Context(), folders.ListFolder, folders.FolderQuery{CID: v.CID})).Entries {
 			files[e.Name] = textAt(t, p, v.CID.String()+"/"+e.Name)
 		}
 		versions = append(versions, files)
@@ -261,7 +260,7 @@ func checkReleasedItems(t *testing.T, p *daemontest.Peer) {
 func checkReleasedList(t *testing.T, p *daemontest.Peer, facts releasedFacts) {
 	t.Helper()
 	var got []string
-	for _, l := range daemontest.Must(restclient.Get(t.Context(), p, lists.All)) {
+	for _, l := range daemontest.Must(p.Get(t.Context(), lists.All)) {
 		got = append(got, fmt.Sprintf("%s: %d addresses, %s copies", l.Name, l.Total, l.Replication))
 	}
 	wantSame(t, "lists", got, []string{"art: 2 addresses, 2 copies"})
@@ -276,7 +275,7 @@ func checkReleasedList(t *testing.T, p *daemontest.Peer, facts releasedFacts) {
 func checkReleasedLinks(t *testing.T, p *daemontest.Peer, facts releasedFacts) {
 	t.Helper()
 	daysLeft := map[string]float64{}
-	for _, s := range daemontest.Must(restclient.Get(t.Context(), p, gateway.ListShares)).Shares {
+	for _, s := range daemontest.Must(p.Get(t.Context(), gateway.ListShares)).Shares {
 		daysLeft[s.Path] = s.Expires.Sub(facts.Recorded).Round(24*time.Hour).Hours() / 24
 	}
 	wantSame(t, "share links, and for how many days", daysLeft, map[string]float64{facts.FixedLink: 7, facts.LatestLink: 30})
@@ -320,7 +319,7 @@ func checkReleasedTrash(t *testing.T, p *daemontest.Peer) {
 
 func checkReleasedFolder(t *testing.T, p *daemontest.Peer, docs string) {
 	t.Helper()
-	sources := daemontest.Must(restclient.Get(t.Context(), p, follow.List))
+	sources := daemontest.Must(p.Get(t.Context(), follow.List))
 	i := slices.IndexFunc(sources, func(s follow.Source) bool { return s.Name == "docs" })
 	if i < 0 {
 		t.Fatalf("sources = %+v, want docs", sources)
@@ -333,7 +332,7 @@ func checkReleasedFolder(t *testing.T, p *daemontest.Peer, docs string) {
 	for name, text := range onDisk {
 		daemontest.NoError(t, os.WriteFile(filepath.Join(docs, name), []byte(text), 0o600))
 	}
-	source := daemontest.Must(restclient.Call(t.Context(), p, follow.Sync, follow.SyncQuery{Name: "docs"}))
+	source := daemontest.Must(p.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: "docs"}))
 	if !strings.Contains(source.ReadsAll, "another path") { // only an index that can be read tells that
 		t.Errorf("%s; want the reason that the folder has moved", source.ReadsAll)
 	}
@@ -405,7 +404,7 @@ func checkReleasedWithdrawals(t *testing.T, p *daemontest.Peer, top string) {
 
 	// Nobody has added album since. Only its recorded path leads to its item, so the test asks as add would there.
 	if runtime.GOOS != "windows" {
-		patterns := daemontest.Must(restclient.Call(t.Context(), p, follow.Patterns, api.BodyOf(follow.PatternChange{Name: "album", Path: recordedTop + "/album"})))
+		patterns := daemontest.Must(p.Call(t.Context(), follow.Patterns, api.BodyOf(follow.PatternChange{Name: "album", Path: recordedTop + "/album"})))
 		wantSame(t, "what the next add of album leaves out", patterns, []string{"/passport"})
 	}
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -60,7 +59,7 @@ func TestRestoreRemovedPins(t *testing.T) {
 
 		kubotest.Eventually(t, daemontest.Timeout, "the other peer knows what was removed, and by whom", func() error {
 			n := 0
-			for g, err := range restclient.Stream(t.Context(), bob, history.ListRemoved, history.Query{}) {
+			for g, err := range bob.Stream(t.Context(), history.ListRemoved, history.Query{}) {
 				if err != nil {
 					return err
 				}
@@ -84,7 +83,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 	t.Helper()
 	pins := len(before)
 	restore := func(f history.RestoreQuery) (n int) {
-		for restored, err := range restclient.Stream(t.Context(), r.Peers[1], history.Restore, f) {
+		for restored, err := range r.Peers[1].Stream(t.Context(), history.Restore, f) {
 			p := restored.Pin.Pin
 			if err != nil {
 				t.Fatal(err)
@@ -102,7 +101,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 
 	kubotest.Eventually(t, daemontest.Timeout, "the events tell that the pin was restored", func() error {
 		var texts []string
-		for e, err := range restclient.Stream(t.Context(), r.Peers[0], events.List, events.Query{}) {
+		for e, err := range r.Peers[0].Stream(t.Context(), events.List, events.Query{}) {
 			if err != nil {
 				return err
 			}
@@ -125,7 +124,7 @@ func restoreAll(t *testing.T, r *daemontest.Rig, before map[string]pinset.Pin) {
 		t.Errorf("once more: %d restored", n)
 	}
 
-	a, err := restclient.Get(t.Context(), r.Peers[0], members.GetAgreement)
+	a, err := r.Peers[0].Get(t.Context(), members.GetAgreement)
 	if err != nil || len(a.Groups) == 0 || len(a.Groups[0].Members) == 0 {
 		t.Errorf("agreement %+v, %v", a, err)
 	}
@@ -248,7 +247,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 		}
 
 		eventuallyAt(t, founder, founder, "it is evicted", func(m pinset.Peer) bool { return m.State == "left" })
-		if _, err := restclient.Call(t.Context(), founder, api.LeaveCluster, api.LeaveQuery{}); err != nil {
+		if _, err := founder.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-founder.Done; err != nil {
@@ -257,7 +256,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 
 		founder.Cancel = nil
 		for _, p := range r.Peers[1:] {
-			inv, err := restclient.Call(t.Context(), p, rights.Invite, rights.DefaultInvite())
+			inv, err := p.Call(t.Context(), rights.Invite, rights.DefaultInvite())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -279,7 +278,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 			n := sides[0] + sides[1]
 			r := daemontest.New(t, n, nil)
 			boss, rival := r.Peers[0], r.Peers[sides[0]]
-			if err := restclient.Do(t.Context(), boss, rights.SetRole, rights.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
+			if err := boss.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: rival.ID(t), Role: "admin"}); err != nil {
 				t.Fatal(err)
 			}
 
@@ -316,7 +315,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 
 			kubotest.Eventually(t, daemontest.Timeout, "the others are members of one cluster", func() error {
 				for _, p := range r.Peers {
-					a, err := restclient.Get(t.Context(), p, members.GetAgreement)
+					a, err := p.Get(t.Context(), members.GetAgreement)
 					allAgree := err == nil && a.Members == n-1 && a.Agree == n-1
 					if p != rival && !allAgree {
 						return fmt.Errorf("%s: agreement = %+v, %v; want %d members that all agree", p.Dir, a, err, n-1)
@@ -333,7 +332,7 @@ func TestEvictionsOfAnEvictedAdminEndAfterPartition(t *testing.T) {
 
 func changeAt(t *testing.T, p *daemontest.Peer, c rights.Change) {
 	t.Helper()
-	_, err := restclient.Call(t.Context(), p, rights.ChangeRights, api.BodyOf(c))
+	_, err := p.Call(t.Context(), rights.ChangeRights, api.BodyOf(c))
 	daemontest.NoError(t, err)
 }
 
@@ -346,7 +345,7 @@ func handOver(t *testing.T, p *daemontest.Peer, to *daemontest.Peer) {
 func awaitSteward(t *testing.T, p *daemontest.Peer, want *daemontest.Peer) {
 	t.Helper()
 	kubotest.Eventually(t, daemontest.Timeout, "the peer obeys the steward", func() error {
-		if s, err := restclient.Get(t.Context(), p, rights.GetSteward); err != nil || s.ID != want.ID(t) {
+		if s, err := p.Get(t.Context(), rights.GetSteward); err != nil || s.ID != want.ID(t) {
 			return fmt.Errorf("steward = %+v, %v; want the peer in %s", s, err, want.Dir)
 		}
 		return nil

@@ -70,7 +70,7 @@ func healthOf(t *testing.T, c *restclient.Client) func() []health.Finding {
 
 func appoint(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
 	t.Helper()
-	daemontest.NoError(t, restclient.Do(t.Context(), r.Peers[0], rights.SetRole, rights.RoleChange{ID: p.ID(t), Role: "admin"}))
+	daemontest.NoError(t, r.Peers[0].Do(t.Context(), rights.SetRole, rights.RoleChange{ID: p.ID(t), Role: "admin"}))
 	for _, q := range r.Peers {
 		eventuallyAt(t, q, p, "it is an admin", func(m pinset.Peer) bool { return m.Role == "admin" })
 	}
@@ -172,7 +172,7 @@ func TestAbsenceKeepsTheSecret(t *testing.T) {
 			t.Error("the rendezvous key has changed")
 		}
 
-		daemontest.Must(restclient.Get(t.Context(), r.Peers[0], rights.RotateSecret))
+		daemontest.Must(r.Peers[0].Get(t.Context(), rights.RotateSecret))
 		r.Run(r.Peers[2])
 		daemontest.AwaitMembers(t, r.Peers[0], 3)
 		if awaitSecret(t, r.Peers...) == first {
@@ -214,7 +214,7 @@ func TestEvictedNodeGetsNoBlocks(t *testing.T) {
 
 func newInvite(t *testing.T, p *daemontest.Peer, o rights.InviteOptions) string {
 	t.Helper()
-	inv, err := restclient.Call(t.Context(), p, rights.Invite, o)
+	inv, err := p.Call(t.Context(), rights.Invite, o)
 	daemontest.NoError(t, err)
 	return inv.Text
 }
@@ -265,7 +265,7 @@ func TestEvictedPersonGetsNowhere(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		for _, p := range r.Peers {
-			if a, err := restclient.Get(t.Context(), p, members.GetAgreement); err != nil || a.Members != 2 || a.Count != 1 {
+			if a, err := p.Get(t.Context(), members.GetAgreement); err != nil || a.Members != 2 || a.Count != 1 {
 				t.Errorf("want 2 members and 1 pin: %+v, %v", a, err)
 			}
 		}
@@ -281,11 +281,11 @@ func TestRotateSecret(t *testing.T) {
 		first := awaitSecret(t, r.Peers...)
 		limited := newInvite(t, writer, rights.DefaultInvite())
 		unlimited := newInvite(t, writer, rights.InviteOptions{})
-		if _, err := restclient.Get(t.Context(), writer, rights.RotateSecret); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := writer.Get(t.Context(), rights.RotateSecret); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer: %v", err)
 		}
 
-		daemontest.Must(restclient.Get(t.Context(), admin, rights.RotateSecret))
+		daemontest.Must(admin.Get(t.Context(), rights.RotateSecret))
 		rendezvous := awaitSecret(t, r.Peers...)
 		newcomer := r.Prepare(nil)
 		if _, err := daemon.Join(t.Context(), newcomer.Options(), unlimited); !errors.Is(err, identity.ErrInviteClosed) {
@@ -308,7 +308,7 @@ func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
 		r := daemontest.New(t, 2, nil)
 		admin, out := r.Peers[0], r.Peers[1]
 		appoint(t, r, out)
-		_, err := restclient.Call(t.Context(), out, link.Invite, api.BodyOf(link.LinkRequest{Name: "south", Scope: identity.LinkPin}))
+		_, err := out.Call(t.Context(), link.Invite, api.BodyOf(link.LinkRequest{Name: "south", Scope: identity.LinkPin}))
 		daemontest.NoError(t, err)
 		time.Sleep(10 * time.Second)
 		before := reportsAt(t, admin, "link-exposed")
@@ -318,7 +318,7 @@ func TestLinkOfAnEvictedAdminIsReported(t *testing.T) {
 		}
 		alarm := healthtest.Await(t, "link-exposed", healthOf(t, admin.Client))
 
-		daemontest.NoError(t, restclient.Do(t.Context(), admin, link.Remove, link.ByName{Name: "south"}))
+		daemontest.NoError(t, admin.Do(t.Context(), link.Remove, link.ByName{Name: "south"}))
 		alarm.AwaitEnd(healthOf(t, admin.Client))
 	})
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -33,7 +32,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 			boss, old := r.Peers[0], r.Peers[1]
 			join := func() (joined api.Joined, question string, p *daemontest.Peer) {
 				p = r.Prepare(map[string]string{"name": "p2"})
-				inv, err := restclient.Call(t.Context(), boss, rights.Invite, rights.DefaultInvite())
+				inv, err := boss.Call(t.Context(), rights.Invite, rights.DefaultInvite())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -72,7 +71,7 @@ func TestJoinOffersToReplaceOfflineNamesake(t *testing.T) {
 }
 
 func sayYes(t *testing.T, at *daemontest.Peer, old peer.ID, next *daemontest.Peer) error {
-	_, err := restclient.Call(t.Context(), at, rights.Replace, rights.Replacement{ID: old, By: next.ID(t)})
+	_, err := at.Call(t.Context(), rights.Replace, rights.Replacement{ID: old, By: next.ID(t)})
 	return err
 }
 
@@ -104,7 +103,7 @@ func amongRelatives(t *testing.T, role string, test func(*relatives)) {
 }
 
 func (h *relatives) giveRole(id peer.ID, role string) {
-	daemontest.NoError(h.t, restclient.Do(h.t.Context(), h.steward, rights.SetRole, rights.RoleChange{ID: id, Role: role}))
+	daemontest.NoError(h.t, h.steward.Do(h.t.Context(), rights.SetRole, rights.RoleChange{ID: id, Role: role}))
 	time.Sleep(time.Minute)
 }
 
@@ -114,7 +113,7 @@ func (h *relatives) switchOff(p *daemontest.Peer) {
 }
 
 func (h *relatives) inviteAt(maker *daemontest.Peer) string {
-	return daemontest.Must(restclient.Call(h.t.Context(), maker, rights.InviteReplacement, rights.ReplacementInvite{ID: h.old})).Text
+	return daemontest.Must(maker.Call(h.t.Context(), rights.InviteReplacement, rights.ReplacementInvite{ID: h.old})).Text
 }
 
 // paste starts a new computer with an invite, and gives all peers the time to act.
@@ -278,7 +277,7 @@ func TestDecisionThatCrossesAReplacementWarnsItsAuthor(t *testing.T) {
 
 func TestInviteKeepsNothingThatItsMakerWasNotShown(t *testing.T) {
 	amongRelatives(t, "writer", func(h *relatives) {
-		hers := daemontest.Must(restclient.Call(h.t.Context(), h.alice, rights.Invite, rights.DefaultInvite()))
+		hers := daemontest.Must(h.alice.Call(h.t.Context(), rights.Invite, rights.DefaultInvite()))
 		h.switchOff(h.alice)
 		invite := h.inviteAt(h.admin)
 		stranger := h.paste(hers.Text)
@@ -294,7 +293,7 @@ func TestEachNewComputerInheritsFromTheLastOne(t *testing.T) {
 	amongRelatives(t, "writer", func(h *relatives) {
 		ctx := h.t.Context()
 		letter := h.alice.AddNamed(h.t, "letter", "Dear all")
-		daemontest.Must(restclient.Call(ctx, h.alice, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: letter.String()})))
+		daemontest.Must(h.alice.Call(ctx, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: letter.String()})))
 		daemontest.NoError(h.t, h.alice.Daemon.Members().AddMirror(ctx, "p1"))
 
 		first := h.old
@@ -313,7 +312,7 @@ func TestEachNewComputerInheritsFromTheLastOne(t *testing.T) {
 			if record.Replaces != first {
 				h.t.Error("the record does not name the first computer, so its mirrors lose it")
 			}
-			if links := daemontest.Must(restclient.Get(ctx, h.writer, gateway.ListShares)).Shares; len(links) != 1 {
+			if links := daemontest.Must(h.writer.Get(ctx, gateway.ListShares)).Shares; len(links) != 1 {
 				h.t.Errorf("%d share links, want 1", len(links))
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
@@ -28,7 +27,7 @@ func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		next := r.Join(map[string]string{"name": "p2"})
-		daemontest.Must(restclient.Call(t.Context(), admin, rights.Replace, rights.Replacement{ID: oldID, By: next.ID(t), Step: rights.StepDrain}))
+		daemontest.Must(admin.Call(t.Context(), rights.Replace, rights.Replacement{ID: oldID, By: next.ID(t), Step: rights.StepDrain}))
 		time.Sleep(900 * time.Millisecond) // the admin asks again after a second
 		r.End(old)
 		time.Sleep(time.Minute)
@@ -49,12 +48,12 @@ func TestReplacedComputerIsEvictedAfterItsDrain(t *testing.T) {
 		r.Run(old)
 		time.Sleep(10 * time.Minute)
 		alarm.Ended(admin.Warnings(t))
-		if out := daemontest.Must(restclient.Get(t.Context(), admin, rights.ListInvites)).Excluded; len(out) != 1 || out[0].ID != oldID {
+		if out := daemontest.Must(admin.Get(t.Context(), rights.ListInvites)).Excluded; len(out) != 1 || out[0].ID != oldID {
 			t.Errorf("the evicted members are %v, want the old computer, which says %+v", out, daemontest.Must(old.PreviewLeave(t.Context())))
 		}
 
 		theft := rights.Change{Action: rights.Evict, Member: next.ID(t), Since: time.Hour, DryRun: true}
-		if got := daemontest.Must(restclient.Call(t.Context(), admin, rights.ChangeRights, api.BodyOf(theft))); !strings.Contains(got.NewComputer, oldID.String()) {
+		if got := daemontest.Must(admin.Call(t.Context(), rights.ChangeRights, api.BodyOf(theft))); !strings.Contains(got.NewComputer, oldID.String()) {
 			t.Errorf("the question before --since is %q, want the old computer's ID in it", got.NewComputer)
 		}
 	})
@@ -67,13 +66,13 @@ func replaceAndDie(t *testing.T, role string) (r *daemontest.Rig, oldID, nextID 
 	steward, old := r.Peers[0], r.Peers[1]
 	oldID = old.ID(t)
 	giveRole := rights.Change{Action: rights.GiveRole, Member: oldID, Role: role}
-	daemontest.Must(restclient.Call(t.Context(), steward, rights.ChangeRights, api.BodyOf(giveRole)))
+	daemontest.Must(steward.Call(t.Context(), rights.ChangeRights, api.BodyOf(giveRole)))
 	r.PinAt(old, 1, oldID)
 	time.Sleep(time.Minute)
 
 	next := r.Join(map[string]string{"name": "p2"})
 	nextID = next.ID(t)
-	daemontest.Must(restclient.Call(t.Context(), steward, rights.Replace, rights.Replacement{ID: oldID, By: nextID, Step: rights.StepDrain}))
+	daemontest.Must(steward.Call(t.Context(), rights.Replace, rights.Replacement{ID: oldID, By: nextID, Step: rights.StepDrain}))
 	r.End(next)
 	r.PinAt(steward, 1, steward.ID(t)) // the item would otherwise wait for the new computer
 	time.Sleep(10 * time.Minute)
@@ -95,7 +94,7 @@ func replaceAndDie(t *testing.T, role string) (r *daemontest.Rig, oldID, nextID 
 func wantEvicted(t *testing.T, at *daemontest.Peer, want ...peer.ID) {
 	t.Helper()
 	var got []peer.ID
-	for _, m := range daemontest.Must(restclient.Get(t.Context(), at, rights.ListInvites)).Excluded {
+	for _, m := range daemontest.Must(at.Get(t.Context(), rights.ListInvites)).Excluded {
 		got = append(got, m.ID)
 	}
 
@@ -126,7 +125,7 @@ func TestEvictionWaitsForTheComputerThatReplacesTheNewOne(t *testing.T) {
 		daemontest.Must(daemon.Join(t.Context(), third.Options(), r.Invite()))
 		r.Start(third)
 		daemontest.AwaitMembers(t, r.Peers[0], 5)
-		daemontest.Must(restclient.Call(t.Context(), r.Peers[0], rights.Replace, rights.Replacement{ID: nextID, By: third.ID(t), Step: rights.StepEvict}))
+		daemontest.Must(r.Peers[0].Call(t.Context(), rights.Replace, rights.Replacement{ID: nextID, By: third.ID(t), Step: rights.StepEvict}))
 		time.Sleep(10 * time.Minute)
 		wantEvicted(t, r.Peers[0], oldID, nextID)
 	})
@@ -147,14 +146,14 @@ func TestReplacementCanBeCalledOff(t *testing.T) {
 				}
 
 				// Whoever has the old computer now cannot call it off alone.
-				daemontest.NoError(t, restclient.Do(t.Context(), old, rights.Undrain, rights.ByID{ID: oldID}))
+				daemontest.NoError(t, old.Do(t.Context(), rights.Undrain, rights.ByID{ID: oldID}))
 				time.Sleep(10 * time.Minute)
 				wantOld("draining")
 				wantEvicted(t, steward)
 
 				evict := rights.Change{Action: rights.Evict, Member: nextID}
-				daemontest.Must(restclient.Call(t.Context(), steward, rights.ChangeRights, api.BodyOf(evict)))
-				daemontest.NoError(t, restclient.Do(t.Context(), old, rights.Undrain, rights.ByID{ID: oldID}))
+				daemontest.Must(steward.Call(t.Context(), rights.ChangeRights, api.BodyOf(evict)))
+				daemontest.NoError(t, old.Do(t.Context(), rights.Undrain, rights.ByID{ID: oldID}))
 				time.Sleep(15 * time.Minute)
 				wantOld("active")
 				wantEvicted(t, steward, nextID)
@@ -184,7 +183,7 @@ func TestStewardRemembersItsReplacementIfTheNewComputerDies(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		next := r.Join(map[string]string{"name": "p1"})
-		daemontest.Must(restclient.Call(t.Context(), old, rights.Replace, rights.Replacement{ID: oldID, By: next.ID(t), Step: rights.StepDrain}))
+		daemontest.Must(old.Call(t.Context(), rights.Replace, rights.Replacement{ID: oldID, By: next.ID(t), Step: rights.StepDrain}))
 		time.Sleep(900 * time.Millisecond) // the new computer has been asked, and asks again after a second
 		r.End(next)
 		time.Sleep(10 * time.Minute)

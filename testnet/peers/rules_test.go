@@ -9,7 +9,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/rules"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -40,20 +39,20 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		}
 
 		add := rules.Change{ByID: rule, Rule: rules.Rule{Name: "news/*", Min: 3, Max: 3}}
-		must(restclient.Call(t.Context(), a, rules.Set, add))
+		must(a.Call(t.Context(), rules.Set, add))
 		for i, name := range []string{"news/today", "other"} {
 			must(clienttest.Pin(t.Context(), b, pinset.Pin{CID: daemontest.SimulatedCID(i), Name: name}, "pinned"))
 		}
 
 		expect("with the rule", 4)
 		r.AwaitPins(2)
-		must(restclient.Call(t.Context(), b, rules.Remove, rule))
+		must(b.Call(t.Context(), rules.Remove, rule))
 		expect("after its removal", 2)
-		for removed := range restclient.Stream(t.Context(), a, history.ListRemoved, history.Query{}) {
+		for removed := range a.Stream(t.Context(), history.ListRemoved, history.Query{}) {
 			t.Errorf("removed: %+v", removed)
 		}
 
-		must(restclient.Call(t.Context(), a, rules.Set, add))
+		must(a.Call(t.Context(), rules.Set, add))
 		expect("with the rule again", 4)
 		must(b.Unpin(t.Context(), pinset.Removal{CID: daemontest.SimulatedCID(0)}))
 		expect("with the removed pin in the trash", 4)

@@ -39,7 +39,7 @@ func deadLaptop(t *testing.T, admin *restclient.Client) (key string, was pinset.
 	id, _, err := o.Dir.SaveKey(file)
 	daemontest.NoError(t, err)
 	kubotest.Eventually(t, time.Minute, "the laptop is a keeper", func() error {
-		return restclient.Do(t.Context(), admin, rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"})
+		return admin.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"})
 	})
 	return string(daemontest.Must(os.ReadFile(file))), pinset.Peer{ID: id, Name: "laptop", Role: "keeper"}
 }
@@ -103,7 +103,7 @@ func TestPageRestoresASavedKey(t *testing.T) {
 				t.Error("the first cluster has lost its key")
 			}
 
-			_, err := restclient.Call(t.Context(), restored, api.JoinCluster, api.BodyOf(api.Join{Invite: inviteFrom(t, admin), Key: key}))
+			_, err := restored.Call(t.Context(), api.JoinCluster, api.BodyOf(api.Join{Invite: inviteFrom(t, admin), Key: key}))
 			if pinset.KindOf(err) != pinset.KindConflict {
 				t.Errorf("a second peer with the same key: %v", err)
 			}

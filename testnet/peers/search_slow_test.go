@@ -10,7 +10,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -37,7 +36,7 @@ func TestHoldersShareTheFirstSearchesOfAMemberThatHasGone(t *testing.T) {
 
 		for notFound := 0; notFound < dead && time.Since(began) < 15*time.Minute; {
 			time.Sleep(15 * time.Second)
-			notFound = daemontest.Must(restclient.Get(t.Context(), p, lists.All))[0].Counts[pinset.StateNotFound]
+			notFound = daemontest.Must(p.Get(t.Context(), lists.All))[0].Counts[pinset.StateNotFound]
 		}
 		took := time.Since(began)
 		t.Logf("the report is exact after %s", took)

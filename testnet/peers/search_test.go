@@ -16,7 +16,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -47,7 +46,7 @@ func TestOnlyRowsThatNobodyHadWaitForTheNetwork(t *testing.T) {
 		expect := func(after time.Duration, waiting, notFound int) {
 			t.Helper()
 			time.Sleep(after)
-			l := daemontest.Must(restclient.Get(t.Context(), p, lists.All))[0]
+			l := daemontest.Must(p.Get(t.Context(), lists.All))[0]
 			if l.Counts[pinset.StateWaiting] != waiting || l.Counts[pinset.StateNotFound] != notFound || (l.Waits != "") != (waiting > 0) {
 				t.Errorf("got %+v, want %d waiting and %d not found", l, waiting, notFound)
 			}

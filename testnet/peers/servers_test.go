@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
@@ -88,7 +87,7 @@ func TestRowsSayHowManyCopiesAreOnline(t *testing.T) {
 
 		r.End(r.Peers[2])
 		time.Sleep(time.Minute)
-		row := collect(t, restclient.Stream(t.Context(), p, lists.Show, lists.ShowQuery{ByName: art}))[0]
+		row := collect(t, p.Stream(t.Context(), lists.Show, lists.ShowQuery{ByName: art}))[0]
 		if row.Copies != 3 || row.Online != 2 {
 			t.Errorf("%d copies, %d online; want 3 and 2", row.Copies, row.Online)
 		}

@@ -19,7 +19,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -209,7 +208,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		return err
 	})
 
-	_, err = restclient.Call(t.Context(), first.Peers[0], api.LeaveCluster, api.LeaveQuery{})
+	_, err = first.Peers[0].Call(t.Context(), api.LeaveCluster, api.LeaveQuery{})
 	s.must(err)
 	<-first.Peers[0].Done
 	first.Peers[0].Cancel = nil

@@ -20,7 +20,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -36,7 +35,7 @@ func TestLinkOutlivesItsVersionOfACodedPin(t *testing.T) {
 	old := c.root
 	share := func(name string) string {
 		q := gateway.ShareRequest{Path: old.String() + "/d/" + name}
-		return daemontest.Must(restclient.Call(t.Context(), c.Peers[0], gateway.AddShare, api.BodyOf(q))).Shares[0].URL
+		return daemontest.Must(c.Peers[0].Call(t.Context(), gateway.AddShare, api.BodyOf(q))).Shares[0].URL
 	}
 	links := map[string]int{share("kept.jpg"): http.StatusOK, share("gone.jpg"): http.StatusNotFound}
 

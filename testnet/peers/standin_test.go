@@ -130,7 +130,7 @@ func TestTemporaryCopiesWithoutSpace(t *testing.T) {
 		}
 
 		kubotest.Eventually(t, daemontest.Timeout, "the list of pins with too few copies shows it, too", func() error {
-			for s, err := range restclient.Summaries(restclient.Stream(t.Context(), alice, overview.ListDeficit, api.None{})) {
+			for s, err := range restclient.Summaries(alice.Stream(t.Context(), overview.ListDeficit, api.None{})) {
 				if err != nil {
 					return err
 				}

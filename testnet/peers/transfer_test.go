@@ -16,7 +16,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -58,7 +57,7 @@ func TestExportAndImport(t *testing.T) {
 		if diff := cmp.Diff(want, fresh.ImportState(t, lines, pinset.ImportOptions{DryRun: true})); diff != "" {
 			t.Errorf("dry (-want +got)\n%s", diff)
 		}
-		if a, err := restclient.Get(t.Context(), fresh, members.GetAgreement); err != nil || a.Count != 0 {
+		if a, err := fresh.Get(t.Context(), members.GetAgreement); err != nil || a.Count != 0 {
 			t.Fatalf("a dry run pinned %d, %v", a.Count, err)
 		}
 

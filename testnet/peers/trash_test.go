@@ -14,7 +14,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
@@ -55,26 +54,26 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		}
 
 		notified := false
-		for e := range restclient.Stream(t.Context(), r.Peers[2], events.List, events.Query{Severity: health.Warning}) {
+		for e := range r.Peers[2].Stream(t.Context(), events.List, events.Query{Severity: health.Warning}) {
 			notified = notified || e.Problem == history.MassRemovalCode
 		}
 
 		if n := r.NodePins(); n != 3*pins || !notified {
 			t.Fatalf("%d copies are left, want %d; notified: %v", n, 3*pins, notified)
 		}
-		for g, err := range restclient.Stream(t.Context(), admin, history.ListRemoved, history.Query{}) {
+		for g, err := range admin.Stream(t.Context(), history.ListRemoved, history.Query{}) {
 			if err != nil || len(g.Holders) != 3 || time.Until(g.DataUntil) < 6*24*time.Hour {
 				t.Fatalf("removal = %+v, %v; want 3 holders that keep the data for at least 6 days", g, err)
 			}
 		}
 
 		alarm := healthtest.Await(t, "mass-removal", healthOf(t, admin.Client))
-		mass, err := restclient.Get(t.Context(), admin, history.ListMassRemovals)
+		mass, err := admin.Get(t.Context(), history.ListMassRemovals)
 		if err != nil || len(mass) != 1 {
 			t.Fatalf("mass removals = %+v, %v; want one", mass, err)
 		}
 
-		for range restclient.Stream(t.Context(), admin, history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
+		for range admin.Stream(t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
 		}
 		r.AwaitPins(pins)
 		alarm.AwaitEnd(healthOf(t, admin.Client))
@@ -84,7 +83,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		}
 
 		remove(writer)
-		if _, err := restclient.Call(t.Context(), writer, history.EmptyTrash, history.EmptyQuery{All: true}); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := writer.Call(t.Context(), history.EmptyTrash, history.EmptyQuery{All: true}); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a writer empties the trash: %v", err)
 		}
 
@@ -93,7 +92,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 			left int
 		}{{history.EmptyQuery{Query: history.Query{CIDs: []cid.Cid{daemontest.SimulatedCID(0)}}}, pins - 1}, {history.EmptyQuery{All: true}, 0}} {
 			others := r.NodePins() * 2 / 3
-			if _, err := restclient.Call(t.Context(), admin, history.EmptyTrash, step.q); err != nil || r.NodePins() != others+step.left {
+			if _, err := admin.Call(t.Context(), history.EmptyTrash, step.q); err != nil || r.NodePins() != others+step.left {
 				t.Errorf("%+v: %v, and %d copies are left, want %d", step.q, err, r.NodePins(), others+step.left)
 			}
 
@@ -102,7 +101,7 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 					t.Error("a member does not see the request, or no longer sees the removal")
 				}
 				request := healthtest.Await(t, "trash-request", healthOf(t, p.Client))
-				if _, err := restclient.Get(t.Context(), p, history.AcceptEmptying); err != nil {
+				if _, err := p.Get(t.Context(), history.AcceptEmptying); err != nil {
 					t.Fatal(err)
 				}
 				request.AwaitEnd(healthOf(t, p.Client))
@@ -176,7 +175,7 @@ func TestOwnNewPinsAreFreshTrash(t *testing.T) {
 			t.Errorf("%d copies are left; %+v", n, f)
 		}
 
-		for g, err := range restclient.Stream(t.Context(), r.Peers[1], history.ListRemoved, history.Query{}) {
+		for g, err := range r.Peers[1].Stream(t.Context(), history.ListRemoved, history.Query{}) {
 			if err != nil || !g.Fresh || len(g.Holders) != 2 {
 				t.Errorf("the list does not say that both have it as fresh trash: %+v, %v", g, err)
 			}
@@ -187,7 +186,7 @@ func TestOwnNewPinsAreFreshTrash(t *testing.T) {
 // restoreBy undoes what a member has done, and returns the pins that are back.
 func restoreBy(t *testing.T, at *daemontest.Peer, by peer.ID) (back []history.Restored) {
 	t.Helper()
-	for r, err := range restclient.Stream(t.Context(), at, history.Restore, history.RestoreQuery{Query: history.Query{By: by}}) {
+	for r, err := range at.Stream(t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{By: by}}) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,7 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -236,7 +235,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 
 	leaver := r.Peers[3]
 	id := leaver.ID(t)
-	if err := restclient.Do(t.Context(), leaver, rights.Drain, rights.ByID{ID: id}); err != nil {
+	if err := leaver.Do(t.Context(), rights.Drain, rights.ByID{ID: id}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -252,7 +251,7 @@ func TestUnequalPeersWithRealNodes(t *testing.T) {
 	if len(drained[id]) != 0 {
 		t.Errorf("the drained member holds %d CIDs", len(drained[id]))
 	}
-	if _, err := restclient.Call(t.Context(), leaver, api.LeaveCluster, api.LeaveQuery{}); err != nil {
+	if _, err := leaver.Call(t.Context(), api.LeaveCluster, api.LeaveQuery{}); err != nil {
 		t.Fatal(err)
 	}
 

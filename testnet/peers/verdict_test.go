@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -99,7 +98,7 @@ func (h *household) live(d time.Duration) {
 			if got := daemontest.Must(p.Verdict(h.t.Context())); !got.OK {
 				h.t.Errorf("day %d, member %d: %+v", h.day, i, got)
 			}
-			for e, err := range restclient.Stream(h.t.Context(), p, events.List, events.Query{Severity: health.Warning}) {
+			for e, err := range p.Stream(h.t.Context(), events.List, events.Query{Severity: health.Warning}) {
 				h.t.Fatalf("day %d, member %d: %+v, %v", h.day, i, e, err)
 			}
 		}
@@ -153,7 +152,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 		admin, writer := r.Peers[0], r.Peers[1]
 		time.Sleep(time.Minute)
 		guest := r.Prepare(nil)
-		invite := daemontest.Must(restclient.Call(t.Context(), writer, rights.Invite, rights.DefaultInvite()))
+		invite := daemontest.Must(writer.Call(t.Context(), rights.Invite, rights.DefaultInvite()))
 		daemontest.Must(daemon.Join(t.Context(), guest.Options(), invite.Text))
 		r.Start(guest)
 		r.Peers = append(r.Peers, guest)
@@ -185,7 +184,7 @@ func TestReplacedPinStaysWhileOnlyGuestsHaveItsSuccessor(t *testing.T) {
 		r.PinAt(admin, 7, admin.ID(t))
 		r.AwaitPins(7)
 
-		daemontest.Must(restclient.Call(t.Context(), admin, rights.ChangeRights, api.BodyOf(rights.Change{Action: rights.Confirm, Member: guest.ID(t)})))
+		daemontest.Must(admin.Call(t.Context(), rights.ChangeRights, api.BodyOf(rights.Change{Action: rights.Confirm, Member: guest.ID(t)})))
 		time.Sleep(10 * time.Minute)
 		r.AwaitPins(4)
 	})

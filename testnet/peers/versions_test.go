@@ -12,10 +12,9 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/crdtstate/crdtstatetest"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -84,7 +83,7 @@ func TestOldMemberKeepsWhatALaterVersionAdds(t *testing.T) {
 		awaitAgreement(r)
 
 		daemontest.Must(old.PinWith(ctx, pin.CID.String(), url.Values{"name": {"renamed"}, "wait": {"pinned:2"}}))
-		daemontest.Must(restclient.Call(ctx, old, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "3"})))
+		daemontest.Must(old.Call(ctx, rights.SetPolicy, api.BodyOf(map[string]string{"replication": "3"})))
 		awaitAgreement(r)
 		compactAll(r)
 		joinWithVersion(r, "1.0.0")

@@ -28,7 +28,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -82,7 +81,7 @@ func (a publishedArchive) prepareNaming(r *daemontest.Rig, give string) *daemont
 
 func (a publishedArchive) publish() string {
 	a.t.Helper()
-	p, err := restclient.Get(a.t.Context(), a.Peers[0], publish.Start)
+	p, err := a.Peers[0].Get(a.t.Context(), publish.Start)
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -108,7 +107,7 @@ func awaitShare(t *testing.T, p *daemontest.Peer, total int) (share volunteer.Sh
 	kubotest.Eventually(t, 10*time.Minute, "the volunteer has its share", func() error {
 		time.Sleep(5 * time.Second)
 		var err error
-		share, err = restclient.Get(t.Context(), p, volunteer.GetShare)
+		share, err = p.Get(t.Context(), volunteer.GetShare)
 		if err != nil || share.Total == 0 {
 			return fmt.Errorf("share: %+v, %v; %+v", share, err, p.Warnings(t))
 		}
@@ -183,7 +182,7 @@ func TestNewItemsFillFreeSpaceAndDisplaceNothing(t *testing.T) {
 			t.Fatalf("share: %+v", share)
 		}
 
-		if o := daemontest.Must(restclient.Get(t.Context(), v, overview.Get)); !o.Volunteer {
+		if o := daemontest.Must(v.Get(t.Context(), overview.Get)); !o.Volunteer {
 			t.Error("commands and page would advise more copies")
 		}
 
@@ -210,7 +209,7 @@ func TestItemThatVolunteerRemovesStaysOut(t *testing.T) {
 		a.pinItems(3, 4)
 		a.publish()
 		time.Sleep(25 * time.Minute)
-		share := daemontest.Must(restclient.Get(t.Context(), v, volunteer.GetShare))
+		share := daemontest.Must(v.Get(t.Context(), volunteer.GetShare))
 		if share.Total != 4 || share.Items != 3 {
 			t.Errorf("share: %+v, want 3 of 4 items", share)
 		}
@@ -287,21 +286,21 @@ func TestVolunteerIgnoresGateways(t *testing.T) {
 
 // archiveAt returns the only source of a volunteer.
 func archiveAt(t *testing.T, v *daemontest.Peer) follow.Source {
-	return daemontest.Must(restclient.Get(t.Context(), v, follow.List))[0]
+	return daemontest.Must(v.Get(t.Context(), follow.List))[0]
 }
 
 func syncArchive(t *testing.T, v *daemontest.Peer, force bool) follow.Source {
-	return daemontest.Must(restclient.Call(t.Context(), v, follow.Sync, follow.SyncQuery{Name: archiveAt(t, v).Name, Force: force}))
+	return daemontest.Must(v.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: archiveAt(t, v).Name, Force: force}))
 }
 
 func TestVolunteerGetsANewItemFourDaysAfterTheStewardHasDied(t *testing.T) {
 	daemontest.Simulated(t, func(t *testing.T) {
 		a := newPublishedArchive(t, 2, "1TB", simulateItems(2))
 		steward, admin := a.Peers[0], a.Peers[1]
-		daemontest.NoError(t, restclient.Do(t.Context(), steward, rights.SetRole, rights.RoleChange{ID: admin.ID(t), Role: "admin"}))
+		daemontest.NoError(t, steward.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: admin.ID(t), Role: "admin"}))
 		a.pinItems(0, 1)
 		name := a.publish()
-		daemontest.Must(restclient.Get(t.Context(), admin, publish.Start))
+		daemontest.Must(admin.Get(t.Context(), publish.Start))
 		v := a.volunteer(name, "205MB")
 		awaitShare(t, v, 1)
 
@@ -383,9 +382,9 @@ func TestVolunteerMovesToARebuiltArchiveAndStops(t *testing.T) {
 		rebuilt.Add(rebuilt.prepareNaming(rebuilt.Rig, "1TB"), "")
 		rebuilt.SetPolicy("public", "true")
 		rebuilt.pinItems(0, 10)
-		daemontest.NoError(t, restclient.Do(t.Context(), v, volunteer.Change, api.BodyOf(volunteer.Settings{Address: rebuilt.publish()})))
+		daemontest.NoError(t, v.Do(t.Context(), volunteer.Change, api.BodyOf(volunteer.Settings{Address: rebuilt.publish()})))
 		source := syncArchive(t, v, false)
-		share := daemontest.Must(restclient.Get(t.Context(), v, volunteer.GetShare))
+		share := daemontest.Must(v.Get(t.Context(), volunteer.GetShare))
 		if share.Items != 10 || share.Locked != 20 || !v.WarnsOf(t, "source-held") {
 			t.Errorf("share: %+v, want 10 items, 20 held ones and a warning", share)
 		}
@@ -393,7 +392,7 @@ func TestVolunteerMovesToARebuiltArchiveAndStops(t *testing.T) {
 			t.Errorf("after the loss was accepted: %+v", s)
 		}
 
-		daemontest.NoError(t, restclient.Do(t.Context(), v, follow.Remove, follow.RemoveQuery{Name: source.Name, Unpin: true, Force: true}))
+		daemontest.NoError(t, v.Do(t.Context(), follow.Remove, follow.RemoveQuery{Name: source.Name, Unpin: true, Force: true}))
 		time.Sleep(2 * time.Minute)
 		for p := range v.Pins(t.Context()) {
 			t.Fatalf("%q has stayed", p.Name)
@@ -458,7 +457,7 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 
 		for hour := range 3 {
 			change(hour)
-			daemontest.Must(restclient.Call(t.Context(), member, follow.Sync, follow.SyncQuery{Name: "mirror"}))
+			daemontest.Must(member.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: "mirror"}))
 			time.Sleep(time.Hour)
 		}
 
@@ -471,7 +470,7 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 		time.Sleep(72 * time.Hour)
 		a.Elsewhere().Start(member)
 		for range 4 { // the old versions expire
-			daemontest.Must(restclient.Call(t.Context(), member, follow.Sync, follow.SyncQuery{Name: "mirror", Force: true}))
+			daemontest.Must(member.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: "mirror", Force: true}))
 			time.Sleep(5 * time.Minute)
 		}
 		a.publish()
@@ -497,7 +496,7 @@ func TestFullVolunteerKeepsItsPartsOfAFolderThatChangesHourly(t *testing.T) {
 		if replaced <= len(before)/4 || fetched > share.Bytes/20 {
 			t.Error("want many new parts with few new bytes")
 		}
-		if now := daemontest.Must(restclient.Get(t.Context(), v, volunteer.GetShare)); now.Total > share.Total*3/2 || now.Locked > 0 {
+		if now := daemontest.Must(v.Get(t.Context(), volunteer.GetShare)); now.Total > share.Total*3/2 || now.Locked > 0 {
 			t.Errorf("share: %+v, want only the newest version, and nothing held", now)
 		}
 		if warnings := v.Warnings(t); len(warnings) > 0 {
@@ -542,19 +541,19 @@ func TestFirstHoursOfAVolunteer(t *testing.T) {
 		v := a.volunteer(a.publish(), "55MB")
 		first, _ := awaitShare(t, v, 10)
 
-		daemontest.Must(restclient.Call(ctx, v, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: map[string]string{"give": "85MB"}})))
+		daemontest.Must(v.Call(ctx, api.ChangeConfig, api.BodyOf(api.ConfigChange{Set: map[string]string{"give": "85MB"}})))
 		time.Sleep(2 * time.Minute)
 		if share, _ := awaitShare(t, v, 10); share.Items != 8 || !share.CheckedIn.After(first.CheckedIn) {
 			t.Errorf("with more space: %+v, want 8 items and a new check-in", share)
 		}
 
 		typo := volunteer.Settings{Address: first.Address, Only: []string{"*", "list:atr"}}
-		if err := restclient.Do(ctx, v, volunteer.Change, api.BodyOf(typo)); err == nil || !strings.Contains(err.Error(), "matches list:atr") {
+		if err := v.Do(ctx, volunteer.Change, api.BodyOf(typo)); err == nil || !strings.Contains(err.Error(), "matches list:atr") {
 			t.Errorf("a typing error gives %v", err)
 		}
 
 		time.Sleep(90 * time.Minute)
-		if p := publish.Reported(daemontest.Must(restclient.Get(ctx, a.Peers[0], publish.List))); p == nil || p.Volunteers.Once != 8*itemSize {
+		if p := publish.Reported(daemontest.Must(a.Peers[0].Get(ctx, publish.List))); p == nil || p.Volunteers.Once != 8*itemSize {
 			t.Errorf("the archive shows %+v, want 8 items", p)
 		}
 	})

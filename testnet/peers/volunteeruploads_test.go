@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -93,7 +92,7 @@ func TestVolunteerTakesUploadsOnlyIfTheyNameItsCluster(t *testing.T) {
 		papers := t.TempDir()
 		daemontest.NoError(t, os.WriteFile(filepath.Join(papers, "letter"), []byte("dear Bob"), 0o600))
 		for _, source := range []string{papers, "mfs:/", "node"} {
-			_, err := restclient.Call(t.Context(), p, follow.Add, api.BodyOf(follow.SourceRequest{Source: source}))
+			_, err := p.Call(t.Context(), follow.Add, api.BodyOf(follow.SourceRequest{Source: source}))
 			if err == nil || !strings.Contains(err.Error(), refusal) {
 				t.Errorf("follow %s: %v, want a refusal", source, err)
 			}
@@ -118,6 +117,6 @@ func TestVolunteerTakesUploadsOnlyIfTheyNameItsCluster(t *testing.T) {
 			}
 		}
 		daemontest.Must(p.Public(t).WithCluster("Old maps").Add(t.Context(), strings.NewReader("a map"), client.Options{}))
-		daemontest.Must(restclient.Call(t.Context(), p.WithCluster("Old maps"), follow.Add, api.BodyOf(follow.SourceRequest{Source: papers})))
+		daemontest.Must(p.WithCluster("Old maps").Call(t.Context(), follow.Add, api.BodyOf(follow.SourceRequest{Source: papers})))
 	})
 }

@@ -27,7 +27,6 @@ import (
 	"github.com/pinfold/pinfold/api/client"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -214,7 +213,7 @@ func watchRandomLife(t *testing.T, random *rand.Rand) {
 			_, _ = p.Import(ctx, strings.NewReader(clusterExport(items+step*5, 5, name)), pinset.ImportOptions{})
 		case n < 72:
 			role := []string{"keeper", "observer", "writer", "writer"}[random.IntN(4)]
-			_ = restclient.Do(ctx, r.Peers[0], rights.SetRole, rights.RoleChange{ID: r.Peers[2].ID(t), Role: role})
+			_ = r.Peers[0].Do(ctx, rights.SetRole, rights.RoleChange{ID: r.Peers[2].ID(t), Role: role})
 		case n < 75:
 			_ = r.Peers[0].Compact(ctx)
 		case n < 81:

@@ -12,15 +12,14 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 func TestWebDAVTokenOpensWebDAVAndNothingElse(t *testing.T) {
 	t.Parallel()
 	p := daemontest.NewOverTCP(t, 1, map[string]string{"api.listen": "127.0.0.1:0"}).Peers[0]
 	ctx := t.Context()
-	daemontest.NoError(t, restclient.Do(ctx, p, api.SetPhoneAccess, api.Switch{On: true}))
-	access := dav.AccessOf(daemontest.Must(p.AddToken(ctx, dav.Token("laptop"), "")), daemontest.Must(restclient.Get(ctx, p, api.GetPhoneAccess)))
+	daemontest.NoError(t, p.Do(ctx, api.SetPhoneAccess, api.Switch{On: true}))
+	access := dav.AccessOf(daemontest.Must(p.AddToken(ctx, dav.Token("laptop"), "")), daemontest.Must(p.Get(ctx, api.GetPhoneAccess)))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
 	for _, url := range []string{access.URL, access.NetworkURL} {
 		for _, tc := range []struct {

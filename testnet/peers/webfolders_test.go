@@ -118,7 +118,7 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 	forwarded := owner
 	forwarded.header = owner.header.Clone()
 	forwarded.header.Set("X-Forwarded-For", "203.0.113.7")
-	clusterLinks := daemontest.Must(restclient.Call(ctx, admin, api.ClusterLogin, api.ByCluster{Cluster: "archive"}))
+	clusterLinks := daemontest.Must(admin.Call(ctx, api.ClusterLogin, api.ByCluster{Cluster: "archive"}))
 
 	for who, l := range map[string]webLogin{
 		"a login made with a token":              logIn(admin),
@@ -135,14 +135,14 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 	}
 
 	for who, c := range map[string]*restclient.Client{"a token": admin, "the token in the owner's cookie": ownersToken} {
-		if _, err := restclient.Call(ctx, c, follow.Add, api.BodyOf(follow.SourceRequest{Source: dir})); pinset.KindOf(err) != pinset.KindForbidden {
+		if _, err := c.Call(ctx, follow.Add, api.BodyOf(follow.SourceRequest{Source: dir})); pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("%s follows a folder: %v", who, err)
 		}
 		if _, err := c.AddToken(ctx, api.Token{Scopes: []string{"admin", "folders"}}, ""); pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("%s makes a token for folders: %v", who, err)
 		}
 	}
-	if all := daemontest.Must(restclient.Get(ctx, socket, follow.List)); len(all) > 0 {
+	if all := daemontest.Must(socket.Get(ctx, follow.List)); len(all) > 0 {
 		t.Fatalf("the peer follows %+v", all)
 	}
 
@@ -150,7 +150,7 @@ func TestOnlyALoginThroughTheSocketReadsFolders(t *testing.T) {
 	owner.switchTo("archive").expectListing("the owner after a switch", dir)
 	owner.send("/web/follow", url.Values{"folder": {dir}})
 	kubotest.Eventually(t, daemontest.Timeout, "the folder is followed", func() error {
-		if all := daemontest.Must(restclient.Get(ctx, socket, follow.List)); len(all) != 1 || all[0].Path != dir || all[0].Pins != 1 {
+		if all := daemontest.Must(socket.Get(ctx, follow.List)); len(all) != 1 || all[0].Path != dir || all[0].Pins != 1 {
 			return pinset.NotFound("the sources are %+v", all)
 		}
 		return nil

@@ -22,7 +22,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -187,7 +186,7 @@ func TestOldVersionStaysUntilItsReplacementHasItsCopies(t *testing.T) {
 		time.Sleep(time.Hour)
 		left := func() []pinset.Pin {
 			versions := versionsNamed(t, alice, "Archive")
-			return daemontest.Must(restclient.Call(t.Context(), alice, items.GetWithdrawal, api.FolderChange{CID: versions[0].CID, Path: "tax"})).Having
+			return daemontest.Must(alice.Call(t.Context(), items.GetWithdrawal, api.FolderChange{CID: versions[0].CID, Path: "tax"})).Having
 		}
 		if len(left()) != 1 {
 			t.Fatal("the old version has gone while its replacement had one copy")

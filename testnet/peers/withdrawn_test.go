@@ -25,7 +25,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -48,7 +47,7 @@ func writeFiles(t *testing.T, dir string, texts map[string]string) string {
 }
 
 func share(t *testing.T, p *daemontest.Peer, path string, isLatest bool) string {
-	return daemontest.Must(restclient.Call(t.Context(), p, gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: path, Latest: isLatest}))).Shares[0].Path
+	return daemontest.Must(p.Call(t.Context(), gateway.AddShare, api.BodyOf(gateway.ShareRequest{Path: path, Latest: isLatest}))).Shares[0].Path
 }
 
 // served returns what a link gives, or "".
@@ -64,7 +63,7 @@ func served(t *testing.T, p *daemontest.Peer, link string) string {
 }
 
 func withdrawalsAt(t *testing.T, p *daemontest.Peer) []items.Withdrawal {
-	return daemontest.Must(restclient.Call(t.Context(), p, items.ListWithdrawals, items.WithdrawalQuery{Search: time.Minute}))
+	return daemontest.Must(p.Call(t.Context(), items.ListWithdrawals, items.WithdrawalQuery{Search: time.Minute}))
 }
 
 func TestWithdrawnContentStaysOutUnderAnyName(t *testing.T) {
@@ -210,7 +209,7 @@ func TestWithdrawalIsOneRowAndOneQuestion(t *testing.T) {
 		gone := w.Replaced[0].ForCID(daemontest.SimulatedCID(7)).NotReplaced()
 		daemontest.Must(alice.Daemon.Cluster().Repin(ctx, []pinset.Pin{gone}))
 		mustType(t, alice, "pin", "rm", "--force", gone.CID.String())
-		for _, err := range restclient.Stream(ctx, alice, history.Restore, history.RestoreQuery{Query: history.Query{Keys: []string{gone.Key()}}}) {
+		for _, err := range alice.Stream(ctx, history.Restore, history.RestoreQuery{Query: history.Query{Keys: []string{gone.Key()}}}) {
 			daemontest.NoError(t, err)
 		}
 	})
@@ -343,7 +342,7 @@ func TestLatestLinkNeverServesWithdrawnContent(t *testing.T) {
 
 		time.Sleep(10 * time.Minute)
 		late := gateway.ShareRequest{Path: next.CID.String() + "/renamed", Owner: &next.Owner}
-		wantSame(t, "what a later link gives", served(t, alice, daemontest.Must(restclient.Call(t.Context(), alice, gateway.AddShare, api.BodyOf(late))).Shares[0].Path), "")
+		wantSame(t, "what a later link gives", served(t, alice, daemontest.Must(alice.Call(t.Context(), gateway.AddShare, api.BodyOf(late))).Shares[0].Path), "")
 		wantSame(t, "what the link gives", []string{served(t, alice, link+"renamed"), served(t, alice, link+"letter")}, []string{"", "letter"})
 		alarm := healthtest.Raised(t, "withdrawn-stays", alice.Warnings(t))
 		mustType(t, alice, "withdraw", "Archive/tax", "--yes")

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 func TestEvictionSaysWhatItCosts(t *testing.T) {
@@ -38,7 +37,7 @@ func TestEvictionSaysWhatItCosts(t *testing.T) {
 		guest.add(20_000, 2, 2, writer.member, guest.member)
 		q := overview.ItemQuery{Holder: writer.id, Only: true, With: []peer.ID{guest.id}, Limit: 3}
 		w.await(func() error {
-			page, err := restclient.Call(w.t.Context(), admin.api, overview.ListItems, q)
+			page, err := admin.api.Call(w.t.Context(), overview.ListItems, q)
 			if err == nil && page.Total != 1 {
 				err = fmt.Errorf("%d items are only on the writer and its guest", page.Total)
 			}

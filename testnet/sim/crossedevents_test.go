@@ -27,7 +27,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/publish"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -179,7 +178,7 @@ func (x *crossing) fillSeats() {
 }
 
 func (x *crossing) setPolicy(key, value string) {
-	_, err := restclient.Call(x.t.Context(), x.steward().api, rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
+	_, err := x.steward().api.Call(x.t.Context(), rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
 	x.must(err)
 }
 
@@ -279,7 +278,7 @@ func (x *crossing) remove() {
 	ctx := x.t.Context()
 	admin := x.steward().api
 	if x.data.Way.Name == "list" && x.wanted != nil {
-		_, err := restclient.Call(ctx, admin, lists.Remove, lists.RemoveQuery{ByName: lists.ByName{Name: x.data.Name}, Force: true})
+		_, err := admin.Call(ctx, lists.Remove, lists.RemoveQuery{ByName: lists.ByName{Name: x.data.Name}, Force: true})
 		x.must(err)
 	}
 	x.unpin(x.steward(), slices.DeleteFunc(x.pins(x.steward()), isBallast))
@@ -299,12 +298,12 @@ func (x *crossing) unpin(c *computer, pins []pinset.Pin) {
 func (x *crossing) removeAll() {
 	ctx := x.t.Context()
 	admin := x.steward().api
-	sources, err := restclient.Get(ctx, admin, follow.List)
+	sources, err := admin.Get(ctx, follow.List)
 	x.must(err)
 	for _, s := range sources {
-		x.must(restclient.Do(ctx, admin, follow.Remove, follow.RemoveQuery{Name: s.Name, Unpin: true, Force: true}))
+		x.must(admin.Do(ctx, follow.Remove, follow.RemoveQuery{Name: s.Name, Unpin: true, Force: true}))
 	}
-	x.must(restclient.Do(ctx, admin, publish.Stop, api.None{}))
+	x.must(admin.Do(ctx, publish.Stop, api.None{}))
 
 	x.remove()
 	x.unpin(x.steward(), x.pins(x.steward()))
@@ -324,7 +323,7 @@ func (x *crossing) removeAndRestore() {
 	x.remove()
 	time.Sleep(3 * time.Minute)
 	x.collectEverywhere()
-	x.must(kindtest.Errors(restclient.Stream(x.t.Context(), x.steward().api, history.Restore, history.RestoreQuery{Query: history.Query{Since: began}})))
+	x.must(kindtest.Errors(x.steward().api.Stream(x.t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{Since: began}})))
 	x.note("the pins are restored")
 
 	if !x.data.IsRescue() {
@@ -361,11 +360,11 @@ func (x *crossing) dropBallast() {
 	x.unpin(x.steward(), slices.DeleteFunc(x.pins(x.steward()), func(p pinset.Pin) bool { return !isBallast(p) }))
 	time.Sleep(30 * time.Second) // until the holders have it in their trash
 
-	_, err := restclient.Call(x.t.Context(), x.steward().api, history.EmptyTrash, history.EmptyQuery{Query: history.Query{Name: ballastName}})
+	_, err := x.steward().api.Call(x.t.Context(), history.EmptyTrash, history.EmptyQuery{Query: history.Query{Name: ballastName}})
 	x.must(err)
 	time.Sleep(5 * time.Second)
 	for _, c := range x.living {
-		_, err := restclient.Get(x.t.Context(), c.api, history.AcceptEmptying)
+		_, err := c.api.Get(x.t.Context(), history.AcceptEmptying)
 		x.must(err)
 	}
 	x.endSource()
@@ -445,7 +444,7 @@ func (x *crossing) returnAsMirror() {
 	x.living = append(x.living, c)
 	x.mirror = c
 	x.await(settleTime, func() string {
-		if mirrors, err := restclient.Get(x.t.Context(), x.steward().api, cluster.ListMirrors); len(mirrors) != 1 {
+		if mirrors, err := x.steward().api.Get(x.t.Context(), cluster.ListMirrors); len(mirrors) != 1 {
 			return fmt.Sprintf("%s has not returned as a mirror: %v", c, err)
 		}
 		return ""
@@ -499,7 +498,7 @@ func (x *crossing) drainHolder() {
 
 	// The new copies take longer than tracker.keep, so only their confirmation protects the old ones.
 	x.breakNodes(ipfsclienttest.Faults{Before: ipfsclienttest.On(ipfsclienttest.Slow(slowFetch), ipfsclienttest.OpPin)})
-	x.must(restclient.Do(x.t.Context(), x.steward().api, rights.Drain, rights.ByID{ID: c.id}))
+	x.must(x.steward().api.Do(x.t.Context(), rights.Drain, rights.ByID{ID: c.id}))
 	time.Sleep(slowFetch)
 
 	// No report shows the shards that their former holders still keep. So while all searches for them
@@ -536,7 +535,7 @@ func (x *crossing) joinSmallMembers() {
 
 func (x *crossing) joinMirror() {
 	x.mirror = x.invite(32 * mb)
-	x.must(restclient.Do(x.t.Context(), x.mirror.api, members.AddMirror, members.Mirrored{Of: "*"}))
+	x.must(x.mirror.api.Do(x.t.Context(), members.AddMirror, members.Mirrored{Of: "*"}))
 }
 
 // changeOnBothSides removes the pins on one side of a partition, and changes them on the other.

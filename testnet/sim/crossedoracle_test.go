@@ -15,7 +15,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
 )
@@ -182,7 +181,7 @@ func (x *crossing) endSpareCopies() {
 	x.t.Helper()
 	if x.data.Way.Name == "followed" && slices.Contains(x.living, x.author) {
 		// Only a pass decides which versions expire.
-		_, err := restclient.Call(x.t.Context(), x.author.api, follow.Sync, follow.SyncQuery{Name: x.data.Name})
+		_, err := x.author.api.Call(x.t.Context(), follow.Sync, follow.SyncQuery{Name: x.data.Name})
 		x.must(err)
 	}
 

@@ -22,7 +22,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
@@ -46,17 +45,17 @@ func (x *crossing) endTrouble() {
 func (x *crossing) acceptRemovals() {
 	x.isAlarming = true
 	time.Sleep(time.Minute) // all members see the removals
-	_, err := restclient.Call(x.t.Context(), x.steward().api, history.EmptyTrash, history.EmptyQuery{All: true})
+	_, err := x.steward().api.Call(x.t.Context(), history.EmptyTrash, history.EmptyQuery{All: true})
 	x.must(err)
 	for _, c := range x.living {
-		_, err := restclient.Get(x.t.Context(), c.api, history.AcceptEmptying)
+		_, err := c.api.Get(x.t.Context(), history.AcceptEmptying)
 		x.must(err)
 	}
 }
 
 // removeNode stops following the author's node, and removes its pins.
 func (x *crossing) removeNode() {
-	x.must(restclient.Do(x.t.Context(), x.author.api, follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
+	x.must(x.author.api.Do(x.t.Context(), follow.Remove, follow.RemoveQuery{Name: "nas", Unpin: true, Force: true}))
 	x.acceptRemovals()
 }
 
@@ -248,12 +247,12 @@ func (x *crossing) dropFromNode() {
 	}
 	x.endSource()
 
-	_, err := restclient.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	_, err := x.author.api.Call(ctx, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
 	x.must(err)
 	x.expectViews()
 
 	node.Forget(pinned[0])
-	_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+	_, err = x.author.api.Call(ctx, follow.Sync, follow.SyncQuery{Name: "nas"})
 	x.must(err)
 	dropped := x.further[pinned[0]]
 	dropped.until = time.Now().Add(7 * day)
@@ -289,7 +288,7 @@ func (x *crossing) withholdSuccessors() {
 	x.offer([]blocks.Block{first})
 	x.must(node.Pin(ctx, first.Cid(), pinset.PinOptions{Name: "dump"}))
 	x.endSource()
-	_, err := restclient.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	_, err := x.author.api.Call(ctx, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
 	x.must(err)
 	time.Sleep(time.Minute)
 
@@ -298,7 +297,7 @@ func (x *crossing) withholdSuccessors() {
 	for week := range 3 {
 		dump := merkledag.NewRawNode(fmt.Append(nil, "dump ", week))
 		x.author.unreachable.Store(&pinset.NodePin{CID: dump.Cid(), Name: "dump"})
-		_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+		_, err = x.author.api.Call(ctx, follow.Sync, follow.SyncQuery{Name: "nas"})
 		x.must(err)
 		x.passWeek()
 		x.author.awaitFinding("source-waiting")
@@ -327,7 +326,7 @@ func (x *crossing) shrinkNodeSlowly() {
 		all = append(all, b)
 	}
 	x.endSource()
-	_, err := restclient.Call(ctx, x.author.api, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
+	_, err := x.author.api.Call(ctx, follow.Add, api.BodyOf(follow.SourceRequest{Source: "node", Name: "nas"}))
 	x.must(err)
 	time.Sleep(time.Minute)
 
@@ -336,7 +335,7 @@ func (x *crossing) shrinkNodeSlowly() {
 		for _, b := range some {
 			node.Forget(b.Cid())
 		}
-		_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+		_, err = x.author.api.Call(ctx, follow.Sync, follow.SyncQuery{Name: "nas"})
 		x.must(err)
 		x.pause(time.Hour)
 	}
@@ -350,10 +349,10 @@ func (x *crossing) shrinkNodeSlowly() {
 	x.author.awaitFinding("source-held")
 
 	before := len(x.pins(x.steward()))
-	_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas", Force: true})
+	_, err = x.author.api.Call(ctx, follow.Sync, follow.SyncQuery{Name: "nas", Force: true})
 	x.must(err)
 	x.passWeek()
-	_, err = restclient.Call(ctx, x.author.api, follow.Sync, follow.SyncQuery{Name: "nas"})
+	_, err = x.author.api.Call(ctx, follow.Sync, follow.SyncQuery{Name: "nas"})
 	x.must(err)
 	x.passWeek()
 	x.await(settleTime, func() string {
@@ -392,11 +391,11 @@ func (a *album) write(path string) blocks.Block {
 func (a *album) follow() {
 	r := a.x.data.FollowRequest(a.dir, albumName)
 	r.Keep = 1
-	a.noteVersion(restclient.Call(a.x.t.Context(), a.x.author.api, follow.Add, api.BodyOf(r)))
+	a.noteVersion(a.x.author.api.Call(a.x.t.Context(), follow.Add, api.BodyOf(r)))
 }
 
 func (a *album) sync() {
-	a.noteVersion(restclient.Call(a.x.t.Context(), a.x.author.api, follow.Sync, follow.SyncQuery{Name: albumName}))
+	a.noteVersion(a.x.author.api.Call(a.x.t.Context(), follow.Sync, follow.SyncQuery{Name: albumName}))
 }
 
 func (a *album) noteVersion(s follow.Source, err error) {
@@ -458,6 +457,6 @@ func (x *crossing) expireOldVersion() {
 func (x *crossing) addWrongRow() {
 	x.wrongAddress = x.data.WrongAddress()
 	r := lists.AddRequest{ByName: lists.ByName{Name: x.data.Name}, Entries: lists.Entries{{Address: x.wrongAddress}}}
-	x.must(kindtest.Errors(restclient.Stream(x.t.Context(), x.author.api, lists.Add, r)))
+	x.must(kindtest.Errors(x.author.api.Stream(x.t.Context(), lists.Add, r)))
 	x.further[cid.Undef] = &sample{name: "the wrong row", isRow: true}
 }

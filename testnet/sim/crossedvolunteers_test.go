@@ -13,7 +13,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/publish"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -42,7 +41,7 @@ func sequenceOf(data []byte) (seq uint64) {
 func (x *crossing) findVolunteer() (volunteer *computer, name string) {
 	x.setPolicy("public", "true")
 	time.Sleep(time.Minute) // until the steward knows all sizes, which the next hour's list would have
-	published, err := restclient.Get(x.t.Context(), x.steward().api, publish.Start)
+	published, err := x.steward().api.Get(x.t.Context(), publish.Start)
 	x.must(err)
 
 	volunteer = x.prepare(64 * mb)
@@ -120,7 +119,7 @@ func (x *crossing) rebuildFromVolunteer() {
 	volunteer, name := x.findVolunteer()
 	volunteer.shutDown()
 	x.pinBallast(x.steward(), mb/2)
-	_, err := restclient.Get(x.t.Context(), x.steward().api, publish.Start)
+	_, err := x.steward().api.Get(x.t.Context(), publish.Start)
 	x.must(err)
 	for _, c := range x.living {
 		c.shutDown()
@@ -129,7 +128,7 @@ func (x *crossing) rebuildFromVolunteer() {
 
 	x.found()
 	list := new(bytes.Buffer)
-	for line, err := range restclient.Stream(x.t.Context(), x.steward().api, publish.Read, publish.Source{Path: name}) {
+	for line, err := range x.steward().api.Stream(x.t.Context(), publish.Read, publish.Source{Path: name}) {
 		x.must(err)
 		fmt.Fprintf(list, "%s\n", line)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -105,7 +104,7 @@ func (s *steps) next() {
 		_ = c.remove(f) // it may be gone already
 		s.removed = append(s.removed, f.cid)
 	default:
-		for p, err := range restclient.Stream(s.t.Context(), c.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: s.removed}}) {
+		for p, err := range c.api.Stream(s.t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{CIDs: s.removed}}) {
 			s.note("%s restores %s: %v", c, p.Pin.Name, err)
 		}
 	}
@@ -225,7 +224,7 @@ func TestCopyFromTheTrashIsChecked(t *testing.T) {
 		w.must(err)
 		time.Sleep(time.Minute)
 		b.lose(f)
-		for _, err := range restclient.Stream(w.t.Context(), b.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{f.cid}}}) {
+		for _, err := range b.api.Stream(w.t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{f.cid}}}) {
 			w.must(err)
 		}
 	})

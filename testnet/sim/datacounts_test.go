@@ -9,7 +9,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -34,7 +33,7 @@ func (c *computer) fileViews() (all []fileView) {
 		}
 	}
 
-	page, err := restclient.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
+	page, err := c.api.Call(ctx, overview.ListItems, overview.ItemQuery{Limit: 1000})
 	w.must(err)
 	for _, it := range page.Items {
 		add("/items", it.Pin.CID, it.State, it.Copies)
@@ -51,7 +50,7 @@ func (c *computer) fileViews() (all []fileView) {
 		w.must(err)
 		add("/pins/CID", s.CID, one.State, one.Copies)
 
-		it, err := restclient.Call(ctx, c.api, overview.GetItem, overview.OneItem{CID: s.CID})
+		it, err := c.api.Call(ctx, overview.GetItem, overview.OneItem{CID: s.CID})
 		w.must(err)
 		add("/items/CID", s.CID, it.State, it.Copies)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
@@ -64,7 +63,7 @@ func (c *computer) loseDirectory() {
 	w.noteLocked("%s loses its data directory", c)
 	w.mu.Unlock()
 
-	invite, err := restclient.Call(w.t.Context(), admin.api, rights.Invite, rights.DefaultInvite())
+	invite, err := admin.api.Call(w.t.Context(), rights.Invite, rights.DefaultInvite())
 	w.must(err)
 	c.node.Start()
 	_, err = daemon.Join(w.t.Context(), c.options(newPipeListener()), invite.Text)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -60,7 +59,7 @@ func TestYesIsTrueWhileMembersDrain(t *testing.T) {
 				for _, c := range w.computers {
 					c.start()
 					w.must(c.api.Resume(w.t.Context()))
-					w.must(restclient.Do(w.t.Context(), c.api, rights.Undrain, rights.ByID{ID: c.id}))
+					w.must(c.api.Do(w.t.Context(), rights.Undrain, rights.ByID{ID: c.id}))
 				}
 			})
 		})
@@ -74,11 +73,11 @@ func (w *world) drainPauseOrSleep(c *computer, drains map[*member]bool, mayPause
 		c.start()
 	case n < 2 && drains[c.member]:
 		w.note("%s stops draining", c)
-		w.must(restclient.Do(ctx, c.api, rights.Undrain, rights.ByID{ID: c.id}))
+		w.must(c.api.Do(ctx, rights.Undrain, rights.ByID{ID: c.id}))
 		delete(drains, c.member)
 	case n < 5:
 		w.note("%s drains", c)
-		w.must(restclient.Do(ctx, c.api, rights.Drain, rights.ByID{ID: c.id}))
+		w.must(c.api.Do(ctx, rights.Drain, rights.ByID{ID: c.id}))
 		drains[c.member] = true
 	case n < 7 && mayPause:
 		w.note("%s pauses", c)
@@ -109,7 +108,7 @@ func (c *computer) checkEviction(leaver *computer) {
 
 // checkAllRight fails if the verdict is an all-clear, and an item needs a member that drains.
 func (c *computer) checkAllRight(minimum map[*file]int, drains map[*member]bool) {
-	o, err := restclient.Get(c.w.t.Context(), c.api, overview.Get)
+	o, err := c.api.Get(c.w.t.Context(), overview.Get)
 	c.w.must(err)
 	c.w.note("the verdict is %s", o.Verdict)
 	if o.Verdict != pinset.VerdictOK && o.Verdict != pinset.VerdictNoted {
@@ -133,7 +132,7 @@ func TestEvictionWaitsForTheDrain(t *testing.T) {
 		}
 		time.Sleep(30 * time.Minute)
 		w.must(alice.api.Pause(w.t.Context(), time.Hour))
-		w.must(restclient.Do(w.t.Context(), bob.api, rights.Drain, rights.ByID{ID: bob.id}))
+		w.must(bob.api.Do(w.t.Context(), rights.Drain, rights.ByID{ID: bob.id}))
 		time.Sleep(time.Minute)
 
 		alice.checkEviction(bob)
@@ -151,7 +150,7 @@ func TestEvictionWaitsForTheDrain(t *testing.T) {
 		if err != nil || plan.Loss != "" {
 			w.t.Errorf("after the drain: %q, %v", plan.Loss, err)
 		}
-		w.must(restclient.Do(w.t.Context(), bob.api, rights.Undrain, rights.ByID{ID: bob.id}))
+		w.must(bob.api.Do(w.t.Context(), rights.Undrain, rights.ByID{ID: bob.id}))
 	})
 }
 
@@ -162,14 +161,14 @@ func TestStuckDrainNeedsAttention(t *testing.T) {
 			alice.add(250_000, 2, 2)
 		}
 		time.Sleep(30 * time.Minute)
-		w.must(restclient.Do(w.t.Context(), bob.api, rights.Drain, rights.ByID{ID: bob.id}))
+		w.must(bob.api.Do(w.t.Context(), rights.Drain, rights.ByID{ID: bob.id}))
 
 		for _, want := range []pinset.Verdict{pinset.VerdictBusy, pinset.VerdictAttention} {
 			var o overview.Overview
 			for range 8 {
 				time.Sleep(time.Minute)
 				var err error
-				o, err = restclient.Get(w.t.Context(), alice.api, overview.Get)
+				o, err = alice.api.Get(w.t.Context(), overview.Get)
 				w.must(err)
 			}
 			if o.Verdict != want || o.State != pinset.StateSafe {
@@ -179,6 +178,6 @@ func TestStuckDrainNeedsAttention(t *testing.T) {
 				w.t.Errorf("obstacles = %+v, want only %s", o.Obstacles, carol)
 			}
 		}
-		w.must(restclient.Do(w.t.Context(), bob.api, rights.Undrain, rights.ByID{ID: bob.id}))
+		w.must(bob.api.Do(w.t.Context(), rights.Undrain, rights.ByID{ID: bob.id}))
 	})
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/remnants"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet/kindtest"
@@ -50,7 +49,7 @@ func (w *world) awaitGaps(h *holeyItem, names ...string) {
 			}
 
 			var missing []string
-			for f, err := range restclient.Stream(w.t.Context(), c.api, remnants.ListMissing, api.ByCID{CID: h.cid}) {
+			for f, err := range c.api.Stream(w.t.Context(), remnants.ListMissing, api.ByCID{CID: h.cid}) {
 				if err == nil {
 					missing = append(missing, f.Path)
 				}
@@ -217,7 +216,7 @@ func TestGapsInDataThatWasWholeAreALoss(t *testing.T) {
 		w.must(err)
 
 		w.awaitGaps(h, "0", "1")
-		if o, err := restclient.Get(w.t.Context(), a.api, overview.Get); err != nil || o.Lost() != 1 {
+		if o, err := a.api.Get(w.t.Context(), overview.Get); err != nil || o.Lost() != 1 {
 			w.t.Errorf("the overview counts %v: %v", o.Counts, err)
 		}
 	})

@@ -21,7 +21,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
@@ -201,9 +200,9 @@ func (w *world) awaitKept(h *holeyItem, files int) {
 
 	w.awaitNoComplaint(func() string {
 		for _, c := range w.computers {
-			page, err := restclient.Call(w.t.Context(), c.api, overview.ListItems, overview.ItemQuery{Limit: 10})
+			page, err := c.api.Call(w.t.Context(), overview.ListItems, overview.ItemQuery{Limit: 10})
 			w.must(err)
-			o, err := restclient.Get(w.t.Context(), c.api, overview.Get)
+			o, err := c.api.Get(w.t.Context(), overview.Get)
 			w.must(err)
 			if len(page.Items) != 1 || page.Items[0].State != want || o.State != want {
 				return fmt.Sprintf("%s is %s, and counts %v: %v", c, o.State, page.Counts, o.Obstacles)
@@ -273,11 +272,11 @@ func (w *world) emptyTrash() { w.emptyTrashAt(w.computers[0]) }
 
 // emptyTrashAt empties the trash of the members that an admin reaches.
 func (w *world) emptyTrashAt(admin *computer) {
-	_, err := restclient.Call(w.t.Context(), admin.api, history.EmptyTrash, history.EmptyQuery{All: true})
+	_, err := admin.api.Call(w.t.Context(), history.EmptyTrash, history.EmptyQuery{All: true})
 	w.must(err)
 	for _, c := range w.computers {
 		if c.api != nil {
-			_, err := restclient.Get(w.t.Context(), c.api, history.AcceptEmptying)
+			_, err := c.api.Get(w.t.Context(), history.AcceptEmptying)
 			w.must(err)
 		}
 	}
@@ -307,7 +306,7 @@ func TestRemnantTakesOverTheBytesOfItsItem(t *testing.T) {
 		}
 
 		var missing []string
-		for f, err := range restclient.Stream(w.t.Context(), a.api, remnants.ListMissing, api.ByCID{CID: h.cid}) {
+		for f, err := range a.api.Stream(w.t.Context(), remnants.ListMissing, api.ByCID{CID: h.cid}) {
 			w.must(err)
 			missing = append(missing, f.Path)
 		}
@@ -352,7 +351,7 @@ func TestFetchedBlocksSurviveTheFirstSearch(t *testing.T) {
 			w.must(a.remove(h.file))
 			time.Sleep(time.Minute)
 			w.collectEverywhere(h)
-			for _, err := range restclient.Stream(w.t.Context(), a.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{h.cid}}}) {
+			for _, err := range a.api.Stream(w.t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{h.cid}}}) {
 				w.must(err)
 			}
 			w.setPinned(h, true)
@@ -433,7 +432,7 @@ func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 		if n := a.remnantPins(); n != 2 {
 			w.t.Errorf("%d remnants are pinned, want one of each keeper", n)
 		}
-		if o, err := restclient.Get(w.t.Context(), a.api, overview.Get); err != nil || o.State != pinset.StateNoCopyOnline {
+		if o, err := a.api.Get(w.t.Context(), overview.Get); err != nil || o.State != pinset.StateNoCopyOnline {
 			w.t.Errorf("a remnant is only on an offline member, but the cluster is %s: %v", o.State, err)
 		}
 
@@ -448,7 +447,7 @@ func TestRemnantsOfKeepersAreJoined(t *testing.T) {
 
 		b.shutDown()
 		time.Sleep(3 * time.Minute)
-		page, err := restclient.Call(w.t.Context(), a.api, overview.ListItems, overview.ItemQuery{Limit: 10})
+		page, err := a.api.Call(w.t.Context(), overview.ListItems, overview.ItemQuery{Limit: 10})
 		w.must(err)
 		if r := page.Items[0].Remnant; r.Copies != 2 || r.Online != 1 {
 			w.t.Errorf("the remnant has %d copies, %d online; want 2 and 1", r.Copies, r.Online)

@@ -155,7 +155,7 @@ func (c *computer) remove(f *file) error {
 }
 
 func (c *computer) restorePin(f *file) {
-	for _, err := range restclient.Stream(c.w.t.Context(), c.api, history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{f.cid}}}) {
+	for _, err := range c.api.Stream(c.w.t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{f.cid}}}) {
 		c.w.must(err)
 	}
 	c.w.note("%s restores %s", c, f.name)

@@ -12,9 +12,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 )
 
@@ -65,7 +64,7 @@ var harmlessChanges = []struct {
 	{"join", func(w *world) { w.join(50 * mb) }},
 	{"drain", func(w *world) {
 		c := w.online()[1]
-		w.must(restclient.Do(w.t.Context(), w.computers[0].api, rights.Drain, rights.ByID{ID: c.id}))
+		w.must(w.computers[0].api.Do(w.t.Context(), rights.Drain, rights.ByID{ID: c.id}))
 		w.note("%s drains", c)
 	}},
 	{"rename", func(w *world) { w.pinAll(fmt.Sprint("merge=true&name=n", w.rand.Uint32())) }},

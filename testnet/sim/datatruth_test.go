@@ -12,7 +12,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -150,17 +149,17 @@ func (c *computer) claims() (all []claim, o overview.Overview) {
 		}
 	}
 
-	page, err := restclient.Call(ctx, c.api, overview.ListItems, overview.ItemQuery{Limit: 1000})
+	page, err := c.api.Call(ctx, overview.ListItems, overview.ItemQuery{Limit: 1000})
 	c.w.must(err)
 	for _, it := range page.Items {
 		all = append(all, claim{"list", it.Pin, max(it.Copies, it.Online), it.State == pinset.StateSafe})
 
-		one, err := restclient.Call(ctx, c.api, overview.GetItem, overview.OneItem{CID: it.Pin.CID})
+		one, err := c.api.Call(ctx, overview.GetItem, overview.OneItem{CID: it.Pin.CID})
 		c.w.must(err)
 		all = append(all, claim{"status of one item", it.Pin, max(one.Copies, one.Online), one.State == pinset.StateSafe})
 	}
 
-	o, err = restclient.Get(ctx, c.api, overview.Get)
+	o, err = c.api.Get(ctx, overview.Get)
 	c.w.must(err)
 	for _, it := range page.Items {
 		all = append(all, claim{"overview", it.Pin, max(o.Fewest, o.FewestOnline), o.State == pinset.StateSafe})

@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -100,7 +99,7 @@ func TestVersionIsAddedWhileTheOtherSideRemovesTheLast(t *testing.T) {
 	for name, absent := range map[string]string{"short split": "72h", "parts are removed": "12m"} {
 		t.Run(name, func(t *testing.T) {
 			withVersion(t, split, func(w *world, first *file, a, b *computer) {
-				_, err := restclient.Call(w.t.Context(), a.api, rights.SetPolicy, api.BodyOf(map[string]string{"absent": absent}))
+				_, err := a.api.Call(w.t.Context(), rights.SetPolicy, api.BodyOf(map[string]string{"absent": absent}))
 				w.must(err)
 				time.Sleep(5 * time.Second)
 				c := w.computers[2]
@@ -183,15 +182,15 @@ func TestEmptyingOneVersionLeavesTheOtherInTheTrash(t *testing.T) {
 		w.must(b.remove(second))
 		time.Sleep(time.Minute)
 		only := history.Query{CIDs: []cid.Cid{first.cid}}
-		_, err := restclient.Call(w.t.Context(), a.api, history.EmptyTrash, history.EmptyQuery{Query: only})
+		_, err := a.api.Call(w.t.Context(), history.EmptyTrash, history.EmptyQuery{Query: only})
 		w.must(err)
 		for _, c := range w.computers[1:] {
-			_, err := restclient.Call(w.t.Context(), c.api, history.AcceptEmptying, api.None{})
+			_, err := c.api.Call(w.t.Context(), history.AcceptEmptying, api.None{})
 			w.must(err)
 		}
 
 		time.Sleep(time.Minute)
-		for r, err := range restclient.Stream(w.t.Context(), a.api, history.ListRemoved, history.Query{}) {
+		for r, err := range a.api.Stream(w.t.Context(), history.ListRemoved, history.Query{}) {
 			w.must(err)
 			if isComplete := r.InParts && !r.Partial; isComplete != (r.Pin.CID == second.cid) {
 				t.Errorf("%s is complete: %t", r.Pin.CID, isComplete)

@@ -267,7 +267,7 @@ func (w *world) joinBy(invite string, apart bool, lent uint64) *computer {
 
 func (c *computer) invite(o rights.InviteOptions) string {
 	c.w.t.Helper()
-	invite, err := restclient.Call(c.w.t.Context(), c.api, rights.Invite, o)
+	invite, err := c.api.Call(c.w.t.Context(), rights.Invite, o)
 	c.w.must(err)
 	return invite.Text
 }

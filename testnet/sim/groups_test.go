@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -47,10 +46,10 @@ type seenRights struct {
 func (c *computer) rights() seenRights {
 	c.w.t.Helper()
 	ctx := c.w.t.Context()
-	steward, err := restclient.Get(ctx, c.api, rights.GetSteward)
+	steward, err := c.api.Get(ctx, rights.GetSteward)
 	c.w.must(err)
 	r := seenRights{steward: steward.Name, roles: map[string]string{}}
-	r.policy, err = restclient.Get(ctx, c.api, rights.GetPolicy)
+	r.policy, err = c.api.Get(ctx, rights.GetPolicy)
 	c.w.must(err)
 	for m, err := range c.api.KnownPeers(ctx) {
 		c.w.must(err)
@@ -75,7 +74,7 @@ func (w *world) awaitAdmins(at []*computer, steward *computer, others ...*comput
 
 	w.await(func() error {
 		for _, c := range at {
-			s, err := restclient.Get(w.t.Context(), c.api, rights.GetSteward)
+			s, err := c.api.Get(w.t.Context(), rights.GetSteward)
 			if err != nil || s.ID != steward.id || !slices.Equal(s.Admins, want) {
 				return fmt.Errorf("%s has the steward %s and the admins %v, want %s and %v: %v", c, s.Name, s.Admins, steward, want, err)
 			}
@@ -99,7 +98,7 @@ func (w *world) awaitRole(at []*computer, of *computer, want string) {
 
 // tries asks the peer for a change of rights.
 func (c *computer) tries(change rights.Change) (rights.Outcome, error) {
-	out, err := restclient.Call(c.w.t.Context(), c.api, rights.ChangeRights, api.BodyOf(change))
+	out, err := c.api.Call(c.w.t.Context(), rights.ChangeRights, api.BodyOf(change))
 	c.w.note("%s: %s %s: %q, %v", c, change.Action, change.Role, out.Changes, err)
 	return out, err
 }
@@ -163,7 +162,7 @@ func (w *world) awaitPins(at []*computer) {
 // leaves hands over the data, and leaves the cluster.
 func (c *computer) leaves() {
 	ctx := c.w.t.Context()
-	c.w.must(restclient.Do(ctx, c.api, rights.Drain, rights.ByID{ID: c.id}))
+	c.w.must(c.api.Do(ctx, rights.Drain, rights.ByID{ID: c.id}))
 	c.w.await(func() error {
 		preview, err := c.api.PreviewLeave(ctx)
 		if err == nil && preview.Refusal != "" {
@@ -172,7 +171,7 @@ func (c *computer) leaves() {
 		return err
 	})
 
-	_, err := restclient.Call(ctx, c.api, api.LeaveCluster, api.LeaveQuery{})
+	_, err := c.api.Call(ctx, api.LeaveCluster, api.LeaveQuery{})
 	c.w.must(err)
 	time.Sleep(5 * time.Second)
 	c.discard()
@@ -196,7 +195,7 @@ func (w *world) awaitMembers(at []*computer) {
 	w.t.Helper()
 	w.await(func() error {
 		for _, c := range at {
-			if a, err := restclient.Get(w.t.Context(), c.api, members.GetAgreement); err != nil || a.Members != len(at) || a.Agree != len(at) {
+			if a, err := c.api.Get(w.t.Context(), members.GetAgreement); err != nil || a.Members != len(at) || a.Agree != len(at) {
 				return fmt.Errorf("%s: agreement = %+v, %v; want %d members that all agree", c, a, err, len(at))
 			}
 		}

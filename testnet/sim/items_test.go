@@ -25,7 +25,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/dav"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -134,7 +133,7 @@ func (f *family) changeAlbumOnBothSides() {
 }
 
 func (f *family) sync() error {
-	_, err := restclient.Call(f.t.Context(), f.Peers[0], follow.Sync, follow.SyncQuery{Name: "Backup"})
+	_, err := f.Peers[0].Call(f.t.Context(), follow.Sync, follow.SyncQuery{Name: "Backup"})
 	return err
 }
 
@@ -204,11 +203,11 @@ func (f *family) check() {
 			f.checkItem(p, name)
 		}
 
-		if got := daemontest.Must(restclient.Call(ctx, p, plan.Get, plan.Query{})).Pins; got != 2 {
+		if got := daemontest.Must(p.Call(ctx, plan.Get, plan.Query{})).Pins; got != 2 {
 			f.t.Errorf("the plan counts %d items", got)
 		}
-		rows := daemontest.Must(restclient.Call(ctx, p, overview.ListItems, overview.ItemQuery{})).All
-		if got := daemontest.Must(restclient.Get(ctx, p, overview.Get)).Items; got != rows {
+		rows := daemontest.Must(p.Call(ctx, overview.ListItems, overview.ItemQuery{})).All
+		if got := daemontest.Must(p.Get(ctx, overview.Get)).Items; got != rows {
 			f.t.Errorf("the overview counts %d items, and the list %d", got, rows)
 		}
 	}
@@ -230,16 +229,16 @@ func (f *family) checkItem(p *daemontest.Peer, name string) {
 	}
 
 	want := newest["pin ls"][0]
-	versions := daemontest.Must(restclient.Call(ctx, p, items.ListVersions, items.VersionQuery{CID: want}))
+	versions := daemontest.Must(p.Call(ctx, items.ListVersions, items.VersionQuery{CID: want}))
 	newest["pin versions"] = []cid.Cid{versions[len(versions)-1].Pin.CID}
 	newest["page"] = nil
-	for _, it := range daemontest.Must(restclient.Call(ctx, p, overview.ListItems, overview.ItemQuery{Search: name, Limit: 100})).Items {
+	for _, it := range daemontest.Must(p.Call(ctx, overview.ListItems, overview.ItemQuery{Search: name, Limit: 100})).Items {
 		if !it.Older && !it.Pin.IsPlaceholder() {
 			newest["page"] = append(newest["page"], it.Pin.CID)
 		}
 	}
 	if name == "Backup" {
-		newest["follow"] = []cid.Cid{daemontest.Must(restclient.Get(ctx, p, follow.List))[0].Versions[0].CID}
+		newest["follow"] = []cid.Cid{daemontest.Must(p.Get(ctx, follow.List))[0].Versions[0].CID}
 	}
 
 	for frontEnd, got := range newest {

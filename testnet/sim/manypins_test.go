@@ -16,7 +16,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
@@ -106,7 +105,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 		w.awaitCounts(live, old, want)
 
 		for _, c := range w.computers {
-			page, err := restclient.Call(t.Context(), c.api, overview.ListItems, overview.ItemQuery{Order: overview.ItemsOldest, Limit: 1})
+			page, err := c.api.Call(t.Context(), overview.ListItems, overview.ItemQuery{Order: overview.ItemsOldest, Limit: 1})
 			w.must(err)
 			if !maps.Equal(page.Counts, want) {
 				t.Errorf("the list of %s has %v, want %v", c, page.Counts, want)
@@ -119,7 +118,7 @@ func TestCountsAreExactWithManyMissingPins(t *testing.T) {
 		}
 		w.computers[0].start()
 		time.Sleep(20 * time.Second)
-		if o, err := restclient.Get(t.Context(), w.computers[0].api, overview.Get); err != nil || o.Short != 0 || o.Counts[pinset.StateNotFound] != half {
+		if o, err := w.computers[0].api.Get(t.Context(), overview.Get); err != nil || o.Short != 0 || o.Counts[pinset.StateNotFound] != half {
 			t.Errorf("after a restart, %d pins are short and %d not found, want 0 and %d: %v", o.Short, o.Counts[pinset.StateNotFound], half, err)
 		}
 	})
@@ -133,7 +132,7 @@ func (w *world) awaitCounts(live []cid.Cid, least int, want map[pinset.State]int
 		time.Sleep(3 * time.Minute)
 		var wrong []string
 		for _, c := range w.computers {
-			o, err := restclient.Get(w.t.Context(), c.api, overview.Get)
+			o, err := c.api.Get(w.t.Context(), overview.Get)
 			w.must(err)
 
 			sum := 0

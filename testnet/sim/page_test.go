@@ -14,7 +14,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -37,13 +36,13 @@ func (c *computer) openPage(ctx context.Context) *openPage {
 	p := &openPage{c: c}
 	api := c.api
 	go func() {
-		for _, err := range restclient.Stream(ctx, api, overview.Follow, overview.Query{Follow: true}) {
+		for _, err := range api.Stream(ctx, overview.Follow, overview.Query{Follow: true}) {
 			if err != nil {
 				return
 			}
-			o, _ := restclient.Get(ctx, api, overview.Get)
-			a, _ := restclient.Get(ctx, api, members.GetAgreement)
-			list, _ := restclient.Call(ctx, api, overview.ListItems, overview.ItemQuery{Limit: 1})
+			o, _ := api.Get(ctx, overview.Get)
+			a, _ := api.Get(ctx, members.GetAgreement)
+			list, _ := api.Call(ctx, overview.ListItems, overview.ItemQuery{Limit: 1})
 			now := pageContent{state: o.State, online: a.Online, items: o.Items}
 			for _, it := range list.Items {
 				now.newest = it.Pin.Name

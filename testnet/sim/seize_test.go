@@ -10,7 +10,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -166,7 +165,7 @@ var attacks = []struct {
 	}},
 	{name: "an heir who was evicted before she took over", run: func(s *stage) {
 		s.divide(s.founder) // she still counts as online, and gets the handover only from the old directory
-		_, err := restclient.Call(shortly(s.t), s.founder.api, rights.ChangeRights, api.BodyOf(handover(s.mallory)))
+		_, err := s.founder.api.Call(shortly(s.t), rights.ChangeRights, api.BodyOf(handover(s.mallory)))
 		s.note("the handover waits: %v", err)
 		old := s.founder.snapshot()
 		s.founder.does(eviction(s.mallory))

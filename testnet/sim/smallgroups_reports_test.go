@@ -9,7 +9,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/features/audit"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
@@ -17,7 +16,7 @@ import (
 func (c *computer) auditReport(steward *computer) (doc audit.SignedReceipt) {
 	c.w.t.Helper()
 	c.w.await(func() (err error) {
-		if doc, err = restclient.Call(c.w.t.Context(), c.api, audit.GetReport, audit.ReportQuery{}); err != nil {
+		if doc, err = c.api.Call(c.w.t.Context(), audit.GetReport, audit.ReportQuery{}); err != nil {
 			return err
 		}
 		got, err := audit.Verify(doc, nil, steward.id)
@@ -32,7 +31,7 @@ func (c *computer) auditReport(steward *computer) (doc audit.SignedReceipt) {
 // believes reports whether the peer finds a report valid. steward can be "".
 func (c *computer) believes(doc audit.SignedReceipt, steward peer.ID) bool {
 	c.w.t.Helper()
-	got, err := restclient.Call(c.w.t.Context(), c.api, audit.VerifyReceipt, audit.VerifyQuery{Steward: steward, Receipt: doc})
+	got, err := c.api.Call(c.w.t.Context(), audit.VerifyReceipt, audit.VerifyQuery{Steward: steward, Receipt: doc})
 	c.w.must(err)
 	return got.Valid
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -355,7 +354,7 @@ func TestSleeperIsAskedAboutAName(t *testing.T) {
 		c.mallory.accepts(newcomer)
 		c.awaitMembers(append(awake, c.mallory))
 		c.awaitPins([]*computer{c.mallory})
-		if s, err := restclient.Get(c.t.Context(), c.mallory.api, rights.GetSteward); err != nil || s.ID != newcomer.id {
+		if s, err := c.mallory.api.Get(c.t.Context(), rights.GetSteward); err != nil || s.ID != newcomer.id {
 			c.t.Errorf("the sleeper obeys %s: %v", s.Name, err)
 		}
 	})

@@ -17,7 +17,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -383,7 +382,7 @@ func (g *snapshotGroup) compactTwice(writer *computer) {
 }
 
 func (c *computer) stateInfo() pinset.StateInfo {
-	info, err := restclient.Get(c.w.t.Context(), c.api, api.GetState)
+	info, err := c.api.Get(c.w.t.Context(), api.GetState)
 	c.w.must(err)
 	return info
 }
@@ -428,7 +427,7 @@ func (c *computer) forge(omit ...string) {
 }
 
 func (c *computer) pinsUnlisted() {
-	_, err := restclient.Call(c.w.t.Context(), c.api, unlisted.Pin, unlisted.Selection{})
+	_, err := c.api.Call(c.w.t.Context(), unlisted.Pin, unlisted.Selection{})
 	c.w.must(err)
 }
 

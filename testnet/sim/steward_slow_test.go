@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -107,7 +106,7 @@ func TestGuestLosesItsEntitlementAndReturns(t *testing.T) {
 				guest := w.joinWith(writer, rights.DefaultInvite(), 50*mb)
 				w.awaitRole(w.computers, guest, "writer guest")
 				guest.mustAdd()
-				if _, err := restclient.Call(w.t.Context(), guest.api, rights.Invite, rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
+				if _, err := guest.api.Call(w.t.Context(), rights.Invite, rights.DefaultInvite()); pinset.KindOf(err) != pinset.KindForbidden {
 					w.t.Errorf("a guest invites: %v", err)
 				}
 

@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -55,7 +54,7 @@ func (c *computer) mustAdd() *file {
 // joinsAgain gives a running peer a new invite, and restarts it.
 func (c *computer) joinsAgain(invite string) {
 	c.w.t.Helper()
-	_, err := restclient.Call(c.w.t.Context(), c.api, api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
+	_, err := c.api.Call(c.w.t.Context(), api.JoinCluster, api.BodyOf(api.Join{Invite: invite, Again: true}))
 	c.w.must(err)
 	c.shutDown()
 	c.start()

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // Two files move from a member to two newcomers. Its user vouches for the first of them.
@@ -30,7 +29,7 @@ func TestVouchingFreesOnlyTheCopiesOfThatNewcomer(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		w.must(old.hasCopyOf(first))
 
-		w.must(restclient.Do(w.t.Context(), old.api, rights.Vouch, api.BodyOf([]peer.ID{known.id})))
+		w.must(old.api.Do(w.t.Context(), rights.Vouch, api.BodyOf([]peer.ID{known.id})))
 		w.await(func() error {
 			if old.hasCopyOf(first) == nil {
 				return fmt.Errorf("%s still has %s", old, first.name)
@@ -42,7 +41,7 @@ func TestVouchingFreesOnlyTheCopiesOfThatNewcomer(t *testing.T) {
 		old.start()
 		time.Sleep(5 * time.Minute)
 		w.must(old.hasCopyOf(second))
-		if list, err := restclient.Get(w.t.Context(), old.api, rights.ListNewcomers); err != nil || len(list) != 1 || list[0].ID != unknown.id {
+		if list, err := old.api.Get(w.t.Context(), rights.ListNewcomers); err != nil || len(list) != 1 || list[0].ID != unknown.id {
 			w.t.Errorf("after a restart, the newcomers are %+v: %v", list, err)
 		}
 	})

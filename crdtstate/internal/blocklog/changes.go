@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"github.com/ipfs/go-ds-crdt/pb"
 
-	"github.com/pinfold/pinfold/internal/cache"
+	"github.com/pinfold/pinfold/internal/work/cache"
 )
 
 // Changes is a decoded delta, in which keys can be looked up. It must not be modified.

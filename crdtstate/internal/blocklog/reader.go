@@ -14,7 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/crdtstate/internal/store"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cache"
+	"github.com/pinfold/pinfold/internal/work/cache"
 )
 
 // ErrUnknown means that a block is not in the log.

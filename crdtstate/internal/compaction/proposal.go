@@ -11,7 +11,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // Kinds of signed envelopes (see identity.Seal). They are part of the protocol.

@@ -103,7 +103,7 @@ func Open(kind, dir string) (_ DB, err error) {
 	}
 	if free, err := disk.Free(dir); err == nil {
 		if err := CheckSpace(free); err != nil {
-			return nil, err // pebble v2.1.6 would hang if it could not write to the disk
+			return nil, err // pebble v2.1.7 would hang if it could not write to the disk
 		}
 	}
 
@@ -123,7 +123,7 @@ type withReserve struct {
 }
 
 // WithReserve makes a store refuse writes while its disk is nearly full. Without this
-// check, pebble v2.1.6 would try to write, fail, and then accept no more writes.
+// check, pebble v2.1.7 would try to write, fail, and then accept no more writes.
 func WithReserve(db DB, dir string) DB { return &withReserve{DB: db, dir: dir} }
 
 func (r *withReserve) Apply(b *Batch, durable bool) error {

@@ -38,7 +38,7 @@ func askToStop(ctx context.Context, dir datadir.Dir) error {
 	if err := poll(ctx, answersOrEnded); err != nil || running == nil {
 		return err
 	}
-	return restclient.Do(ctx, running, api.StopProgram, api.None{})
+	return running.Do(ctx, api.StopProgram, api.None{})
 }
 
 // poll returns once done reports true, or ctx has ended.

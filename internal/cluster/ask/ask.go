@@ -17,7 +17,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -107,8 +107,8 @@ type Mux struct {
 type handler func(ctx context.Context, from peer.ID, raw []byte, yield func([]byte) error) error
 
 // Handle registers the handler of a request whose answer is a single frame.
-func Handle[In, Out any](m *Mux, k Kind[In, Out], answer func(ctx context.Context, from peer.ID, args In) (Out, error)) {
-	HandleStream(m, k, func(ctx context.Context, from peer.ID, args In, r Reply[Out]) error {
+func (m *Mux) Handle[In, Out any](k Kind[In, Out], answer func(ctx context.Context, from peer.ID, args In) (Out, error)) {
+	m.HandleStream(k, func(ctx context.Context, from peer.ID, args In, r Reply[Out]) error {
 		out, err := answer(ctx, from, args)
 		if err != nil {
 			return err
@@ -119,7 +119,7 @@ func Handle[In, Out any](m *Mux, k Kind[In, Out], answer func(ctx context.Contex
 
 // HandleStream registers the handler of a request whose answer has any number of frames. It
 // panics if the name already has a handler.
-func HandleStream[In, Out any](m *Mux, k Kind[In, Out], answer func(ctx context.Context, from peer.ID, args In, r Reply[Out]) error) {
+func (m *Mux) HandleStream[In, Out any](k Kind[In, Out], answer func(ctx context.Context, from peer.ID, args In, r Reply[Out]) error) {
 	var h handler = func(ctx context.Context, from peer.ID, raw []byte, yield func([]byte) error) error {
 		var r request[In]
 		err := cbor.Unmarshal(raw, &r)

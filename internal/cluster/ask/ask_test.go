@@ -12,7 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity/identitytest"
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -72,7 +72,7 @@ func TestEveryStatusRoundTrip(t *testing.T) {
 // echo returns a Mux that answers the request "item" with the CID that it is about.
 func echo(t testing.TB) *Mux {
 	m := new(Mux)
-	Handle(m, item, func(_ context.Context, _ peer.ID, i Item) (Statuses, error) {
+	m.Handle(item, func(_ context.Context, _ peer.ID, i Item) (Statuses, error) {
 		if !i.CID.Defined() {
 			t.Error("the handler got an item without a CID")
 		}

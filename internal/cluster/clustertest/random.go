@@ -8,10 +8,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/dag/parts"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 

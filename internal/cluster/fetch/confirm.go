@@ -23,7 +23,7 @@ func (ft *Fetcher) Confirm(ctx context.Context, member peer.ID, cids []cid.Cid) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, members.TaskTimeout) // the member asks its IPFS node about each CID
 	defer cancel()
-	return members.AskSlow(ctx, ft.members, member, KeptRequest, ask.Items{CIDs: cids})
+	return ft.members.AskSlow(ctx, member, KeptRequest, ask.Items{CIDs: cids})
 }
 
 // MayAsk reports whether this peer is a member, so that others answer it.

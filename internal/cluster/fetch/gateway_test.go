@@ -21,7 +21,7 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

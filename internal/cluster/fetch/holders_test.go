@@ -20,7 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/tiertest"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // holderLine is the line from a holder to the reader.

@@ -11,7 +11,6 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/recovery"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/swarm"
@@ -19,8 +18,9 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/progress"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/browse"
+	"github.com/pinfold/pinfold/internal/work/progress"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // probeRequest tells a member that a request has timed out. It names nobody: each peer trusts only its own pings.
@@ -63,7 +63,7 @@ func (ms *Members) answerProbe(context.Context, peer.ID, ask.None) (ask.None, er
 func (ms *Members) followSuspicion(ctx context.Context) bool {
 	lasts, mustTell := ms.suspicion.take(ms.clock.Monotonic())
 	if mustTell {
-		ms.tasks.Detach(ctx, RequestTimeout, func(ctx context.Context) { AskConnectedSlow(ctx, ms, probeRequest, ask.None{}) })
+		ms.tasks.Detach(ctx, RequestTimeout, func(ctx context.Context) { ms.AskConnectedSlow(ctx, probeRequest, ask.None{}) })
 	}
 	return lasts
 }

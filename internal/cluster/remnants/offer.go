@@ -9,7 +9,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/tracker"
@@ -83,7 +82,7 @@ func (ct *Controller) sendOffer(ctx context.Context, o offer) error {
 		if !ct.members.Authority().CanWrite(id) {
 			continue
 		}
-		if _, failed = members.AskSlow(ctx, ct.members, id, offerRequest, o); failed == nil {
+		if _, failed = ct.members.AskSlow(ctx, id, offerRequest, o); failed == nil {
 			break
 		}
 	}

@@ -25,14 +25,13 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cache"
-	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/derived"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/internal/tracker"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/cache"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -116,7 +115,7 @@ func New(ms *members.Members, cfg Config) *Controller {
 		Report: logs.Retrying(cfg.Log, "update the pins of incomplete data"),
 	})
 
-	ask.Handle(ms.Mux(), offerRequest, ct.answerOffer)
+	ms.Mux().Handle(offerRequest, ct.answerOffer)
 	cfg.Tracker.Subscribe(func(c cid.Cid) {
 		ct.mu.Lock()
 		defer ct.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/ipfs/go-datastore/query"
 
 	"github.com/pinfold/pinfold/internal/storage/stored"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -34,8 +34,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/stall"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/stall"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -60,7 +60,7 @@ func (dr *Drainer) changeMember(ctx context.Context, id peer.ID, r recordChange)
 		return pinset.Errorf(pinset.KindUnavailable, "%s is offline, and only they can change their record", dr.members.NameOf(id)).
 			WithHint("if they are gone for good: %s", pinset.DoPeersEvict.With(dr.members.NameOf(id)))
 	}
-	_, err := members.Ask(ctx, dr.members, id, changeRequest, r)
+	_, err := dr.members.Ask(ctx, id, changeRequest, r)
 	return err
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestIncompleteChangesAreRefused(t *testing.T) {
 	mux := new(ask.Mux)
-	ask.Handle(mux, changeRequest, func(context.Context, peer.ID, recordChange) (ask.None, error) { return ask.None{}, nil })
+	mux.Handle(changeRequest, func(context.Context, peer.ID, recordChange) (ask.None, error) { return ask.None{}, nil })
 	for change, ok := range map[recordChange]bool{
 		{Command: "drain"}: true, {Command: "undrain"}: true, {Command: "replace", Peer: identitytest.Key(t, 1).ID()}: true,
 		{Command: "replace"}: false, {Command: "sudo"}: false, {}: false,

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/pinset"
@@ -110,7 +109,7 @@ func (rv *rendezvous) fetchKey(ctx context.Context) error {
 		return err
 	}
 
-	answers := members.AskConnected(ctx, rv.members, keysRequest, ask.None{})
+	answers := rv.members.AskConnected(ctx, keysRequest, ask.None{})
 	for _, raw := range answers {
 		if theirs, err := identity.ImportRendezvousKeys(raw); err == nil && a.IsCurrentRendezvousKey(theirs[len(theirs)-1]) {
 			return rv.adoptKeys(theirs)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -126,8 +125,8 @@ func NewReplacer(ctx context.Context, jobs *Rights, cfg ReplacerConfig) (*Replac
 		arrivals: jobs.changer.arrivals, changer: jobs.changer, seed: jobs.KeySeed, drainer: jobs.Drainer, inviter: jobs.Inviter,
 		stewardship: jobs.Stewardship, roles: jobs.Roles, computers: jobs.NewComputers,
 	}
-	ask.Handle(this.members.Mux(), drainedRequest, r.answerDrained)
-	ask.Handle(this.members.Mux(), retireRequest, r.answerRetire)
+	this.members.Mux().Handle(drainedRequest, r.answerDrained)
+	this.members.Mux().Handle(retireRequest, r.answerRetire)
 	return r, storeError(cmp.Or(err, loadErr))
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/stored"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -155,7 +155,7 @@ func (r *Replacer) passOn(ctx context.Context, t retirement) error {
 	if r.retirements.passedOn == t {
 		return nil
 	}
-	if _, err := members.Ask(ctx, r.members, t.New, retireRequest, ask.None{}); err != nil {
+	if _, err := r.members.Ask(ctx, t.New, retireRequest, ask.None{}); err != nil {
 		return err
 	}
 	r.retirements.passedOn = t
@@ -174,7 +174,7 @@ func (r *Replacer) isDrained(ctx context.Context, a *identity.Authority, old pee
 		return false, cmp.Or[error](r.drainer.Drain(ctx, old), pinset.Errorf(pinset.KindConflict, "it does not hand over its copies"))
 	}
 
-	if isDrained, err := members.AskSlow(ctx, r.members, old, drainedRequest, ask.None{}); !isDrained {
+	if isDrained, err := r.members.AskSlow(ctx, old, drainedRequest, ask.None{}); !isDrained {
 		return false, pinset.Wrap(pinset.KindUnavailable, err, "it does not say whether it has handed over its copies, and may need an update")
 	}
 	if !r.catchUp(ctx) {

@@ -11,9 +11,8 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -109,8 +108,8 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*Rights, error) 
 		stewardship: r.Stewardship, computers: r.NewComputers,
 	}
 
-	ask.Handle(ms.Mux(), changeRequest, r.Drainer.answerChange)
-	ask.Handle(ms.Mux(), keysRequest, rendezvous.answerKeys)
+	ms.Mux().Handle(changeRequest, r.Drainer.answerChange)
+	ms.Mux().Handle(keysRequest, rendezvous.answerKeys)
 	return r, nil
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/derived"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/parts"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/parts"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/work/stall"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/parts"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/logs"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/system/logs"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

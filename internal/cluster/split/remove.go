@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -205,7 +204,7 @@ func (s *Splitter) stillNeeds(ctx context.Context, root cid.Cid, orphans []pinse
 // count as online for a while.
 func (s *Splitter) allAnswer(ctx context.Context) bool {
 	a := s.members.Count()
-	return a.Online == a.Members && len(members.AskConnected(ctx, s.members, fetch.KeptRequest, ask.Items{})) >= a.Members-1
+	return a.Online == a.Members && len(s.members.AskConnected(ctx, fetch.KeptRequest, ask.Items{})) >= a.Members-1
 }
 
 // unneededBeside returns the unneeded parts in the set of a split pin.

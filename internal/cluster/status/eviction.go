@@ -9,10 +9,9 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
-	"github.com/pinfold/pinfold/internal/stream"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/stream"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -78,7 +77,7 @@ func (rp *Reporter) findOnlyOn(ctx context.Context, leavers []peer.ID) (out pins
 func (rp *Reporter) askForReports(ctx context.Context) map[peer.ID]bool {
 	answering := map[peer.ID]bool{rp.self: true}
 	_ = rp.publishOnRequest(ctx) // the last report counts, and Run reports the error
-	answers := members.AskAnswering(ctx, rp.members, reportRequest, reportArgs{})
+	answers := rp.members.AskAnswering(ctx, reportRequest, reportArgs{})
 	states := rp.members.States()
 	for id, raw := range answers {
 		answering[id] = !states[id].LacksPinset

@@ -14,8 +14,8 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
-	"github.com/pinfold/pinfold/internal/logs"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/system/logs"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -102,7 +102,7 @@ func (rp *Reporter) askExceptions(ctx context.Context, id peer.ID, r copies.Inco
 	want, have := r.Except.Digest(), r.Base.Digest()
 	base := r.Base
 	var entries []byte
-	for f, err := range members.AskList(ctx, rp.members, id, exceptionsRequest, exceptionsArgs{[]byte(r.Author), want[:], have[:]}) {
+	for f, err := range rp.members.AskList(ctx, id, exceptionsRequest, exceptionsArgs{[]byte(r.Author), want[:], have[:]}) {
 		if err != nil {
 			return copies.Exceptions{}, err
 		}

@@ -86,7 +86,7 @@ func (rp *Reporter) answerFetches(ctx context.Context, _ peer.ID, _ ask.None) (a
 
 func (rp *Reporter) askFetches(ctx context.Context) judge.Fetches {
 	own, err := rp.tracker.Fetches(ctx, ask.BatchStatuses)
-	answers := members.AskAnswering(ctx, rp.members, fetchesRequest, ask.None{}) // if a member does not answer, callers use its status report
+	answers := rp.members.AskAnswering(ctx, fetchesRequest, ask.None{}) // if a member does not answer, callers use its status report
 	if err == nil {
 		answers[rp.self] = own
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -103,7 +103,7 @@ func (rp *Reporter) fetchReports(ctx context.Context, everyone bool) {
 			short, cancel := context.WithTimeout(ctx, members.RequestTimeout)
 			defer cancel()
 			// Unlike Ask, AskSlow does not make other requests fail after a timeout.
-			if raw, err := members.AskSlow(short, rp.members, id, reportRequest, reportArgs{seq}); err == nil && len(raw) > 0 {
+			if raw, err := rp.members.AskSlow(short, id, reportRequest, reportArgs{seq}); err == nil && len(raw) > 0 {
 				_, _ = rp.reports.Accept(ctx, raw)
 			}
 		})

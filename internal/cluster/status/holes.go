@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -230,7 +229,7 @@ func (rp *Reporter) nobodyHas(ctx context.Context, blocks []cid.Cid, ids map[pee
 			if _, err := rp.block(ctx, k); err == nil || ctx.Err() != nil {
 				return mayExist
 			}
-			answers := members.AskConnected(ctx, rp.members, uplink.HasRequest, ask.Item{CID: k})
+			answers := rp.members.AskConnected(ctx, uplink.HasRequest, ask.Item{CID: k})
 			for id := range ids {
 				if has, answered := answers[id]; has || !answered {
 					return mayExist

@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -111,14 +111,14 @@ func New(ms *members.Members, cfg Config) *Reporter {
 	both.forPeople = LastKnown{newReporter(both, lastKnown), newReporter(both, lasting)}
 
 	cfg.Tracker.Subscribe(rp.statusChanged)
-	ask.Handle(ms.Mux(), itemRequest, rp.answerItem)
-	ask.HandleStream(ms.Mux(), allRequest, rp.sendAll)
-	ask.HandleStream(ms.Mux(), changesRequest, rp.sendChanges)
-	ask.HandleStream(ms.Mux(), exceptionsRequest, rp.sendExceptions)
-	ask.Handle(ms.Mux(), reportRequest, rp.answerReport)
-	ask.Handle(ms.Mux(), fetchesRequest, rp.answerFetches)
-	ask.Handle(ms.Mux(), recoverRequest, rp.answerRecover)
-	ask.Handle(ms.Mux(), fetch.KeptRequest, func(ctx context.Context, _ peer.ID, items ask.Items) (ask.Statuses, error) {
+	ms.Mux().Handle(itemRequest, rp.answerItem)
+	ms.Mux().HandleStream(allRequest, rp.sendAll)
+	ms.Mux().HandleStream(changesRequest, rp.sendChanges)
+	ms.Mux().HandleStream(exceptionsRequest, rp.sendExceptions)
+	ms.Mux().Handle(reportRequest, rp.answerReport)
+	ms.Mux().Handle(fetchesRequest, rp.answerFetches)
+	ms.Mux().Handle(recoverRequest, rp.answerRecover)
+	ms.Mux().Handle(fetch.KeptRequest, func(ctx context.Context, _ peer.ID, items ask.Items) (ask.Statuses, error) {
 		return cfg.Tracker.Kept(ctx, items.CIDs)
 	})
 	return rp

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -227,7 +226,7 @@ func (rp *Reporter) ConfirmSplit(ctx context.Context, parent pinset.Pin) bool {
 
 // askKept asks this peer and the confirmed members which of the CIDs they hold and intend to keep.
 func (rp *Reporter) askKept(ctx context.Context, cids []cid.Cid) map[cid.Cid][]pinset.Holding {
-	answers := members.AskConnectedSlow(ctx, rp.members, fetch.KeptRequest, ask.Items{CIDs: cids})
+	answers := rp.members.AskConnectedSlow(ctx, fetch.KeptRequest, ask.Items{CIDs: cids})
 	answers[rp.self], _ = rp.tracker.Kept(ctx, cids) // after an error, this peer confirms nothing
 	kept := map[cid.Cid][]pinset.Holding{}
 	for id, list := range answers {

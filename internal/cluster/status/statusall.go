@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
-	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/internal/work/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -108,7 +108,7 @@ func (rp *Reporter) memberLists(ctx context.Context, local bool) []memberList {
 func (rp *Reporter) listOf(ctx context.Context, id peer.ID) iter.Seq2[pinset.Local, error] {
 	return func(yield func(pinset.Local, error) bool) {
 		last := cid.Undef
-		for f, err := range members.AskList(ctx, rp.members, id, allRequest, ask.None{}) {
+		for f, err := range rp.members.AskList(ctx, id, allRequest, ask.None{}) {
 			for _, l := range f {
 				if last.Defined() && pinset.CompareCIDs(l.CID, last) <= 0 {
 					err = pinset.Errorf(pinset.KindUnavailable, "the list of items from member %s is not sorted", id)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -219,7 +219,7 @@ func (rp *Reporter) reportOf(ctx context.Context, w *watch, id peer.ID) (l pinse
 // follow records the status changes that a member sends, for at most changesTime.
 func (rp *Reporter) follow(ctx context.Context, id peer.ID, f *followed) {
 	var err error
-	for frame, failed := range members.AskStream(ctx, rp.members, id, changesRequest, ask.None{}) {
+	for frame, failed := range rp.members.AskStream(ctx, id, changesRequest, ask.None{}) {
 		if err = failed; err == nil {
 			rp.watches.received(f, frame)
 		}

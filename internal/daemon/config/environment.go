@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 )
 
 // EnvName returns, for example, PINFOLD_IPFS_API for the setting "ipfs.api".

@@ -162,7 +162,7 @@ func AsTyped(values map[string]string) map[string]string {
 func (s Setting) toml(c *Config) (string, error) {
 	v := s.value(c).Interface()
 	if list, ok := v.([]string); ok {
-		v = append([]string{}, list...) // BurntSushi/toml v1.5.0 omits a nil list, and then the default would apply
+		v = append([]string{}, list...) // BurntSushi/toml v1.6.0 omits a nil list, and then the default would apply
 	}
 	if size, ok := v.(OptionalSize); ok {
 		if !size.IsSet {

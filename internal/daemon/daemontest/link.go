@@ -8,7 +8,6 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/features/link"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // NewCluster starts another cluster in the same network.
@@ -33,7 +32,7 @@ func (r *Rig) JoinAbove(below *Rig, set map[string]string) *Peer {
 // Link returns the invite of a new link.
 func (r *Rig) Link(name string, quota uint64) string {
 	r.T.Helper()
-	invite, err := restclient.Call(r.T.Context(), r.Peers[0], link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: identity.LinkPin, Quota: quota}))
+	invite, err := r.Peers[0].Call(r.T.Context(), link.Invite, api.BodyOf(link.LinkRequest{Name: name, Scope: identity.LinkPin, Quota: quota}))
 	if err != nil {
 		r.T.Fatal(err)
 	}

@@ -12,7 +12,6 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -24,7 +23,7 @@ func (p *Peer) AwaitNode(t *testing.T, addrs int) []string {
 	t.Helper()
 	var info gateway.NodeInfo
 	kubotest.Eventually(t, time.Minute, fmt.Sprintf("the cluster's IPFS node has %d addresses", addrs), func() (err error) {
-		info, err = restclient.Get(t.Context(), p, gateway.GetNode)
+		info, err = p.Get(t.Context(), gateway.GetNode)
 		if err != nil {
 			return err
 		}

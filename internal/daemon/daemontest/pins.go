@@ -17,7 +17,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -71,7 +70,7 @@ func NamedFiles(names ...string) files.Directory {
 // Follow makes the peer follow a source.
 func (p *Peer) Follow(t *testing.T, r follow.SourceRequest) follow.Source {
 	t.Helper()
-	s, err := restclient.Call(t.Context(), p, follow.Add, api.BodyOf(r))
+	s, err := p.Call(t.Context(), follow.Add, api.BodyOf(r))
 	if err != nil {
 		t.Fatal(err)
 	}

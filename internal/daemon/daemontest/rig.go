@@ -146,10 +146,10 @@ func (r *Rig) Add(p *Peer, link string) *Peer {
 	case len(r.Peers) > 0:
 		o := rights.DefaultInvite()
 		cfg := Must(p.Options().Dir.LoadConfig(p.Options().Flags))
-		policy := Must(restclient.Get(r.T.Context(), r.Peers[0], rights.GetPolicy))
+		policy := Must(r.Peers[0].Get(r.T.Context(), rights.GetPolicy))
 		isOpen := link != "" || cfg.NodeKind().IgnoresPolicy || cfg.IPFS.API != ""
 		o.Kubo = isOpen && !slices.ContainsFunc(policy, func(rule pinset.Rule) bool { return rule.Key == "isolated" })
-		inv, err := restclient.Call(r.T.Context(), r.Peers[0], rights.Invite, o)
+		inv, err := r.Peers[0].Call(r.T.Context(), rights.Invite, o)
 		if err != nil {
 			r.T.Fatal(err)
 		}
@@ -280,7 +280,7 @@ func (r *Rig) Start(p *Peer) {
 	r.T.Helper()
 	r.Run(p)
 	kubotest.Eventually(r.T, Timeout, "the peer is a member", func() error {
-		a, err := restclient.Get(r.T.Context(), p, members.GetAgreement)
+		a, err := p.Get(r.T.Context(), members.GetAgreement)
 		if err == nil && a.Members <= len(r.Peers) {
 			err = fmt.Errorf("it knows %d members", a.Members)
 		}
@@ -302,7 +302,7 @@ func (r *Rig) AwaitPins(count int) {
 	r.T.Helper()
 	kubotest.Eventually(r.T, Timeout, fmt.Sprintf("all peers know %d pins", count), func() error {
 		for _, p := range r.Peers {
-			a, err := restclient.Get(r.T.Context(), p, members.GetAgreement)
+			a, err := p.Get(r.T.Context(), members.GetAgreement)
 			if err != nil {
 				return err
 			}
@@ -317,14 +317,14 @@ func (r *Rig) AwaitPins(count int) {
 // SetPolicy changes the policy at the first peer, and waits until every peer has the change.
 func (r *Rig) SetPolicy(key, value string) {
 	r.T.Helper()
-	want, err := restclient.Call(r.T.Context(), r.Peers[0], rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
+	want, err := r.Peers[0].Call(r.T.Context(), rights.SetPolicy, api.BodyOf(map[string]string{key: value}))
 	if err != nil {
 		r.T.Fatal(err)
 	}
 
 	for _, p := range r.Peers {
 		kubotest.Eventually(r.T, Timeout, "every peer has the new policy", func() error {
-			got, err := restclient.Get(r.T.Context(), p, rights.GetPolicy)
+			got, err := p.Get(r.T.Context(), rights.GetPolicy)
 			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("%s has %v", p.Dir, got)
 			}
@@ -360,7 +360,7 @@ func (p *Peer) ID(t *testing.T) peer.ID {
 // Invite returns a new invite of the first peer.
 func (r *Rig) Invite() string {
 	r.T.Helper()
-	inv, err := restclient.Call(r.T.Context(), r.Peers[0], rights.Invite, rights.DefaultInvite())
+	inv, err := r.Peers[0].Call(r.T.Context(), rights.Invite, rights.DefaultInvite())
 	if err != nil {
 		r.T.Fatal(err)
 	}
@@ -371,7 +371,7 @@ func (r *Rig) Invite() string {
 func AwaitMembers(t testing.TB, p *Peer, want int) {
 	t.Helper()
 	kubotest.Eventually(t, Timeout, fmt.Sprintf("%d members", want), func() error {
-		a, err := restclient.Get(t.Context(), p, members.GetAgreement)
+		a, err := p.Get(t.Context(), members.GetAgreement)
 		if err == nil && a.Members != want {
 			err = fmt.Errorf("%d members, want %d", a.Members, want)
 		}

@@ -16,7 +16,7 @@ import (
 
 const blockSuffix = ".data"
 
-// Folder reads a directory in the layout of flatfs. go-ds-flatfs v0.6.0 would write to it.
+// Folder reads a directory in the layout of flatfs. go-ds-flatfs v0.6.1 would write to it.
 type Folder struct {
 	Dir   string
 	shard flatfs.ShardFunc

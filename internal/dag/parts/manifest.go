@@ -7,8 +7,8 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/shell"
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/shell"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 

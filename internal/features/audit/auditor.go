@@ -14,12 +14,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -54,7 +53,7 @@ type Auditor struct {
 // New returns an Auditor, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Auditor {
 	au := &Auditor{cfg: cfg, members: ms, reports: ms.Reports(), self: cfg.Key.ID(), state: cfg.State, disputes: map[dispute]disputeState{}}
-	ask.Handle(ms.Mux(), inventoryRequest, au.signInventory)
+	ms.Mux().Handle(inventoryRequest, au.signInventory)
 	return au
 }
 

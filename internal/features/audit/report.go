@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -320,7 +320,7 @@ func (au *Auditor) askInventory(ctx context.Context, id peer.ID, list ask.Items)
 	}
 	ctx, cancel := context.WithTimeout(ctx, members.TaskTimeout)
 	defer cancel()
-	return members.AskSlow(ctx, au.members, id, inventoryRequest, list)
+	return au.members.AskSlow(ctx, id, inventoryRequest, list)
 }
 
 // addOwnKnowledge adds the failed challenges, and for a member that has not answered, its latest status report.

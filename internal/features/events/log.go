@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/logs"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/system/logs"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/dag/batch"
-	"github.com/pinfold/pinfold/internal/progress"
+	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/shell"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
 )

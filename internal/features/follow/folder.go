@@ -23,8 +23,8 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/features/privacy"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -29,7 +29,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
-	"github.com/pinfold/pinfold/internal/progress"
+	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

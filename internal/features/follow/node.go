@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
 	"github.com/pinfold/pinfold/internal/network/publicaddr"
-	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/work/stall"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
-	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/work/stall"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pinfold/pinfold/internal/shell"
+	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/progress"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/progress"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )

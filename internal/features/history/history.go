@@ -22,12 +22,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/logs"
 	"github.com/pinfold/pinfold/internal/storage/stored"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/system/logs"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -159,9 +158,9 @@ func New(ctx context.Context, ms *members.Members, cfg Config) (*History, error)
 		return nil, fmt.Errorf("open the record of removed and changed items: %w", err)
 	}
 
-	ask.Handle(ms.Mux(), trashRequest, h.answerTrash)
-	ask.Handle(ms.Mux(), keptRequest, h.answerKept)
-	ask.Handle(ms.Mux(), emptyRequest, h.answerEmpty)
+	ms.Mux().Handle(trashRequest, h.answerTrash)
+	ms.Mux().Handle(keptRequest, h.answerKept)
+	ms.Mux().Handle(emptyRequest, h.answerEmpty)
 	wait.Signal(h.wake)
 	return h, nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/parts"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -48,7 +47,7 @@ func (h *History) findParts(ctx context.Context, r *Removed) {
 	inTrash := map[peer.ID]bool{}
 	loose := map[cid.Cid]bool{} // parts that a member has only as garbage
 	for group := range slices.Chunk(listed, ask.BatchStatuses) {
-		answers := members.AskAnswering(ctx, h.members, trashRequest, cidsOf(group))
+		answers := h.members.AskAnswering(ctx, trashRequest, cidsOf(group))
 		answers[h.self], _ = h.answerTrash(ctx, h.self, cidsOf(group)) // after an error, this peer counts as having none
 		for id, found := range answers {
 			for i, t := range found[:min(len(found), len(group))] {

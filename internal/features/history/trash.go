@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -135,7 +135,7 @@ func (h *History) findData(ctx context.Context, batch []Removed) {
 		items.CIDs = append(items.CIDs, r.Pin.CID)
 	}
 
-	answers := members.AskAnswering(ctx, h.members, trashRequest, items)
+	answers := h.members.AskAnswering(ctx, trashRequest, items)
 	answers[h.self], _ = h.answerTrash(ctx, h.self, items) // after an error, this peer counts as not asked
 	for _, id := range h.members.IDs() {
 		for i := range batch {
@@ -165,7 +165,7 @@ func (h *History) answerKept(ctx context.Context, _ peer.ID, items ask.Items) (b
 
 // TrashKeepers returns the other members that confirm a copy of a CID in their trash.
 func (h *History) TrashKeepers(ctx context.Context, k cid.Cid) (ids []peer.ID) {
-	for id, isKept := range members.AskConnectedSlow(ctx, h.members, keptRequest, ask.Items{CIDs: []cid.Cid{k}}) {
+	for id, isKept := range h.members.AskConnectedSlow(ctx, keptRequest, ask.Items{CIDs: []cid.Cid{k}}) {
 		if isKept && id != h.self {
 			ids = append(ids, id)
 		}
@@ -285,7 +285,7 @@ func (h *History) emptyAt(ctx context.Context, id peer.ID, requests []emptyTrash
 			r.byOwner = byOwner
 			done, err = h.answerEmpty(ctx, id, r)
 		case h.members.Connected()[id]:
-			done, err = members.AskSlow(ctx, h.members, id, emptyRequest, r)
+			done, err = h.members.AskSlow(ctx, id, emptyRequest, r)
 		default:
 			err = errors.New("it is offline")
 		}

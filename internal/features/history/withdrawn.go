@@ -11,7 +11,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,7 +20,7 @@ func (h *History) AskAbout(ctx context.Context, cids []cid.Cid) (holders, erased
 	holders, erased = []peer.ID{}, []peer.ID{}
 	denials := map[peer.ID]int{}
 	for part := range slices.Chunk(cids, ask.BatchStatuses) {
-		answers := members.AskAnswering(ctx, h.members, trashRequest, ask.Items{CIDs: part})
+		answers := h.members.AskAnswering(ctx, trashRequest, ask.Items{CIDs: part})
 		answers[h.self], _ = h.answerTrash(ctx, h.self, ask.Items{CIDs: part}) // after an error, this peer counts as not asked
 		for id, answer := range answers {
 			if !slices.ContainsFunc(answer, func(t pinset.Trashed) bool { return t.Until > 0 || t.Garbage }) {

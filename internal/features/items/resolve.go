@@ -11,8 +11,8 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/shell"
-	"github.com/pinfold/pinfold/internal/spelling"
+	"github.com/pinfold/pinfold/internal/text/shell"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -76,8 +76,8 @@ type Linker struct {
 // New returns a Linker, which answers the requests of other members at once.
 func New(ms *members.Members, cfg Config) *Linker {
 	lk := &Linker{cfg: cfg, members: ms, self: cfg.Self, state: cfg.State, network: cfg.Network}
-	ask.Handle(ms.Mux(), usedRequest, func(context.Context, peer.ID, ask.None) (map[string]int64, error) { return lk.ownLinkTimes(), nil })
-	ask.Handle(ms.Mux(), belowRequest, func(ctx context.Context, _ peer.ID, r belowArgs) (clusters, error) {
+	ms.Mux().Handle(usedRequest, func(context.Context, peer.ID, ask.None) (map[string]int64, error) { return lk.ownLinkTimes(), nil })
+	ms.Mux().Handle(belowRequest, func(ctx context.Context, _ peer.ID, r belowArgs) (clusters, error) {
 		return lk.belowSelf(ctx, r.Passed), nil
 	})
 	return lk

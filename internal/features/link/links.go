@@ -139,7 +139,7 @@ func (lk *Linker) ownLinkTimes() map[string]int64 {
 // each link.
 func (lk *Linker) linkTimes(ctx context.Context) map[string]int64 {
 	seen := lk.ownLinkTimes()
-	for _, times := range members.AskAnswering(ctx, lk.members, usedRequest, ask.None{}) {
+	for _, times := range lk.members.AskAnswering(ctx, usedRequest, ask.None{}) {
 		for link, at := range times {
 			seen[link] = max(seen[link], at)
 		}

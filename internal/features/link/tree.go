@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -58,7 +57,7 @@ func (lk *Linker) clustersBelow(ctx context.Context, passed []string) [][]pinset
 	}
 
 	add(lk.belowSelf(ctx, passed))
-	for _, below := range members.AskAnswering(ctx, lk.members, belowRequest, belowArgs{passed}) {
+	for _, below := range lk.members.AskAnswering(ctx, belowRequest, belowArgs{passed}) {
 		add(below)
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b []pinset.TreeCluster) int { return cmp.Compare(a[0].Name, b[0].Name) })

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/pinfold/pinfold/internal/textfile"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/textfile"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/blockdir"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -111,7 +111,7 @@ func (fd *Finder) recordSplitPins(ctx context.Context, recorded *[]pinset.Pin) e
 
 	byManifest := map[string]pinset.Pin{}
 	earlier, err := blockdir.ReadSplitPins(fd.cfg.Dir)
-	if errors.As(err, new(*fs.PathError)) { // a damaged file is replaced, but not one that the disk may read later
+	if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable { // a damaged file is replaced, but not one that the disk may read later
 		return err
 	}
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // These are messages of format 1 for a list of ten units. If this fails, change the code.

@@ -14,7 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/remnant"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
-	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/work/stall"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -17,10 +17,10 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/cbor"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
-	"github.com/pinfold/pinfold/internal/logs"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/system/logs"
+	"github.com/pinfold/pinfold/internal/text/cbor"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -19,9 +19,9 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/net/webdav"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -16,8 +16,8 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -29,7 +29,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/network/p2pmetrics"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // These limits bound the memory that strangers can use.

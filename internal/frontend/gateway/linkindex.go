@@ -14,8 +14,8 @@ import (
 	ds "github.com/ipfs/go-datastore"
 	"github.com/ipfs/go-datastore/query"
 
-	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/work/cache"
 )
 
 // The keys of a linkIndex begin with these prefixes, and go on with a blockID.

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -79,7 +79,7 @@ func NewNode(ms *members.Members, cfg NodeConfig) (*Node, error) {
 		return nil, fmt.Errorf("derive the ID of the cluster's IPFS node: %w", err)
 	}
 	n := &Node{members: ms, cfg: cfg, id: id, offers: map[peer.ID]knownOffer{}}
-	ask.Handle(ms.Mux(), offerRequest, n.noteOffer)
+	ms.Mux().Handle(offerRequest, n.noteOffer)
 	return n, nil
 }
 
@@ -152,7 +152,7 @@ func (n *Node) tellMembers(ctx context.Context) {
 		addrs := n.ownAddrs()
 		now := fmt.Sprint(addrs, n.members.Connected()) // fmt sorts maps
 		if now != told || time.Since(at) > offerInterval {
-			members.AskConnected(ctx, n.members, offerRequest, offer{addrs})
+			n.members.AskConnected(ctx, offerRequest, offer{addrs})
 			told = now
 			at = time.Now()
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/network/portmap"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -15,8 +15,8 @@ import (
 	ds "github.com/ipfs/go-datastore"
 
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
-	"github.com/pinfold/pinfold/internal/logs"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/system/logs"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/work/cache"
 	"github.com/pinfold/pinfold/pinset"
 )
 

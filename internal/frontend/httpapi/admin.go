@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/progress"
+	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 

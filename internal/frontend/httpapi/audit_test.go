@@ -65,22 +65,22 @@ func TestReceiptThroughTheClient(t *testing.T) {
 	defer c.Close()
 
 	want, _ := f.Receipt(t.Context(), testCID("x"))
-	got, err := restclient.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("x")})
+	got, err := c.Call(t.Context(), audit.GetReceipt, api.ByCID{CID: testCID("x")})
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
 		t.Errorf("error %v; receipt (-want +got):\n%s", err, diff)
 	}
-	if _, err := restclient.Call(t.Context(), c, audit.GetReceipt, api.ByCID{CID: testCID("none")}); pinset.KindOf(err) != pinset.KindNotFound {
+	if _, err := c.Call(t.Context(), audit.GetReceipt, api.ByCID{CID: testCID("none")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("of what is not pinned: %v", err)
 	}
 
 	alice := restclient.New(s.tcp, "alice")
 	defer alice.Close()
-	if _, err := restclient.Call(t.Context(), alice, audit.GetReceipt, api.ByCID{CID: testCID("x")}); err != nil {
+	if _, err := alice.Call(t.Context(), audit.GetReceipt, api.ByCID{CID: testCID("x")}); err != nil {
 		t.Errorf("of her own pin: %v", err)
 	}
 
 	f.owner = "bob"
-	if _, err := restclient.Call(t.Context(), alice, audit.GetReceipt, api.ByCID{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindForbidden {
+	if _, err := alice.Call(t.Context(), audit.GetReceipt, api.ByCID{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindForbidden {
 		t.Errorf("of another's pin: %v", err)
 	}
 }
@@ -91,14 +91,14 @@ func TestAuditThroughTheClient(t *testing.T) {
 	defer c.Close()
 	f := &fakeAudit{}
 	s.fakeAudit = f
-	got, err := restclient.Call(t.Context(), c, audit.Get, audit.Query{Since: 48 * time.Hour, Challenges: 2})
+	got, err := c.Call(t.Context(), audit.Get, audit.Query{Since: 48 * time.Hour, Challenges: 2})
 	want, _ := f.Audit(t.Context(), 48*time.Hour, 2)
 	if diff := cmp.Diff(want, got, same); err != nil || diff != "" {
 		t.Errorf("error %v; audit (-want +got):\n%s", err, diff)
 	}
 
 	for _, bad := range [][2]int{{0, 1}, {-1, 1}, {1, -1}, {1, 1001}} {
-		if _, err := restclient.Call(t.Context(), c, audit.Get, audit.Query{Since: time.Duration(bad[0]) * time.Hour, Challenges: bad[1]}); pinset.KindOf(err) != pinset.KindInvalid {
+		if _, err := c.Call(t.Context(), audit.Get, audit.Query{Since: time.Duration(bad[0]) * time.Hour, Challenges: bad[1]}); pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("hours and challenges %v: error = %v, want KindInvalid", bad, err)
 		}
 	}
@@ -114,13 +114,13 @@ func TestDeficitThroughTheClient(t *testing.T) {
 	defer c.Close()
 	f := &fakeAudit{}
 	s.fakeAudit = f
-	for range restclient.Summaries(restclient.Stream(t.Context(), c, overview.ListDeficit, api.None{})) {
+	for range restclient.Summaries(c.Stream(t.Context(), overview.ListDeficit, api.None{})) {
 		t.Error("an empty list has a row")
 	}
 
 	f.short = []pinset.Summary{shortOf(""), shortOf("alice")}
 	var got []pinset.Summary
-	for sum, err := range restclient.Summaries(restclient.Stream(t.Context(), c, overview.ListDeficit, api.None{})) {
+	for sum, err := range restclient.Summaries(c.Stream(t.Context(), overview.ListDeficit, api.None{})) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -187,7 +187,7 @@ func conformStatuses(t *testing.T, s *served, c *restclient.Client) {
 		t.Errorf("recover all: %d left, want 1", len(got))
 	}
 	wantA, _ := s.Agreement(ctx)
-	if a, err := restclient.Get(ctx, c, members.GetAgreement); err != nil || cmp.Diff(wantA, a, same) != "" {
+	if a, err := c.Get(ctx, members.GetAgreement); err != nil || cmp.Diff(wantA, a, same) != "" {
 		t.Errorf("agreement: %+v, %v", a, err)
 	}
 
@@ -223,7 +223,7 @@ func conformMembers(t *testing.T, s *served, c *restclient.Client) {
 		t.Errorf("peers (-want +got)\n%s", diff)
 	}
 
-	i, err := restclient.Call(ctx, c, rights.Invite, rights.DefaultInvite())
+	i, err := c.Call(ctx, rights.Invite, rights.DefaultInvite())
 	if wantI, _ := s.Invite(ctx, rights.DefaultInvite()); err != nil || cmp.Diff(wantI, i, same) != "" {
 		t.Errorf("invite: %+v, %v", i, err)
 	}
@@ -241,7 +241,7 @@ func conformMembers(t *testing.T, s *served, c *restclient.Client) {
 	}
 
 	leave := api.LeaveQuery{Force: true, Ask: true, Yes: []pinset.QuestionCode{pinset.TooFewMembers}}
-	_, err = restclient.Call(ctx, c, api.LeaveCluster, leave)
+	_, err = c.Call(ctx, api.LeaveCluster, leave)
 	if diff := cmp.Diff(leave, s.leaveQuery); err != nil || diff != "" {
 		t.Errorf("leave: %v\n%s", err, diff)
 	}
@@ -257,12 +257,12 @@ func conformMembers(t *testing.T, s *served, c *restclient.Client) {
 		t.Errorf("config: %v, %v", settings, err)
 	}
 
-	network, err := restclient.Get(ctx, c, cluster.GetNetwork)
+	network, err := c.Get(ctx, cluster.GetNetwork)
 	if want, _ := s.Connectivity(ctx); err != nil || cmp.Diff(want, network, same) != "" {
 		t.Errorf("connectivity: %+v, %v", network, err)
 	}
 
-	sum, err := restclient.Get(ctx, c, cluster.GetCapacity)
+	sum, err := c.Get(ctx, cluster.GetCapacity)
 	if want := s.Capacity(); err != nil || cmp.Diff(want, sum, same) != "" {
 		t.Errorf("capacity: %+v, %v", sum, err)
 	}
@@ -405,9 +405,9 @@ func last[T any](seq iter.Seq2[T, error]) (n int, err error) {
 
 func sameError(t *testing.T, what string, err error, k pinset.Kind) {
 	t.Helper()
-	var mine *pinset.Error
+	mine, ok := errors.AsType[*pinset.Error](err)
 	switch {
-	case !errors.As(err, &mine):
+	case !ok:
 		t.Errorf("%s: error = %v, want a pinset.Error", what, err)
 	case mine.Kind != k:
 		t.Errorf("%s: kind = %s, want %s", what, mine.Kind.Info().Name, k.Info().Name)
@@ -433,16 +433,16 @@ func conformAdmin(t *testing.T, s *served, c *restclient.Client) {
 	ctx := context.Background()
 	bob := testPeer("bob")
 	s.adminCalls = nil
-	for what, err := range map[string]error{"drain": restclient.Do(ctx, c, rights.Drain, rights.ByID{ID: bob}), "undrain": restclient.Do(ctx, c, rights.Undrain, rights.ByID{ID: bob}), "role": restclient.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: "keeper"})} {
+	for what, err := range map[string]error{"drain": c.Do(ctx, rights.Drain, rights.ByID{ID: bob}), "undrain": c.Do(ctx, rights.Undrain, rights.ByID{ID: bob}), "role": c.Do(ctx, rights.SetRole, rights.RoleChange{ID: bob, Role: "keeper"})} {
 		if err != nil {
 			t.Errorf("%s failed: %v", what, err)
 		}
 	}
 
-	if err := restclient.Do(ctx, c, rights.SetRole, rights.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
+	if err := c.Do(ctx, rights.SetRole, rights.RoleChange{ID: bob, Role: ""}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("no role: %v", err)
 	}
-	if _, err := restclient.Call(ctx, c, rights.Replace, rights.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
+	if _, err := c.Call(ctx, rights.Replace, rights.Replacement{ID: bob, By: testPeer("carol")}); err != nil || s.adminCalls[len(s.adminCalls)-1] != "replace by "+testPeer("carol").String()+" "+bob.String() {
 		t.Errorf("replace: %v, %v", s.adminCalls, err)
 	}
 
@@ -452,10 +452,10 @@ func conformAdmin(t *testing.T, s *served, c *restclient.Client) {
 	}
 
 	want, _ := s.Policy(ctx)
-	if got, err := restclient.Get(ctx, c, rights.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := c.Get(ctx, rights.GetPolicy); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("policy: %v, %v", got, err)
 	}
-	if got, err := restclient.Call(ctx, c, rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
+	if got, err := c.Call(ctx, rights.SetPolicy, api.BodyOf(map[string]string{"grace": "1h"})); err != nil || cmp.Diff(want, got, same) != "" {
 		t.Errorf("set policy: %v, %v", got, err)
 	}
 

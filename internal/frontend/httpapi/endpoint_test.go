@@ -49,11 +49,11 @@ func TestEndpointNeedsAScope(t *testing.T) {
 func TestErrorsNameTheQueryParameter(t *testing.T) {
 	s := serve(t, Config{})
 	c := restclient.New(s.tcp, "admin")
-	_, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"a,b"}})
+	_, err := c.Call(t.Context(), plan.Get, plan.Query{If: []string{"a,b"}})
 	if want := `query parameter if: "a,b": commas are not allowed`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
-	_, err = restclient.Call(t.Context(), c, overview.ListItems, overview.ItemQuery{Order: "x"})
+	_, err = c.Call(t.Context(), overview.ListItems, overview.ItemQuery{Order: "x"})
 	if want := `query parameter sort: "x": want newest, oldest, name or largest`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -74,12 +74,12 @@ func TestNameInThePath(t *testing.T) {
 	defer server.Close()
 	c := restclient.New(server.URL, "admin")
 	for _, name := range []string{"a/b c", "a.b"} {
-		if got, err := restclient.Call(t.Context(), c, e, byName{name}); err != nil || got != name {
+		if got, err := c.Call(t.Context(), e, byName{name}); err != nil || got != name {
 			t.Errorf("name %q: got %q, %v", name, got, err)
 		}
 	}
 
-	if _, err := restclient.Call(t.Context(), c, e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
+	if _, err := c.Call(t.Context(), e, byName{}); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("an empty name: %v", err)
 	}
 }

@@ -51,8 +51,8 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -25,7 +25,7 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 
 	s.removed = append(s.removed, history.Removed{Pin: pinset.Pin{CID: testCID("hers"), Owner: "alice", Created: at}, By: testPeer("bob"), At: at, RestorableUntil: at})
 	c := restclient.New(s.socket, "")
-	if diff := cmp.Diff(s.removed, all(t, restclient.Stream(t.Context(), c, history.ListRemoved, history.Query{})), same); diff != "" {
+	if diff := cmp.Diff(s.removed, all(t, c.Stream(t.Context(), history.ListRemoved, history.Query{})), same); diff != "" {
 		t.Errorf("removed (-want +got)\n%s", diff)
 	}
 
@@ -42,24 +42,24 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 		{"of a token with an owner", "alice", history.Query{}, 1},
 		{"of a token with a prefix", "news", history.Query{}, 2},
 	} {
-		got := all(t, restclient.Stream(t.Context(), restclient.New(s.tcp, tc.token), history.ListRemoved, tc.filter))
+		got := all(t, restclient.New(s.tcp, tc.token).Stream(t.Context(), history.ListRemoved, tc.filter))
 		if len(got) != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, len(got), tc.want)
 		}
 	}
 
-	if n := len(all(t, restclient.Stream(t.Context(), c, history.Restore, history.RestoreQuery{Query: history.Query{Name: "news/*"}}))); n != 2 {
+	if n := len(all(t, c.Stream(t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{Name: "news/*"}}))); n != 2 {
 		t.Errorf("restored %d, there are %d", n, len(s.pins))
 	}
 	both := history.RestoreQuery{Query: history.Query{CIDs: []cid.Cid{testCID("other"), testCID("hers")}}}
-	if got := all(t, restclient.Stream(t.Context(), restclient.New(s.tcp, "pinner"), history.Restore, both)); len(got) != 1 || got[0].Pin.Owner != "" {
+	if got := all(t, restclient.New(s.tcp, "pinner").Stream(t.Context(), history.Restore, both)); len(got) != 1 || got[0].Pin.Owner != "" {
 		t.Errorf("a token without an owner restores %+v, want the one that is nobody's", got)
 	}
-	if got := all(t, restclient.Stream(t.Context(), restclient.New(s.tcp, "admin"), history.Restore, both)); len(got) != 2 {
+	if got := all(t, restclient.New(s.tcp, "admin").Stream(t.Context(), history.Restore, both)); len(got) != 2 {
 		t.Errorf("an admin restores %d, want both", len(got))
 	}
 
-	for _, err := range restclient.Stream(t.Context(), restclient.New(s.tcp, "reader"), history.Restore, history.RestoreQuery{All: true}) {
+	for _, err := range restclient.New(s.tcp, "reader").Stream(t.Context(), history.Restore, history.RestoreQuery{All: true}) {
 		if pinset.KindOf(err) != pinset.KindForbidden {
 			t.Errorf("a reader restores: %v", err)
 		}
@@ -67,12 +67,12 @@ func TestRemovedPinsAndMerges(t *testing.T) {
 
 	s.merged = []history.Merge{{Began: at, Ended: at, From: []history.MergeSource{{Author: testPeer("bob"), Deltas: 2, Pinned: 1, Removed: 1}},
 		Contested: []history.ContestedPin{{CID: testCID("other").String(), Owner: "alice", Kept: true, Winner: testPeer("bob"), Others: []peer.ID{testPeer("self")}}}, More: 1}}
-	if got, err := restclient.Get(t.Context(), c, history.ListMerges); err != nil || cmp.Diff(s.merged, got, same) != "" {
+	if got, err := c.Get(t.Context(), history.ListMerges); err != nil || cmp.Diff(s.merged, got, same) != "" {
 		t.Errorf("merges: %v\n%s", err, cmp.Diff(s.merged, got, same))
 	}
 
 	s.merged[0].Contested = append(s.merged[0].Contested, history.ContestedPin{CID: testCID("news/a").String(), Winner: testPeer("bob")})
-	got, err := restclient.Get(t.Context(), restclient.New(s.tcp, "alice"), history.ListMerges)
+	got, err := restclient.New(s.tcp, "alice").Get(t.Context(), history.ListMerges)
 	switch {
 	case err != nil:
 		t.Error(err)
@@ -102,17 +102,17 @@ func TestEvents(t *testing.T) {
 		{"warnings", "admin", events.Query{Severity: health.Warning}, s.events[1:]},
 		{"a token that is bound to an owner", "alice", events.Query{}, s.events[:1]},
 	} {
-		if diff := cmp.Diff(tc.want, all(t, restclient.Stream(t.Context(), restclient.New(s.tcp, tc.token), events.List, tc.query))); diff != "" {
+		if diff := cmp.Diff(tc.want, all(t, restclient.New(s.tcp, tc.token).Stream(t.Context(), events.List, tc.query))); diff != "" {
 			t.Errorf("%s (-want +got)\n%s", tc.name, diff)
 		}
 	}
 
 	s.samples = []events.Sample{{Time: at, Items: 2, Safe: 1, Bytes: 300, Used: 400, Lent: 1000}}
-	if got, err := restclient.Get(t.Context(), restclient.New(s.tcp, "alice"), events.GetSamples); err != nil || !slices.Equal(got, s.samples) {
+	if got, err := restclient.New(s.tcp, "alice").Get(t.Context(), events.GetSamples); err != nil || !slices.Equal(got, s.samples) {
 		t.Errorf("the samples are %+v, %v", got, err)
 	}
 
-	for _, err := range restclient.Stream(t.Context(), restclient.New(s.tcp, "admin"), events.List, events.Query{Severity: "warn"}) {
+	for _, err := range restclient.New(s.tcp, "admin").Stream(t.Context(), events.List, events.Query{Severity: "warn"}) {
 		if pinset.KindOf(err) != pinset.KindInvalid {
 			t.Errorf("an unknown severity: %v", err)
 		}
@@ -123,11 +123,11 @@ func TestEvents(t *testing.T) {
 func TestOnlyTheSocketDeletesTheTrash(t *testing.T) {
 	s := serve(t, Config{})
 	for c, local := range map[*restclient.Client]bool{restclient.New(s.socket, ""): true, restclient.New(s.tcp, "admin"): false} {
-		if _, err := restclient.Get(t.Context(), c, history.AcceptEmptying); (err == nil) != local {
+		if _, err := c.Get(t.Context(), history.AcceptEmptying); (err == nil) != local {
 			t.Errorf("through the socket: %v, accepting gives %v", local, err)
 		}
 		s.byOwner.Store(!local)
-		if _, err := restclient.Call(t.Context(), c, history.EmptyTrash, history.EmptyQuery{All: true}); err != nil || s.byOwner.Load() != local {
+		if _, err := c.Call(t.Context(), history.EmptyTrash, history.EmptyQuery{All: true}); err != nil || s.byOwner.Load() != local {
 			t.Errorf("through the socket: %v, emptying counts as the owner's: %v, %v", local, s.byOwner.Load(), err)
 		}
 	}

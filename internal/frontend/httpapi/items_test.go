@@ -24,12 +24,12 @@ func TestOverviewAndItems(t *testing.T) {
 	fill(t, reflect.ValueOf(&s.overview).Elem())
 	it := &s.overview.Fetching[0]
 	it.Pin.CID = testCID("x")
-	got, err := restclient.Get(t.Context(), c, overview.Get)
+	got, err := c.Get(t.Context(), overview.Get)
 	if diff := cmp.Diff(s.overview, got, same); err != nil || diff != "" {
 		t.Errorf("overview: %v\n%s", err, diff)
 	}
 
-	for first, err := range restclient.Stream(t.Context(), c, overview.Follow, overview.Query{Follow: true}) {
+	for first, err := range c.Stream(t.Context(), overview.Follow, overview.Query{Follow: true}) {
 		if diff := cmp.Diff(s.overview, first, same); err != nil || diff != "" {
 			t.Errorf("followed overview: %v\n%s", err, diff)
 		}
@@ -40,7 +40,7 @@ func TestOverviewAndItems(t *testing.T) {
 		Search: "lake & house", States: []pinset.State{pinset.StateShortOfCopies, pinset.StateNoCopyOnline}, Here: true, Peer: testPeer("x"), Holder: testPeer("y"),
 		Order: overview.ItemsLargest, Before: time.Unix(1e9, 0).UTC(), Offset: 100, Limit: 20,
 	}
-	page, err := restclient.Call(t.Context(), c, overview.ListItems, q)
+	page, err := c.Call(t.Context(), overview.ListItems, q)
 	if diff := cmp.Diff(s.overview.Fetching, page.Items, same); err != nil || diff != "" || page.Total != 1 {
 		t.Errorf("items: %+v, %v\n%s", page, err, diff)
 	}
@@ -51,13 +51,13 @@ func TestOverviewAndItems(t *testing.T) {
 		t.Errorf("unknown state: %d, %+v", status, body)
 	}
 
-	if o, err := restclient.Get(t.Context(), alice, overview.Get); err != nil || len(o.Fetching) > 0 {
+	if o, err := alice.Get(t.Context(), overview.Get); err != nil || len(o.Fetching) > 0 {
 		t.Errorf("one owner's overview: %+v, %v", o, err)
 	}
-	if _, err := restclient.Call(t.Context(), alice, overview.ListItems, overview.ItemQuery{}); err != nil || !s.itemQuery.Owned || s.itemQuery.Owner != "alice" {
+	if _, err := alice.Call(t.Context(), overview.ListItems, overview.ItemQuery{}); err != nil || !s.itemQuery.Owned || s.itemQuery.Owner != "alice" {
 		t.Errorf("one owner's items: %+v, %v", s.itemQuery, err)
 	}
-	if it, err := restclient.Call(t.Context(), alice, overview.GetItem, overview.OneItem{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindNotFound {
+	if it, err := alice.Call(t.Context(), overview.GetItem, overview.OneItem{CID: testCID("x")}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("another owner's item: %+v, %v", it, err)
 	}
 }

@@ -38,7 +38,7 @@ func (fakeLinks) Tree(context.Context, []string) ([]pinset.TreeCluster, error) {
 func TestLinksThroughTheClient(t *testing.T) {
 	c := restclient.New(serve(t, Config{}).socket, "")
 	defer c.Close()
-	all, err := restclient.Get(t.Context(), c, link.List)
+	all, err := c.Get(t.Context(), link.List)
 	switch {
 	case err != nil:
 		t.Error(err)
@@ -52,21 +52,21 @@ func TestLinksThroughTheClient(t *testing.T) {
 		t.Errorf("all.Uses.Name = %q, want %q", all.Uses.Name, "north")
 	}
 
-	if tree, err := restclient.Get(t.Context(), c, link.GetTree); err != nil || len(tree) != 2 || tree[1].Depth != 1 {
+	if tree, err := c.Get(t.Context(), link.GetTree); err != nil || len(tree) != 2 || tree[1].Depth != 1 {
 		t.Errorf("tree: %+v, %v", tree, err)
 	}
 
-	invite, err := restclient.Call(t.Context(), c, link.Invite, api.BodyOf(link.LinkRequest{Name: "a/b west", Scope: "read", Quota: 2000}))
+	invite, err := c.Call(t.Context(), link.Invite, api.BodyOf(link.LinkRequest{Name: "a/b west", Scope: "read", Quota: 2000}))
 	if err != nil || invite.Text != "a/b west read 2 kB" {
 		t.Errorf("invite: %+v, %v", invite, err)
 	}
-	if _, err := restclient.Call(t.Context(), c, link.Invite, api.BodyOf(link.LinkRequest{Name: "south"})); pinset.KindOf(err) != pinset.KindConflict {
+	if _, err := c.Call(t.Context(), link.Invite, api.BodyOf(link.LinkRequest{Name: "south"})); pinset.KindOf(err) != pinset.KindConflict {
 		t.Errorf("invite with a name that exists: %v", err)
 	}
-	if err := restclient.Do(t.Context(), c, link.Remove, link.ByName{Name: "south"}); err != nil {
+	if err := c.Do(t.Context(), link.Remove, link.ByName{Name: "south"}); err != nil {
 		t.Error(err)
 	}
-	if err := restclient.Do(t.Context(), c, link.Remove, link.ByName{Name: "a/b west"}); pinset.KindOf(err) != pinset.KindNotFound {
+	if err := c.Do(t.Context(), link.Remove, link.ByName{Name: "a/b west"}); pinset.KindOf(err) != pinset.KindNotFound {
 		t.Errorf("remove an unknown link: %v", err)
 	}
 }

@@ -46,20 +46,20 @@ func TestMirrorsThroughTheClient(t *testing.T) {
 	f := &fakeMirrors{}
 	s.fakeMirrors = f
 	for _, of := range []string{pinset.MirrorAll, "a b/ü"} {
-		if err := restclient.Do(t.Context(), c, members.AddMirror, members.Mirrored{Of: of}); err != nil {
+		if err := c.Do(t.Context(), members.AddMirror, members.Mirrored{Of: of}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := restclient.Get(t.Context(), c, cluster.ListMirrors)
+		got, err := c.Get(t.Context(), cluster.ListMirrors)
 		want, _ := f.Mirrors(t.Context())
 		if diff := cmp.Diff(want, got, same); diff != "" || err != nil || got[0].Of != of {
 			t.Errorf("mirrors = %+v, %v; want the first to be of %q (-want +got):\n%s", got, err, of, diff)
 		}
-		if err := restclient.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: of}); err != nil {
+		if err := c.Do(t.Context(), members.RemoveMirror, members.Mirrored{Of: of}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if err := restclient.Do(t.Context(), c, members.RemoveMirror, members.Mirrored{Of: "alice"}); pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(pinset.HintOf(err), "mirror ls") {
+	if err := c.Do(t.Context(), members.RemoveMirror, members.Mirrored{Of: "alice"}); pinset.KindOf(err) != pinset.KindNotFound || !strings.Contains(pinset.HintOf(err), "mirror ls") {
 		t.Errorf("remove what is not there: %v", err)
 	}
 }

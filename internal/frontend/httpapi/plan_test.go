@@ -42,24 +42,24 @@ func TestPlannerThroughTheClient(t *testing.T) {
 	defer c.Close()
 	f := &fakePlanner{}
 	s.fakePlanner = f
-	e, err := restclient.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
+	e, err := c.Call(t.Context(), plan.Explain, api.ByCID{CID: testCID("x")})
 	want, _ := f.Explain(t.Context(), testCID("x"))
 	if diff := cmp.Diff(want, e, same); err != nil || diff != "" {
 		t.Errorf("explain: %v\n%s", err, diff)
 	}
 
 	for _, changes := range [][]string{nil, {"join:2TB@fr/home 3", "give:zoë & bob=1TB", "replication=2..3"}} {
-		o, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{If: changes})
+		o, err := c.Call(t.Context(), plan.Get, plan.Query{If: changes})
 		want, _ := f.Outlook(t.Context(), f.asked)
 		if diff := cmp.Diff(want, o, same); err != nil || diff != "" || cmp.Diff(changes, f.asked, same) != "" {
 			t.Errorf("plan %q, asked %q: %v\n%s", changes, f.asked, err, diff)
 		}
 	}
 
-	if _, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{If: []string{"leave:a,b"}}); pinset.KindOf(err) != pinset.KindInvalid || pinset.HintOf(err) == "" {
+	if _, err := c.Call(t.Context(), plan.Get, plan.Query{If: []string{"leave:a,b"}}); pinset.KindOf(err) != pinset.KindInvalid || pinset.HintOf(err) == "" {
 		t.Errorf("a comma: %v", err)
 	}
-	b, err := restclient.Get(t.Context(), c, plan.GetBalance)
+	b, err := c.Get(t.Context(), plan.GetBalance)
 	wantB, _ := f.Balance(t.Context())
 	if diff := cmp.Diff(wantB, b, same); err != nil || diff != "" {
 		t.Errorf("balance: %v\n%s", err, diff)
@@ -73,11 +73,11 @@ func TestExplainHidesPinsOfOtherOwners(t *testing.T) {
 	s.fakePlanner = &fakePlanner{}
 	c := restclient.New(s.tcp, "alice")
 	defer c.Close()
-	e, err := restclient.Call(t.Context(), c, plan.Explain, api.ByCID{CID: testCID("x")})
+	e, err := c.Call(t.Context(), plan.Explain, api.ByCID{CID: testCID("x")})
 	if err != nil || len(e.Pins) != 1 || e.Pins[0].Name != "hers" {
 		t.Errorf("explanation = %+v, %v; want only the pin \"hers\"", e, err)
 	}
-	if o, err := restclient.Call(t.Context(), c, plan.Get, plan.Query{}); err != nil || o.Pins != 3 || len(o.Below) != 0 {
+	if o, err := c.Call(t.Context(), plan.Get, plan.Query{}); err != nil || o.Pins != 3 || len(o.Below) != 0 {
 		t.Errorf("Pins = %d, Below = %+v, error %v; want 3 and none", o.Pins, o.Below, err)
 	}
 }

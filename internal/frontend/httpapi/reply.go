@@ -22,12 +22,12 @@ func (c *call) fail(err error) {
 		return
 	}
 	status := 0
-	var special *httpserver.StatusError
-	var tooLarge *http.MaxBytesError
+	special, isSpecial := errors.AsType[*httpserver.StatusError](err)
+	tooLarge, isTooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
-	case errors.As(err, &special):
+	case isSpecial:
 		status = special.Status
-	case errors.As(err, &tooLarge):
+	case isTooLarge:
 		status = http.StatusRequestEntityTooLarge
 		err = pinset.Invalid("the body is larger than %d bytes", tooLarge.Limit)
 	case c.isForeign && errors.Is(err, pinset.ErrNotPinned):

@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/features/publish/exportdag"
 	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/textfile"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 	"github.com/pinfold/pinfold/pinset"
 )
 

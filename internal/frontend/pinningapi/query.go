@@ -43,9 +43,9 @@ func parseRequest(body io.Reader) (r request, err error) {
 	var p pinObject
 	d := json.NewDecoder(body)
 	d.DisallowUnknownFields()
-	var wrongType *json.UnmarshalTypeError
-	switch err := d.Decode(&p); {
-	case errors.As(err, &wrongType) && wrongType.Field != "":
+	err = d.Decode(&p)
+	switch wrongType, isWrongType := errors.AsType[*json.UnmarshalTypeError](err); {
+	case isWrongType && wrongType.Field != "":
 		return r, pinset.Invalid("%s: a JSON %s is not allowed here", wrongType.Field, wrongType.Value)
 	case err != nil:
 		return r, pinset.Invalid("body: %w", err).WithHint("send a JSON object with cid, and optionally name, origins and meta")

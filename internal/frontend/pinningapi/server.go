@@ -116,9 +116,9 @@ func (s *Service) grantOf(r *http.Request) (httpserver.Grant, error) {
 func failure(err error) (status int, body any) {
 	status = pinset.HTTPStatus(err)
 	reason := ""
-	var special *httpserver.StatusError
+	special, isSpecial := errors.AsType[*httpserver.StatusError](err)
 	switch {
-	case errors.As(err, &special):
+	case isSpecial:
 		status = special.Status
 	case errors.Is(err, errOverQuota):
 		status = http.StatusConflict

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -30,10 +29,10 @@ type accessData struct {
 
 func (s *Server) access(r *http.Request, v *view, page string) (d *accessData, err error) {
 	d = &accessData{Page: page, Remote: v.Remote, InContainer: s.InContainer, Problem: v.Problem, Dialog: r.URL.Query().Has("phone") || r.PostForm.Get("form") == "phone"}
-	if d.Autostart, err = restclient.Get(r.Context(), s.API, api.GetAutostart); err != nil {
+	if d.Autostart, err = s.API.Get(r.Context(), api.GetAutostart); err != nil {
 		return nil, err
 	}
-	if d.Phone, err = restclient.Get(r.Context(), s.API, api.GetPhoneAccess); err != nil {
+	if d.Phone, err = s.API.Get(r.Context(), api.GetPhoneAccess); err != nil {
 		return nil, err
 	}
 	if d.Dialog && d.Phone.Address != "" {
@@ -67,7 +66,7 @@ func (s *Server) switchPhone(r *http.Request) (*notice, error) {
 		return nil, errRemote()
 	}
 	on := r.PostForm.Get("do") == "on"
-	if err := restclient.Do(r.Context(), s.API, api.SetPhoneAccess, api.Switch{On: on}); err != nil || on {
+	if err := s.API.Do(r.Context(), api.SetPhoneAccess, api.Switch{On: on}); err != nil || on {
 		return nil, err
 	}
 	return &notice{Text: "Phones are logged out, and can no longer open this page"}, nil
@@ -77,7 +76,7 @@ func (s *Server) enableAutostart(r *http.Request) (*notice, error) {
 	if isRemote(r) {
 		return nil, errRemote()
 	}
-	return nil, restclient.Do(r.Context(), s.API, api.EnableAutostart, api.None{})
+	return nil, s.API.Do(r.Context(), api.EnableAutostart, api.None{})
 }
 
 func errRemote() error {

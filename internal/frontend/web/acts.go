@@ -14,7 +14,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -52,7 +51,7 @@ func (s *Server) answered(r *http.Request, act items.Act) (items.Act, error) {
 	for code := range strings.FieldsSeq(r.PostForm.Get("yes")) {
 		act.Yes = append(act.Yes, pinset.QuestionCode(code))
 	}
-	plan, err := restclient.Call(r.Context(), s.API, items.PlanAct, api.BodyOf(act))
+	plan, err := s.API.Call(r.Context(), items.PlanAct, api.BodyOf(act))
 	act.Answer = plan.Answer
 	if err != nil || len(plan.Questions) == 0 {
 		return act, err
@@ -79,7 +78,7 @@ func (s *Server) do(r *http.Request, act items.Act) (rows []history.Removed, wor
 	if len(act.Pins)+len(act.Others) == 0 {
 		return nil, worst, nil
 	}
-	for d, err := range restclient.Stream(r.Context(), s.API, items.DoAct, api.BodyOf(act)) {
+	for d, err := range s.API.Stream(r.Context(), items.DoAct, api.BodyOf(act)) {
 		if err != nil {
 			return nil, worst, err
 		}

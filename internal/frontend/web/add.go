@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,7 +21,7 @@ type addData struct {
 }
 
 func (s *Server) add(r *http.Request, v *view) (string, error) {
-	page, err := restclient.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxAdded + 1})
+	page, err := s.API.Call(r.Context(), overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxAdded + 1})
 	if err != nil {
 		return "", err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -58,7 +57,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 		n.Guests = slices.DeleteFunc(slices.Clone(v.Members), func(m memberBar) bool { return !m.Peer.Guest })
 	}
 	if has(rights.NewComputerCode) {
-		if n.NewComputers, err = restclient.Get(r.Context(), s.API, rights.ListNewComputers); err != nil {
+		if n.NewComputers, err = s.API.Get(r.Context(), rights.ListNewComputers); err != nil {
 			return n, err
 		}
 	}
@@ -67,7 +66,7 @@ func (s *Server) adminNeeds(r *http.Request, v *view) (n adminNeeds, err error) 
 		return !slices.Contains(rightsReports, f.Code)
 	})
 	if has("steward-claim") || has("steward-rival") || has("steward-away") {
-		steward, err := restclient.Get(r.Context(), s.API, rights.GetSteward)
+		steward, err := s.API.Get(r.Context(), rights.GetSteward)
 		n.Steward = &steward
 		return n, err
 	}
@@ -94,7 +93,7 @@ func (s *Server) chooseAdmin(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, pinset.Invalid("choose a member")
 	}
-	return &notice{Text: "The cluster now has a second admin"}, restclient.Do(r.Context(), s.API, rights.SetRole, rights.RoleChange{ID: id, Role: "admin"})
+	return &notice{Text: "The cluster now has a second admin"}, s.API.Do(r.Context(), rights.SetRole, rights.RoleChange{ID: id, Role: "admin"})
 }
 
 // saveKey sends this peer's key as a download.

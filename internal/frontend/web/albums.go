@@ -11,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // An album is an item that is a folder. Only its first block says so, and another member may have to
@@ -29,7 +28,7 @@ type albumChoice struct {
 
 // albumChoices answers static/albums.js with the albums that have changed last, the newest first.
 func (s *Server) albumChoices(w http.ResponseWriter, r *http.Request) {
-	page, err := restclient.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: albumSearch})
+	page, err := s.API.Call(r.Context(), overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: albumSearch})
 	if err != nil {
 		s.fail(w, r, err)
 		return

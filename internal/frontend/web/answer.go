@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -83,7 +82,7 @@ func (s *Server) answer(r *http.Request, v *view) (answer, error) {
 	a := answerTo(o, v.Now, v.DiskIsFull())
 	isCounted := o.Verdict != pinset.VerdictUnknown && !o.CutOff && !o.Reading
 	if o.Items == 0 && isCounted {
-		for last, err := range restclient.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
+		for last, err := range s.API.Stream(r.Context(), history.ListRemoved, history.Query{}) {
 			if err != nil {
 				return answer{}, err
 			}

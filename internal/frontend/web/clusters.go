@@ -7,7 +7,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -29,7 +28,7 @@ func (s *Server) addClusters(v *view) {
 func (s *Server) clusterPage(r *http.Request, v *view) (_ string, err error) {
 	v.Title = "Your clusters"
 	v.HasKubo = s.hasKubo(r)
-	v.Data, err = restclient.Get(r.Context(), s.API, api.ListClusters)
+	v.Data, err = s.API.Get(r.Context(), api.ListClusters)
 	return "clusters", err
 }
 
@@ -75,11 +74,11 @@ func (s *Server) openCluster(w http.ResponseWriter, r *http.Request) {
 func (s *Server) changeCluster(r *http.Request) (*notice, error) {
 	which := api.ByCluster{Cluster: r.PostForm.Get("cluster")}
 	if r.PostForm.Get("do") == "default" {
-		return &notice{Text: "Commands now use this cluster."}, restclient.Do(r.Context(), s.API, api.DefaultCluster, which)
+		return &notice{Text: "Commands now use this cluster."}, s.API.Do(r.Context(), api.DefaultCluster, which)
 	}
 	name := strings.TrimSpace(r.PostForm.Get("name"))
 	return &notice{Text: fmt.Sprintf("The cluster is now called “%s” on this computer.", name)},
-		restclient.Do(r.Context(), s.API, api.RenameCluster, api.Rename{ByCluster: which, Name: name})
+		s.API.Do(r.Context(), api.RenameCluster, api.Rename{ByCluster: which, Name: name})
 }
 
 func (s *Server) joinCluster(r *http.Request) (*notice, error) {

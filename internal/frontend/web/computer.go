@@ -20,7 +20,6 @@ import (
 	"github.com/pinfold/pinfold/internal/frontend/dav"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -88,7 +87,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 	if v.Form.Has("from") || !strings.Contains(hours, ",") {
 		d.Hours = []string{d.Settings["from"], d.Settings["to"]}
 	}
-	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return restclient.Get(r.Context(), s.API, cluster.GetNetwork) }); err != nil {
+	if d.Network, err = s.network.get(v.membersKey(), askedAge, func() (pinset.Connectivity, error) { return s.API.Get(r.Context(), cluster.GetNetwork) }); err != nil {
 		return "", err
 	}
 
@@ -97,7 +96,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	stat, err := restclient.Get(r.Context(), s.API, cluster.GetDisk)
+	stat, err := s.API.Get(r.Context(), cluster.GetDisk)
 	if err != nil && len(d.Problems) == 0 { // if there are problems, show them even without the size of the disk
 		return "", err
 	}
@@ -111,7 +110,7 @@ func (s *Server) computer(r *http.Request, v *view) (string, error) {
 		d.Disk.Lent = v.Form.Get("give")
 	}
 
-	d.AsNode, _ = restclient.Get(r.Context(), s.API, gateway.GetNode) // the page is useful without it
+	d.AsNode, _ = s.API.Get(r.Context(), gateway.GetNode) // the page is useful without it
 	d.describe(v)
 	d.CanFree = s.FreeOnLeave != nil
 	d.Leaving = r.URL.Query().Has("leave") || v.Problem.In("leave-dialog") != nil
@@ -147,7 +146,7 @@ func (s *Server) addEvents(r *http.Request, d *computerData, now time.Time) erro
 	}
 
 	var all []health.Event
-	for e, err := range restclient.Stream(r.Context(), s.API, events.List, events.Query{Last: limit}) {
+	for e, err := range s.API.Stream(r.Context(), events.List, events.Query{Last: limit}) {
 		if err != nil {
 			return err
 		}
@@ -338,7 +337,7 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 
 	warnings, err := s.API.Set(r.Context(), changes)
 	if err == nil && strings.TrimSpace(r.PostForm.Get("notify.webhook")) != "" {
-		test, _ := restclient.Call(r.Context(), s.API, events.TestWebhook, api.None{}) // an error counts as no answer
+		test, _ := s.API.Call(r.Context(), events.TestWebhook, api.None{}) // an error counts as no answer
 		if !test.HasArrived() {
 			return nil, pinset.Invalid("the address is saved. %s", test)
 		}
@@ -364,9 +363,9 @@ func (s *Server) pause(r *http.Request) (*notice, error) {
 func (s *Server) changeMute(r *http.Request) (*notice, error) {
 	request := overview.MuteRequest{Code: r.PostForm.Get("code"), Subject: r.PostForm.Get("subject")}
 	if r.PostForm.Get("do") == "unmute" {
-		_, err := restclient.Call(r.Context(), s.API, overview.Unmute, request)
+		_, err := s.API.Call(r.Context(), overview.Unmute, request)
 		return &notice{Text: "The problem is no longer muted"}, err
 	}
-	_, err := restclient.Call(r.Context(), s.API, overview.Mute, request)
+	_, err := s.API.Call(r.Context(), overview.Mute, request)
 	return &notice{Text: "Muted on this computer, until it ends or gets worse"}, err
 }

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -11,7 +11,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -54,7 +53,7 @@ func (s *Server) deletedFiles(r *http.Request) (newest pinset.Pin, found items.D
 	}
 
 	all, err := s.deleted.get(fmt.Sprint(newest.Key(), len(versions)), time.Minute, func() (items.DeletedFiles, error) {
-		return restclient.Call(r.Context(), s.API, items.ListDeleted, items.FileQuery{CID: newest.CID, Owner: &newest.Owner})
+		return s.API.Call(r.Context(), items.ListDeleted, items.FileQuery{CID: newest.CID, Owner: &newest.Owner})
 	})
 	found.Unread = all.Unread
 	search := zipfile.FoldName(r.URL.Query().Get("q"))

@@ -20,9 +20,9 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
-	"github.com/pinfold/pinfold/internal/progress"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
+	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -161,7 +161,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 	if ref.Owner != "" {
 		d.At = ref.CID.String() + strings.TrimPrefix(at, root)
 	}
-	if it, err := restclient.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner}); err == nil {
+	if it, err := s.API.Call(ctx, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner}); err == nil {
 		if !isWithin {
 			name = nameOf(&it.Pin)
 		}

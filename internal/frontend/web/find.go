@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // Limits of the pages that list files of several folders.
@@ -50,7 +49,7 @@ func (s *Server) findPage(r *http.Request, v *view) (string, error) {
 
 	ctx, cancel := context.WithTimeout(r.Context(), findTime)
 	defer cancel()
-	for f, err := range restclient.Stream(ctx, s.API, items.FindFiles, items.FindQuery{Pattern: d.Search, AllVersions: d.AllVersions}) {
+	for f, err := range s.API.Stream(ctx, items.FindFiles, items.FindQuery{Pattern: d.Search, AllVersions: d.AllVersions}) {
 		switch {
 		case err != nil && ctx.Err() == nil:
 			return "", err
@@ -97,7 +96,7 @@ func (s *Server) changesPage(r *http.Request, v *view) (string, error) {
 	}
 
 	q := items.DiffQuery{FileQuery: items.FileQuery{CID: it.Pin.CID, Owner: &it.Pin.Owner}}
-	if d.Diff, err = restclient.Call(r.Context(), s.API, items.DiffVersions, q); err != nil {
+	if d.Diff, err = s.API.Call(r.Context(), items.DiffVersions, q); err != nil {
 		return "", err
 	}
 

@@ -19,7 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -98,7 +97,7 @@ func (s *Server) addFolder(r *http.Request, p *pinset.Pin, d *preview, isDir boo
 		l.At = strings.TrimPrefix(file, l.Path+"/")
 	}
 
-	page, err := restclient.Call(ctx, s.API, folders.ListFolder, l.FolderQuery)
+	page, err := s.API.Call(ctx, folders.ListFolder, l.FolderQuery)
 	if err != nil {
 		return err
 	}
@@ -146,7 +145,7 @@ func (s *Server) neighbour(ctx context.Context, l listing, page api.FolderPage, 
 	e, found := fileview.Neighbour(page, i, step, func(offset int) (api.FolderPage, error) {
 		l.At = ""
 		l.Offset = offset
-		return restclient.Call(ctx, s.API, folders.ListFolder, l.FolderQuery)
+		return s.API.Call(ctx, folders.ListFolder, l.FolderQuery)
 	})
 	if !found {
 		return ""
@@ -168,7 +167,7 @@ func (s *Server) removeFile(r *http.Request) (*notice, error) {
 		q.Links = folders.EndLinks
 	}
 
-	made, err := restclient.Call(r.Context(), s.API, folders.RemoveFromFolder, q)
+	made, err := s.API.Call(r.Context(), folders.RemoveFromFolder, q)
 	if errors.Is(err, pinset.ErrStillShared) {
 		open := ask(r, "Remove, and end the link", sentence(pinset.Message(err)))
 		open.Other = "Remove, and keep the link"
@@ -187,7 +186,7 @@ func (s *Server) stillHaving(r *http.Request, made api.NewVersion, file string) 
 	ctx, cancel := context.WithTimeout(r.Context(), withdrawalSearch)
 	defer cancel()
 	root, _ := cid.Decode(made.CID) // the peer has written it
-	left, err := restclient.Call(ctx, s.API, items.GetWithdrawal, api.FolderChange{CID: root, Owner: made.Owner, Path: file})
+	left, err := s.API.Call(ctx, items.GetWithdrawal, api.FolderChange{CID: root, Owner: made.Owner, Path: file})
 	var numbers []int
 	for _, v := range left.Having {
 		numbers = append(numbers, v.VersionNumber())
@@ -206,7 +205,7 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 	}
 
 	file := cleanPath(r.URL.Query().Get("file"))
-	made, err := restclient.Call(r.Context(), s.API, folders.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
+	made, err := s.API.Call(r.Context(), folders.RestoreFile, api.FolderChange{CID: ref.CID, Owner: ref.Owner, Path: file})
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +226,7 @@ func (s *Server) restoreFile(r *http.Request) (*notice, error) {
 func (s *Server) restoreVersion(r *http.Request) (*notice, error) {
 	ref, err := parseRef(r.PathValue("cid"))
 	if err == nil {
-		_, err = restclient.Call(r.Context(), s.API, folders.RestoreVersion, folders.RestoreQuery{CID: ref.CID, Owner: ref.Owner, Over: r.PostForm.Get("over")})
+		_, err = s.API.Call(r.Context(), folders.RestoreVersion, folders.RestoreQuery{CID: ref.CID, Owner: ref.Owner, Over: r.PostForm.Get("over")})
 	}
 	r.PostForm.Set("then", fileAddress(ref.String(), ""))
 	return &notice{Text: "This is the newest version again"}, err
@@ -239,7 +238,7 @@ func (s *Server) mergeVersion(r *http.Request) (*notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	made, err := restclient.Call(r.Context(), s.API, folders.MergeVersion, folders.MergeQuery{CID: ref.CID, Owner: ref.Owner})
+	made, err := s.API.Call(r.Context(), folders.MergeVersion, folders.MergeQuery{CID: ref.CID, Owner: ref.Owner})
 	r.PostForm.Set("then", fileAddress(refText(made.CID, made.Owner), ""))
 	return &notice{Text: strings.TrimSuffix("The newest version now has the files of both, but pinfold has "+pinset.NameLeftOut(made.LeftOut), ", but pinfold has ")}, err
 }

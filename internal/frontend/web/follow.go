@@ -15,7 +15,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -92,7 +91,7 @@ func (s *Server) followPage(r *http.Request, v *view) (string, error) {
 		d.Unreadable = v.problem("", err)
 	}
 
-	all, err := restclient.Get(r.Context(), s.API, follow.List)
+	all, err := s.API.Get(r.Context(), follow.List)
 	d.FollowedAs = followedAs(all, d.Here.Path)
 	if i := slices.IndexFunc(all, follow.SourceRequest{Source: d.Here.Path}.Continues); i >= 0 {
 		d.Earlier = all[i].Name
@@ -156,7 +155,7 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 		return nil, pinset.Invalid("choose a folder of this computer")
 	}
 
-	all, err := restclient.Get(r.Context(), s.API, follow.List)
+	all, err := s.API.Get(r.Context(), follow.List)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +186,7 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 // startFollowing adds a folder, and says done if that ends soon. For earlier, see firstPass.
 func (s *Server) startFollowing(request follow.SourceRequest, earlier, done string) (*notice, error) {
 	result := s.firstPasses.start(request.Source, earlier, func(ctx context.Context) error {
-		_, err := restclient.Call(ctx, s.API, follow.Add, api.BodyOf(request))
+		_, err := s.API.Call(ctx, follow.Add, api.BodyOf(request))
 		switch {
 		case errors.Is(err, pinset.ErrHiddenFiles), errors.Is(err, pinset.ErrSecrets):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("under “Hidden files”, choose whether to keep them")

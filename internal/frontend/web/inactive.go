@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -37,7 +36,7 @@ func (s *Server) inactiveFolder(ctx context.Context, v *view) *inactiveFolder {
 		return nil
 	}
 
-	sources, _ := restclient.Get(ctx, s.API, follow.List)
+	sources, _ := s.API.Get(ctx, follow.List)
 	sources = slices.DeleteFunc(sources, func(source follow.Source) bool {
 		return source.State != follow.StateInactive || source.Kind != follow.KindFolder || len(source.Versions) == 0
 	})
@@ -49,7 +48,7 @@ func (s *Server) inactiveFolder(ctx context.Context, v *view) *inactiveFolder {
 	// Versions after the last good one can be damaged. Without such a loss, take the newest.
 	versions := source.Versions
 	good := max(0, slices.IndexFunc(versions, func(v follow.SourceVersion) bool { return v.LastGood }))
-	item, err := restclient.Call(ctx, s.API, overview.GetItem, overview.OneItem{CID: versions[good].CID})
+	item, err := s.API.Call(ctx, overview.GetItem, overview.OneItem{CID: versions[good].CID})
 	if err != nil {
 		return nil
 	}
@@ -129,7 +128,7 @@ type bringBackData struct {
 // bringBackPage asks where the files of an earlier computer's folder belong.
 func (s *Server) bringBackPage(r *http.Request, v *view) (string, error) {
 	d := &bringBackData{Source: r.FormValue("source")}
-	sources, err := restclient.Get(r.Context(), s.API, follow.List)
+	sources, err := s.API.Get(r.Context(), follow.List)
 	for _, source := range sources {
 		if source.Name == d.Source && v.mayBringBack(source) {
 			d.Earlier = source.Earlier
@@ -154,7 +153,7 @@ func (s *Server) bringBack(r *http.Request) (*notice, error) {
 	request.Private = chosenPrivacy(r)
 	request.UnignoreAll = r.PostForm.Has("unignore-all")
 	request.Folder.Ignore = strings.FieldsFunc(r.PostForm.Get("ignore"), func(r rune) bool { return r == '\r' || r == '\n' })
-	sources, _ := restclient.Get(r.Context(), s.API, follow.List) // the peer checks the patterns, too
+	sources, _ := s.API.Get(r.Context(), follow.List) // the peer checks the patterns, too
 	if i := slices.IndexFunc(sources, request.Continues); i >= 0 && len(request.Folder.Ignore) < sources[i].Earlier.Ignored && !request.UnignoreAll {
 		return nil, pinset.Invalid("type all patterns for files to leave out, or tick that you do without them")
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -26,7 +25,7 @@ func inboxAddress(source string) string {
 // inbox lists the files that members have sent for a folder of this computer.
 func (s *Server) inbox(r *http.Request, v *view) (string, error) {
 	d := inboxData{Source: r.URL.Query().Get("source")}
-	all, err := restclient.Call(r.Context(), s.API, follow.ListInbox, follow.InboxQuery{Name: d.Source})
+	all, err := s.API.Call(r.Context(), follow.ListInbox, follow.InboxQuery{Name: d.Source})
 	all = slices.DeleteFunc(all, func(f follow.InboxFile) bool { return f.State == follow.FileSaved || f.State == follow.FileDeclined })
 	d.Files = all[:min(len(all), maxFileRows)]
 	d.More = len(all) - len(d.Files)
@@ -49,7 +48,7 @@ func (s *Server) acceptFiles(r *http.Request) (*notice, error) {
 		request.Save, request.Decline = nil, request.Save
 	}
 
-	files, err := restclient.Call(r.Context(), s.API, follow.Accept, api.BodyOf(request))
+	files, err := s.API.Call(r.Context(), follow.Accept, api.BodyOf(request))
 	if errors.Is(err, pinset.ErrRiskyFiles) {
 		return nil, ask(r, "Save them all", sentence(pinset.Message(err)))
 	}
@@ -78,7 +77,7 @@ func (s *Server) inboxOf(r *http.Request, v *view, p pinset.Pin) *inboxNote {
 	if !p.IsFollowedFolder() || p.IsPrivate() {
 		return nil
 	}
-	all, _ := restclient.Get(r.Context(), s.API, follow.List) // after an error, the peer still takes the files
+	all, _ := s.API.Get(r.Context(), follow.List) // after an error, the peer still takes the files
 	if i := slices.IndexFunc(all, func(source follow.Source) bool { return source.Name == name }); i >= 0 {
 		return v.inboxNote(all[i])
 	}

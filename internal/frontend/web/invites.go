@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -39,7 +38,7 @@ type inviteRow struct {
 type inviteRole struct{ Value, Name, Text string }
 
 func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
-	list, err := restclient.Get(r.Context(), s.API, rights.ListInvites)
+	list, err := s.API.Get(r.Context(), rights.ListInvites)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +98,7 @@ func (s *Server) mayInvite(r *http.Request, v *view) (bool, error) {
 	if v.IsAdmin() || !v.Writes() {
 		return v.IsAdmin(), nil
 	}
-	list, err := restclient.Get(r.Context(), s.API, rights.ListInvites)
+	list, err := s.API.Get(r.Context(), rights.ListInvites)
 	return len(list.Roles) > 0, err
 }
 
@@ -122,7 +121,7 @@ func (s *Server) createInvite(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 
-	invite, err := restclient.Call(r.Context(), s.API, rights.Invite, rights.InviteOptions{
+	invite, err := s.API.Call(r.Context(), rights.Invite, rights.InviteOptions{
 		Uses: uses, ExpireIn: expireIn, Role: r.PostForm.Get("role"), Note: r.PostForm.Get("note"), Kubo: r.PostForm.Has("kubo"),
 	})
 	if err == nil {
@@ -137,7 +136,7 @@ func (s *Server) confirmKubo(r *http.Request) error {
 	if open == nil || !r.PostForm.Has("kubo") {
 		return nil
 	}
-	o, err := restclient.Get(r.Context(), s.API, items.PlanOpening)
+	o, err := s.API.Get(r.Context(), items.PlanOpening)
 	if err != nil {
 		return err
 	}
@@ -146,5 +145,5 @@ func (s *Server) confirmKubo(r *http.Request) error {
 }
 
 func (s *Server) closeInvite(r *http.Request) (*notice, error) {
-	return &notice{Text: "Closed the invite"}, restclient.Do(r.Context(), s.API, rights.CloseInvite, rights.ByInvite{ID: r.PostForm.Get("id")})
+	return &notice{Text: "Closed the invite"}, s.API.Do(r.Context(), rights.CloseInvite, rights.ByInvite{ID: r.PostForm.Get("id")})
 }

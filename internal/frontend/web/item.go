@@ -13,13 +13,12 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/features/privacy"
-	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -104,7 +103,7 @@ func (s *Server) item(r *http.Request, v *view) (string, error) {
 	}
 
 	d.addVersions(&it.Pin, versions, v.Now)
-	policy, err := restclient.Get(r.Context(), s.API, rights.GetPolicy)
+	policy, err := s.API.Get(r.Context(), rights.GetPolicy)
 	if err != nil {
 		return "", err
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -87,7 +86,7 @@ func (s *Server) items(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	page, err := restclient.Call(r.Context(), s.API, overview.ListItems, ask)
+	page, err := s.API.Call(r.Context(), overview.ListItems, ask)
 	if err != nil {
 		return "", err
 	}
@@ -229,7 +228,7 @@ func (s *Server) addFilters(r *http.Request, d *itemsData, page *overview.ItemPa
 func (s *Server) removedItems(r *http.Request, search string) ([]removedItem, error) {
 	var out []history.Removed
 	q := overview.ItemQuery{Search: search}
-	for it, err := range restclient.Stream(r.Context(), s.API, history.ListRemoved, history.Query{}) {
+	for it, err := range s.API.Stream(r.Context(), history.ListRemoved, history.Query{}) {
 		if err != nil {
 			return nil, err
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,7 +27,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 		s.FreeOnLeave(left.Frees)
 	}
 	if err == nil {
-		_, err = restclient.Call(r.Context(), s.API, api.LeaveCluster, query)
+		_, err = s.API.Call(r.Context(), api.LeaveCluster, query)
 	}
 	if err != nil {
 		if left.CanFree {
@@ -43,7 +42,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 // evictFormer keeps a former member from returning. A current member needs the checks of
 // memberActions.
 func (s *Server) evictFormer(r *http.Request) (*notice, error) {
-	list, err := restclient.Get(r.Context(), s.API, rights.ListInvites)
+	list, err := s.API.Get(r.Context(), rights.ListInvites)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -58,7 +57,7 @@ func newListRow(it *overview.Item, added string) itemRow {
 }
 
 func (s *Server) listNamed(ctx context.Context, list lists.ByName) (lists.List, error) {
-	all, err := restclient.Get(ctx, s.API, lists.All)
+	all, err := s.API.Get(ctx, lists.All)
 	if err != nil {
 		return lists.List{}, err
 	}
@@ -94,7 +93,7 @@ func (s *Server) listItem(r *http.Request, v *view, list lists.ByName) (string, 
 	}
 
 	var rows []lists.Row
-	for row, err := range restclient.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: list}) {
+	for row, err := range s.API.Stream(r.Context(), lists.Show, lists.ShowQuery{ByName: list}) {
 		if err != nil {
 			return "", err
 		}
@@ -157,7 +156,7 @@ func (s *Server) removeLists(r *http.Request) (names, undo []string, err error) 
 			continue
 		}
 
-		removed, err := restclient.Call(r.Context(), s.API, lists.Remove, lists.RemoveQuery{ByName: list})
+		removed, err := s.API.Call(r.Context(), lists.Remove, lists.RemoveQuery{ByName: list})
 		if pinset.KindOf(err) == pinset.KindRefused {
 			err = pinset.Errorf(pinset.KindRefused, "%w", err).WithHint("to remove it anyway, choose “Lists”")
 		}

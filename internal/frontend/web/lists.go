@@ -16,7 +16,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -52,11 +51,11 @@ func (s *Server) listPage(r *http.Request, v *view) (_ string, err error) {
 	d := &listsData{States: pinset.States(), Open: query.Get("open"), State: query.Get("state")}
 	v.Title = "Lists"
 	v.Data = d
-	if d.Lists, err = restclient.Get(r.Context(), s.API, lists.All); err != nil || d.Open == "" {
+	if d.Lists, err = s.API.Get(r.Context(), lists.All); err != nil || d.Open == "" {
 		return "lists", err
 	}
 
-	for row, err := range restclient.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: lists.ByName{Name: d.Open}, State: d.State}) {
+	for row, err := range s.API.Stream(r.Context(), lists.Show, lists.ShowQuery{ByName: lists.ByName{Name: d.Open}, State: d.State}) {
 		if pinset.KindOf(err) == pinset.KindNotFound { // somebody has just removed the list
 			break
 		}
@@ -90,7 +89,7 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 	case "links":
 		return s.addLinks(r, list)
 	case "remove", "force":
-		removed, err := restclient.Call(ctx, s.API, lists.Remove, lists.RemoveQuery{ByName: list, Force: form.Get("do") == "force"})
+		removed, err := s.API.Call(ctx, lists.Remove, lists.RemoveQuery{ByName: list, Force: form.Get("do") == "force"})
 		undo := map[string]string{"do": "restore", "form": "list", "list": list.Name, "since": fmt.Sprint(removed.Since.Unix())}
 		return &notice{Text: "Removed the list " + list.Name + ". " + pinset.UndoNote, Undo: "/web/lists", With: undo}, err
 	case "restore":
@@ -189,7 +188,7 @@ func (s *Server) addList(r *http.Request) (*notice, error) {
 }
 
 func (s *Server) setListOptions(r *http.Request, list lists.ByName, options lists.Options) (*notice, error) {
-	for _, err := range restclient.Stream(r.Context(), s.API, lists.Add, lists.AddRequest{ByName: list, Options: options}) {
+	for _, err := range s.API.Stream(r.Context(), lists.Add, lists.AddRequest{ByName: list, Options: options}) {
 		if err != nil {
 			return nil, err
 		}
@@ -199,7 +198,7 @@ func (s *Server) setListOptions(r *http.Request, list lists.ByName, options list
 
 // addLinks adds the addresses that the saved data of a list contains.
 func (s *Server) addLinks(r *http.Request, list lists.ByName) (*notice, error) {
-	links := restclient.Stream(r.Context(), s.API, lists.Links, lists.LinksQuery{ByName: list, Pairs: true})
+	links := s.API.Stream(r.Context(), lists.Links, lists.LinksQuery{ByName: list, Pairs: true})
 	n, err := s.addRecords(r, list, lists.Options{}, lists.RecordsOf(links))
 	if errors.Is(err, lists.ErrEmpty) {
 		return &notice{Text: "The saved files link to nothing new"}, nil
@@ -209,7 +208,7 @@ func (s *Server) addLinks(r *http.Request, list lists.ByName) (*notice, error) {
 
 func (s *Server) addRecords(r *http.Request, list lists.ByName, options lists.Options, records iter.Seq2[lists.Record, error]) (*notice, error) {
 	total, err := lists.AddAll(list, options, records, func(add lists.AddRequest) iter.Seq2[lists.Tally, error] {
-		return restclient.Stream(r.Context(), s.API, lists.Add, add)
+		return s.API.Stream(r.Context(), lists.Add, add)
 	})
 	switch {
 	case err != nil && total.Added > 0:
@@ -236,7 +235,7 @@ func (s *Server) addRecords(r *http.Request, list lists.ByName, options lists.Op
 func (s *Server) listReport(w http.ResponseWriter, r *http.Request) {
 	list := lists.ByName{Name: r.URL.Query().Get("list")}
 	var report bytes.Buffer // a report that breaks off must not look complete
-	if err := writeListReport(&report, r, restclient.Stream(r.Context(), s.API, lists.Show, lists.ShowQuery{ByName: list})); err != nil {
+	if err := writeListReport(&report, r, s.API.Stream(r.Context(), lists.Show, lists.ShowQuery{ByName: list})); err != nil {
 		s.fail(w, r, err)
 		return
 	}

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -38,7 +37,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	changed := make(chan struct{}, 1)
 	following.Go(func() {
 		defer cancel()
-		for _, err := range restclient.Stream(ctx, s.API, overview.Follow, overview.Query{Follow: true}) {
+		for _, err := range s.API.Stream(ctx, overview.Follow, overview.Query{Follow: true}) {
 			if err != nil {
 				return
 			}
@@ -70,7 +69,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 // state returns what the tab of a hidden page shows: the beginning of its title, and its icon.
 func (s *Server) state(w http.ResponseWriter, r *http.Request) {
 	// Only a request with Follow makes the peer check who is online.
-	for o, err := range restclient.Stream(r.Context(), s.API, overview.Follow, overview.Query{Follow: true}) {
+	for o, err := range s.API.Stream(r.Context(), overview.Follow, overview.Query{Follow: true}) {
 		var a answer
 		if err == nil {
 			a, err = s.answer(r, &view{Overview: o, Findings: o.Findings, Now: time.Now()})

@@ -16,7 +16,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/features/link"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -49,7 +48,7 @@ var memberRoles = []struct{ ID, Name, Text string }{
 
 // members returns all members, sorted by name. Those with a problem come first.
 func (s *Server) members(r *http.Request, v *view) ([]memberBar, error) {
-	agreement, err := restclient.Get(r.Context(), s.API, members.GetAgreement)
+	agreement, err := s.API.Get(r.Context(), members.GetAgreement)
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +217,7 @@ The invite is secret, because anyone who has it can join. Please keep it to your
 func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 	v.Title = "Members"
 	all := v.Members
-	capacity, err := restclient.Get(r.Context(), s.API, cluster.GetCapacity)
+	capacity, err := s.API.Get(r.Context(), cluster.GetCapacity)
 	if err != nil {
 		return "", err
 	}
@@ -232,7 +231,7 @@ func (s *Server) memberPage(r *http.Request, v *view) (string, error) {
 		d.filter(r.FormValue("search"), r.FormValue("show"))
 	}
 
-	tree, err := s.tree.get(v.membersKey(), askedAge, func() ([]pinset.TreeCluster, error) { return restclient.Get(r.Context(), s.API, link.GetTree) })
+	tree, err := s.tree.get(v.membersKey(), askedAge, func() ([]pinset.TreeCluster, error) { return s.API.Get(r.Context(), link.GetTree) })
 	if err != nil {
 		return "", err
 	}
@@ -316,16 +315,16 @@ var memberActions = map[string]func(s *Server, r *http.Request, id peer.ID, name
 	},
 	"drain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		undo := map[string]string{"do": "undrain", "member": id.String(), "name": name}
-		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, restclient.Do(r.Context(), s.API, rights.Drain, rights.ByID{ID: id})
+		return &notice{"The other members now copy what " + name + " has", "/web/members/change", undo}, s.API.Do(r.Context(), rights.Drain, rights.ByID{ID: id})
 	},
 	"mirror": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: "This computer now mirrors " + name}, restclient.Do(r.Context(), s.API, members.AddMirror, members.Mirrored{Of: id.String()})
+		return &notice{Text: "This computer now mirrors " + name}, s.API.Do(r.Context(), members.AddMirror, members.Mirrored{Of: id.String()})
 	},
 	"unmirror": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: "This computer no longer mirrors " + name}, restclient.Do(r.Context(), s.API, members.RemoveMirror, members.Mirrored{Of: id.String()})
+		return &notice{Text: "This computer no longer mirrors " + name}, s.API.Do(r.Context(), members.RemoveMirror, members.Mirrored{Of: id.String()})
 	},
 	"undrain": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
-		return &notice{Text: name + " keeps their copies"}, restclient.Do(r.Context(), s.API, rights.Undrain, rights.ByID{ID: id})
+		return &notice{Text: name + " keeps their copies"}, s.API.Do(r.Context(), rights.Undrain, rights.ByID{ID: id})
 	},
 	"remove": func(s *Server, r *http.Request, id peer.ID, name string) (*notice, error) {
 		_, err := s.changeRights(r, rights.Change{Action: rights.Evict, Member: id})

@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -71,7 +70,7 @@ func (s *Server) movePage(r *http.Request, v *view) (string, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), folderTime)
 	defer cancel()
 
-	page, err := restclient.Call(ctx, s.API, folders.ListFolder, l.FolderQuery)
+	page, err := s.API.Call(ctx, folders.ListFolder, l.FolderQuery)
 	if err != nil {
 		return "", err
 	}
@@ -120,13 +119,13 @@ func (s *Server) moveFile(r *http.Request) (*notice, error) {
 
 	dry := q
 	dry.DryRun = true
-	plan, _ := restclient.Call(r.Context(), s.API, folders.MoveInFolder, dry) // the real run reports an error
+	plan, _ := s.API.Call(r.Context(), folders.MoveInFolder, dry) // the real run reports an error
 	broken := "The share link to " + pinset.NamePaths(plan.BrokenLinks, len(plan.BrokenLinks)) + " will no longer open."
 	if open := ask(r, "Move anyway", broken); open != nil && len(plan.BrokenLinks) > 0 {
 		return nil, open
 	}
 
-	made, err := restclient.Call(r.Context(), s.API, folders.MoveInFolder, q)
+	made, err := s.API.Call(r.Context(), folders.MoveInFolder, q)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +139,7 @@ func (s *Server) makeFolder(r *http.Request) (*notice, error) {
 		return nil, err
 	}
 	q := folders.NewFolderQuery{CID: ref.CID, Owner: ref.Owner, Path: cleanPath(r.URL.Query().Get("file")), Name: strings.TrimSpace(r.PostForm.Get("name"))}
-	made, err := restclient.Call(r.Context(), s.API, folders.MakeFolder, q)
+	made, err := s.API.Call(r.Context(), folders.MakeFolder, q)
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,7 +74,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 
 	d.MoreFetches = max(0, o.Counts[pinset.StateFetching]-len(d.Fetches)) // d.Fetches can also contain items that count as short
 	if !o.Reading {
-		page, err := restclient.Call(r.Context(), s.API, overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxNewest})
+		page, err := s.API.Call(r.Context(), overview.ListItems, overview.ItemQuery{Order: overview.ItemsNewest, Limit: maxNewest})
 		if err != nil && pinset.KindOf(err) != pinset.KindUnavailable { // before the first sync, the problems say what is missing
 			return "", err
 		}
@@ -101,7 +100,7 @@ func (s *Server) overview(r *http.Request, v *view) (string, error) {
 		return "", err
 	}
 
-	work, _ := restclient.Get(r.Context(), s.API, api.GetWork) // the page can do without it
+	work, _ := s.API.Get(r.Context(), api.GetWork) // the page can do without it
 	if i := slices.IndexFunc(work, func(w pinset.Work) bool { return w.Kind == pinset.WorkWait }); i >= 0 {
 		d.Download = work[i].Step
 	}
@@ -209,7 +208,7 @@ func (s *Server) addMembers(r *http.Request, d *overviewData, v *view) error {
 		d.MoreMembers = true
 	}
 
-	capacity, err := restclient.Get(r.Context(), s.API, cluster.GetCapacity)
+	capacity, err := s.API.Get(r.Context(), cluster.GetCapacity)
 	if err != nil {
 		return err
 	}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
+	"github.com/pinfold/pinfold/internal/work/browse"
 )
 
 const (

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/plan"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 type planData struct {
@@ -46,7 +45,7 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 	var p plan.Plan
 	if err == nil {
 		p, err = s.plans.get(change+v.membersKey(), maxAge, func() (plan.Plan, error) {
-			return restclient.Call(r.Context(), s.API, plan.Get, plan.Query{If: []string{change}})
+			return s.API.Call(r.Context(), plan.Get, plan.Query{If: []string{change}})
 		})
 	}
 	if err != nil {

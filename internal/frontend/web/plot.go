@@ -11,7 +11,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/events"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -66,7 +65,7 @@ const plotTime = 30 * 24 * time.Hour
 // plots draws how much disk space was in use, and how many items lacked copies, in the
 // last 30 days. It returns nothing until the peer has run for some hours.
 func (s *Server) plots(r *http.Request, o *overview.Overview, now time.Time) ([]plot, error) {
-	samples, err := restclient.Get(r.Context(), s.API, events.GetSamples)
+	samples, err := s.API.Get(r.Context(), events.GetSamples)
 	if err != nil || len(samples) < 3 {
 		return nil, err
 	}

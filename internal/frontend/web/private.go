@@ -5,7 +5,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/privacy"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -13,7 +12,7 @@ const sheetPath = "/web/computer/sheet"
 
 // sheetPage shows the keys for private items. It offers no download, because people follow their downloads.
 func (s *Server) sheetPage(r *http.Request, v *view) (string, error) {
-	sheet, err := restclient.Get(r.Context(), s.API, privacy.GetSheet)
+	sheet, err := s.API.Get(r.Context(), privacy.GetSheet)
 	v.Title = "Key for private items"
 	v.Data = sheet
 	return "sheet", err
@@ -23,16 +22,16 @@ func (s *Server) sheetPage(r *http.Request, v *view) (string, error) {
 func (s *Server) changeKeys(r *http.Request) (*notice, error) {
 	typed := api.BodyOf(privacy.Typed{Text: r.PostForm.Get("text")})
 	if r.PostForm.Get("form") == "confirm" {
-		_, err := restclient.Call(r.Context(), s.API, privacy.ConfirmSheet, typed)
+		_, err := s.API.Call(r.Context(), privacy.ConfirmSheet, typed)
 		return &notice{Text: "The sheet counts as a second copy of your key"}, err
 	}
-	_, err := restclient.Call(r.Context(), s.API, privacy.AddKeys, typed)
+	_, err := s.API.Call(r.Context(), privacy.AddKeys, typed)
 	return &notice{Text: "This computer now opens what that key opens"}, err
 }
 
 // privacyOf returns zero for a plain item.
 func (s *Server) privacyOf(r *http.Request, p *pinset.Pin) privacy.Version {
-	v, _ := restclient.Call(r.Context(), s.API, privacy.Describe, privacy.VersionQuery{CID: p.CID, Owner: &p.Owner}) // the pin still tells
+	v, _ := s.API.Call(r.Context(), privacy.Describe, privacy.VersionQuery{CID: p.CID, Owner: &p.Owner}) // the pin still tells
 	v.IsPrivate = v.IsPrivate || p.IsPrivate()
 	return v
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // reachData says who can open share links, and which buttons change that.
@@ -42,7 +41,7 @@ func (s *Server) switchSharePort(r *http.Request) (*notice, error) {
 	if r.PostForm.Get("do") == "open" {
 		endpoint = gateway.OpenSharePort
 	}
-	reach, err := restclient.Call(r.Context(), s.API, endpoint, api.None{})
+	reach, err := s.API.Call(r.Context(), endpoint, api.None{})
 	d := s.newReachData(r, reach)
 	return &notice{Text: strings.TrimSpace(d.Who + " " + d.Missing)}, err
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -45,7 +44,7 @@ func (s *Server) shownItem(r *http.Request) (overview.Item, error) {
 	if err != nil {
 		return overview.Item{}, pinset.Invalid("the address of this page contains no valid CID")
 	}
-	return restclient.Call(r.Context(), s.API, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner})
+	return s.API.Call(r.Context(), overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner})
 }
 
 // removedRef names a removed pin in a form. Unlike refOf, it contains any owner.

@@ -6,7 +6,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,7 +23,7 @@ func (s *Server) replaceDialog(r *http.Request, v *view) *replaceDialog {
 
 	d := &replaceDialog{Problem: v.Problem.In("replace")}
 	d.By, _ = peer.Decode(r.FormValue("by"))
-	plan, err := restclient.Call(r.Context(), s.API, rights.PlanReplacement, rights.ReplacementQuery{Of: r.FormValue("replace"), By: d.By})
+	plan, err := s.API.Call(r.Context(), rights.PlanReplacement, rights.ReplacementQuery{Of: r.FormValue("replace"), By: d.By})
 	if err != nil {
 		d.Problem = v.problem("", err)
 	} else {
@@ -42,7 +41,7 @@ func (s *Server) replaceMember(r *http.Request) (*notice, error) {
 	}
 
 	yes := rights.Replacement{ID: old, By: by, Step: rights.Step(r.PostForm.Get("step")), Force: r.PostForm.Has("lose")}
-	done, err := restclient.Call(r.Context(), s.API, rights.Replace, yes)
+	done, err := s.API.Call(r.Context(), rights.Replace, yes)
 	if done.Step == rights.StepMove {
 		return &notice{Text: "The copies of " + done.Name + " now move to the other member"}, err
 	}
@@ -55,7 +54,7 @@ func (s *Server) inviteReplacement(r *http.Request) (*notice, error) {
 		return nil, pinset.Invalid("the form is incomplete")
 	}
 
-	invite, err := restclient.Call(r.Context(), s.API, rights.InviteReplacement, rights.ReplacementInvite{ID: old, ExpireIn: rights.DefaultInvite().ExpireIn})
+	invite, err := s.API.Call(r.Context(), rights.InviteReplacement, rights.ReplacementInvite{ID: old, ExpireIn: rights.DefaultInvite().ExpireIn})
 	if err == nil {
 		s.invite.Store(&invite)
 	}

@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/features/audit"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
 )
 
 // report sends the page of a signed report, about one item or the whole archive.
 func (s *Server) report(w http.ResponseWriter, r *http.Request) {
-	page, err := restclient.Call(r.Context(), s.API, audit.GetReportPage, audit.ReportQuery{CID: r.URL.Query().Get("cid")})
+	page, err := s.API.Call(r.Context(), audit.GetReportPage, audit.ReportQuery{CID: r.URL.Query().Get("cid")})
 	if err != nil {
 		s.fail(w, r, err)
 		return

@@ -8,7 +8,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // reportedCopies lists the volunteers of an item.
@@ -19,7 +18,7 @@ type reportedCopies struct {
 
 // volunteerSums says what the archive's volunteers report. It returns "" if there are none.
 func (s *Server) volunteerSums(ctx context.Context) (string, error) {
-	lists, err := restclient.Get(ctx, s.API, publish.List)
+	lists, err := s.API.Get(ctx, publish.List)
 	if p := publish.Reported(lists); p != nil {
 		return volunteer.DescribeSums(p.Volunteers), nil
 	}
@@ -33,7 +32,7 @@ func (s *Server) reportedCopiesOf(ctx context.Context, dataCID string) (reported
 		return reportedCopies{}, nil
 	}
 
-	all, err := restclient.Call(ctx, s.API, volunteer.ListCopies, api.ByCID{CID: data})
+	all, err := s.API.Call(ctx, volunteer.ListCopies, api.ByCID{CID: data})
 	listed := all[:min(len(all), maxListed)]
 	return reportedCopies{listed, len(all) - len(listed)}, err
 }

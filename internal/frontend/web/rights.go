@@ -9,7 +9,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -19,7 +18,7 @@ import (
 // dryRun returns what a change of rights would do.
 func (s *Server) dryRun(r *http.Request, c rights.Change) (rights.Outcome, error) {
 	c.DryRun = true
-	return restclient.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
+	return s.API.Call(r.Context(), rights.ChangeRights, api.BodyOf(c))
 }
 
 // rightsPlan is what a change of rights would do.
@@ -61,7 +60,7 @@ func (s *Server) changeRights(r *http.Request, c rights.Change) (rights.Outcome,
 	if plan.Loss != "" && !c.Force {
 		return plan, pinset.Errorf(pinset.KindRefused, "nothing was changed, because items could be lost").WithHint("drain the member and wait, or tick the box")
 	}
-	return restclient.Call(r.Context(), s.API, rights.ChangeRights, api.BodyOf(c))
+	return s.API.Call(r.Context(), rights.ChangeRights, api.BodyOf(c))
 }
 
 func (s *Server) confirmGuest(r *http.Request) (*notice, error) {
@@ -90,7 +89,7 @@ func (s *Server) stewardDialog(r *http.Request, v *view) (_ *stewardDialog, err 
 	if !slices.Contains([]string{"give", "claim", "claimed", "accept", "again"}, d.Do) {
 		return nil, nil
 	}
-	if d.Steward, err = restclient.Get(r.Context(), s.API, rights.GetSteward); err != nil {
+	if d.Steward, err = s.API.Get(r.Context(), rights.GetSteward); err != nil {
 		return nil, err
 	}
 
@@ -144,7 +143,7 @@ func stewardChange(r *http.Request) (c rights.Change, err error) {
 
 func (s *Server) changeSteward(r *http.Request) (*notice, error) {
 	if r.PostForm.Get("steward") == "again" {
-		_, err := restclient.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
+		_, err := s.API.Call(r.Context(), api.JoinCluster, api.BodyOf(api.Join{Invite: r.PostForm.Get("again"), Again: true}))
 		return &notice{Text: "pinfold restarts, and fetches the cluster’s list anew"}, err
 	}
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/rules"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -28,8 +27,8 @@ func (s *Server) rulePage(r *http.Request, v *view) (_ string, err error) {
 	d := &rulesData{}
 	v.Title = "Rules"
 	v.Data = d
-	if d.Rules, err = restclient.Get(r.Context(), s.API, rules.List); err == nil {
-		d.Published, err = restclient.Get(r.Context(), s.API, publish.List)
+	if d.Rules, err = s.API.Get(r.Context(), rules.List); err == nil {
+		d.Published, err = s.API.Get(r.Context(), publish.List)
 	}
 	return "rules", err
 }
@@ -40,13 +39,13 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 	form := r.PostForm
 	switch {
 	case form.Has("remove"):
-		_, err := restclient.Call(ctx, s.API, rules.Remove, rules.ByID{ID: form.Get("remove")})
+		_, err := s.API.Call(ctx, rules.Remove, rules.ByID{ID: form.Get("remove")})
 		return &notice{Text: "Removed the rule"}, err
 	case form.Has("stop"):
-		_, err := restclient.Get(ctx, s.API, publish.Stop)
+		_, err := s.API.Get(ctx, publish.Stop)
 		return &notice{Text: "This computer has stopped publishing"}, err
 	case form.Get("form") == "publish":
-		_, err := restclient.Get(ctx, s.API, publish.Start)
+		_, err := s.API.Get(ctx, publish.Start)
 		return &notice{Text: "Published the list of items"}, err
 	}
 
@@ -75,7 +74,7 @@ func (s *Server) changeRules(r *http.Request) (*notice, error) {
 		return nil, failed
 	}
 
-	added, err := restclient.Call(ctx, s.API, rules.Set, rules.Change{ByID: rules.ByID{ID: form.Get("id")}, Rule: rule})
+	added, err := s.API.Call(ctx, rules.Set, rules.Change{ByID: rules.ByID{ID: form.Get("id")}, Rule: rule})
 	text := itemsAre(int(added.Pins), "gets", "get") + " more copies"
 	if change := added.Change(); change != "" {
 		text += ". Changed: " + isolate(change)

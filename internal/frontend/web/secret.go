@@ -4,11 +4,10 @@ import (
 	"net/http"
 
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 func (s *Server) rotateSecret(r *http.Request) (*notice, error) {
-	rotated, err := restclient.Get(r.Context(), s.API, rights.RotateSecret)
+	rotated, err := s.API.Get(r.Context(), rights.RotateSecret)
 	text := "The cluster has a new rendezvous key"
 	if rotated.Secret != "" {
 		text += ", and the shared secret is " + string(rotated.Secret)

@@ -16,13 +16,13 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/plan"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/frontend/thumbnail"
 	"github.com/pinfold/pinfold/internal/network/httpserver"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/work/cache"
 	"github.com/pinfold/pinfold/pinset"
 )
 

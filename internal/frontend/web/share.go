@@ -15,7 +15,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -54,7 +53,7 @@ func newOpenData(p *pinset.Pin, shown *preview) *openData {
 
 // sharesOf returns the links into all versions of an item.
 func (s *Server) sharesOf(r *http.Request, open *openData, item *pinset.Pin, versions []items.Version, now time.Time) (*sharesData, error) {
-	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
+	list, err := s.API.Get(r.Context(), gateway.ListShares)
 	d := &sharesData{Open: open, TooOld: list.TooOld, reachData: s.newReachData(r, list.Reach)}
 	made := r.URL.Query().Get("link")
 	isVersion := map[cid.Cid]bool{pinset.V1(item.CID): true}
@@ -94,7 +93,7 @@ func newShareRow(share gateway.Share, now time.Time) shareRow {
 
 // sharesPage lists all links.
 func (s *Server) sharesPage(r *http.Request, v *view) (string, error) {
-	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
+	list, err := s.API.Get(r.Context(), gateway.ListShares)
 	d := &sharesData{TooOld: list.TooOld, reachData: s.newReachData(r, list.Reach)}
 	for _, share := range list.Shares {
 		d.Links = append(d.Links, newShareRow(share, v.Now))
@@ -107,7 +106,7 @@ func (s *Server) sharesPage(r *http.Request, v *view) (string, error) {
 
 // sharedRows returns a function that reports whether a row of the page Items has a link that works.
 func (s *Server) sharedRows(r *http.Request) (func(*overview.Item) bool, error) {
-	list, err := restclient.Get(r.Context(), s.API, gateway.ListShares)
+	list, err := s.API.Get(r.Context(), gateway.ListShares)
 	return func(it *overview.Item) bool {
 		shows := func(item gateway.SharedItem) bool {
 			name, isRow := pinset.PurposeList.NameOf(item.Owner)
@@ -127,7 +126,7 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 		if err != nil {
 			return nil, pinset.Wrap(pinset.KindInvalid, err, "end the share link")
 		}
-		_, err = restclient.Call(r.Context(), s.API, gateway.RemoveShare, api.ByCID{CID: id})
+		_, err = s.API.Call(r.Context(), gateway.RemoveShare, api.ByCID{CID: id})
 		return &notice{Text: "Ended the share link"}, err
 	}
 
@@ -148,7 +147,7 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 		q.ExpireIn = new(uint32(days) * day)
 	}
 
-	made, err := restclient.Call(r.Context(), s.API, gateway.AddShare, api.BodyOf(q))
+	made, err := s.API.Call(r.Context(), gateway.AddShare, api.BodyOf(q))
 	if err == nil {
 		r.PostForm.Set("then", fileAddress(refOf(&it.Pin), open, "link", made.Shares[0].CID.String()))
 	}
@@ -164,7 +163,7 @@ func (s *Server) changeShares(r *http.Request) (*notice, error) {
 // stillReadable continues the notice of an eviction. It names the links through which that member
 // can read future versions, or returns "".
 func (s *Server) stillReadable(r *http.Request) string {
-	list, _ := restclient.Get(r.Context(), s.API, gateway.ListShares) // the member is evicted even if this fails
+	list, _ := s.API.Get(r.Context(), gateway.ListShares) // the member is evicted even if this fails
 	names := list.NamesOfLatest()
 	if len(names) == 0 {
 		return ""
@@ -180,7 +179,7 @@ func (s *Server) stillReadable(r *http.Request) string {
 func (s *Server) stillShared(r *http.Request, removed ...gateway.RemovedData) string {
 	var names []string
 	for _, data := range removed {
-		list, _ := restclient.Call(r.Context(), s.API, gateway.ListShowing, data) // the removal has succeeded anyway
+		list, _ := s.API.Call(r.Context(), gateway.ListShowing, data) // the removal has succeeded anyway
 		for _, share := range list.Shares {
 			names = append(names, "“"+share.Name+"”")
 		}

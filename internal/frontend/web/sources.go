@@ -9,7 +9,6 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -25,14 +24,14 @@ type sourceRow struct {
 }
 
 func (s *Server) sources(r *http.Request, v *view) (string, error) {
-	all, err := restclient.Get(r.Context(), s.API, follow.List)
+	all, err := s.API.Get(r.Context(), follow.List)
 	rows := make([]sourceRow, len(all))
 	for i, source := range all {
 		rows[i].followed = source
 		rows[i].MayBringBack = v.mayBringBack(source)
 		rows[i].InboxNote = v.inboxNote(source)
 		if source.Kind == volunteer.Kind {
-			rows[i].Share, err = restclient.Get(r.Context(), s.API, volunteer.GetShare)
+			rows[i].Share, err = s.API.Get(r.Context(), volunteer.GetShare)
 		}
 	}
 
@@ -49,7 +48,7 @@ func (s *Server) followName(r *http.Request) (*notice, error) {
 		return nil, pinset.Invalid("keep at least one version")
 	}
 	request := follow.SourceRequest{Source: "/ipns/" + parseName(r.PostForm.Get("address")), Name: strings.TrimSpace(r.PostForm.Get("name")), Keep: uint32(keep)}
-	added, err := restclient.Call(r.Context(), s.API, follow.Add, api.BodyOf(request))
+	added, err := s.API.Call(r.Context(), follow.Add, api.BodyOf(request))
 	if err != nil {
 		return nil, err
 	}
@@ -79,9 +78,9 @@ func isWatched(source follow.Source) bool {
 func (s *Server) changeSource(r *http.Request) (*notice, error) {
 	name := r.PostForm.Get("source")
 	if r.PostForm.Get("do") == "remove" {
-		return &notice{Text: "No longer following " + isolate(name) + ". Its items stay"}, restclient.Do(r.Context(), s.API, follow.Remove, follow.RemoveQuery{Name: name})
+		return &notice{Text: "No longer following " + isolate(name) + ". Its items stay"}, s.API.Do(r.Context(), follow.Remove, follow.RemoveQuery{Name: name})
 	}
-	_, err := restclient.Call(r.Context(), s.API, follow.Sync, follow.SyncQuery{Name: name})
+	_, err := s.API.Call(r.Context(), follow.Sync, follow.SyncQuery{Name: name})
 	return &notice{Text: "Looked at " + isolate(name)}, err
 }
 
@@ -97,5 +96,5 @@ func volunteerSettings(form url.Values) volunteer.Settings {
 }
 
 func (s *Server) changeVolunteer(r *http.Request) (*notice, error) {
-	return &notice{Text: "Saved your choice"}, restclient.Do(r.Context(), s.API, volunteer.Change, api.BodyOf(volunteerSettings(r.PostForm)))
+	return &notice{Text: "Saved your choice"}, s.API.Do(r.Context(), volunteer.Change, api.BodyOf(volunteerSettings(r.PostForm)))
 }

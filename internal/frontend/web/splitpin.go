@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/split"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -57,7 +56,7 @@ func (s *Server) coverageOf(r *http.Request, it *overview.Item) *coverage {
 
 	ctx, cancel := context.WithTimeout(r.Context(), riskTime)
 	defer cancel()
-	for f, err := range restclient.Stream(ctx, s.API, split.ListFilesAtRisk, api.ByCID{CID: it.Pin.CID}) {
+	for f, err := range s.API.Stream(ctx, split.ListFilesAtRisk, api.ByCID{CID: it.Pin.CID}) {
 		if c.MoreFiles = err != nil || len(c.Files) == maxRiskRows; c.MoreFiles {
 			break
 		}

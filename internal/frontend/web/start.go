@@ -10,7 +10,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -25,7 +24,7 @@ func (s *Server) home(r *http.Request, v *view) (string, error) {
 	if !slices.ContainsFunc(v.Clusters, func(c api.Cluster) bool { return c.FirstStart }) {
 		return s.overview(r, v)
 	}
-	stat, _ := restclient.Get(r.Context(), s.API, cluster.GetDisk) // without it, the page does not say how much is free
+	stat, _ := s.API.Get(r.Context(), cluster.GetDisk) // without it, the page does not say how much is free
 	d := startData{Cluster: v.Cluster, Disk: newLentDisk(&v.Self, stat, "", &v.Overview)}
 	d.Disk.Lent, _, _ = strings.Cut(d.Disk.Lent, ".")
 	if d.Disk.Lent == "0" {
@@ -81,7 +80,7 @@ func (s *Server) join(r *http.Request) (api.Joined, error) {
 
 	in := api.Join{Invite: r.PostForm.Get("invite"), Settings: settings, Key: r.PostForm.Get("key")}
 	in.Replaces = r.PostForm.Has("replaces")
-	return restclient.Call(r.Context(), s.API, api.JoinCluster, api.BodyOf(in))
+	return s.API.Call(r.Context(), api.JoinCluster, api.BodyOf(in))
 }
 
 // started answers 204 once the peer runs in the given cluster, and 202 before that.
@@ -126,7 +125,7 @@ func (s *Server) createCluster(r *http.Request) (api.Joined, error) {
 	} else if in.Volunteer = help.Address; in.Volunteer == "" {
 		return api.Joined{}, pinset.Invalid("enter the address of the archive")
 	}
-	return restclient.Call(r.Context(), s.API, api.CreateCluster, api.BodyOf(in))
+	return s.API.Call(r.Context(), api.CreateCluster, api.BodyOf(in))
 }
 
 // welcome is the second step of the first start.

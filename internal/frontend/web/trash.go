@@ -13,7 +13,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,13 +22,13 @@ func (s *Server) massRemovals(r *http.Request, v *view) ([]history.MassRemoval, 
 	if !slices.ContainsFunc(v.Findings, func(f health.Finding) bool { return f.Code == history.MassRemovalCode }) {
 		return nil, nil
 	}
-	return restclient.Get(r.Context(), s.API, history.ListMassRemovals)
+	return s.API.Get(r.Context(), history.ListMassRemovals)
 }
 
 // undoRemoval restores all pins that a member has removed since a certain time.
 func (s *Server) undoRemoval(r *http.Request) (*notice, error) {
 	if old := r.PostForm.Get("replication"); old != "" {
-		_, err := restclient.Call(r.Context(), s.API, rights.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
+		_, err := s.API.Call(r.Context(), rights.SetPolicy, api.BodyOf(map[string]string{"replication": old}))
 		return &notice{Text: "Items get as many copies as before"}, err
 	}
 	by, err := peer.Decode(r.PostForm.Get("by"))
@@ -51,7 +50,7 @@ func (s *Server) emptyTrash(r *http.Request) (*notice, error) {
 		q.Keys = append(q.Keys, key)
 	}
 
-	emptied, err := restclient.Call(r.Context(), s.API, history.EmptyTrash, q)
+	emptied, err := s.API.Call(r.Context(), history.EmptyTrash, q)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +91,7 @@ func (s *Server) acceptEmptying(r *http.Request) (*notice, error) {
 	if isRemote(r) {
 		return nil, errRemote()
 	}
-	freed, err := restclient.Get(r.Context(), s.API, history.AcceptEmptying)
+	freed, err := s.API.Get(r.Context(), history.AcceptEmptying)
 	if freed.Copies > 0 && freed.Erasure != pinset.Erased {
 		return &notice{Text: "Emptied the trash. " + freed.Erasure.Remainder()}, err
 	}

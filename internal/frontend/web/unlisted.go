@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/features/unlisted"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // onlyUnlisted is the answer if the list of items is empty, but the disk is not.
@@ -28,7 +27,7 @@ func (v *view) unlistedData() *health.Finding {
 }
 
 func (s *Server) pinUnlisted(r *http.Request) (*notice, error) {
-	done, err := restclient.Call(r.Context(), s.API, unlisted.Pin, unlisted.Selection{})
+	done, err := s.API.Call(r.Context(), unlisted.Pin, unlisted.Selection{})
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +45,7 @@ func (s *Server) deleteUnlisted(r *http.Request) (*notice, error) {
 	if isRemote(r) {
 		return nil, errRemote()
 	}
-	done, err := restclient.Call(r.Context(), s.API, unlisted.Delete, unlisted.Selection{})
+	done, err := s.API.Call(r.Context(), unlisted.Delete, unlisted.Selection{})
 	if err != nil {
 		return nil, err
 	}

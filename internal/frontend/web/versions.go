@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/folders"
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,7 +22,7 @@ type versionRow struct {
 
 // versionsOf returns the versions of the item that a pin belongs to, the oldest first.
 func (s *Server) versionsOf(r *http.Request, p *pinset.Pin, compare time.Duration) ([]items.Version, error) {
-	return restclient.Call(r.Context(), s.API, items.ListVersions, items.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
+	return s.API.Call(r.Context(), items.ListVersions, items.VersionQuery{CID: p.CID, Owner: &p.Owner, Compare: compare})
 }
 
 // comparedVersions is like versionsOf, and also says which files have changed. It remembers that,

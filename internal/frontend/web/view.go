@@ -20,7 +20,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/frontend/fileview"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -192,7 +191,8 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 	}
 
 	err := s.load(r, v)
-	if !errors.As(failed, &v.Question) && failed != nil {
+	v.Question, _ = errors.AsType[*question](failed)
+	if v.Question == nil && failed != nil {
 		v.Problem = v.problem(r.PostForm.Get("form"), failed)
 		v.Problem.IsRefusal = true
 	}
@@ -211,7 +211,7 @@ func (s *Server) display(w http.ResponseWriter, r *http.Request, status int, f p
 func (s *Server) load(r *http.Request, v *view) error {
 	self, err := s.API.Self(r.Context())
 	if err == nil {
-		v.Overview, err = restclient.Get(r.Context(), s.API, overview.Get)
+		v.Overview, err = s.API.Get(r.Context(), overview.Get)
 	}
 	if err != nil {
 		return err

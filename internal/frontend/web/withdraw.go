@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/features/items"
-	"github.com/pinfold/pinfold/internal/restclient"
 )
 
 // withdrawalSearch is how long the page lets the peer search other items. The next visit goes on from there.
@@ -23,7 +22,7 @@ type withdrawalRow struct {
 }
 
 func (s *Server) withdrawalsPage(r *http.Request, v *view) (string, error) {
-	all, err := restclient.Call(r.Context(), s.API, items.ListWithdrawals, items.WithdrawalQuery{Search: withdrawalSearch})
+	all, err := s.API.Call(r.Context(), items.ListWithdrawals, items.WithdrawalQuery{Search: withdrawalSearch})
 	var rows []withdrawalRow
 	for _, w := range slices.Backward(all) {
 		row := withdrawalRow{Withdrawal: w, Maker: v.MemberName(w.By), When: w.At.Local().Format("on 2 January 2006"), Remains: w.Remains(v.MemberName)}
@@ -59,6 +58,6 @@ func (s *Server) withdrawFile(r *http.Request) (*notice, error) {
 }
 
 func (s *Server) undoWithdrawal(r *http.Request) (*notice, error) {
-	err := restclient.Do(r.Context(), s.API, items.UndoWithdrawal, items.UndoQuery{ID: r.PostForm.Get("id")})
+	err := s.API.Do(r.Context(), items.UndoWithdrawal, items.UndoQuery{ID: r.PostForm.Get("id")})
 	return &notice{Text: "It is no longer withdrawn. The next add or scan of its folder brings it back"}, err
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 const (

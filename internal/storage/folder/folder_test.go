@@ -13,7 +13,7 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
-	"github.com/pinfold/pinfold/internal/textfile"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 )
 
 func must(t *testing.T, err error) {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/ipfs/boxo/files"
 
-	"github.com/pinfold/pinfold/internal/progress"
-	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/work/progress"
+	"github.com/pinfold/pinfold/internal/work/stall"
 )
 
 // Import contains what an import knows about the one before. All fields are optional.

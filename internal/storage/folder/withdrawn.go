@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/work/stall"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // ErrNotFreed means that the store rewrites no packs, because that has only taken space.

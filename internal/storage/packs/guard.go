@@ -20,7 +20,7 @@ func (g guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File
 	if err := g.check(); err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(g.PathBase(name), "marker.") { // pebble v2.1.6 has not synced the name of the manifest that this names
+	if strings.HasPrefix(g.PathBase(name), "marker.") { // pebble v2.1.7 has not synced the name of the manifest that this names
 		if err := syncDir(g, g.PathDir(name)); err != nil {
 			return nil, err
 		}

@@ -172,7 +172,7 @@ func (x *index) reopen(failed *pebbledb.DB) error {
 	return x.judge(errors.Join(err, writeErr))
 }
 
-// inspect finds out whether the index has files of another one. It only reads, because pebble v2.1.6 ends the
+// inspect finds out whether the index has files of another one. It only reads, because pebble v2.1.7 ends the
 // process if it flushes two keys with one sequence number.
 func (x *index) inspect() (err error) {
 	if _, err := x.fs.Stat(x.dir); errors.Is(err, fs.ErrNotExist) {

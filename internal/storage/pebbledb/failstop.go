@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// failStopFS is a file system for a pebble store. After a failed write, pebble v2.1.6 would
+// failStopFS is a file system for a pebble store. After a failed write, pebble v2.1.7 would
 // panic or end the process. So failStopFS hides the error from pebble, makes no further
 // changes to the files, and lets Commit return the error. The files then look as if the
 // process had crashed at that moment.

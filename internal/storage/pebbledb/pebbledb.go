@@ -37,7 +37,7 @@ func Options(fs vfs.FS) *pebble.Options {
 }
 
 // deleteCleaner makes pebble delete old logs at once. With a plain pebble.DeleteCleaner,
-// pebble v2.1.6 would keep several of them for reuse.
+// pebble v2.1.7 would keep several of them for reuse.
 type deleteCleaner struct {
 	pebble.DeleteCleaner
 	archiveCleaner // its method needsFileContents tells pebble not to reuse old logs
@@ -60,9 +60,9 @@ func Open(dir string, o *pebble.Options, onError func(error)) (*DB, error) {
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: func(err error) {
 			onError(cmp.Or(files.err(), err))  // a failed write explains what follows
-			time.Sleep(100 * time.Millisecond) // slows down the retries of pebble v2.1.6 while the disk is full
+			time.Sleep(100 * time.Millisecond) // slows down the retries of pebble v2.1.7 while the disk is full
 		},
-		DataCorruption: func(pebble.DataCorruptionInfo) {}, // the read returns an error; by default, pebble v2.1.6 would call Fatalf
+		DataCorruption: func(pebble.DataCorruptionInfo) {}, // the read returns an error; by default, pebble v2.1.7 would call Fatalf
 	}
 
 	db, err := pebble.Open(dir, o)

@@ -9,7 +9,7 @@ import (
 
 	ds "github.com/ipfs/go-datastore"
 
-	"github.com/pinfold/pinfold/internal/cbor"
+	"github.com/pinfold/pinfold/internal/text/cbor"
 )
 
 // Value is the place of one value in a datastore.

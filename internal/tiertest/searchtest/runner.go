@@ -95,13 +95,13 @@ func (r *runner) takeTurn(ctx context.Context, t *target, length time.Duration) 
 	t.spent += took
 
 	out := string(raw)
-	var failed *exec.ExitError
+	_, hasFailed := errors.AsType[*exec.ExitError](err)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case t.fuzz && lateStop.MatchString(out):
 		fmt.Printf("ok      %s: fuzzed until the deadline\n", t)
-	case errors.As(err, &failed):
+	case hasFailed:
 		fmt.Printf("FAIL    %s: %s\n", t, what)
 		t.repeat = repeatCommand(t, env, out)
 		return saveFailure(t, out)

@@ -12,12 +12,12 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/swarm"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/cache"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -10,11 +10,11 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/browse"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/swarm"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -12,7 +12,6 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/swarm"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -92,14 +91,14 @@ func (d *Downlink) ask(ctx context.Context, j *job, r *swarm.Request) iter.Seq2[
 		}
 	}
 	if j.MaxBlocks != 1 {
-		return members.AskStream(ctx, d.Members, r.To, uplink.BlocksRequest, args)
+		return d.Members.AskStream(ctx, r.To, uplink.BlocksRequest, args)
 	}
 
 	one := uplink.BlockArgs{Item: ask.Item{CID: args.CIDs[0]}, Root: j.root}
 	if len(args.Spans) > 0 {
 		one.Span = &args.Spans[0]
 	}
-	return members.AskStream(ctx, d.Members, r.To, j.kind, one)
+	return d.Members.AskStream(ctx, r.To, j.kind, one)
 }
 
 // frames reads the frames of an answer as one stream.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 )
 
 const (
@@ -33,7 +32,7 @@ func (d *Downlink) WhoHasWhole(ctx context.Context, k cid.Cid, ids []peer.ID) []
 
 func (d *Downlink) asks(question ask.Kind[ask.Item, bool], k cid.Cid) func(context.Context, peer.ID) (bool, error) {
 	return func(ctx context.Context, id peer.ID) (bool, error) {
-		return members.AskSlow(ctx, d.Members, id, question, ask.Item{CID: k})
+		return d.Members.AskSlow(ctx, id, question, ask.Item{CID: k})
 	}
 }
 

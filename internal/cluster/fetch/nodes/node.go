@@ -64,7 +64,7 @@ func (ns *Nodes) LearnNode(id peer.ID, n Info) {
 }
 
 func (ns *Nodes) askNode(ctx context.Context, id peer.ID) (pinset.NodeID, error) {
-	n, err := members.Ask(ctx, ns.cfg.Members, id, nodeRequest, ask.None{})
+	n, err := ns.cfg.Members.Ask(ctx, id, nodeRequest, ask.None{})
 	ns.LearnNode(id, n)
 	return n.ID(), err
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/cache"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -64,6 +64,6 @@ func New(cfg Config) *Nodes {
 	ns := &Nodes{cfg: cfg, known: knownNodes{nodes: map[peer.ID]knownNode{}}}
 	ns.origins, _ = lru.New[string, time.Time](maxOrigins) // fails only if the size is not positive
 	ns.identities = wait.Requests[pinset.NodeID]{Tasks: cfg.Tasks, Wait: identityWait, Timeout: members.NodeTimeout}
-	ask.Handle(cfg.Members.Mux(), nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (Info, error) { return ns.OwnNode(ctx), nil })
+	cfg.Members.Mux().Handle(nodeRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (Info, error) { return ns.OwnNode(ctx), nil })
 	return ns
 }

@@ -15,10 +15,9 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/downlink"
-	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/network/trustless"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -78,7 +77,7 @@ func (o *Outside) isClaimedElsewhere(ctx context.Context, root cid.Cid) bool {
 	var claimed atomic.Bool
 	for _, id := range o.Nodes.OtherHolders(ctx, root) {
 		asking.Go(func() {
-			if yes, err := members.AskSlow(ctx, o.Members, id, claimRequest, ask.Item{CID: root}); yes && err == nil {
+			if yes, err := o.Members.AskSlow(ctx, id, claimRequest, ask.Item{CID: root}); yes && err == nil {
 				claimed.Store(true)
 			}
 		})

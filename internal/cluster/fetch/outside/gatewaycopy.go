@@ -14,7 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch/copier"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/network/trustless"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // A copy asks the gateways briefly for each block. A block that does not come is a hole, whatever the reason. The

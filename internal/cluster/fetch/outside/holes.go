@@ -12,7 +12,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/fetch/copier"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // A hole is a block that nobody sends. A copy goes past holes, so that it gets all the rest of a DAG.

@@ -11,7 +11,6 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/downlink"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/members"
@@ -48,6 +47,6 @@ type Outside struct {
 // New returns an Outside that answers the members at once.
 func New(cfg Config) *Outside {
 	o := &Outside{Config: cfg, client: trustless.New(cfg.Transport)}
-	ask.Handle(cfg.Members.Mux(), claimRequest, o.answerClaim)
+	cfg.Members.Mux().Handle(claimRequest, o.answerClaim)
 	return o
 }

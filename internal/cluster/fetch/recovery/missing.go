@@ -33,7 +33,7 @@ func (rc *Recovery) NoteMissing(ctx context.Context, root, block cid.Cid) {
 	rc.Tasks.Detach(ctx, members.TaskTimeout, func(ctx context.Context) {
 		if rc.reachesAllParts(ctx, pins[i]) {
 			rc.searchFor(block)
-			members.AskConnected(ctx, rc.Members, missingRequest, ask.Item{CID: block})
+			rc.Members.AskConnected(ctx, missingRequest, ask.Item{CID: block})
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch/nodes"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
 	"github.com/pinfold/pinfold/internal/cluster/members"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -48,7 +48,7 @@ type Recovery struct {
 // New returns a Recovery that answers the members at once.
 func New(cfg Config) *Recovery {
 	rc := &Recovery{Config: cfg, stripes: stripes{limits: newParityLimits(), repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1)}}
-	ask.Handle(cfg.Members.Mux(), missingRequest, func(_ context.Context, _ peer.ID, r ask.Item) (ask.None, error) {
+	cfg.Members.Mux().Handle(missingRequest, func(_ context.Context, _ peer.ID, r ask.Item) (ask.None, error) {
 		rc.searchFor(r.CID)
 		return ask.None{}, nil
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cache"
+	"github.com/pinfold/pinfold/internal/work/cache"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/internal/cache"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/swarm"
+	"github.com/pinfold/pinfold/internal/work/cache"
 )
 
 const (

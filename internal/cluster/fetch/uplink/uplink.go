@@ -17,7 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/swarm"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -47,16 +47,16 @@ type Uplink struct {
 func New(mux *ask.Mux, cfg Config) *Uplink {
 	u := &Uplink{Arrivals: newArrivals(), local: cfg.Local, pacer: newPacer(cfg), namer: swarm.NewNamer(), sent: make(chan struct{})}
 	for _, kind := range []Kind{BlockRequest, SharedBlockRequest, PublicBlockRequest} {
-		ask.HandleStream(mux, kind, func(ctx context.Context, asker peer.ID, r BlockArgs, reply ask.Reply[[]byte]) error {
+		mux.HandleStream(kind, func(ctx context.Context, asker peer.ID, r BlockArgs, reply ask.Reply[[]byte]) error {
 			return u.answerBlock(ctx, asker, r.Root, Wanted{r.CID, kind, *cmp.Or(r.Span, &Span{})}, reply)
 		})
 	}
-	ask.HandleStream(mux, BlocksRequest, u.answerBlocks)
-	ask.Handle(mux, HasRequest, func(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
+	mux.HandleStream(BlocksRequest, u.answerBlocks)
+	mux.Handle(HasRequest, func(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
 		_, err := u.local.Get(ctx, cid.Undef, r.CID)
 		return err == nil, nil
 	})
-	ask.Handle(mux, WholeRequest, func(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
+	mux.Handle(WholeRequest, func(ctx context.Context, _ peer.ID, r ask.Item) (bool, error) {
 		_, isSpooled := u.local.Spooled(r.CID)
 		return isSpooled || u.local.cfg.Holds != nil && u.local.cfg.Holds(ctx, r.CID), nil
 	})

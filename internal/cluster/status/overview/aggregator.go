@@ -18,13 +18,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/catchup"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/metrics"
 	"github.com/pinfold/pinfold/pinset"
 )

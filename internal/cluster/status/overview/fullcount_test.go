@@ -8,7 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
-	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/internal/work/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 

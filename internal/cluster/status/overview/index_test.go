@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
-	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/internal/work/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/status/catalog"
 	"github.com/pinfold/pinfold/internal/cluster/status/copies"
 	"github.com/pinfold/pinfold/internal/cluster/status/judge"
-	"github.com/pinfold/pinfold/internal/stream"
+	"github.com/pinfold/pinfold/internal/work/stream"
 	"github.com/pinfold/pinfold/pinset"
 )
 

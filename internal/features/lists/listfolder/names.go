@@ -12,8 +12,8 @@ import (
 	"github.com/gabriel-vasile/mimetype"
 
 	"github.com/pinfold/pinfold/internal/features/lists"
-	"github.com/pinfold/pinfold/internal/spelling"
 	"github.com/pinfold/pinfold/internal/storage/zipfile"
+	"github.com/pinfold/pinfold/internal/text/spelling"
 )
 
 // Strangers choose the names of rows. The name of a file does not depend on which other rows are

@@ -62,7 +62,7 @@ func (r *Reader) open(ctx context.Context, list lists.ByName) (*folder, error) {
 		return f, nil
 	}
 
-	f, err := newFolder(r.api, restclient.Stream(ctx, r.api, lists.Show, lists.ShowQuery{ByName: list}), r.AsCARs)
+	f, err := newFolder(r.api, r.api.Stream(ctx, lists.Show, lists.ShowQuery{ByName: list}), r.AsCARs)
 	r.folders[list] = f
 	return f, err
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // minRecordedUpload is the size in bytes up to which unpinned uploads are added up, until they are

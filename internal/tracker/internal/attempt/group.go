@@ -18,7 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/queue"
 	"github.com/pinfold/pinfold/internal/tracker/internal/quota"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/allocation"
-	"github.com/pinfold/pinfold/internal/catchup"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
 	"github.com/pinfold/pinfold/internal/tracker/internal/trash"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/catchup"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pinfold/pinfold/internal/inode"
+	"github.com/pinfold/pinfold/internal/system/inode"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
 	"github.com/pinfold/pinfold/internal/tracker/internal/retention"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

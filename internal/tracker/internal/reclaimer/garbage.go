@@ -8,7 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // After unpinning, Kubo keeps the data until the next garbage collection. This garbage

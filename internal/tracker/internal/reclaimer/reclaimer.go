@@ -19,7 +19,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/logs"
+	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/holders"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
@@ -27,7 +27,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/reconciler"
 	"github.com/pinfold/pinfold/internal/tracker/internal/scheduler"
 	"github.com/pinfold/pinfold/internal/tracker/internal/trash"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/pinfold/pinfold/internal/inode"
+	"github.com/pinfold/pinfold/internal/system/inode"
 	"github.com/pinfold/pinfold/internal/tracker/internal/account"
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/quota"

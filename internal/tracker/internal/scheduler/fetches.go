@@ -8,7 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/tracker/internal/queue"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/tracker/internal/queue"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 )
 
 // "Not found" means that somebody was asked. A search also runs while the IPFS node lacks the public

@@ -15,7 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/tracker/internal/ledger"
 	"github.com/pinfold/pinfold/internal/tracker/internal/node"
 	"github.com/pinfold/pinfold/internal/tracker/internal/queue"
-	"github.com/pinfold/pinfold/internal/wait"
+	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/health"
-	"github.com/pinfold/pinfold/internal/stall"
+	"github.com/pinfold/pinfold/internal/work/stall"
 )
 
 func TestWorkWithoutProgressIsAFinding(t *testing.T) {

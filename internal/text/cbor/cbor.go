@@ -90,8 +90,8 @@ func UnmarshalWithExtra(b []byte, v any) (Extra, error) {
 
 // UnmarshalTrusted is like UnmarshalWithExtra, but does not check that b is canonical.
 func UnmarshalTrusted(b []byte, v any) (Extra, error) {
-	var unknown *cbor.UnknownFieldError
-	if err := strictDec.Unmarshal(b, v); !errors.As(err, &unknown) {
+	err := strictDec.Unmarshal(b, v)
+	if _, hasUnknown := errors.AsType[*cbor.UnknownFieldError](err); !hasUnknown {
 		return nil, err
 	}
 	if err := dec.Unmarshal(b, v); err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/pinfold/pinfold/internal/textfile"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 )
 
 func TestEachFormGivesTheSameText(t *testing.T) {
