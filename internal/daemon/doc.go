@@ -11,6 +11,9 @@
 // Run blocks until its context ends or a component fails, and closes everything in reverse
 // order.
 //
+// A peer leaves its process alone, because another Go program can run one, too. Only pinfold up adds signals, the
+// PINFOLD_ variables, desktop notifications and the tuning of the garbage collector.
+//
 // A Daemon is one peer in one cluster, with its own key, ports, ledger and embedded node. It sees the
 // other peers of the computer only through Program; further.go creates one, and space.go checks the
 // lent space of all against their disk.

@@ -22,6 +22,14 @@
 //   - Garbage is what a fetch or an import has left that never counted as a copy. On Kubo, pinfold
 //     starts no collection while a copy is damaged (internal/tracker/internal/reclaimer/garbage.go).
 //
+// The time in the trash is the longer one of the policy's trash and the peer's own tracker.keep, which counts only
+// while the peer runs. So a wrong clock empties no trash, and neither does a stolen admin key. A change that leaves
+// one holder counts as a removal, and can be undone.
+//
+// A member that is giving up a copy no longer confirms it, so two members never rely on each other. The last copy
+// outside a household waits for a holder outside it, unless all of those refuse or are absent. It never gives way
+// to an add.
+//
 // Package history undoes the removals of a former writer that arrive late, and keeps the old value of a
 // pin that a change has weakened.
 package deletion

@@ -60,4 +60,38 @@
 //
 // Package allocation decides which members hold a CID, package status publishes and
 // collects the status, and package ipfsclient talks to the node.
+//
+// # Temporary copies
+//
+// If the holder has never reported the pin, a temporary copy begins at once for a new pin, and after ten minutes
+// for an older one. Otherwise it begins after three days (the policy absent), or at once if a later member has taken
+// the holder's name, as after a lost disk. Anybody can take a name, so that holder is just presumed replaced, which
+// only ever makes copies. So do 30 days of silence, however few members are online, and ten minutes among listed hosts.
+//
+// Mirrors and off-site copies count, but are fetched last, and give way to required copies.
+//
+// # Whose a pin is
+//
+//   - On a Kubo with an owner, pinfold's pins are wrappers, and the CID says whose they are. So several clusters can
+//     share one Kubo, and a wrapper stays pinfold's if it loses its name.
+//   - On a Kubo with ipfs.dedicated, they are plain, and the ledger says it. Other pins count as copies, and stay
+//     until a take-over.
+//   - On the embedded node, a link or an ipfs-cluster, they are plain, or a wrapper if another pin is in the way. The
+//     ledger and the mark in the name say it.
+//   - A batch of an import is unpinned only if its CID decodes as one of this peer.
+//
+// On a Kubo with an owner, a copy counts only under the wrapper. Beside the owner's pin, it costs no lent space. When
+// that pin goes, it is an ordinary copy. If it does not fit, it stays until others confirm the minimum, or in the
+// trash, until another member confirms it in its own trash.
+//
+// A plain pin of pinfold's on such a Kubo is converted: first the wrapper, then the ledger, and then the unpin, if the
+// pin still has its name. Adopt and TakeOver do the same with the owner's pin. Kubo cannot check and act in one step,
+// so a pin that the owner makes between that check and the unpin can get lost.
+//
+// # Groups
+//
+// Items of up to 256 KiB that wait travel as a group of up to a hundred: one stream from each member, or one list for
+// Bitswap, then one import and one sync. Each keeps its own pin, ledger entry and reservation. The last listing of the
+// node's pins stands in for the lookups, but can only lead to a fetch. An item that is missing, slow, large or short of
+// room leaves the group, and is looked up and fetched alone. Groups stay 64 MiB away from every limit.
 package tracker

@@ -30,6 +30,10 @@
 // time, but holders in the same network get all requests, and a block that the reader is waiting for is requested
 // at once. If the holders lack it, or are silent for five seconds, all members are asked.
 //
+// A download is all requests with the same header Pinfold-Download: a random ID, a space, and a time such as 10m. Its
+// reads wait for a member that has the data, and that this peer has heard from since the first request. They give up
+// after that time without progress, and GET /progress says whom they wait for. The gateway and the proxy do not wait.
+//
 // # Packages
 //
 // Each package below has one job, and uses only those before it:

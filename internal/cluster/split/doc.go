@@ -13,8 +13,14 @@
 //   - maintain.go: the parts follow their split pin when it is changed or restored.
 //   - remove.go: the pin of a part goes when no version needs it.
 //
+// With an erasure code, the parts are shards on different members. The spool is a small folder on the adder's disk.
+// A manifest covers the whole DAG, and lists a link that nobody can read as a hole. What held the data before stays
+// until the parts keep all of it. A pin with holes has no copies, so code that does not know about remnants never
+// calls it safe. A remnant is made before any garbage collection.
+//
 // The split pin itself has no holders. Only package status adds up the copies of its parts, so code
 // that does not know about parts never calls it safe. The index parts and the manifest contain the
 // folders, so every member that can get a part keeps a copy of them. Versions share the pins of their
-// parts. A whole copy from before the split is deleted only when the holders confirm every part.
+// parts, so an orphaned part waits until the members agree.
+// A whole copy from before the split is deleted only when the holders confirm every part.
 package split
