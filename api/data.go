@@ -142,10 +142,12 @@ type Joined struct {
 	Added     bool    `json:"added,omitempty"`     // the computer has got a further peer for the cluster
 	Restarts  bool    `json:"restarts,omitempty"`  // the peer that has answered now restarts in the cluster
 	Directory string  `json:"directory,omitempty"` // data directory of the cluster's peer
+	NewKey    bool    `json:"new_key,omitempty"`   // the peer was evicted, and has joined with a new key
 	Replaced  peer.ID `json:"replaced,omitempty"`  // the member whose place this peer asks for
 
 	ServesStrangers bool `json:"serves_strangers,omitempty"` // the peer's IPFS node will give the cluster's files to anybody who knows their CIDs
 
+	NameNote   string `json:"name_note,omitempty"`   // says that another member has the same name, for people
 	Readers    string `json:"readers,omitempty"`     // who can read the cluster's files, for people
 	AllowsKubo bool   `json:"allows_kubo,omitempty"` // the peer was a member already, and the invite lets it change to Kubo or a link
 }

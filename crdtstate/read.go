@@ -38,7 +38,7 @@ func (s *State) Pin(ctx context.Context, c cid.Cid, owner string) (pinset.Pin, e
 	case err != nil:
 		return pinset.Pin{}, err
 	case state.Value == nil && owner == "":
-		return pinset.Pin{}, pinset.NotFound("%s is not pinned", c).WithCause(pinset.ErrNotPinned)
+		return pinset.Pin{}, pinset.NotPinned(c)
 	case state.Value == nil:
 		return pinset.Pin{}, pinset.NotFound("%s is not pinned by %s", c, owner).WithCause(pinset.ErrNotPinned)
 	}

@@ -88,6 +88,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	rec, err := n.deps.Authority().CheckRecord(req.Record)
 	if err == nil && !n.deps.Authority().EverMember(p) {
 		resp.Namesake, resp.NamesakeSeen = n.offlineNamesake(rec.Name)
+		resp.NameTaken = slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == rec.Name })
 	}
 	if n.gater.Status(p) == unknownPeer {
 		if err != nil {
@@ -189,6 +190,7 @@ type Welcome struct {
 	Ticket         []byte                   // for Config.Ticket
 	From           peer.AddrInfo            // member that has answered; it may not be in the invite
 	Namesake       peer.ID                  // offline member with the same name as this peer, or ""
+	NameTaken      bool                     // whether any member has the same name as this peer
 	NamesakeSeen   time.Time                // time at which this offline member was last seen; zero if unknown
 }
 
@@ -383,7 +385,7 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 		return nil, fmt.Errorf("founding record from %s: it belongs to cluster %s, but the invite is for cluster %s", p.ID, f.ID(), invite.Cluster)
 	}
 
-	w := &Welcome{Founding: f, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake)}
+	w := &Welcome{Founding: f, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake), NameTaken: resp.NameTaken}
 	if w.RendezvousKeys, err = identity.ImportRendezvousKeys(resp.RendezvousKeys); err != nil || f.CheckRendezvousKey(w.RendezvousKeys[0]) != nil {
 		return nil, fmt.Errorf("rendezvous key from %s: %w", p.ID, identity.ErrRendezvousKey)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/text/cbor"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 // ClusterID identifies a cluster. It is the CID of the founding record (CIDv1, dag-cbor,
@@ -183,7 +184,7 @@ func clusterID(payload []byte) (ClusterID, error) {
 
 func checkName(what, name string) error {
 	if name == "" || len(name) > MaxName {
-		return fmt.Errorf("%s name of %d bytes: want 1 to %d", what, len(name), MaxName)
+		return fmt.Errorf("want a %s name with at least 1 and %s", what, pinset.AtMostLetters(MaxName))
 	}
 	if !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) || strings.TrimSpace(name) != name {
 		return fmt.Errorf("%s name %q: want no control characters, and no spaces at the start or end", what, name)

@@ -153,6 +153,9 @@ func NotFound(format string, args ...any) *Error { return Errorf(KindNotFound, f
 // Forbidden returns an error of KindForbidden.
 func Forbidden(format string, args ...any) *Error { return Errorf(KindForbidden, format, args...) }
 
+// NotPinned returns an error of KindNotFound that wraps ErrNotPinned. what is a CID or a name.
+func NotPinned(what any) *Error { return NotFound("%s is not pinned", what).WithCause(ErrNotPinned) }
+
 // ErrNoSpace tells a refusal for want of disk space from other refusals.
 var ErrNoSpace = errors.New("there is not enough space")
 

@@ -400,9 +400,14 @@ func ValidateTags(tags []string) error {
 	return nil
 }
 
+// AtMostLetters tells people a limit in bytes.
+func AtMostLetters(bytes int) string {
+	return fmt.Sprintf("at most %d letters, or fewer with accents or in other scripts", bytes)
+}
+
 func text(field, s string, limit int) error {
 	if len(s) > limit {
-		return Invalid("%s of %d bytes: at most %d are allowed", field, len(s), limit)
+		return Invalid("the %s is too long: want %s", field, AtMostLetters(limit))
 	}
 	if !utf8.ValidString(s) {
 		return Invalid("%s %q is not valid UTF-8", field, s)

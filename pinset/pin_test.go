@@ -148,7 +148,7 @@ func TestValidateErrors(t *testing.T) {
 		want string
 	}{
 		{"no cid", func(p *Pin) { p.CID = cid.Undef }, "cid"},
-		{"long name", func(p *Pin) { p.Name = strings.Repeat("x", 201) }, "201 bytes: at most 200"},
+		{"long name", func(p *Pin) { p.Name = strings.Repeat("x", 201) }, "at most 200 letters"},
 		{"not utf-8", func(p *Pin) { p.Name = "\xff" }, "UTF-8"},
 		{"zero copies", func(p *Pin) { p.Replication = Replication{0, 2} }, "0..2"},
 		{"min above max", func(p *Pin) { p.Replication = Replication{3, 2} }, "greater"},

@@ -32,6 +32,7 @@ const secretHint = "for a shared secret, set the variables PINFOLD_SECRET and PI
 // otherNames maps commands of similar programs, and words that people try, to commands of pinfold.
 var otherNames = map[string]string{
 	"unpin": "pin rm", "rm": "pin rm", "remove": "pin rm", "delete": "pin rm", "undo": "pin restore", "restore": "pin restore", "list": "pin ls",
+	"versions": "pin versions", "rename": "pin add NAME --name NEW", "diff": "pin diff", "search": "find",
 	"members": "peers", "nodes": "peers", "start": "up", "run": "up", "daemon": "up", "stop": "down", "upload": "add", "download": "get",
 	"evict": "peers evict", "role": "peers role", "confirm": "peers confirm", "replace": "peers replace", "undrain": "drain --stop",
 
@@ -42,6 +43,10 @@ var otherNames = map[string]string{
 // retyped returns a command with the arguments that the user has given to one of its otherNames. If it
 // lacks one of the flags, the result asks for its help instead. A command without arguments gets none.
 func retyped(a *cli.App, name string, args []string) string {
+	if name != strings.ToLower(name) { // it shows where its arguments go
+		return name
+	}
+
 	command := &cli.Command{Subcommands: a.Commands}
 	for word := range strings.FieldsSeq(name) {
 		command = cmp.Or(findCommand(command.Subcommands, word), command)

@@ -30,12 +30,12 @@ const exitCodes = "Exit codes: 0 done, 1 failed, 2 wrong arguments, 3 not found,
 
 // firstCommands are the commands that `pinfold --help` shows. It must fit on 24 lines.
 var firstCommands = []string{
-	"up", "web", "invite", "join", "service", "add", "follow", "pin", "list", "mirror", "volunteer",
-	"ls", "get", "share", "status", "peers", "policy",
+	"up", "down", "web", "invite", "join", "service", "add", "follow", "pin", "withdraw", "mirror",
+	"ls", "find", "get", "share", "status", "peers",
 }
 
 // furtherCommands are only named there. The two lists together have all commands of the README.
-const furtherCommands = "health, state, audit, down and testnet"
+const furtherCommands = "health, list, volunteer, policy, state, audit and testnet"
 
 func printProgramHelp(out io.Writer, a *cli.App) {
 	fmt.Fprintf(out, "%s\nUsage: pinfold COMMAND [OPTIONS]\n\n", a.Description)
@@ -49,7 +49,7 @@ func printProgramHelp(out io.Writer, a *cli.App) {
 		}
 		fmt.Fprintf(out, "%-7s %-10s %s\n", title, name, c.Usage)
 	}
-	fmt.Fprintf(out, "`pinfold help --all` lists more, such as %s.\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
+	fmt.Fprintf(out, "`pinfold help --all` lists more,\nsuch as %s.\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
 }
 
 func helpCommand() *cli.Command {

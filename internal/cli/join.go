@@ -102,6 +102,7 @@ func checkJoin(c *cli.Context, options daemon.Options) error {
 
 func join(c *cli.Context, options daemon.Options, invite string) error {
 	options.KeepTrying = !c.Bool("no-wait")
+	options.RenewsKey = true
 	joined, err := joinWithPeer(c, options, invite)
 	if err != nil {
 		return err
@@ -117,7 +118,7 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 		restarted := restclient.New(dir.Socket(), "")
 		awaitPeer(c, func(ctx context.Context) bool {
 			self, _ := restarted.Self(ctx)
-			return self.ClusterID == joined.Cluster
+			return self.ClusterID == joined.Cluster && self.State != "left"
 		})
 		next = "next: " + dir.Do(pinset.DoStatus).String()
 	} else if !joined.Restarts && c.String("api") != "" {
@@ -132,6 +133,9 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 	if joined.Added {
 		text += "; your other clusters stay as they are"
 	}
+	if joined.NewKey {
+		text += " with a new key, because the old one was evicted\nyour settings and data stay. What the cluster no longer has is kept: " + dir.Do(pinset.DoUnlisted).String()
+	}
 	if joined.Known {
 		if joined.AllowsKubo { // the next line says what to do in place of --kubo
 			delete(options.Flags, "ipfs.node")
@@ -140,6 +144,9 @@ func join(c *cli.Context, options daemon.Options, invite string) error {
 	}
 	if joined.AllowsKubo {
 		text += "\nthis invite lets you change to Kubo. When pinfold runs again: " + dir.Do(pinset.DoConfigSet, "ipfs.node", "kubo").String()
+	}
+	if joined.NameNote != "" {
+		text += "\n" + wrap(joined.NameNote+". To choose another name: "+dir.Do(pinset.DoConfigSet, "name", "NAME").String(), 2)
 	}
 	if joined.Readers != "" {
 		text += "\n" + wrap("who can read its files: "+joined.Readers, 2)
@@ -382,7 +389,7 @@ func printLeft(out io.Writer, w leaveReply, removed bool) {
 	if removed {
 		fmt.Fprintln(out, strings.TrimSpace(`
 If an admin evicted this computer, its key cannot join that cluster again.
-To join with a new key: pinfold --dir OTHER join`))
+With a new invite, it gets a new key, and keeps its data: pinfold join`))
 		return
 	}
 	if w.Others {

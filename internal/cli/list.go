@@ -86,7 +86,7 @@ func readList(c *cli.Context, name string) iter.Seq2[lists.Record, error] {
 	}
 }
 
-func listNamed(c *cli.Context) lists.ByName { return lists.ByName{Name: c.Args().First()} }
+func listNamed(c *cli.Context) lists.ByName { return lists.Named(c.Args().First()) }
 
 func printAddressLists(c *cli.Context, all []lists.List) {
 	if len(all) == 0 {

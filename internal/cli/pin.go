@@ -26,7 +26,7 @@ func pinCommand() *cli.Command {
 			Description: "Returns when the item is saved on this computer's disk. The members then fetch\n" +
 				"their copies: `pinfold status CID` shows how far they are.\n" +
 				"If the CID is already pinned, only the options you give change. Clear one\n" +
-				"with an empty value: --name \"\", --tags \"\". --expire-in 0 means never.\n" +
+				"with an empty value, as in --tags \"\". --expire-in 0 means never.\n" +
 				"A CID with another --name is a second item. To rename one, give its name.\n" +
 				"Pins everything below the CID, unless you give --direct.\n\n" +
 				"In place of a CID, you can give ipfs://CID, its address at a gateway, or a CAR\n" +

@@ -123,6 +123,9 @@ func printPlan(c *cli.Context, o plan.Plan) {
 		fmt.Fprintf(out, "\nafter %s:\n", strings.Join(o.If, ", "))
 		fmt.Fprintf(out, "  data to copy between members: %s\n", amount(o.Moved.Copies, "copy", o.Moved.Bytes))
 		fmt.Fprintf(out, "  too few copies until then: %s\n", count(o.AtRisk, "item"))
+		if o.OneCopy > 0 {
+			fmt.Fprintf(out, "  only one copy until then: %s\n", count(o.OneCopy, "item"))
+		}
 		if o.Lost > 0 {
 			fmt.Fprintf(out, "  LOST, because no other member confirms a copy: %s\n", count(o.Lost, "item"))
 		}
@@ -135,6 +138,10 @@ func printPlan(c *cli.Context, o plan.Plan) {
 	}
 	if o.Short.After > 0 || o.Short.Before > 0 {
 		fmt.Fprintf(out, "  too few copies afterwards: %s\n", fromTo(o.Short, func(n uint64) string { return count(n, "item") }))
+	}
+
+	if o.NoRoom > 0 {
+		fmt.Fprintf(out, "  needed copies that fit nowhere: %s\n", pinset.FormatSize(o.NoRoom))
 	}
 
 	for _, b := range o.Below {

@@ -269,7 +269,7 @@ func TestLeft(t *testing.T) {
 			[]string{"12 copies (3 GB) removed", "2 copies (40 MB) kept", "bafyA\n    and 1 more", "anyway: ipfs pin rm", "1 copy (5 B) kept", "3 pins of your own"}, []string{"not available"}},
 		{"no IPFS node", pinset.LeaveResult{Unpinned: pinset.Amount{Copies: 1}, NodeError: "refused"}, leaveReply{},
 			[]string{"no other member was online", "The IPFS node is not available", "(refused)", "will stop after that"}, nil},
-		{"evicted before", pinset.LeaveResult{Announced: true}, leaveReply{Ended: true}, []string{"already removed this computer", "pinfold --dir OTHER join"}, nil},
+		{"evicted before", pinset.LeaveResult{Announced: true}, leaveReply{Ended: true}, []string{"already removed this computer", "it gets a new key"}, nil},
 	} {
 		var out strings.Builder
 		tc.how.LeaveResult = tc.w

@@ -71,10 +71,13 @@ func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 	fmt.Fprintf(out, "audit report of %s\n%s\n\n", audit.FormatTime(cl.At), r.Verdict())
 	t := newTable(c, "MEMBER", "HOLDS", "LAST READ ALL", "SIGNED")
 	for _, m := range r.Members {
-		t.Row(m.Name, pinset.FormatSize(m.Bytes), m.Reading(), audit.FormatTime(m.Signed))
+		t.Row(m.Name, pinset.FormatSize(r.Holds(m)), m.Reading(), audit.FormatTime(m.Signed))
 	}
 
 	t.Flush()
+	if note := r.VersionsNote(); note != "" {
+		fmt.Fprintln(out, wrap(note, 0))
+	}
 	for _, m := range r.Members {
 		if remark := m.Remark(); remark != "" {
 			fmt.Fprintf(out, "%s: %s\n", m.Name, remark)

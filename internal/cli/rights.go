@@ -15,6 +15,9 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// asksNothing is the usage of --yes where scripts give it out of habit.
+const asksNothing = "has no effect, because this command asks nothing"
+
 func yesFlag(usage string) cli.Flag {
 	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: usage}
 }

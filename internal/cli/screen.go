@@ -318,6 +318,9 @@ func (s *screen) members() string {
 			online++
 		}
 
+		if s.overview.HasDrained(&p) {
+			p.State = "drained"
+		}
 		r := row{clip(oneLine(p.Title()), maxCell), memberState(p, isOffline, s.now) + s.difference(p)}
 		nameWidth = max(nameWidth, runewidth.StringWidth(r.name))
 		isObstacle := slices.ContainsFunc(s.overview.Obstacles, func(b overview.Obstacle) bool { return b.Peer == p.ID })

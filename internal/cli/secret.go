@@ -21,6 +21,7 @@ func secretCommand() *cli.Command {
 				"Also use this if an invite has reached the wrong people. The members get a new\n" +
 				"rendezvous key, also those that are offline now. Other open invites still\n" +
 				"work, but only while one of the addresses in them does.",
+			Flags:  []cli.Flag{yesFlag(asksNothing)},
 			Action: shows(rights.RotateSecret, printRotated),
 		}},
 	}

@@ -50,6 +50,7 @@ func trashCommand() *cli.Command {
 			Name: "accept", Usage: "delete the data here that an admin has asked to delete",
 			Description: "An admin's `pinfold trash empty` does not delete anything on your computer\n" +
 				"before your setting tracker.keep is over. This command deletes it now.\n\nExample: pinfold trash accept",
+			Flags:  []cli.Flag{yesFlag(asksNothing)},
 			Action: withPeer(acceptEmptying),
 		}},
 	}

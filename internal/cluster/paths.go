@@ -80,7 +80,7 @@ func (c *Cluster) PinsToRemove(ctx context.Context, p pinset.Pin) (aliases []pin
 	}
 
 	if len(aliases) == 0 {
-		return nil, pinset.NotFound("%s is not pinned", p.CID).WithCause(pinset.ErrNotPinned)
+		return nil, pinset.NotPinned(p.CID)
 	}
 	return aliases, nil
 }

@@ -26,7 +26,7 @@ func (c *Cluster) FindVersion(ctx context.Context, k cid.Cid, owner *string) (it
 
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return owner == nil || p.Owner == *owner })
 	if i < 0 {
-		return item, p, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+		return item, p, pinset.NotPinned(k).WithHint("%s", pinset.DoPinLs)
 	}
 
 	item, err = c.ItemWith(ctx, pins[i])

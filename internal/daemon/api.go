@@ -157,6 +157,8 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	o.AskText = nil
 	o.ClusterName = ""
 	o.declinesKubo = in.Embedded
+	o.RenewsKey = true
+	o.isEvicted = d.members.IsOut()
 	parsed, unreadable := identity.ParseInvite(invite) // joinAs explains a bad invite
 	makesNewMember := unreadable == nil && parsed.Replaces == "" && in.Key == ""
 	if in.Replaces && makesNewMember {
@@ -188,8 +190,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 		d.timedState.refuseCommits(nil)
 		d.replacing.Unlock()
 
-		// A pin has just arrived, or this peer has left after an eviction, and a further one has a new key.
-		if errors.Is(err, errInUse) || errors.Is(err, identity.ErrEvicted) && makesNewMember && o.Dir.WasIn(parsed.Cluster) {
+		if errors.Is(err, errInUse) { // a pin has just arrived
 			return a.joinFurther(ctx, o, invite)
 		}
 		return joined, err
@@ -201,6 +202,7 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 }
 
 func (a apiDaemon) joinFurther(ctx context.Context, o Options, invite string) (api.Joined, error) {
+	o.isEvicted = false // the further peer can be running
 	joined, err := JoinFurther(ctx, o, invite)
 	if err == nil {
 		_, err = a.StartClusters(ctx)

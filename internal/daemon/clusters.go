@@ -71,7 +71,7 @@ func (a apiDaemon) ListClusters(ctx context.Context) ([]api.Cluster, error) {
 			c.Running = true
 			c.Lends = d.settings.lent()
 			c.Members = len(d.state.Authority().Members())
-			c.Pins = uint64(d.state.Summary().Count)
+			c.Pins = uint64(o.Items)
 			c.Used = d.tracker.Stats().Used
 			c.Volunteer = d.volunteer.IsVolunteer()
 		case r.Err != nil:

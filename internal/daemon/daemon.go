@@ -50,6 +50,7 @@ type Options struct {
 
 	Autostart Autostart // nil if the program cannot install a service for itself
 
+	isEvicted     bool   // whether the running peer knows that it was evicted
 	savedKey      []byte // contents of the key file with which the peer joins; nil for its own key
 	joinsBySecret bool   // whether the peer tries to join again and again, and logs why by itself
 	takesOldName  bool   // whether the peer joins as a new computer, so that it need not ask for a name
@@ -77,6 +78,9 @@ type Options struct {
 		Dial(ctx context.Context, network, addr string) (net.Conn, error)
 	}
 	Proxy, Gateway net.Listener
+
+	// RenewsKey lets an evicted peer join with a new key. Only a person may ask for that, or an old invite would undo the eviction.
+	RenewsKey bool
 
 	// KeepTrying makes Join try until a writer is online, instead of giving up after joinTimeout.
 	KeepTrying bool
@@ -136,6 +140,9 @@ func New(ctx context.Context, o Options) (_ *Daemon, err error) {
 
 	b.closers = append(b.closers, lock.Unlock)
 	defer o.Dir.BeginStart()()
+	if err := o.Dir.TakeNextKey(); err != nil {
+		return nil, err
+	}
 	if b.cfg, err = o.configure(ctx); err != nil {
 		return nil, err
 	}
@@ -312,6 +319,15 @@ func (l *networkLayer) leave(ctx context.Context) error {
 		}
 	}
 	l.stopWith(errLeft)
+	return nil
+}
+
+// noteEviction lets a join know of an eviction while the peer is stopped.
+func (l *networkLayer) noteEviction(ctx context.Context, ms *members.Members) error {
+	<-ctx.Done()
+	if ms.IsOut() && !l.clusterDir.Has("leaving") {
+		_ = disk.WriteFile(l.clusterDir.Path(datadir.EvictedFile), nil) // without it, the user joins while the peer runs
+	}
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -18,8 +19,10 @@ import (
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/internal/work/wait"
@@ -80,8 +83,12 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 	if err != nil {
 		return api.Joined{}, err
 	}
+	o.isEvicted = o.RenewsKey && len(old) > 0 && old[0].Has(datadir.EvictedFile)
 
 	joined, err := o.joinAs(ctx, invite, old, func(c datadir.Cluster) error { return checkStoppedEmpty(ctx, c, o.Logger()) })
+	if err == nil {
+		err = o.Dir.TakeNextKey()
+	}
 	if err != nil && len(old) == 0 { // leave a file, so that the next start returns an error and does not create a new cluster
 		return joined, errors.Join(err, disk.WriteFile(o.Dir.JoinFailedFile(), nil))
 	}
@@ -103,6 +110,9 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		if c.Has("leaving") { // if this peer forgot the old cluster now, the pins of that cluster would stay on the IPFS node for ever
 			return joined, pinset.Errorf(pinset.KindConflict, "this computer has left a cluster, but the cluster's pins are still on the IPFS node").
 				WithHint("make sure that the IPFS node runs, then start pinfold, which removes these pins: %s", o.Dir.Do(pinset.DoUp))
+		}
+		if c.ID == invite.Cluster && o.isEvicted {
+			continue
 		}
 		if c.ID == invite.Cluster {
 			joined.Known = true
@@ -138,11 +148,6 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		return joined, err
 	}
 
-	record, err := newJoinRecord(cfg, key, invite.Cluster)
-	if err != nil {
-		return joined, err
-	}
-
 	looking := fmt.Sprintf("looking for a member of cluster %q", invite.Name)
 	if !o.KeepTrying {
 		looking += fmt.Sprintf("; this takes up to %d seconds", int(joinTimeout.Seconds()))
@@ -151,13 +156,18 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 		o.Logger().Info(looking, logs.Event("waiting"))
 	}
 
-	var f *gossip.Welcome
-	err = o.RetryJoin(ctx, func() (err error) {
-		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
-		defer cancel()
-		f, err = gossip.FetchFounding(ctx, o.network(cfg, key, o.publicNodesWith(cfg, invite)), invite, record)
-		return err
-	})
+	f, err := o.fetchFounding(ctx, cfg, key, invite)
+	isOld := slices.ContainsFunc(old, func(c datadir.Cluster) bool { return c.ID == invite.Cluster })
+	if err == nil && isOld { // the others have not evicted this peer after all
+		o.isEvicted = false
+		return o.join(ctx, text, old, checkEmpty)
+	}
+	joined.NewKey = errors.Is(err, identity.ErrEvicted) && o.RenewsKey && o.savedKey == nil
+	if joined.NewKey {
+		if key, err = o.Dir.NextKey(key.Further() + private.KeyOf(key).Secret()); err == nil {
+			f, err = o.fetchFounding(ctx, cfg, key, invite)
+		}
+	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return joined, ctx.Err()
 	}
@@ -189,6 +199,9 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if o.savedKey != nil {
 		files[datadir.RestoredKeyFile] = o.savedKey
 	}
+	if joined.NewKey {
+		files[datadir.NewKeyFile] = nil
+	}
 
 	joined.Replaced = invite.Replaces
 	if joined.Replaced == "" && f.Namesake != "" && o.askReplace(cfg.Name, f) {
@@ -196,10 +209,27 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	}
 	if joined.Replaced != "" {
 		files[replacedMember] = []byte(joined.Replaced.String())
+	} else if f.NameTaken {
+		joined.NameNote = fmt.Sprintf("another member is called %s, too, so the members see you as %s (%s)", cfg.Name, cfg.Name, membership.EndOf(key.ID()))
 	}
 
 	_, err = o.createClusterDir(f.Founding, identity.NewRendezvousKeys(f.RendezvousKeys[0], f.RendezvousKeys[1:]...), files)
 	return joined, err
+}
+
+// fetchFounding asks the members of an invite to admit a key.
+func (o Options) fetchFounding(ctx context.Context, cfg config.Config, key identity.Key, invite identity.Invite) (w *gossip.Welcome, _ error) {
+	record, err := newJoinRecord(cfg, key, invite.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	err = o.RetryJoin(ctx, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+		defer cancel()
+		w, err = gossip.FetchFounding(ctx, o.network(cfg, key, o.publicNodesWith(cfg, invite)), invite, record)
+		return err
+	})
+	return w, err
 }
 
 // RetryJoin calls join. With KeepTrying, it repeats this while no member who can let this peer
@@ -239,7 +269,7 @@ func (o Options) askReplace(name string, w *gossip.Welcome) bool {
 func joinError(err error, name string) error {
 	if errors.Is(err, identity.ErrEvicted) {
 		return pinset.Errorf(pinset.KindForbidden, "join cluster %q: %w", name, identity.ErrEvicted).
-			WithHint("join as a new member: %s", pinset.DoWithDir.With("OTHER", "join"))
+			WithHint("ask for a new invite, and join with a new key: %s", pinset.DoJoin.With())
 	}
 
 	if errors.Is(err, identity.ErrFull) {

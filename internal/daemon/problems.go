@@ -67,7 +67,7 @@ var (
 
 	kindHashOnRead = health.Declare(health.Kind{
 		Code: "ipfs-hash-on-read", Severity: health.Info,
-		Title: "Kubo does not notice if data on its disk is damaged",
+		Title: "pinfold checks its own copies, but Kubo gives damaged data to other programs unchecked",
 		Cure:  pinset.Advise("run this, and then restart Kubo: %s", pinset.DoOtherProgram.With("ipfs", "config", "--bool", "Datastore.HashOnRead", "true")),
 	})
 
@@ -101,6 +101,12 @@ var (
 		Code: CodeOwnPins, Severity: health.Info,
 		Title: "your Kubo has {pins} of its own, which the cluster does not keep",
 		Cure:  pinset.Advise("to let the members see and copy your pins: %s", pinset.DoFollowAdd.With("node")),
+	})
+
+	kindOldWrappers = health.Declare(health.Kind{
+		Code: "old-wrappers", Severity: health.Note,
+		Title: "your Kubo has {pins} from before this computer got its new key, which keep data that the cluster may have removed",
+		Cure:  pinset.Advise("once all items are safe, find their names, which begin with pinfold:{mark}, in ipfs pin ls --names. Add what you still want, and remove them with ipfs pin rm"),
 	})
 
 	kindLostBatches = health.Declare(health.Kind{

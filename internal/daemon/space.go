@@ -117,7 +117,7 @@ func (o Options) measure(ctx context.Context, dir datadir.Dir, cfg config.Config
 	return string(dir), repo
 }
 
-// defaultGive returns half of the IPFS node's free space that is not lent to other clusters, plus the
+// defaultGive returns half of the IPFS node's free space that is not lent to other clusters, but nothing of the reserve, plus the
 // blocks that an embedded node has already. The result is not set if Kubo does not report its space.
 func (o Options) defaultGive(ctx context.Context, cfg config.Config) (give config.OptionalSize, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -148,7 +148,8 @@ func (o Options) defaultGive(ctx context.Context, cfg config.Config) (give confi
 		return give, pinset.Invalid("the disk of %s is full", cmp.Or(cfg.IPFS.Path, string(o.Dir))).
 			WithHint("free some space, or say how much you lend: %s", pinset.DoConfigSetGive.With("500GB"))
 	}
-	return config.SizeOf(max(stored+free/2, config.MinGive)), nil
+	usable := free - min(free, cfg.Tracker.Reserve)
+	return config.SizeOf(max(stored+min(free/2, usable), config.MinGive)), nil
 }
 
 // sizeOfFiles returns the total size of the readable files below a directory, in bytes.

@@ -25,6 +25,7 @@ func TestLastKnownCopiesAreOnlyShown(t *testing.T) {
 		"internal/cluster/status/overview/snapshot.go": 1, // the deficit
 		"internal/cluster/status/reporter.go":          1,
 		"internal/cluster/status/statusreport.go":      1, // writes the kind Surplus
+		"internal/features/plan/comparison.go":         1,
 		"internal/daemon/api.go":                       1, // status in the REST API
 		"internal/daemon/components.go":                2, // the overview, and the rows of lists
 	}

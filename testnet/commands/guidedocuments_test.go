@@ -25,7 +25,6 @@ var notRun = map[string]string{
 	"ssh ":                                "it needs a second computer",
 	"mkdir -p ~/pinfold && rclone mount ": "it needs FUSE",
 
-	"strangers who know ":     "it is output",
 	"cluster as an IPFS node": "it is output",
 }
 

@@ -261,7 +261,7 @@ func TestEvictedFounderCannotJoinWithSameKey(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err = daemon.Join(t.Context(), founder.Options(), inv.Text)
-			if !errors.Is(err, identity.ErrEvicted) || !strings.Contains(pinset.HintOf(err), "pinfold --dir OTHER join") {
+			if !errors.Is(err, identity.ErrEvicted) || !strings.Contains(pinset.HintOf(err), "new key") {
 				t.Errorf("joining again: %v (hint %q)", err, pinset.HintOf(err))
 			}
 		}

@@ -186,8 +186,9 @@ type JoinResponse struct {
 	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the succession, if the sender has its charter
 	CannotWrite      uint64    `cbor:"cw,omitempty"` // never set or read; Heartbeat.CannotWrite has this reason
 
-	Namesake     []byte `cbor:"n,omitempty"` // ID of an offline member with the same name as the receiver
-	NamesakeSeen uint64 `cbor:"t,omitempty"` // how many seconds ago this offline member was last seen; 0 if unknown
+	Namesake     []byte `cbor:"n,omitempty"`  // ID of an offline member with the same name as the receiver
+	NamesakeSeen uint64 `cbor:"t,omitempty"`  // how many seconds ago this offline member was last seen; 0 if unknown
+	NameTaken    bool   `cbor:"nt,omitempty"` // true if any member has the same name as the receiver
 }
 
 func decode[T any](b []byte) (*T, error) {

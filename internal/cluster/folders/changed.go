@@ -76,7 +76,7 @@ func (f *Folders) ReportChanged(ctx context.Context, by api.Caller, r ChangedRep
 
 	_, _, err = f.cluster.ChangePin(ctx, r.CID, owner, func(p pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
-			return p, pinset.NotFound("%s is not pinned", r.CID)
+			return p, pinset.NotPinned(r.CID)
 		}
 		changed := p.ChangedFiles()
 		for _, path := range r.Paths {

@@ -302,7 +302,7 @@ func (f *Folders) pinToChange(ctx context.Context, by api.Caller, k cid.Cid) (pi
 	pins = by.VisiblePins(pins)
 	own := slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return p.Owner != by.Owner })
 	if len(pins) == 0 || len(own) == 0 && pinset.IsFurtherOwner(by.Owner) {
-		return pinset.Pin{}, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+		return pinset.Pin{}, pinset.NotPinned(k).WithHint("%s", pinset.DoPinLs)
 	}
 	p := slices.Concat(own, pinset.DefaultPins(pins), pins)[0]
 	return p, cmp.Or(by.CheckName(p.Name), f.members.CheckWriter())

@@ -14,8 +14,8 @@ import (
 const refLength = 6
 
 // Ref returns what people call a current or former member, in sentences and in commands. That is its
-// name, as in "alice", or "alice (new computer)" if another member has the name. For any other peer, it
-// returns the ID.
+// name, as in "alice", or "alice (x7Kq2p)" if another member has the name. If one of the two asks for the place
+// of the other, it is "alice (new computer)". For any other peer, it returns the ID.
 func Ref(a *identity.Authority, id peer.ID) string {
 	text := id.String()
 	r, isKnown := a.LastRecord(id)
@@ -38,7 +38,7 @@ func Ref(a *identity.Authority, id peer.ID) string {
 		ref = r.Name + " (old computer)"
 	}
 	isTaken := slices.ContainsFunc(a.Members(), func(m identity.Record) bool { return m.Name == ref })
-	if len(others) > 1 || isTaken {
+	if len(others) > 1 || isTaken || a.Original(id) != a.Original(others[0]) {
 		return r.Name + " (" + text[len(text)-refLength:] + ")"
 	}
 	return ref

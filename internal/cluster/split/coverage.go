@@ -29,7 +29,7 @@ func (s *Splitter) splitOf(ctx context.Context, k cid.Cid) (*pinset.SplitStatus,
 	case err != nil:
 		return nil, err
 	case len(sum.Pins) == 0:
-		return nil, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+		return nil, pinset.NotPinned(k).WithHint("%s", pinset.DoPinLs)
 	case sum.Split == nil && sum.Copies == 0:
 		return nil, pinset.Errorf(pinset.KindUnavailable, "%s has no copy now, and it is not known yet which of its files are missing", k).WithHint("%s", pinset.DoStatus.With(k))
 	case sum.Split == nil:

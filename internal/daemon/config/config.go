@@ -31,7 +31,8 @@ import (
 //   - "options" can contain "live" (the setting can change while the daemon runs),
 //     "token" (the setting needs a restart, but a client with a token may change it),
 //     "secret" (the value is never shown, and can come from a file; see TakeSecrets),
-//     "trimmed" (spaces around the value do not count) and
+//     "trimmed" (spaces around the value do not count),
+//     "word" (spaces become hyphens, because older members refuse them) and
 //     "sorted" (the value is a list of words, and their order does not matter).
 //
 // A client with an admin token can change settings with "live" or "token", so these must never
@@ -40,8 +41,8 @@ type Config struct {
 	Name      string       `key:"name" default:"name of the computer" options:"live,trimmed" doc:"name of this computer, as other members see it"`
 	Give      OptionalSize `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this computer lends to the cluster; with '0', it stores nothing"`
 	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this computer, such as 'ssd'; items can require members with certain tags"`
-	Region    string       `key:"region" options:"live,trimmed" doc:"region in which this computer is; copies are spread over regions"`
-	Household string       `key:"household" options:"live,trimmed" doc:"household in which this computer is; copies are kept in different households where possible"`
+	Region    string       `key:"region" options:"live,word" doc:"region in which this computer is; copies are spread over regions"`
+	Household string       `key:"household" options:"live,word" doc:"household in which this computer is; copies are kept in different households where possible"`
 
 	Secret string   `key:"secret" options:"secret" doc:"shared secret with which this computer joins or founds its cluster, and lets others join; 'openssl rand -hex 32' makes one"`
 	Peers  []string `key:"peers" doc:"hosts that have the same secret, each as HOST or HOST:PORT; the first one founds the cluster"`
@@ -311,7 +312,7 @@ func (c Config) Validate() error {
 
 	for key, word := range map[string]string{"region": c.Region, "household": c.Household} {
 		if len(word) > pinset.MaxTag || strings.ContainsAny(word, " ,") || !IsPrintable(word) {
-			return pinset.Invalid("%s %q: want a word of at most %d bytes without spaces and commas", key, word, pinset.MaxTag)
+			return pinset.Invalid("%s %q: want a word without spaces and commas, with %s", key, word, pinset.AtMostLetters(pinset.MaxTag))
 		}
 	}
 	if err := pinset.ValidateTags(c.Tags); err != nil {

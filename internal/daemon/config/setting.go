@@ -66,6 +66,9 @@ func (s Setting) Set(c *Config, text string) (err error) {
 		if s.Has("trimmed") {
 			*v = strings.TrimSpace(text)
 		}
+		if s.Has("word") {
+			*v = strings.Join(strings.Fields(text), "-")
+		}
 	case *[]string:
 		*v = nil
 		for w := range strings.SplitSeq(text, ",") {

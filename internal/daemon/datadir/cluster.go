@@ -43,7 +43,7 @@ func (d Dir) CurrentClusters() ([]Cluster, error) {
 	}
 
 	for _, c := range former {
-		if err := os.Rename(c.Path(), c.Path()+"."+time.Now().UTC().Format("20060102T150405")); err != nil {
+		if err := c.putAside(); err != nil {
 			return nil, err
 		}
 	}
@@ -52,6 +52,10 @@ func (d Dir) CurrentClusters() ([]Cluster, error) {
 		_ = os.Remove(c.Path("replaces")) // otherwise, this peer could never return to the clusters in this file
 	}
 	return current, nil
+}
+
+func (c Cluster) putAside() error {
+	return os.Rename(c.Path(), c.Path()+"."+time.Now().UTC().Format("20060102T150405"))
 }
 
 // ReadClusters returns the clusters of this peer, and the former ones whose directories are
@@ -87,7 +91,13 @@ func (d Dir) ReadClusters() (current, former []Cluster, err error) {
 // none.
 func (d Dir) CreateCluster(f *identity.Founding, rendezvousKeys *identity.RendezvousKeys, files map[string][]byte) (Cluster, error) {
 	c := Cluster{d, f.ID()}
-	if disk.Exists(c.Path()) {
+	path := c.Path()
+	if _, hasNewKey := files[NewKeyFile]; hasNewKey { // see TakeNextKey
+		path += nextSuffix
+		if err := os.RemoveAll(path); err != nil {
+			return c, err
+		}
+	} else if disk.Exists(path) {
 		return c, pinset.Errorf(pinset.KindConflict, "this computer is already a member of cluster %s", f.ID())
 	}
 
@@ -109,14 +119,14 @@ func (d Dir) CreateCluster(f *identity.Founding, rendezvousKeys *identity.Rendez
 		}
 	}
 
-	if err := os.Rename(newDir, c.Path()); err != nil {
+	if err := os.Rename(newDir, path); err != nil {
 		return c, err
 	}
 	_ = os.Remove(d.JoinFailedFile())         // ignore the error: the file only matters while there is no cluster
 	_ = disk.SyncDir(filepath.Dir(string(d))) // the data directory can be new, too; ignore errors, because its parent may be unreadable for this user
 	err := errors.Join(disk.SyncDir(string(d)), disk.SyncDir(filepath.Dir(c.Path())))
 	if err != nil { // the new cluster may not survive a power failure, so remove it
-		err = errors.Join(err, os.RemoveAll(c.Path()))
+		err = errors.Join(err, os.RemoveAll(path))
 	}
 	return c, err
 }
@@ -206,7 +216,7 @@ func AnyIsolated(clusters []Cluster) (bool, error) {
 	return false, nil
 }
 
-// EvictedFile exists if the others had already removed this peer when it left.
+// EvictedFile exists if the others had already removed this peer when it left, or when it last stopped.
 const EvictedFile = "left-evicted"
 
 // MayHaveSigned reports whether this peer may have signed changes that are no longer on

@@ -232,7 +232,7 @@ func (d Dir) MakeFurther(name string, id identity.ClusterID) (Dir, error) {
 
 // VacantFor returns a directory without a cluster whose peer has been in the given cluster or
 // has tried to join it, or "". The cluster may know that peer's key, and its IPFS node may
-// still have data. The key of a peer that was removed is of no use.
+// still have data.
 func (d Dir) VacantFor(id identity.ClusterID) Dir {
 	for _, dir := range d.PeerDirs() {
 		current, _, err := dir.ReadClusters()
@@ -242,16 +242,8 @@ func (d Dir) VacantFor(id identity.ClusterID) Dir {
 
 		madeFor, _ := os.ReadFile(dir.Path(FurtherFile))
 		known := string(madeFor) == string(id)
-		evicted := false
 		entries, _ := os.ReadDir(dir.Path("clusters"))
-		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), string(id)) {
-				known = true
-				evicted = evicted || disk.Exists(dir.Path("clusters", e.Name(), EvictedFile))
-			}
-		}
-
-		if known && !evicted {
+		if known || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), string(id)) }) {
 			return dir
 		}
 	}

@@ -42,6 +42,13 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		out.Members = append(out.Members, row)
 	}
 
+	for _, err := range pinset.Items(au.state.Pins(ctx, "")) {
+		if err != nil {
+			return out, err
+		}
+		out.Pins++
+	}
+
 	view := au.reports.View()
 	sample := sample{size: challenges}
 	splitPins := splitLosses{}
@@ -58,9 +65,6 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		knows, err := au.reports.KnowledgeOf(ctx, p)
 		if err != nil {
 			return out, err
-		}
-		if !p.Type().Fragment() {
-			out.Pins++
 		}
 
 		splitPins.notePin(p)

@@ -193,7 +193,7 @@ func (i Issuer) begin(a *identity.Authority, offline []peer.ID) (Receipt, error)
 func (i Issuer) addPins(ctx context.Context, r *Receipt) error {
 	pins, err := i.State.PinsOf(ctx, r.CID)
 	if err == nil && len(pins) == 0 {
-		err = pinset.NotFound("%s is not pinned", r.CID)
+		err = pinset.NotPinned(r.CID)
 	}
 	if err != nil {
 		return err

@@ -175,7 +175,7 @@ func (au *Auditor) pinsToReport(ctx context.Context, k cid.Cid) (pins []pinset.P
 			return nil, err
 		}
 		if pins, err = au.state.PinsOf(ctx, k); err == nil && len(pins) == 0 {
-			err = pinset.NotFound("%s is not pinned", k)
+			err = pinset.NotPinned(k)
 		}
 		if made := slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return !p.Type().Listed() }); len(made) > 0 {
 			pins = made

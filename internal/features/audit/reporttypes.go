@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -57,6 +58,7 @@ type ReportItem struct {
 	Name    string      `json:"name,omitempty"`
 	Owner   string      `json:"owner,omitempty"`
 	Added   time.Time   `json:"added,omitzero"`
+	Older   bool        `json:"older,omitempty"`  // whether the report has a newer version of the item
 	Direct  bool        `json:"direct,omitempty"` // whether only the root block is pinned
 	Size    uint64      `json:"size"`             // 0 if not known
 	Split   bool        `json:"split,omitempty"`
@@ -96,11 +98,41 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
+// Count returns the number of items. All versions of one count once.
+func (r *Report) Count() int {
+	return len(slices.DeleteFunc(slices.Clone(r.Items), func(it ReportItem) bool { return it.Older }))
+}
+
+// VersionsNote explains the sizes if the report has older versions. Otherwise it is "".
+func (r *Report) VersionsNote() string {
+	if r.Count() == len(r.Items) {
+		return ""
+	}
+	return fmt.Sprintf("The members' sizes are those of the newest versions, without the changes in %s.", plural(len(r.Items)-r.Count(), "older version"))
+}
+
+// Holds returns the bytes of a member's copies. Versions share an unknown part of theirs, so only the newest ones count.
+func (r *Report) Holds(m ReportMember) (bytes uint64) {
+	if r.Count() == len(r.Items) {
+		return m.Bytes
+	}
+	for _, it := range r.Items {
+		for _, h := range it.Holders {
+			if h.Peer == m.Peer && !it.Older {
+				bytes += h.Bytes
+			}
+		}
+	}
+	return min(bytes, m.Bytes) // two items can have the same data
+}
+
 // Verdict says in one sentence how many members may be lost.
 func (r *Report) Verdict() string {
 	switch {
 	case len(r.Items) == 0:
 		return "The cluster has no items."
+	case r.Unproven > 0 && r.Count() < len(r.Items):
+		return fmt.Sprintf("For %d of %s, this report proves no complete copy.", r.Unproven, plural(len(r.Items), "version"))
 	case r.Unproven > 0:
 		return fmt.Sprintf("For %d of %s, this report proves no complete copy.", r.Unproven, plural(len(r.Items), "item"))
 	case r.MayLose == 0:

@@ -10,7 +10,7 @@ import (
 type Audit struct {
 	From    time.Time     `json:"from"`
 	At      time.Time     `json:"at"`
-	Pins    uint64        `json:"pins"`
+	Pins    uint64        `json:"pins"`   // number of items; all versions of one count once
 	Broken  int           `json:"broken"` // number of members that have lost pins, failed a challenge, or signed contradictory reports
 	Members []AuditedPeer `json:"members"`
 	Lost    []LostPromise `json:"lost"` // pins that members once reported as held, but no longer hold; a long list is cut off

@@ -51,6 +51,11 @@ func Verify(doc SignedReceipt, own *identity.Authority, steward peer.ID) (Receip
 	}
 
 	v, err := check(id, doc.Signed, trust{own, steward})
+	if stored := doc.Claims.Report; stored != nil && v.claims.Report != nil && stored.VersionsNote() == "" {
+		for i := range v.claims.Report.Items { // the reports that people have kept do not all tell versions from items
+			v.claims.Report.Items[i].Older = false
+		}
+	}
 	out := ReceiptCheck{Claims: v.claims, Faults: v.faults, Notes: v.notes}
 	if err != nil {
 		out.Faults = append(out.Faults, err.Error())

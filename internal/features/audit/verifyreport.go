@@ -214,6 +214,7 @@ func (t *tally) readItems(items []itemEntry) error {
 		return errors.New("it contains no item")
 	}
 	t.first = map[uint32]usage{}
+	var pins []pinset.Pin
 	for _, it := range items {
 		p, err := pinset.Check(it.Key, it.Value)
 		if err != nil {
@@ -235,10 +236,21 @@ func (t *tally) readItems(items []itemEntry) error {
 			t.noteUse(i, true)
 		}
 
+		pins = append(pins, p)
 		t.items = append(t.items, t.item(p, it.Root, parts))
 		if t.CID.Defined() {
 			t.claims.Pins = append(t.claims.Pins, ReceiptPin{Owner: p.Owner, Name: p.Name, Mode: p.Mode.String(), Author: it.By.Author, Seq: it.By.Seq})
 		}
+	}
+
+	older := map[string]bool{}
+	for _, item := range pinset.GroupItems(pins) {
+		for _, v := range item.Versions {
+			older[v.Key()] = v.Key() != item.Newest().Key()
+		}
+	}
+	for i, p := range pins {
+		t.items[i].Older = older[p.Key()]
 	}
 	return nil
 }

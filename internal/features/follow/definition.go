@@ -138,7 +138,7 @@ func (d Definition) Template() (p pinset.Pin, err error) {
 
 func checkName(name string) error {
 	if name == "" || len(name) > maxName || strings.ContainsFunc(name, unicode.IsControl) {
-		return pinset.Invalid("name %q: want 1 to %d bytes of text", name, maxName).WithHint("choose another name with --name")
+		return pinset.Invalid("name %q: want a text with %s", name, pinset.AtMostLetters(maxName)).WithHint("choose another name with --name")
 	}
 	return pinset.ValidateOwner(pinset.FollowOwner + name)
 }

@@ -244,7 +244,7 @@ func (p *planner) planRename(ctx context.Context) error {
 	}
 	versions, err := p.find(ctx, p.act.Items[0])
 	if len(versions) == 0 {
-		return cmp.Or[error](err, pinset.NotFound("%s is not pinned", p.act.Items[0].Name))
+		return cmp.Or[error](err, pinset.NotPinned(p.act.Items[0].Name))
 	}
 
 	renamed := versions[len(versions)-1]

@@ -20,7 +20,7 @@ import (
 
 // FindQuery contains the parameters of FindFiles.
 type FindQuery struct {
-	Pattern     string  `query:"pattern" required:"true"` // parts of a name, in any case and with or without accents, or a pattern as in .pinfoldignore
+	Pattern     string  `query:"pattern" required:"true"` // parts of a name, in any case and with or without accents, the end of a path, or a pattern as in .pinfoldignore
 	Item        string  `query:"item"`                    // CID of the only version to search; by default, the newest version of each item
 	Owner       *string `query:"owner"`                   // search only the items of this owner
 	AllVersions bool    `query:"all-versions"`            // also search the other versions of those items

@@ -96,7 +96,7 @@ func (p *planner) beginWithdrawal(ctx context.Context) (*withdrawing, error) {
 
 	found, err := p.find(ctx, p.act.Items[0])
 	if len(found) == 0 {
-		return nil, cmp.Or[error](err, pinset.NotFound("%s is not pinned", p.act.Items[0].Name).WithHint("%s", pinset.DoPinLs))
+		return nil, cmp.Or[error](err, pinset.NotPinned(p.act.Items[0].Name).WithHint("%s", pinset.DoPinLs))
 	}
 	w := &withdrawing{planner: p}
 	if w.item, err = p.cluster.ItemWith(ctx, found[0]); err != nil {

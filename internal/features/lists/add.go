@@ -88,6 +88,7 @@ func (ls *Service) store(ctx context.Context, model pinset.Pin, r AddRequest) (o
 	model.Rescued = true
 
 	var pins []pinset.Pin
+	var renames []bool
 	index := map[string]int{}
 	var pairs []pair
 	for _, e := range r.Entries {
@@ -107,6 +108,7 @@ func (ls *Service) store(ctx context.Context, model pinset.Pin, r AddRequest) (o
 		}
 		index[p.Key()] = len(pins)
 		pins = append(pins, p)
+		renames = append(renames, e.Renames)
 	}
 
 	// The records come first, because they mean nothing without the pins.
@@ -120,6 +122,10 @@ func (ls *Service) store(ctx context.Context, model pinset.Pin, r AddRequest) (o
 			return pins[i], true
 		}
 		o.Existed++
+		if renames[i] && current.Name != pins[i].Name {
+			o.Renamed++
+			current.Name = pins[i].Name
+		}
 		current.Mode = min(current.Mode, pins[i].Mode)
 		return current.AddedBy(model.By), true // writing it again protects it from a concurrent removal
 	})

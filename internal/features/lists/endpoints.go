@@ -44,12 +44,13 @@ type Options struct {
 
 // Entry is an address that is to be added.
 type Entry struct {
-	Address string `json:"address"`          // a CID or another address on IPFS, with or without a path
-	Name    string `json:"name,omitempty"`   // name of the pin
-	Direct  bool   `json:"direct,omitempty"` // keep only the root block
-	Line    int    `json:"line,omitempty"`   // number of its line in a file, for messages
-	Field   string `json:"field,omitempty"`  // column or key in which it was found
-	From    string `json:"from,omitempty"`   // address of the row whose data links to it
+	Address string `json:"address"`           // a CID or another address on IPFS, with or without a path
+	Name    string `json:"name,omitempty"`    // name of the pin
+	Renames bool   `json:"renames,omitempty"` // whether the name also replaces that of a row which exists
+	Direct  bool   `json:"direct,omitempty"`  // keep only the root block
+	Line    int    `json:"line,omitempty"`    // number of its line in a file, for messages
+	Field   string `json:"field,omitempty"`   // column or key in which it was found
+	From    string `json:"from,omitempty"`    // address of the row whose data links to it
 }
 
 // Entries is the body of Add.
@@ -62,6 +63,7 @@ func (Entries) MaxJSONBytes() int64 { return 16 << 20 }
 type Tally struct {
 	Added    int              `json:"added"`
 	Existed  int              `json:"existed"`            // number of entries whose data was in the list already
+	Renamed  int              `json:"renamed,omitempty"`  // how many of these have got another name
 	Failed   int              `json:"failed"`             // number of entries that were left out because they were not understood
 	LeftOut  map[Omission]int `json:"left_out,omitempty"` // number of entries that were left out, by reason
 	Problems []BadEntry       `json:"problems,omitempty"` // the first of these for each reason

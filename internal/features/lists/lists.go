@@ -88,6 +88,9 @@ func addressOf(p pinset.Pin) string {
 
 func (n ByName) owner() string { return pinset.ListOwner + n.Name }
 
+// Named returns the list that a person means. Older members refuse a name with a space.
+func Named(typed string) ByName { return ByName{strings.Join(strings.Fields(typed), "-")} }
+
 // Validate returns an error if a list cannot have this name.
 func (n ByName) Validate() error {
 	const most = pinset.MaxOwner - len(pinset.ListOwner)
@@ -95,7 +98,7 @@ func (n ByName) Validate() error {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)
 	}
 	if strings.Trim(n.Name, ".") == "" || len(n.Name) > most || strings.ContainsFunc(n.Name, isOdd) {
-		return pinset.Invalid("list %q: want a name of 1 to %d bytes, made of letters, digits, dots, hyphens and underscores", n.Name, most)
+		return pinset.Invalid("list %q: want a name of letters, digits, dots, hyphens and underscores, with %s", n.Name, pinset.AtMostLetters(most))
 	}
 	return pinset.ValidateOwner(n.owner())
 }
@@ -292,6 +295,9 @@ func (f filter) has(r Row) bool {
 func rowOf(p pinset.Pin, s pinset.Summary, offline map[peer.ID]time.Time) Row {
 	row := Row{Address: addressOf(p), Name: p.Name, Copies: s.Copies, Online: copies.CountOnline(s, offline), Bytes: p.Size}
 	if !p.IsAlias() {
+		for _, other := range s.Pins { // no size is published for data that a member has uploaded
+			row.Bytes = max(row.Bytes, other.Size)
+		}
 		row.CID = p.CID.String()
 	} else if s.Path != nil {
 		row.CID = s.Path.Target

@@ -32,6 +32,14 @@ type Record struct {
 
 	cells     []string // of a row of CSV
 	separator byte     // only set for the row of titles
+	layout    layout
+}
+
+// layout is what a report needs to look like its file.
+type layout struct {
+	comma     byte     // 0 in a file without columns
+	blanks    int      // number of empty rows before this one
+	asWritten []string // the cells, also of a title or a comment
 }
 
 // Choice says which columns or keys of a file count. The zero value takes all addresses, and guesses the names.
@@ -257,7 +265,7 @@ func (c Choice) label(f *field, text string) label {
 		l.rank = rankChosen
 	case f.is("name"):
 		l.rank = rankName
-	case slices.ContainsFunc([]string{"title", "filename", "file_name", "file"}, f.is):
+	case slices.ContainsFunc([]string{"title", "titel", "titre", "título", "titolo", "filename", "file_name", "file"}, f.is):
 		l.rank = rankTitle
 	case l.text == "", f != nil && (sizeWithUnit.MatchString(l.text) || sizeTitle.MatchString(f.name)):
 		return label{}
@@ -292,10 +300,11 @@ type draft struct {
 
 	cells     []string
 	separator byte
+	layout    layout
 }
 
 func (d draft) record(choice Choice) Record {
-	r := Record{Line: d.line, Name: d.name.text, NameField: d.name.field, cells: d.cells, separator: d.separator}
+	r := Record{Line: d.line, Name: d.name.text, NameField: d.name.field, cells: d.cells, separator: d.separator, layout: d.layout}
 	if len(d.hits) == 0 && d.separator == 0 {
 		d.hits = []hit{leftOut(NoAddress, d.excerpt, "has no address on IPFS")}
 	}
@@ -315,7 +324,7 @@ func (d draft) record(choice Choice) Record {
 			r.LeftOut = append(r.LeftOut, BadEntry{Line: line, Address: h.text, Kind: h.kind, Reason: h.reason})
 		} else if !seen[h.address.V1()] {
 			seen[h.address.V1()] = true
-			r.Entries = append(r.Entries, Entry{Line: line, Address: h.text, Name: h.address.Name, Field: h.field.String(), Direct: d.mode == "direct"})
+			r.Entries = append(r.Entries, Entry{Line: line, Address: h.text, Name: h.address.Name, Field: h.field.String(), Direct: d.mode == "direct", Renames: d.name.rank == rankChosen})
 		}
 	}
 

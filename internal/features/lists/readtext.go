@@ -31,7 +31,9 @@ type textReader struct {
 	separator  byte // 0 until the titles or a row have shown it
 	titles     []string
 	titleLine  int
+	titleLines int          // more than one if a title has a line break
 	hasAddress map[int]bool // the columns for addresses
+	hasText    map[int]bool // the columns that have had more than numbers
 }
 
 // peek returns the i-th line that is not used yet.
@@ -48,14 +50,22 @@ func (t *textReader) peek(i int) (line piece, exists bool) {
 
 func (t *textReader) read(yield func(draft) bool) {
 	t.hasAddress = map[int]bool{}
+	t.hasText = map[int]bool{}
 	t.findTitles()
+	blanks := 0
 	for line, exists := t.peek(0); exists; line, exists = t.peek(0) {
 		used := 1
+		blanks++
 		if strings.Trim(line.text, separators+" \r-:\"") != "" {
 			var d draft
 			d, used = t.entry(line)
 			d.line = line.line
 			d.excerpt = line.text
+			d.layout = layout{comma: t.separator, blanks: blanks - 1, asWritten: d.cells}
+			if len(d.cells) < 2 {
+				d.layout.asWritten, _ = t.split(line.text, t.separator, true)
+			}
+			blanks = 0
 			if len(d.hits) == 0 || d.hits[0].kind != Comment {
 				for _, p := range t.ahead[:used] {
 					t.input.check(p)
@@ -91,9 +101,13 @@ func (t *textReader) findTitles() {
 	first, _ := t.peek(head)
 	ofRows := t.separator
 	best := 0
-	for _, line := range t.ahead[:head] {
+	for i, line := range t.ahead[:head] {
 		for _, separator := range []byte(candidates) {
-			titles, _ := t.split(line.text, separator, true)
+			titles, lines := t.row(i, separator)
+			if lines == 1 || i+lines > head {
+				lines = 1
+				titles, _ = t.split(line.text, separator, true)
+			}
 			row, _ := t.split(first.text, separator, true)
 			score := t.scoreAsTitles(titles)
 			isAligned := len(titles) == len(row) && !strings.Contains(line.text, string(separator)+" ") // "Art, 2026" is prose
@@ -101,6 +115,7 @@ func (t *textReader) findTitles() {
 			if fits := ofRows == 0 || ofRows == separator || overrules; fits && score > best && !isComment(line.text) {
 				best = score
 				t.titles, t.titleLine = titles, line.line
+				t.titleLines = lines
 				t.separator = separator
 			}
 		}
@@ -111,6 +126,7 @@ func (t *textReader) findTitles() {
 	}
 	row, _ := t.split(first.text, t.separator, true)
 	t.fromRow(first.line, row) // notes the columns for addresses
+	clear(t.hasText)           // that line can be the end of a row
 	for i, title := range t.titles {
 		t.hasAddress[i] = t.hasAddress[i] || addressTitle.MatchString(title)
 	}
@@ -155,12 +171,13 @@ func (t *textReader) chooseSeparator(i int, candidates string) {
 		}
 	}
 	clear(t.hasAddress) // the other separators have given other columns
+	clear(t.hasText)
 }
 
 // entry returns the entry that begins with the next line, and how many lines it spans.
 func (t *textReader) entry(line piece) (d draft, lines int) {
 	if line.line == t.titleLine {
-		return draft{cells: t.titles, separator: t.separator}, 1
+		return draft{cells: t.titles, separator: t.separator}, t.titleLines
 	}
 	if t.separator == 0 && !isComment(line.text) {
 		t.chooseSeparator(0, separators)
@@ -269,15 +286,14 @@ func (t *textReader) split(text string, separator byte, lazyQuotes bool) ([]stri
 // its column is then one for addresses.
 func (t *textReader) fromRow(line int, row []string) (d draft, hasColumn bool) {
 	d.cells = row
-	firstEmpty := slices.Index(row, "")
 	isReport := slices.Equal(t.titles[max(len(t.titles)-len(reportTitles), 0):], reportTitles)
 	for i, cell := range row {
 		f := &field{name: strconv.Itoa(i + 1)}
-		isNoName := 0 <= firstEmpty && firstEmpty < i && strings.Trim(cell, "0123456789.,") == "" // a size after an empty name
 		if i < len(t.titles) && t.titles[i] != "" {
 			f.name = t.titles[i]
-			isNoName = isReport && i >= len(t.titles)-len(reportTitles)
 		}
+		t.hasText[i] = t.hasText[i] || strings.Trim(cell, "0123456789.,") != ""
+		isNoName := !t.hasText[i] && cell != "" || isReport && i >= len(t.titles)-len(reportTitles)
 
 		hits, rest := hitsIn(piece{text: cell, line: line}, f, scanField)
 		d.hits = append(d.hits, hits...)

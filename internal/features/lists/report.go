@@ -61,7 +61,7 @@ var (
 	formula        = regexp.MustCompile(cellStart + `([-=+@＝＋－＠])`)
 	quotedFormula  = regexp.MustCompile(cellStart + `'([-=+@＝＋－＠])`)
 	encodedFormula = regexp.MustCompile(cellStart + `%(2[BD]|3D|40|EF%BC%(8[BD]|9D|A0))`)
-	plainNumber    = regexp.MustCompile(`^[-+]\d+([.,]\d+)*([eE][-+]?\d+)?%?$`)
+	plainNumber    = regexp.MustCompile(`^[-+](\p{Sc}\pZ?)?\d+([.,'\pZ]\d+)*([eE][-+]?\d+)?(\pZ?[%\p{Sc}]|\pZ[A-Z]{3})?$`)
 )
 
 // writeCells keeps a spreadsheet from running a stranger's text as a formula.
@@ -209,17 +209,21 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	out := newCSV(w)
 	defer out.Flush()
 
-	width := -1 // number of the file's own columns, once the first entry has shown it
+	var above []Record // what precedes the titles
+	width := -1        // number of the file's own columns, once the first entry has shown it
 	for rec, err := range r.records {
 		if err != nil {
 			return err
 		}
-		if width < 0 && len(rec.LeftOut) > 0 && slices.Contains([]Omission{Comment, NoEntry}, rec.LeftOut[0].Kind) { // it precedes the titles
+		if width < 0 && len(rec.LeftOut) > 0 && slices.Contains([]Omission{Comment, NoEntry}, rec.LeftOut[0].Kind) {
+			above = append(above[:min(len(above), maxHead)], rec)
 			continue
 		}
 		if width < 0 {
 			width = len(rec.cells)
-			writeTitles(out, rec)
+			writeHead(out, above, rec)
+		} else if width > 0 && r.filter == "" {
+			writeBlanks(out, rec)
 		}
 
 		l, isWanted := r.line(rec)
@@ -229,9 +233,13 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		addresses := strings.Join(l.Addresses, " ")
 		cells := []string{fmt.Sprint(l.Line), l.Name, addresses}
 		if width > 0 {
-			cells = make([]string, max(width, len(rec.cells)))
+			own := rec.cells
+			if len(own) == 0 {
+				own = rec.layout.asWritten
+			}
+			cells = make([]string, max(width, len(own)))
 			cells[0] = addresses // for a line without cells
-			copy(cells, rec.cells)
+			copy(cells, own)
 		}
 
 		cells = slices.Insert(cells, cmp.Or(width, len(cells)), l.State, fmt.Sprint(l.Copies), l.Note)
@@ -244,17 +252,27 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	return out.Error()
 }
 
-// writeTitles writes the first row of a report, and chooses its separator. An error shows with the next row.
-func writeTitles(out *csv.Writer, first Record) {
+// writeHead writes a report up to its titles, and chooses its separator. An error shows with the next row.
+func writeHead(out *csv.Writer, above []Record, first Record) {
+	out.Comma = rune(cmp.Or(first.layout.comma, ','))
 	titles := []string{"line", "name", "address"}
-	if first.separator != 0 {
-		titles = slices.Clone(first.cells)
-	} else if first.cells != nil {
+	if first.cells != nil {
 		titles = make([]string, len(first.cells))
 	}
 
-	if first.separator == ';' || first.separator == '\t' {
-		out.Comma = rune(first.separator)
+	if first.separator != 0 {
+		titles = slices.Clone(first.cells)
+		for _, rec := range above {
+			writeBlanks(out, rec)
+			_ = writeCells(out, rec.layout.asWritten...)
+		}
+		writeBlanks(out, first)
 	}
 	_ = writeCells(out, append(titles, reportTitles...)...)
+}
+
+func writeBlanks(out *csv.Writer, next Record) {
+	for range next.layout.blanks {
+		_ = out.Write(nil)
+	}
 }

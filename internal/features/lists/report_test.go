@@ -44,7 +44,9 @@ two;$A;$B/1;not_found;0;image: not found
 one;$A;;safe;3;
 three;$B;;not_added;0;
 `},
-		{"numbers", "Art\nx,cid,y\n-1,$A,-73.98\n-1,$A,2+f(1)\n", "", "x,cid,y,state,copies,note\n-1,$A,-73.98,safe,3,\n'-1,$A,2+f(1),safe,3,\n"},
+		{"numbers", "Art\nx,cid,y\n-1,$A,-73.98\n-1,$A,2+f(1)\n", "", "Art\nx,cid,y,state,copies,note\n-1,$A,-73.98,safe,3,\n'-1,$A,2+f(1),safe,3,\n"},
+		{"a title, a gap and money", "Bestand;;\n\nNr.;CID;Preis\n1;$A;-5,00 €\n;;\n2;$A;'=1+1\n", "", "Bestand;;\n\nNr.;CID;Preis;state;copies;note\n1;$A;-5,00 €;safe;3;\n\n2;$A;'=1+1;safe;3;\n"},
+		{"bars", "name|cid\none|$A\n", "", "name|cid|state|copies|note\none|$A|safe|3|\n"},
 		{"no titles", "one,$A", "", ",,state,copies,note\none,$A,safe,3,\n"},
 		{"JSON with a filter", "{\"one\":\"$B\",\n\"two\":\"$A\"}", "safe", "line,name,address,state,copies,note\n2,two,$A,safe,3,\n"},
 		{"no address", "oops", "", "line,name,address,state,copies,note\n" + `1,oops,,left_out,0,"""oops"" has no address on IPFS"` + "\n"},

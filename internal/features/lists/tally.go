@@ -91,6 +91,7 @@ func withField(fields []string, field string) []string {
 func (o *Tally) merge(more Tally) {
 	o.Added += more.Added
 	o.Existed += more.Existed
+	o.Renamed += more.Renamed
 	for _, p := range more.Problems {
 		o.LeaveOut(p)
 	}
@@ -108,6 +109,9 @@ func (o Tally) Summary() string {
 	text := counted(o.Added, "address", "addresses") + " added"
 	if o.Existed > 0 {
 		text += ", " + counted(o.Existed, "was", "were") + " there already"
+	}
+	if o.Renamed > 0 {
+		text += ", " + counted(o.Renamed, "has", "have") + " a new name"
 	}
 
 	leftOut := 0

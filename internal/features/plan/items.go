@@ -62,11 +62,11 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 
 func (n *counter) addDerived(p pinset.Pin) {
 	if p.IsPart() {
-		n.splitOf(p.Owner).addPart(n.move(allocation.ItemOf(p, 0)))
+		n.splitOf(p.Owner).addPart(p, n.move(p))
 		return
 	}
 	if p.IsRemnant() || p.Type().Purpose == pinset.PurposeFolder { // it takes space, but is no item
-		n.move(allocation.ItemOf(p, 0))
+		n.move(p)
 		return
 	}
 	key := extraKey{p.Owner, allocation.PlacementKeyOf(p)}
@@ -89,23 +89,23 @@ func (n *counter) addItem(versions []pinset.Pin) {
 	hasCopies := false // whether a whole version counts for the members' disks
 	for _, p := range versions {
 		var m move
-		switch it := allocation.ItemOf(p, 0); {
+		switch {
 		case p.Split:
 			m = n.judgeSplit(*n.splitOf(p.OwnerOfParts()), p)
 		case hasCopies:
-			m = n.judge(it)
+			m, _ = n.judge(p)
 		default:
-			m = n.move(it)
+			m = n.move(p)
 			hasCopies = true
 		}
 
 		if m.is.Short > worst.is.Short {
 			short = p
 		}
-		worst = move{worse(worst.was, m.was), worse(worst.is, m.is), worst.atRisk || m.atRisk}
+		worst = worst.worst(m)
 	}
 
-	n.count(allocation.ItemOf(versions[0], 0), worst)
+	n.count(allocation.ItemOf(versions[0], 0).Size, worst)
 	if worst.is.Short > 0 && len(n.below) < maxBelow {
 		n.below = append(n.below, ShortPin{CID: short.CID.String(), Short: worst.is.Short, Reason: worst.is.Reason})
 	}

@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -36,12 +35,12 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 
 	after := sim.View()
 	diff := Compare(before, after)
+	diff.startFrom(ctx, pl.reports, sim.lent)
 	below, err := pl.addAll(ctx, diff)
 	if err != nil {
 		return Plan{}, err
 	}
 
-	// The allocation says only who should have a copy.
 	loss, only := pl.losses.LossOf(ctx, sim.leavers)
 
 	out := diff.Totals
@@ -52,13 +51,7 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 	out.Members = sim.Members(diff)
 	out.Below = below
 	out.Usable = usable(before, after)
-	out.Warnings = sim.Warnings
-	for _, m := range out.Members {
-		if m.After.Bytes > m.Lent.After && m.Lent.After > 0 {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("%s would be assigned %s but lends only %s, so they would refuse the rest",
-				m.Name, pinset.FormatSize(m.After.Bytes), pinset.FormatSize(m.Lent.After)))
-		}
-	}
+	out.Warnings = slices.Sorted(slices.Values(sim.Warnings))
 	return out, nil
 }
 
@@ -110,7 +103,7 @@ func (pl *Planner) Explain(ctx context.Context, k cid.Cid) (Explanation, error) 
 		return Explanation{}, err
 	}
 	if len(pins) == 0 {
-		return Explanation{}, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+		return Explanation{}, pinset.NotPinned(k).WithHint("%s", pinset.DoPinLs)
 	}
 
 	size, err := pl.state.Size(ctx, k)

@@ -271,7 +271,7 @@ func TestOutlookRefusesInvalidChanges(t *testing.T) {
 		"replication=two":            `"two"`,
 		"replication=99999999":       `"99999999"`,
 		"leave:peer1,give:peer1=1TB": "already left",
-		"":                           `--if ""`,
+		"":                           `"": want`,
 	} {
 		_, err := plannerOf(p).Outlook(t.Context(), strings.Split(ifs, ","))
 		switch k := pinset.KindOf(err); {
@@ -279,8 +279,8 @@ func TestOutlookRefusesInvalidChanges(t *testing.T) {
 			t.Errorf("%q: error = %v, want KindInvalid or KindNotFound", ifs, err)
 		case !strings.Contains(fmt.Sprint(err), want):
 			t.Errorf("%q: error = %v, want %q in it", ifs, err, want)
-		case !strings.Contains(fmt.Sprint(err), "--if"):
-			t.Errorf("%q: error = %v, want %q in it", ifs, err, "--if")
+		case strings.Contains(fmt.Sprint(err), "--if"):
+			t.Errorf("%q: error = %v, but the page has no flags", ifs, err)
 		}
 	}
 
@@ -485,6 +485,14 @@ func TestPlanKnowsWhoReallyHasACopy(t *testing.T) {
 	o := memberstest.Value(plannerOf(r.Peers[0]).Outlook(t.Context(), []string{"leave:peer1"}))
 	if o.Lost != 1 || !strings.Contains(o.Loss, "peer1 may have the only copy of 1 item") {
 		t.Errorf("Lost = %d, Loss = %q; want the item that only peer1 has", o.Lost, o.Loss)
+	}
+}
+
+func TestPlanKeepsToWhatMembersLend(t *testing.T) {
+	r := filled(t, 30, 100, 100, 100)
+	o := memberstest.Value(plannerOf(r.Peers[0]).Outlook(t.Context(), []string{"leave:peer1", "leave:peer2", "join:4.5GB"}))
+	if o.Moved.Bytes != 4e9 || o.NoRoom != 26e9 || o.OneCopy != 30 {
+		t.Errorf("%d bytes move, %d fit nowhere, and %d items have one copy", o.Moved.Bytes, o.NoRoom, o.OneCopy)
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 // them counts as if it had all these parts.
 type splitPin move
 
-func (a *splitPin) addPart(m move) {
-	a.was, a.is = worse(a.was, m.was), worse(a.is, m.is)
-	a.atRisk = a.atRisk || m.atRisk
+func (a *splitPin) addPart(p pinset.Pin, m move) {
+	m.oneCopy = m.oneCopy && p.Shard == 0 // the other shards can rebuild one
+	*a = splitPin(move(*a).worst(m))
 }
 
 func worse(a, b allocation.Placement) allocation.Placement {

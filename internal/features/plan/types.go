@@ -18,11 +18,13 @@ type Plan struct {
 	Older    uint64          `json:"older_versions,omitempty"` // number of older versions; if there are any, all sizes are a minimum, because an item counts with its largest version only
 	Moved    pinset.Amount   `json:"moved"`                    // copies that members would have to fetch
 	Members  []PlannedMember `json:"members"`
-	Short    BeforeAfter     `json:"short"`          // number of pins that cannot get their minimum number of copies
-	AtRisk   uint64          `json:"at_risk"`        // number of pins that would temporarily have too few copies if all leaving members went offline at once
-	Lost     uint64          `json:"lost"`           // number of CIDs that can be lost with the leaving members, by the check that an eviction must pass
-	Loss     string          `json:"loss,omitempty"` // which these are, or why the check cannot run; empty only if nothing would be lost
-	Below    []ShortPin      `json:"below"`          // the first pins that cannot get their minimum number of copies
+	Short    BeforeAfter     `json:"short"`              // number of pins that cannot get their minimum number of copies
+	AtRisk   uint64          `json:"at_risk"`            // number of pins that would temporarily have too few copies if all leaving members went offline at once
+	OneCopy  uint64          `json:"one_copy,omitempty"` // number of pins that have several copies, and would then have only one
+	NoRoom   uint64          `json:"no_room,omitempty"`  // bytes of needed copies for which no member would have room
+	Lost     uint64          `json:"lost"`               // number of CIDs that can be lost with the leaving members, by the check that an eviction must pass
+	Loss     string          `json:"loss,omitempty"`     // which these are, or why the check cannot run; empty only if nothing would be lost
+	Below    []ShortPin      `json:"below"`              // the first pins that cannot get their minimum number of copies
 	Usable   []Usable        `json:"usable"`
 	Coded    BeforeAfter     `json:"usable_coded,omitzero"` // how much data fits with the erasure code 4+2
 	Warnings []string        `json:"warnings"`
@@ -47,7 +49,7 @@ type PlannedMember struct {
 	Name   string        `json:"name"`
 	Site   string        `json:"site,omitempty"` // region and household of the member, as in "region/household"
 	Lent   BeforeAfter   `json:"lent"`           // disk space that the member lends, in bytes
-	Before pinset.Amount `json:"before"`         // copies assigned to the member before the change
+	Before pinset.Amount `json:"before"`         // copies that the member has reported
 	After  pinset.Amount `json:"after"`
 	In     pinset.Amount `json:"in"`             // copies that the member would have to fetch
 	Out    pinset.Amount `json:"out"`            // copies that the member holds now, and would remove because of the change

@@ -31,6 +31,8 @@ type Config struct {
 	Clock       wait.Clock
 	ClusterName string
 
+	FormerPeers []peer.ID // the IDs that this computer had before an eviction
+
 	Keys    *Keys
 	Paths   Paths
 	State   cluster.State
@@ -90,7 +92,7 @@ func (s *Service) errForeign(root cid.Cid, signed private.Signed) error {
 }
 
 func (s *Service) isOwn(signer peer.ID) bool {
-	if s.members.IsOwnComputer(signer) {
+	if s.members.IsOwnComputer(signer) || slices.Contains(s.cfg.FormerPeers, signer) {
 		return true
 	}
 	old, waits := s.cfg.Predecessors()

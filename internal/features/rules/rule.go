@@ -55,7 +55,7 @@ func (r Rule) over(old Rule) Rule {
 func (r Rule) validate(id string) error {
 	switch {
 	case id == "" || len(pinset.RuleOwner+id) > pinset.MaxOwner || strings.ContainsAny(id, "/ \t\n"):
-		return pinset.Invalid("rule %q: want a name of 1 to %d bytes, without spaces and slashes", id, pinset.MaxOwner-len(pinset.RuleOwner))
+		return pinset.Invalid("rule %q: want a name without spaces and slashes, with %s", id, pinset.AtMostLetters(pinset.MaxOwner-len(pinset.RuleOwner)))
 	case r.Replication().IsDefault():
 		return pinset.Invalid("rule %s: the number of copies is missing", id).WithHint("add an option such as --replication 4")
 	case r.Smaller > 0 && r.Smaller <= r.Larger:
@@ -63,7 +63,7 @@ func (r Rule) validate(id string) error {
 	case r.Reads > maxReads:
 		return pinset.Invalid("rule %s: %d reads: at most %d can be counted", id, r.Reads, maxReads)
 	case len(r.Name) > pinset.MaxName:
-		return pinset.Invalid("rule %s: the pattern is longer than %d bytes", id, pinset.MaxName)
+		return pinset.Invalid("rule %s: want a pattern with %s", id, pinset.AtMostLetters(pinset.MaxName))
 	}
 	return r.Replication().Validate()
 }

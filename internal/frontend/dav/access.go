@@ -38,10 +38,10 @@ func AccessOf(t api.MadeToken, phone api.PhoneAccess) Access {
 func (a Access) GNOME() string { return "dav" + strings.TrimPrefix(a.URL, "http") }
 
 // Rclone returns the commands that mount the files. Without pacer_min_sleep, rclone would read
-// at most a hundred files in a second.
+// at most a hundred files in a second. Without the vendor, it ignores dates, and keeps a stale file of the same size.
 func (a Access) Rclone() []string {
 	return []string{
-		"rclone config create pinfold webdav url=" + a.URL + " bearer_token=" + a.Password + " pacer_min_sleep=0",
+		"rclone config create pinfold webdav url=" + a.URL + " bearer_token=" + a.Password + " pacer_min_sleep=0 vendor=owncloud",
 		"mkdir -p ~/pinfold && rclone mount --read-only pinfold: ~/pinfold",
 	}
 }

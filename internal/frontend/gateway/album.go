@@ -160,9 +160,14 @@ func (a *album) name() string {
 
 const untitled = "Shared files"
 
-// checkNoWebsite returns errNoAlbum if there is a folder with an index.html at a path.
+// checkNoWebsite returns errNoAlbum if there is a folder with a start page at a path.
 func (a *album) checkNoWebsite(ctx context.Context, at string) error {
-	index, err := unixfs.Resolve(ctx, a.newReader(errAway, maxPageLinks), at+"/index.html")
+	reader := a.newReader(errAway, maxPageLinks)
+	index, err := unixfs.Resolve(ctx, reader, at+startPages[0])
+	if errors.Is(err, pinset.ErrNoSuchPath) {
+		index, err = unixfs.Resolve(ctx, reader, at+startPages[1])
+	}
+
 	var about pinset.Link
 	switch {
 	case err == nil && unixfs.Describe(&about, index) && a.share.hides(about.Target): // boxo would send the target as the page

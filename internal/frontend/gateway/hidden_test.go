@@ -36,7 +36,7 @@ func (h *hiddenTree) grow(path string, isHidden bool) cid.Cid {
 	switch kind := h.dice.IntN(4); {
 	case path == "" || kind < 2 && strings.Count(path, "/") < 3:
 		entries := map[string]cid.Cid{mark + "file.txt": h.file(mark + " in " + path)}
-		for _, name := range append([]string{"a", "index.html", ".well-known"}, hiddenNames...) {
+		for _, name := range append([]string{"a", "index.html", "index.htm", ".well-known"}, hiddenNames...) {
 			if name == ".MARK" || h.dice.IntN(3) == 0 {
 				entries[name] = h.grow(path+"/"+name, isHidden || name != ".well-known" && pinset.IsHiddenName(name))
 			}

@@ -65,7 +65,8 @@ type visit struct {
 	mask        *mask // nil unless the path begins with the key of a link
 	hidesErrors bool  // whether the texts of errors are dropped, because boxo's contain CIDs
 
-	isWebsite bool // whether it asks for a file of a website at the website's own host name
+	isUTF8    func() bool // for the file that is sent; see noteFile
+	isWebsite bool        // whether it asks for a file of a website at the website's own host name
 
 	begun     atomic.Bool  // whether the header was sent
 	streaming atomic.Bool  // whether the rest of the response needs no memory for links
@@ -95,6 +96,9 @@ func (v *visit) WriteHeader(status int) {
 	}
 	v.setSandbox(status)
 	h := v.Header()
+	if h.Get("Content-Type") == "text/html" && v.isUTF8 != nil && v.isUTF8() {
+		h.Set("Content-Type", "text/html; charset=utf-8")
+	}
 	v.streaming.Store(!strings.HasPrefix(h.Get("Content-Type"), "application/vnd.ipld.car"))
 	if v.access != forEveryone || status >= http.StatusBadRequest { // a cache must not serve a link that has ended
 		h.Set("Cache-Control", "private, no-cache")
@@ -275,9 +279,14 @@ func newBackend(g *Gateway) (backend, error) {
 // Get lets boxo resolve the path, but reads a file with unixfs.File.
 func (b backend) Get(ctx context.Context, p path.ImmutablePath, ranges ...boxo.ByteRange) (boxo.ContentPathMetadata, *boxo.GetResponse, error) {
 	about, response, err := b.BlocksBackend.Get(ctx, p) // without a range, it reads no further than the first block of a file
+	if other, exists := otherStartPage(p, err); exists {
+		return b.Get(ctx, other, ranges...)
+	}
 	if err != nil {
 		return about, nil, err
 	}
+
+	b.noteFile(ctx, about.LastSegment.RootCid())
 	file := b.fileAt(ctx, about.LastSegment.RootCid())
 	if file == nil && len(ranges) == 0 {
 		return about, response, nil

@@ -83,3 +83,18 @@ func addressError(err error) error {
 	return pinset.Invalid("this is not an address on IPFS").
 		WithHint("paste a CID, a path such as /ipfs/bafy…, or an address such as https://ipfs.io/ipfs/bafy…")
 }
+
+// cancelUpload removes the placeholder that an upload in parts has made. One that has only broken off keeps it, and can go on.
+func (s *Server) cancelUpload(r *http.Request) (*notice, error) {
+	took, _ := time.ParseDuration(r.PostForm.Get("took")) // without it, nothing is recent enough
+	began := time.Now().Add(-took - time.Second)          // the time of a pin can be rounded
+	for p, err := range s.API.QueryPins(r.Context(), url.Values{"name": {r.PostForm.Get("name")}}, nil) {
+		if err == nil && p.IsPlaceholder() && p.Created.After(began) {
+			err = s.API.UnpinOwn(r.Context(), p.CID)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"errors"
 	"html/template"
 	"regexp"
 	"slices"
@@ -224,12 +225,27 @@ func (v *view) Say(text string) string {
 	return sentence(text)
 }
 
+// pageWords replaces the texts that are those of Kubo, because its clients compare them.
+var pageWords = map[pinset.Cause]string{
+	pinset.ErrNotPinned:  "the cluster does not have this item. Somebody may have removed it",
+	pinset.ErrNoSuchPath: "this folder has no file or folder with this name",
+}
+
+func inPageWords(err error) error {
+	if cause, _ := errors.AsType[pinset.Cause](err); pageWords[cause] != "" {
+		return pinset.Errorf(pinset.KindOf(err), "%s", pageWords[cause])
+	}
+	return err
+}
+
 // problem returns what the page says about an error.
 func (v *view) problem(form string, err error) *problem {
+	err = inPageWords(err)
 	return &problem{Form: form, Text: v.Say(err.Error()), Hint: v.Advice(pinset.TodoOf(err))}
 }
 
 // errorText returns an error with its hint as plain text.
 func (v *view) errorText(err error) string {
+	err = inPageWords(err)
 	return v.Say(err.Error()) + " " + v.plainAdvice(pinset.TodoOf(err))
 }

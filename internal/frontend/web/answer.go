@@ -120,7 +120,7 @@ func (a answer) withRemoval(v *view) answer {
 	return answer{
 		Icon: "triangle-alert", Title: "This computer was removed from the cluster", Short: "Removed",
 		Text:    v.Say(v.Findings[i].Detail) + " " + v.plainAdvice(v.Findings[i].Todo),
-		Actions: []action{{"Leave, and join with a new key", "/web/computer#leave"}},
+		Actions: []action{{"Join again with a new invite", "/web/clusters#join"}, {"Leave", "/web/computer#leave"}},
 	}
 }
 

@@ -87,6 +87,12 @@ func (s *Server) joinCluster(r *http.Request) (*notice, error) {
 		return &notice{Text: fmt.Sprintf("You are already in “%s”.", joined.Name)}, err
 	}
 	text := fmt.Sprintf("You have joined “%s”.", joined.Name)
+	if joined.NameNote != "" {
+		text += " " + sentence(joined.NameNote)
+	}
+	if joined.NewKey {
+		text += " This computer has a new key, and keeps its data."
+	}
 	if joined.ServesStrangers {
 		text += " This computer’s IPFS node gives its files to strangers who know their address."
 	}

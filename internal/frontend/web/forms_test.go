@@ -100,6 +100,7 @@ var formUses = map[string]formUse{
 	"file-restore":      {Page: "/web/items/OLD?file=2019/July/diary.txt", Sends: "POST /versions/OLD/restore-file.*diary"},
 	"file-close":        {Page: "/web/items/ITEM?file=2019/July/diary.txt"},
 
+	"find":           {Page: "/web/find?search=sea", Fill: fields{"search": "lake"}, Shows: "“lake”"},
 	"items-search":   {Page: "/web/items", Fill: fields{"search": "lake"}, Shows: "1 to 1 of 1"},
 	"items-remove":   {Page: "/web/items", Fill: fields{"cid": "ITEM"}, Sends: "POST /acts .*remove.*ITEM"},
 	"act-anyway":     {After: "version-remove", Sends: "POST /acts .*remove.*ITEM.*own-files"},

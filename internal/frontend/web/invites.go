@@ -82,7 +82,7 @@ func (s *Server) invites(r *http.Request, v *view) (*invitesData, error) {
 		d.Open = append(d.Open, row)
 		if made := s.invite.Load(); made != nil && made.ID == i.ID && r.Form.Has("invited") {
 			d.Invite = made
-			d.Message = inviteMessage(v.Cluster, made.Text)
+			d.Message = inviteMessage(v.Cluster, made.Text, i.Role == "observer")
 		}
 	}
 

@@ -179,7 +179,7 @@ func (s *Server) addList(r *http.Request) (*notice, error) {
 		options.Origins = &origins
 	}
 
-	list := lists.ByName{Name: r.PostForm.Get("name")}
+	list := lists.Named(r.PostForm.Get("name"))
 	n, err := s.addRecords(r, list, options, both)
 	if errors.Is(err, lists.ErrEmpty) && options != (lists.Options{}) {
 		return s.setListOptions(r, list, options)
@@ -240,8 +240,12 @@ func (s *Server) listReport(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	name := list.Name + "-report.csv" // the user's own file often has the name of its list
+	if r.Method == http.MethodPost {
+		name = list.Name + ".csv"
+	}
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": list.Name + ".csv"}))
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	_, _ = report.WriteTo(w)
 }
 

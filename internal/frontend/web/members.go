@@ -22,10 +22,11 @@ import (
 type memberBar struct {
 	ID, Name, Amount string
 	Self, Offline    bool
-	Here             bool    // whether the browser runs on the member's computer
-	Place            string  // region and household
-	Role             string  // what the member may do, in words for people
-	Sync             string  // whether the member has the same list of items as this computer; "" for this computer
+	Here             bool   // whether the browser runs on the member's computer
+	Place            string // region and household
+	Role             string // what the member may do, in words for people
+	Sync             string // whether the member has the same list of items as this computer; "" for this computer
+	HasDrained       bool
 	Items            int     // number of copies that the member has, with those of older versions
 	Waiting          int     // number of items of which the member should have a copy but has none
 	Full             float64 // how much of the lent disk space is used, in percent
@@ -103,7 +104,8 @@ func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 		m.Sync = "List of items: " + p.SyncText(offline)
 	}
 
-	m.Problem = stateOf(&p, offline, v.Now)
+	m.HasDrained = v.Overview.HasDrained(&p)
+	m.Problem = stateOf(&p, offline, m.HasDrained, v.Now)
 	for _, b := range v.Overview.Obstacles {
 		if b.Peer != p.ID || b.Cause == judge.CauseNoProvider {
 			continue
@@ -118,7 +120,7 @@ func newMemberBar(p pinset.Peer, offline bool, v *view) memberBar {
 
 // stateOf returns the icon and the text for a member that is offline, leaving or joining,
 // or that cannot be reached from here. For all other members, it returns nil.
-func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
+func stateOf(p *pinset.Peer, offline, hasDrained bool, now time.Time) *memberState {
 	switch {
 	case offline && p.LastSeen.IsZero():
 		return &memberState{"wifi-off", "short", "Offline"}
@@ -130,6 +132,8 @@ func stateOf(p *pinset.Peer, offline bool, now time.Time) *memberState {
 		return &memberState{"hard-drive", "short", strings.TrimSuffix(sentence(p.CannotWrite.Words()), ".")}
 	case p.State == "draining" && p.Held == 0 && p.Error == "":
 		return &memberState{"circle-check", "unknown", "Drained: has no copies left"}
+	case hasDrained:
+		return &memberState{"circle-check", "unknown", "Drained: the others have all items"}
 	case p.State == "draining":
 		return &memberState{"circle-arrow-down", "busy", "Draining: hands the items over"}
 	case p.State == "joining":
@@ -200,8 +204,12 @@ type memberDialog struct {
 
 const howToOpenThePage = "On Windows, double-click pinfold.exe. On macOS or Linux, open a terminal, type this command, and press Enter:\n\npinfold web"
 
-func inviteMessage(cluster, invite string) string {
-	return "Hi! Would you like to join “" + cluster + `”? It is a cluster in which we keep files together: each of us lends some disk space, and the program pinfold stores copies of everything on several of our computers.
+func inviteMessage(cluster, invite string, onlyReads bool) string {
+	share := "Each of us lends some disk space."
+	if onlyReads {
+		share = "You can read everything, and need not store anything."
+	}
+	return "Hi! Would you like to join “" + cluster + `”? It is a cluster in which we keep files together: the program pinfold stores copies of everything on several of our computers. ` + share + `
 
 1. You need pinfold on your computer. If you do not have it yet, tell me whether you use Windows, macOS or Linux, and I will send it to you.
 

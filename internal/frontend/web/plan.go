@@ -7,8 +7,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/plan"
@@ -37,14 +35,10 @@ func (s *Server) plan(r *http.Request, v *view) (string, error) {
 	d := newPlanData(r.URL.Query(), v.Members)
 	v.Data = d
 	change, err := d.change()
-	maxAge := 10 * time.Minute
-	if strings.HasPrefix(change, "leave:") { // the answer depends on the copies that exist now
-		maxAge = askedAge
-	}
 
 	var p plan.Plan
 	if err == nil {
-		p, err = s.plans.get(change+v.membersKey(), maxAge, func() (plan.Plan, error) {
+		p, err = s.plans.get(change+v.membersKey(), askedAge, func() (plan.Plan, error) {
 			return s.API.Call(r.Context(), plan.Get, plan.Query{If: []string{change}})
 		})
 	}
@@ -99,7 +93,7 @@ func nameOfMember(id string, all []memberBar) string {
 
 func (d *planData) answer(p *plan.Plan, v *view) answer {
 	name := nameOfMember(d.Who, d.Members)
-	lacking := lackingSpace(p)
+	lacking := p.NoRoom
 	risk := int(p.AtRisk)
 	short := int(p.Short.After)
 	a := answer{Tone: toneSafe, Icon: "circle-check", Title: "All items would stay safe", Text: d.room(p, &v.Overview)}
@@ -128,7 +122,11 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 		a.Tone = toneShort
 		a.Icon = "triangle-alert"
 		a.Title = "The members would need " + size(lacking) + " more disk space"
-		a.Text = fmt.Sprintf("Nothing would be lost. The members have room for %s of the %s that they would have to copy.", size(p.Moved.Bytes-min(p.Moved.Bytes, lacking)), size(p.Moved.Bytes))
+		a.Text = fmt.Sprintf("Nothing would be lost. The members have room for %s of the %s that they would have to copy.", size(p.Moved.Bytes), size(p.Moved.Bytes+lacking))
+	case p.OneCopy > 0 && risk == 0:
+		a.Tone = toneShort
+		a.Icon = "triangle-alert"
+		a.Title = itemsAre(int(p.OneCopy), "would", "would") + " have only one copy"
 	case risk > 0:
 		a.Tone = toneBusy
 		a.Icon = "circle-arrow-down"
@@ -140,6 +138,9 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 		a.Text = v.Answer.Title + " now. " + a.Text
 	}
 
+	if p.OneCopy > 0 && risk > 0 {
+		a.Text += " Until the others have copied, " + itemsAre(int(p.OneCopy), "would", "would") + " have only one copy."
+	}
 	if p.Older > 0 {
 		a.Text += " Sizes are a minimum, because each item counts with its largest version only."
 	} else if p.Unsized > 0 {
@@ -157,15 +158,6 @@ func (d *planData) hasTooFewMembers(p *plan.Plan) bool {
 	n, _ := strconv.Atoi(d.Copies)
 	isPossible := slices.ContainsFunc(p.Usable, func(u plan.Usable) bool { return u.Copies == n && u.Bytes.After > 0 })
 	return d.Who == "copies" && (n > len(d.Members) || n <= 5 && !isPossible)
-}
-
-func lackingSpace(p *plan.Plan) (sum uint64) {
-	for _, m := range p.Members {
-		if m.Lent.After > 0 {
-			sum += m.After.Bytes - min(m.After.Bytes, m.Lent.After)
-		}
-	}
-	return sum
 }
 
 func (d *planData) room(p *plan.Plan, o *overview.Overview) string {

@@ -99,6 +99,7 @@ func New(c Config) *Server {
 	s.page("GET /web/find", s.findPage)
 	s.page("GET /web/add", s.add)
 	s.action("POST /web/add", s.add, s.addFromIPFS)
+	s.action("POST /web/add/cancel", s.add, s.cancelUpload)
 	s.routes.HandleFunc("GET /web/albums", s.private(s.albumChoices))
 	s.page("GET /web/items/{cid}", s.item)
 	s.action("POST /web/items/{cid}", s.item, s.changeItem)

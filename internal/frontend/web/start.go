@@ -25,7 +25,13 @@ func (s *Server) home(r *http.Request, v *view) (string, error) {
 		return s.overview(r, v)
 	}
 	stat, _ := s.API.Get(r.Context(), cluster.GetDisk) // without it, the page does not say how much is free
-	d := startData{Cluster: v.Cluster, Disk: newLentDisk(&v.Self, stat, "", &v.Overview)}
+	settings, _ := s.API.Config(r.Context())           // likewise, it does not leave out the reserve
+	reserve := ""
+	if i := slices.IndexFunc(settings, func(s api.Setting) bool { return s.Key == "tracker.reserve" }); i >= 0 {
+		reserve = settings[i].Value
+	}
+
+	d := startData{Cluster: v.Cluster, Disk: newLentDisk(&v.Self, stat, reserve, &v.Overview)}
 	d.Disk.Lent, _, _ = strings.Cut(d.Disk.Lent, ".")
 	if d.Disk.Lent == "0" {
 		d.Disk.Lent = "1"
@@ -54,6 +60,10 @@ func (s *Server) start(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, new(view).errorText(err))
 		return
 	}
+	if made.NameNote != "" {
+		s.setNotice(w, r, &notice{Text: made.NameNote})
+	}
+
 	query := url.Values{}
 	if made.Restarts {
 		query.Set("cluster", made.Cluster)

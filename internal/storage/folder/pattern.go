@@ -11,7 +11,7 @@ import (
 
 // SearchPattern returns a function that reports whether a path is what a user searches for. Plain
 // words match parts of its last name. A text with a wildcard or a slash works as a line of an
-// IgnoreFile does on a disk that ignores case.
+// IgnoreFile does on a disk that ignores case. Any text also matches literally, if that ends in the last name.
 func SearchPattern(text string) (func(path string, isDir bool) bool, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, pinset.Invalid("the pattern is empty").WithHint("give a part of a name, or '*' for all files")
@@ -25,11 +25,9 @@ func SearchPattern(text string) (func(path string, isDir bool) bool, error) {
 	if line[0] == '#' || line[0] == '!' { // a search has neither comments nor exceptions
 		line = `\` + line
 	}
-	rs, err := rules{}.add("", line)
-	if err != nil {
-		return nil, pinset.Invalid("%q is not a valid pattern", text).WithHint("write it as in .gitignore, such as '*.pdf' or 'cache/'")
-	}
+	rs, _ := rules{}.add("", line) // a text that is no pattern can still be a part of a name
+	endsInName := spelling.EndsInLastName(text)
 	return func(path string, isDir bool) bool {
-		return (isDir || !rs[0].onlyDir) && rs[0].anyCase.MatchString(norm.NFC.String(path))
+		return endsInName(path) || len(rs) > 0 && (isDir || !rs[0].onlyDir) && rs[0].anyCase.MatchString(norm.NFC.String(path))
 	}, nil
 }

@@ -25,6 +25,10 @@ func TestSearchPattern(t *testing.T) {
 		{"cache/", "a/cache", false, false},
 		{"#*", "#draft", false, true},
 		{"!*", "draft", false, false},
+		{"Summer [1080p].mkv", "films/summer [1080P].mkv", false, true},
+		{"[1080", "Summer [1080p].mkv", false, true},
+		{"ete/pla", "2019/Été/Plage.jpg", false, true},
+		{"ete/pla", "Été/Plage/1.jpg", false, false},
 	} {
 		matches, err := folder.SearchPattern(row.pattern)
 		if err != nil {

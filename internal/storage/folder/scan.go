@@ -97,7 +97,7 @@ func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
 
 	info, err := os.Stat(at)
 	if err != nil {
-		return nil, err
+		return nil, pinset.Errorf(pinset.KindOf(err), "cannot open %s: %s", at, causeOf(err)).WithCause(err)
 	}
 
 	t := &Tree{path: at, opts: opts, flags: flags, own: findOwnData(opts.DataDir), root: &entry{info: info}, openFile: openOnDisk}

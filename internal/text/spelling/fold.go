@@ -19,6 +19,17 @@ func ContainsWords(text string) func(name string) bool {
 	}
 }
 
+// EndsInLastName returns a function that reports whether a path has a text that ends in its last name, in any case
+// and with or without accents.
+func EndsInLastName(text string) func(path string) bool {
+	text = withoutCaseAndAccents(strings.TrimSpace(text))
+	return func(path string) bool {
+		path = withoutCaseAndAccents(path)
+		at := strings.LastIndex(path, text)
+		return at >= 0 && at+len(text) > strings.LastIndexByte(path, '/')+1
+	}
+}
+
 // strokes replaces the letters whose accent Unicode does not separate.
 var strokes = strings.NewReplacer("ø", "o", "ł", "l", "đ", "d", "ı", "i")
 

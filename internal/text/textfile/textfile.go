@@ -38,25 +38,40 @@ func Decode(file []byte) string {
 	return string(text)
 }
 
-// loneCR turns each CR into LF in a file without LF, as Excel on a Mac writes it. In other files, a CR is part
-// of its line. A stream cannot wait for its end, so the 4096 bytes from the first CR on decide.
+// loneCR turns each CR into LF in a file whose lines end in CR, as Excel on a Mac writes it. That has an LF only inside
+// a quoted cell. In other files, a CR is part of its line. A stream cannot wait for its end, so the 4096 bytes from
+// the first CR on decide.
 type loneCR struct {
 	transform.NopResetter
 	replacement []byte // what each CR becomes; nil until that is known
+	quotes      int    // number of those that have passed until then
 }
 
 func (t *loneCR) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
 	switch first := bytes.IndexByte(src, '\r'); {
 	case t.replacement != nil:
-	case bytes.Contains(src, []byte("\n")):
+	case t.hasLineEndingInLF(src):
 		t.replacement = []byte("\r")
 	case first >= 0 && (atEOF || first == 0 && len(src) >= 4096): // a transform.Reader holds no more
 		t.replacement = []byte("\n")
 	case first >= 0:
+		t.quotes += bytes.Count(src[:first], []byte(`"`))
 		return copy(dst, src[:first]), first, transform.ErrShortSrc // dst is as large as src
+	default:
+		t.quotes += bytes.Count(src, []byte(`"`))
 	}
-
 	return transform.Nop.Transform(dst, bytes.ReplaceAll(src, []byte("\r"), t.replacement), atEOF)
+}
+
+func (t *loneCR) hasLineEndingInLF(text []byte) bool {
+	quotes := t.quotes
+	for line := range bytes.Lines(text) {
+		quotes += bytes.Count(line, []byte(`"`))
+		if bytes.HasSuffix(line, []byte("\r\n")) || bytes.HasSuffix(line, []byte("\n")) && quotes%2 == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // NewScanner returns the lines of a file. It fails at one that is too long, or not UTF-8.

@@ -37,6 +37,7 @@ type class struct {
 	lacksCopy     bool // whether a holder lacks it, or no copy can be reached; it can be safe all the same
 
 	state         pinset.State
+	isAlone       bool // whether it has its copy, and no other member could make one
 	hasMinimum    bool // see judge.Answer.HasMinimum
 	isSought      bool // see judge.Answer.IsSought
 	isStalled     bool // see judge.Answer.IsStalled
@@ -312,6 +313,7 @@ func (l *lookups) judged(c *class, f *judge.Facts, it Item, old *entry) *details
 	c.lacksCopy = true
 	c.state = it.State
 	c.hasMinimum = it.HasMinimum()
+	c.isAlone = len(l.scan.view.Members()) == 1 && it.Copies > 0
 	c.isSought, c.isStalled = it.IsSought(), it.IsStalled
 	c.isMoving = it.IsMoving
 	c.isPlaceholder = f.IsPlaceholder()

@@ -39,7 +39,7 @@ func (ag *Aggregator) Item(ctx context.Context, k cid.Cid) (Item, error) {
 		return Item{}, err
 	}
 	if areParts(s.Pins) {
-		return Item{}, pinset.NotFound("%s is not pinned", k).WithHint("%s", pinset.DoPinLs)
+		return Item{}, pinset.NotPinned(k).WithHint("%s", pinset.DoPinLs)
 	}
 
 	if s.Short > 0 {

@@ -140,7 +140,7 @@ func (ag *Aggregator) findItems(ctx context.Context, q ItemQuery, s *snapshot, i
 		}
 
 		state := s.stateOf(e) // unknown if the pin is newer than the snapshot
-		hasMinimum := e != nil && e.hasMinimum
+		hasMinimum := e != nil && (e.hasMinimum || e.isAlone)
 		if r.isList() {
 			state = judge.Proven(lists[r.owner].State, !s.isOutdated)
 		}

@@ -207,7 +207,7 @@ func (ag *Aggregator) finishOverview(t *tally, count countResult, findings []hea
 	if !t.isPartial {
 		ag.problems.Observe(moment, findings)
 	}
-	t.Findings = ag.problems.Judge(moment, findings)
+	t.Findings = withFewTips(ag.problems.Judge(moment, findings))
 	t.Conclude(p.Proofs)
 	return t.Overview
 }

@@ -207,6 +207,13 @@ func (s *snapshot) addEnding(r *remarks, items int) {
 func (s *snapshot) addLacking(k cid.Cid, e *entry, current int) {
 	it := e.item(k)
 	a := affected(isRow(it.Pin), e.items, current)
+	items := e.items
+	if e.isAlone { // all versions lack the same
+		items = current
+		a.Items -= a.Older
+		a.Older = 0
+	}
+
 	s.lacking++
 	s.sum.addFetches(it, a)
 	s.sum.addHoles(it)
@@ -215,7 +222,7 @@ func (s *snapshot) addLacking(k cid.Cid, e *entry, current int) {
 		s.sum.addCopies(it, a)
 	}
 	if !e.hasMinimum {
-		s.sum.count(e.state, e.items)
+		s.sum.count(e.state, items)
 		s.sum.countOlder(e.state, a.Older)
 	}
 

@@ -250,3 +250,8 @@ func (o *Overview) NeedHere() uint64 {
 	}
 	return 0
 }
+
+// HasDrained reports whether no item needs the copies of a draining member any more. It can keep some until their grace ends.
+func (o *Overview) HasDrained(p *pinset.Peer) bool {
+	return p.State == "draining" && o.State == pinset.StateSafe && o.Moving.Items == 0
+}

@@ -35,13 +35,14 @@ function replace(html, { quiet, form }) {
 		const same = next.getElementById(row.id)
 		same?.parentNode.prepend(same)
 	}
+	const isKept = (e) => e.hasAttribute('data-keep') && (quiet || !e.dataset.shown) // only an update lacks the results that are shown
 	Idiomorph.morph(document.body, next.body, {
 		ignoreActiveValue: !document.activeElement?.matches('[aria-busy]') && !form?.contains(document.activeElement), // what was sent can get a new label or value
 		callbacks: {
 			// Leave forms alone in which the user has typed something, and everything that
 			// other scripts manage.
-			beforeNodeMorphed: (old) => !(old.nodeType === 1 && (old.dataset.dirty || old.hasAttribute('data-keep'))),
-			beforeNodeRemoved: (old) => !(old.nodeType === 1 && (old.id === 'notice' || old.hasAttribute('data-keep') || quiet && old.matches('[id^=refusal-]'))),
+			beforeNodeMorphed: (old) => !(old.nodeType === 1 && (old.dataset.dirty || isKept(old))),
+			beforeNodeRemoved: (old) => !(old.nodeType === 1 && (old.id === 'notice' || isKept(old) || quiet && old.matches('[id^=refusal-]'))),
 			beforeAttributeUpdated: (name, node) => !(name === 'open' || name === 'hidden' && node.matches('.line') || name === 'class' && node === document.body ||
 				name === 'checked' && node.form?.dataset.dirty),
 		},
@@ -83,9 +84,12 @@ const isTextField = (e) => e.matches('input:not([type=hidden], [type=checkbox], 
 
 // rememberFields returns a function that puts back what the user has typed or selected in a form.
 function rememberFields(form) {
-	const fields = () => [...form?.elements ?? []].filter((e) => e.name && (isTextField(e) || e.matches('textarea, select')))
-	const typed = new Map(fields().filter((e) => e.value !== e.defaultValue).map((e) => [e.name, e.value]))
-	return () => fields().forEach((e) => { if (typed.has(e.name)) e.value = typed.get(e.name) })
+	const isBox = (e) => e.type === 'checkbox' || e.type === 'radio'
+	const fields = () => [...form?.elements ?? []].filter((e) => e.name && (isTextField(e) || isBox(e) || e.matches('textarea, select')))
+	const key = (e) => isBox(e) ? `${e.name}=${e.value}` : e.name
+	const isTyped = (e) => isBox(e) ? e.checked !== e.defaultChecked : e.value !== e.defaultValue
+	const typed = new Map(fields().filter(isTyped).map((e) => [key(e), isBox(e) ? e.checked : e.value]))
+	return () => fields().forEach((e) => { if (typed.has(key(e))) e[isBox(e) ? 'checked' : 'value'] = typed.get(key(e)) })
 }
 
 let loading // the running request for a new version of this page
@@ -105,9 +109,13 @@ async function load(url, options = {}) {
 		connected(true)
 		const isOtherPage = !options.quiet && new URL(response.url).pathname !== location.pathname
 		if (options.method || isOtherPage) document.getElementById('notice')?.remove()
-		if (options.method) document.querySelectorAll('[data-dirty]').forEach((f) => delete f.dataset.dirty)
+		const dirty = options.method ? [...document.querySelectorAll('[data-dirty]')] : []
+		const others = dirty.filter((f) => f !== options.form && f.dataset.dirty === 'typed').map((f) => [f, f.dataset.form, rememberFields(f)])
+		dirty.forEach((f) => delete f.dataset.dirty)
 		const restoreFields = rememberFields(options.form)
+		if (response.ok) options.form?.querySelectorAll('[type=file]').forEach((e) => { e.value = '' })
 		replace(html, options)
+		for (const [form, name, restore] of others) if (form.dataset.form === name) restore(), form.dataset.dirty = 'typed'
 		if (options.method && !response.ok) restoreFields(), showRefusal()
 		if (response.ok && response.url !== location.href) history[options.replaceURL ? 'replaceState' : 'pushState'](null, '', response.url)
 		return response
@@ -148,8 +156,9 @@ function connected(yes) {
 	})
 }
 
-// fieldsOf returns the fields of a form. A file, such as a saved key, is sent as its first 4 kB of text.
+// fieldsOf returns the fields of a form. Unless that is multipart, a file, such as a saved key, is sent as its first 4 kB of text.
 async function fieldsOf(form, submitter) {
+	if (form.enctype === 'multipart/form-data') return new FormData(form, submitter)
 	const fields = new URLSearchParams()
 	for (const [name, value] of new FormData(form, submitter)) fields.append(name, value instanceof File ? await value.slice(0, 4096).text() : value)
 	return fields
@@ -200,7 +209,7 @@ document.addEventListener('input', (event) => {
 		form.querySelector('.lent').setAttribute('width', 100 * Math.min(1, lent / form.querySelector('[type=range]').max))
 	}
 	if (form.hasAttribute('data-live')) load(form.action.split('?')[0] + '?' + new URLSearchParams(new FormData(form)), { replaceURL: true })
-	else form.dataset.dirty = true
+	else form.dataset.dirty = 'typed'
 })
 
 // <button data-open="ID"> opens the dialog with that ID. <a data-inline> changes the page

@@ -120,7 +120,10 @@ function send(upload) {
 	}
 	request.onload = () => request.status === 200 ? finish(upload) : explain(upload, request.responseText)
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
-	request.onabort = () => fail(upload, 'You have cancelled it.')
+	request.onabort = () => {
+		fail(upload, 'You have cancelled it.')
+		fetch(prefix + '/web/add/cancel', { method: 'POST', body: new URLSearchParams({ name: upload.name, took: Date.now() - began + 'ms' }), redirect: 'manual' })
+	}
 	const query = new URLSearchParams({ 'stream-channels': false, from: upload.from ?? uploadFolder, size: upload.stored })
 	if (dates) for (const name of ['preserve-mtime', 'raw-content']) query.set(name, true)
 	if (split) query.set('split', true)
