@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -179,7 +180,7 @@ func TestMoreHeadsThanParents(t *testing.T) {
 	tiertest.Second(t, "writes thousands of changes")
 	c := crdtstatetest.New(t, 2)
 	s := c.All()
-	s[0].SetLimits(1<<40, 1)
+	s[0].SetLimits(math.MaxInt32, 1)
 	raws, heads := rawsOf(newFlooder(t, c, 1, s[0]).fan(blocklog.MaxParents + 100))
 	if _, err := receiveHeads(s[0], heads, raws...); err != nil {
 		t.Fatal(err)

@@ -36,16 +36,39 @@ type Key struct {
 	further string
 }
 
-// furtherLine begins each line after the first one in a saved key.
-const furtherLine = "AGE-"
+// Each line after the first one in a saved key has one of these beginnings. All such lines have the same length, by
+// which package folder finds the file. A key for private items comes first.
+const (
+	furtherLine = "AGE-"
+	formerLine  = "EVICTED-PEER-OF-THIS-KEY-"
+)
 
-// Further returns the keys for private items that were saved with this one, each on its own line.
+// Succeeding returns a key that takes over from an evicted one. readingKey opens the private items of that.
+func (k Key) Succeeding(old Key, readingKey string) Key {
+	return k.WithFurther(old.further + readingKey + "\n" + formerLine + old.id.String())
+}
+
+// FormerPeers returns the IDs of the keys that this one has succeeded, the oldest first.
+func (k Key) FormerPeers() (ids []peer.ID) {
+	for line := range strings.FieldsSeq(k.further) {
+		if id, err := peer.Decode(strings.TrimPrefix(line, formerLine)); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// FirstID returns the ID that marks this peer's data on its IPFS node. A new key keeps it, and so all that data.
+func (k Key) FirstID() peer.ID { return append(k.FormerPeers(), k.id)[0] }
+
+// Further returns the lines that were saved with this key.
 func (k Key) Further() string { return k.further }
 
 // WithFurther returns a key that is saved together with some more of these.
 func (k Key) WithFurther(lines string) Key {
 	for line := range strings.FieldsSeq(lines) {
-		if strings.HasPrefix(line, furtherLine) && !strings.Contains(k.further, line) {
+		isFurther := strings.HasPrefix(line, furtherLine) || strings.HasPrefix(line, formerLine)
+		if isFurther && !strings.Contains(k.further, line) {
 			k.further += line + "\n"
 		}
 	}

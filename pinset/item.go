@@ -213,6 +213,20 @@ func Items(pins iter.Seq2[Pin, error]) iter.Seq2[Item, error] {
 	}
 }
 
+// Counter counts items as people do, for whom all rows of a list are one.
+type Counter map[string]bool
+
+// IsNew reports whether an item adds to the count.
+func (lists Counter) IsNew(it Item) bool {
+	p := it.Newest()
+	if p.Type().Purpose != PurposeList {
+		return true
+	}
+	isNew := !lists[p.Owner]
+	lists[p.Owner] = true
+	return isNew
+}
+
 // withStoredID returns the pins that have the field Item, and the keys of their items.
 func withStoredID(pins iter.Seq2[Pin, error]) (found []Pin, keys map[ItemKey]bool, err error) {
 	keys = map[ItemKey]bool{}

@@ -35,7 +35,7 @@ var firstCommands = []string{
 }
 
 // furtherCommands are only named there. The two lists together have all commands of the README.
-const furtherCommands = "health, list, volunteer, policy, state, audit and testnet"
+const furtherCommands = "health, list, volunteer, state, audit and testnet"
 
 func printProgramHelp(out io.Writer, a *cli.App) {
 	fmt.Fprintf(out, "%s\nUsage: pinfold COMMAND [OPTIONS]\n\n", a.Description)
@@ -49,7 +49,7 @@ func printProgramHelp(out io.Writer, a *cli.App) {
 		}
 		fmt.Fprintf(out, "%-7s %-10s %s\n", title, name, c.Usage)
 	}
-	fmt.Fprintf(out, "`pinfold help --all` lists more,\nsuch as %s.\n`pinfold COMMAND --help` explains a command.\n", furtherCommands)
+	fmt.Fprintf(out, "There are more, such as %s.\n`pinfold help --all` lists them, and `pinfold COMMAND --help` explains one.\n", furtherCommands)
 }
 
 func helpCommand() *cli.Command {

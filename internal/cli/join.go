@@ -210,6 +210,13 @@ func joinAgainWithPeer(c *cli.Context, options daemon.Options, invite string) (j
 
 // joinWithPeer joins with the selected peer or a further one.
 func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined api.Joined, err error) {
+	parsed, _ := identity.ParseInvite(invite) // both ways explain a bad invite
+	if dir, err := options.Dir.Select(string(parsed.Cluster)); err == nil && parsed.Cluster != "" {
+		if self, err := restclient.New(dir.Socket(), "").Self(c.Context); err != nil || self.State == "left" {
+			options.Dir = dir // only that peer can get a new key
+		}
+	}
+
 	var running *restclient.Client
 	switch {
 	case c.String("api") != "":
@@ -225,7 +232,6 @@ func joinWithPeer(c *cli.Context, options daemon.Options, invite string) (joined
 		if err != nil {
 			return joined, err
 		}
-		parsed, _ := identity.ParseInvite(invite) // both ways explain a bad invite
 		inUse := func(k api.Cluster) bool {
 			return k.Current && k.ID != string(parsed.Cluster) && (k.Pins > 0 || k.Members != 1)
 		}

@@ -89,6 +89,9 @@ func printReport(c *cli.Context, cl audit.ReceiptClaims) {
 		if !it.Added.IsZero() { // tells the versions of an item apart
 			fmt.Fprintf(out, "  added %s\n", audit.FormatTime(it.Added))
 		}
+		if it.Older {
+			fmt.Fprintln(out, "  an older version")
+		}
 		for _, h := range it.Holders {
 			fmt.Fprintf(out, "  %s holds %s, %s\n", h.Name, pinset.FormatSize(h.Bytes), cmp.Or(h.Remark(), "last read all: "+h.Reading()))
 		}

@@ -51,7 +51,7 @@ func (l *nodeLayer) openAnnouncer() (func(cid.Cid), component) {
 		return nil, c
 	}
 
-	announcer := ipfsclient.NewAnnouncer(kubo, pinPrefix(l.self), l.log)
+	announcer := ipfsclient.NewAnnouncer(kubo, pinPrefix(l.key.FirstID()), l.log)
 	c.run = announcer.Run
 	return announcer.Announce, c
 }

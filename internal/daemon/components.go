@@ -182,7 +182,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	if err := l.openRepair(ctx); err != nil {
 		return nil, err
 	}
-	lost := newLostBatches(l.opts.Dir, l.self, l.store)
+	lost := newLostBatches(l.opts.Dir, l.key.FirstID(), l.store)
 	if err := l.openTracker(ctx, spool, lost); err != nil {
 		return nil, err
 	}
@@ -221,7 +221,6 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	r := l.rights
 	jobs := rights.Handlers{Roles: restoringRoles{r.Roles, l}, Stewardship: r.Stewardship, Inviter: r.Inviter, Secret: r.Secret, Drainer: r.Drainer, Newcomers: r.Newcomers}
 	changes, duties := l.state.SubscribeRecords(), l.state.SubscribeRecords()
-	old := &oldWrappers{node: l.node, former: l.opts.Dir.FormerPeers()}
 	l.components = []component{
 		{name: "state", health: l.state.Health, isVital: true},
 		{name: "network", run: l.network.Run, health: l.network.Health, isVital: true},
@@ -230,14 +229,12 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		{name: "address book", run: l.saveAddresses},
 		{name: "public nodes", run: l.askKuboForNodes},
 		{name: "leaving", run: l.leave},
-		{name: "eviction", run: func(ctx context.Context) error { return l.noteEviction(ctx, ms) }},
 		{name: "testnet", run: l.runControl},
 		{name: "tracker", run: l.tracker.Run, health: l.tracker.Health, isVital: true},
 		{name: "IPFS node", run: l.node.run, health: l.node.health},
 		{name: "blocks for strangers", run: func(ctx context.Context) error { return l.pinnedBlocks.Run(ctx, l.tracker) }, health: l.checkAnnouncements},
 		announcer,
 		{name: "wrappers", health: l.cluster.WrapperHealth},
-		{name: "old wrappers", run: old.run, health: old.health},
 		{name: "lost batches", health: lost.health},
 		{name: "settings", health: l.settings.Health},
 		{name: "key", health: l.checkSteward},
@@ -333,7 +330,7 @@ func (l *coreLayer) openTracker(ctx context.Context, spool *split.Spool, lost *l
 
 	reports := l.members.Reports()
 	l.tracker, err = tracker.New(ctx, tracker.Config{
-		Self: l.self, Cluster: string(l.founding.ID()), PinPrefix: pinPrefix(l.self), Lent: l.settings.lent,
+		Self: l.self, Cluster: string(l.founding.ID()), PinPrefix: pinPrefix(l.key.FirstID()), Lent: l.settings.lent,
 		Reserve: reserve, TrafficLimits: l.settings.trafficLimits, Fetches: cmp.Or(l.cfg.Tracker.Concurrency, l.node.Fetches),
 		GracePeriod: func() time.Duration { return cmp.Or(l.cfg.Tracker.Grace, l.state.Authority().Policy().Grace) }, Log: l.log,
 		TrashPeriod:    func() time.Duration { return l.state.Authority().Policy().Trash },
@@ -451,7 +448,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		Contact: l.network.Contact, Volunteers: registry,
 	})
 	l.privacy = privacy.New(ms, privacy.Config{
-		Clock: l.clock, ClusterName: l.founding.Name(), FormerPeers: l.opts.Dir.FormerPeers(),
+		Clock: l.clock, ClusterName: l.founding.Name(), FormerPeers: l.key.FormerPeers(),
 		Keys: l.timedState.keys, Paths: PrivatePaths(l.opts.Dir), State: l.timedState, Cluster: l.cluster, Reader: l.fetcher.Reader,
 		ChangeRecord: l.record.Change, Predecessors: l.rights.NewComputers.Predecessors,
 	})

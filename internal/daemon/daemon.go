@@ -322,15 +322,6 @@ func (l *networkLayer) leave(ctx context.Context) error {
 	return nil
 }
 
-// noteEviction lets a join know of an eviction while the peer is stopped.
-func (l *networkLayer) noteEviction(ctx context.Context, ms *members.Members) error {
-	<-ctx.Done()
-	if ms.IsOut() && !l.clusterDir.Has("leaving") {
-		_ = disk.WriteFile(l.clusterDir.Path(datadir.EvictedFile), nil) // without it, the user joins while the peer runs
-	}
-	return nil
-}
-
 // Services returns the addresses of the proxy, the REST API and the gateway, without those of sockets.
 func (g StartInfo) Services() (all []web.Service) {
 	for _, addr := range g.Proxy {

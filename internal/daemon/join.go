@@ -83,7 +83,7 @@ func joinStopped(ctx context.Context, o Options, invite string) (api.Joined, err
 	if err != nil {
 		return api.Joined{}, err
 	}
-	o.isEvicted = o.RenewsKey && len(old) > 0 && old[0].Has(datadir.EvictedFile)
+	o.isEvicted = o.RenewsKey && len(old) > 0 && o.findsEviction(ctx, old[0], invite)
 
 	joined, err := o.joinAs(ctx, invite, old, func(c datadir.Cluster) error { return checkStoppedEmpty(ctx, c, o.Logger()) })
 	if err == nil {
@@ -164,7 +164,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	}
 	joined.NewKey = errors.Is(err, identity.ErrEvicted) && o.RenewsKey && o.savedKey == nil
 	if joined.NewKey {
-		if key, err = o.Dir.NextKey(key.Further() + private.KeyOf(key).Secret()); err == nil {
+		if key, err = o.Dir.NextKey(key, private.KeyOf(key).Secret()); err == nil {
 			f, err = o.fetchFounding(ctx, cfg, key, invite)
 		}
 	}
@@ -215,6 +215,23 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 
 	_, err = o.createClusterDir(f.Founding, identity.NewRendezvousKeys(f.RendezvousKeys[0], f.RendezvousKeys[1:]...), files)
 	return joined, err
+}
+
+// findsEviction asks the members of an invite whether they have evicted this stopped peer. It does not wait long,
+// because an invite to a known cluster often comes when no member can be reached.
+func (o Options) findsEviction(ctx context.Context, c datadir.Cluster, text string) bool {
+	invite, err := identity.ParseInvite(text)
+	cfg, cfgErr := o.Dir.LoadConfig(o.Flags)
+	key, keyErr := o.Dir.LoadKey()
+	if cmp.Or(err, cfgErr, keyErr) != nil || invite.Cluster != c.ID {
+		return false // join reports these errors
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	o.KeepTrying = false
+	_, err = o.fetchFounding(ctx, cfg, key, invite)
+	return errors.Is(err, identity.ErrEvicted)
 }
 
 // fetchFounding asks the members of an invite to admit a key.

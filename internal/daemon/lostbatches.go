@@ -94,7 +94,7 @@ func (l *lostBatches) localPeers() ([]string, error) {
 		key, err := identity.ReadKeyCopy(dir.KeyFile())
 		switch {
 		case err == nil:
-			prefixes = append(prefixes, pinPrefix(key.ID()))
+			prefixes = append(prefixes, pinPrefix(key.FirstID()))
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}

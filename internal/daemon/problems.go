@@ -103,12 +103,6 @@ var (
 		Cure:  pinset.Advise("to let the members see and copy your pins: %s", pinset.DoFollowAdd.With("node")),
 	})
 
-	kindOldWrappers = health.Declare(health.Kind{
-		Code: "old-wrappers", Severity: health.Note,
-		Title: "your Kubo has {pins} from before this computer got its new key, which keep data that the cluster may have removed",
-		Cure:  pinset.Advise("once all items are safe, find their names, which begin with pinfold:{mark}, in ipfs pin ls --names. Add what you still want, and remove them with ipfs pin rm"),
-	})
-
 	kindLostBatches = health.Declare(health.Kind{
 		Code: "lost-batches", Severity: health.Note,
 		Title: "Kubo still pins {batches} ({size}) of unfinished imports, probably from a pinfold directory that was lost",

@@ -158,7 +158,15 @@ func TestPrivateFolderIsKnownAfterAMove(t *testing.T) {
 		}
 		ann.types("add ~/attic/note")
 
-		daemontest.NoError(t, os.RemoveAll(filepath.Join(ann.home, "attic", "box")))
+		ann.write("open/note", "for all")
+		ann.types("follow add ~/open")
+		daemontest.NoError(t, os.Rename(filepath.Join(ann.home, "attic", "box"), filepath.Join(ann.home, "open", "box")))
+		ann.types("! follow sync open", "has moved into this folder")
+		ann.types("! cat open/box/2026/will")
+		ann.types("follow add ~/open --private=false")
+		ann.types("cat open/box/2026/will", "to Bob")
+
+		daemontest.NoError(t, os.RemoveAll(filepath.Join(ann.home, "open", "box")))
 		ann.write("attic/box/2026/list", "with the same inodes")
 		ann.types("add -r ~/attic")
 	})

@@ -111,6 +111,7 @@ func TestEveryViewCountsItemsAsStatusDoes(t *testing.T) {
 				if check := daemontest.Must(audit.Verify(doc, nil, ann.ID(t))); !check.Valid {
 					t.Errorf("the report is not valid: %q", check.Faults)
 				}
+				doc.Format = audit.ReportFormat
 				for i := range report.Items {
 					report.Items[i].Older = false
 				}
@@ -145,6 +146,10 @@ func TestTypedTextIsUnderstood(t *testing.T) {
 		mustType(t, ann.Peer, "list", "add", "our art", ann.home+"/art.csv")
 		ann.types("list show our-art", "Hafen")
 		ann.types("list add our-art ~/art.csv --name-field Künstler", "1 has a new name")
+		ann.write("more", daemontest.SimulatedCID(1).String())
+		ann.types("list add our-art ~/more")
+		ann.types("plan", "2 items")
+		ann.types("audit", "2 items,")
 		report := browse(t, ann.Peer, http.MethodGet, "/web/lists/report?list=our-art", nil).Body.String()
 		if size := ann.newest("Films").Size; !strings.Contains(report, fmt.Sprintf(",Ada,safe,3,%d,", size)) || size == 0 {
 			t.Errorf("the report is:\n%s", report)

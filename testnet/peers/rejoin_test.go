@@ -55,6 +55,10 @@ func TestEvictedMemberJoinsAgainAsItWas(t *testing.T) {
 				bob.printSheet()
 				bob.types("add -r --private ~/Papers")
 				browse(t, bob.Peer, http.MethodPost, "/web/computer/settings", url.Values{"give": {"400MB"}})
+				ann.write("Photos/sea", "blue")
+				ann.write("Photos/tax", "secret")
+				ann.types("add -r ~/Photos")
+				ann.types("withdraw --yes Photos/tax")
 				old := bob.ID(t)
 				ann.types("peers evict --yes --force p2")
 				time.Sleep(5 * time.Minute)
@@ -67,6 +71,11 @@ func TestEvictedMemberJoinsAgainAsItWas(t *testing.T) {
 				}
 
 				ann.types("peers", "400 MB")
+				if said := bob.types("status Photos"); strings.Contains(said, "owner of the IPFS node") {
+					t.Errorf("the old copy is not the peer's own: %s", said)
+				}
+				bob.run("unlisted pin")
+				bob.types("! cat Photos/tax", "does not exist")
 				bob.types("cat Papers/will", "to Ann")
 				bob.types("! add -r ~/Papers", "--private=false")
 				bob.write("Papers/will", "to Cleo")
@@ -74,6 +83,17 @@ func TestEvictedMemberJoinsAgainAsItWas(t *testing.T) {
 				oneKey := healthtest.Await(t, "one-key", healthOf(t, ann.Client))
 				bob.printSheet()
 				oneKey.AwaitEnd(healthOf(t, ann.Client))
+
+				bob.types("key save ~/saved")
+				r.End(bob.Peer)
+				next := friend{t, r.Prepare(map[string]string{"name": "p2"}), bob.home}
+				next.types("key restore ~/saved")
+				daemontest.Must(daemon.Join(t.Context(), next.Options(), r.Invite()))
+				r.Run(next.Peer)
+				time.Sleep(10 * time.Minute)
+				next.types("cat Papers/will --version 1", "to Ann")
+				next.write("Copy/will", "to Cleo")
+				next.types("! add -r ~/Copy", "does not know where")
 			})
 		})
 	}

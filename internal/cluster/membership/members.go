@@ -94,8 +94,8 @@ func RemovedError(a *identity.Authority, self peer.ID) error {
 	if a.EverMember(self) && !a.IsEntitled(self) && !a.IsEvicted(self) {
 		return DroppedError()
 	}
-	return e.WithHint("a new computer may have replaced it. To save the files that it has, stop pinfold, and run this with its data directory: %s\nTo leave or return, or if you did not expect this, see %s",
-		pinset.DoGet.With("--all", "--disk", "DIR", "-o", "rescued"), RemovedGuide)
+	return e.WithHint("a new computer may have replaced it. To save the files that it has, stop pinfold, and run this with its data directory: %s\nTo return with a new invite: %s\nTo leave, or if you did not expect this, see %s",
+		pinset.DoGet.With("--all", "--disk", "DIR", "-o", "rescued"), pinset.DoJoin.With(), RemovedGuide)
 }
 
 // RemovedGuide is where the user of an evicted peer reads what to do.

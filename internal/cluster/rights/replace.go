@@ -199,6 +199,9 @@ func (r *Replacer) describe(ctx context.Context, a *identity.Authority, old, by 
 	say := func(format string, args ...any) { p.Effects = append(p.Effects, fmt.Sprintf(format, args...)) }
 
 	say("the new computer gets the place of %s, with the role %s", p.Name, a.Role(old))
+	if by != "" && a.Original(by) != a.Original(old) && membership.LastName(a, by) == p.Name {
+		say("%s has only the same name as %s, and can be another person", membership.Ref(a, by), membership.Ref(a, old))
+	}
 	if old == a.Steward() {
 		say("it then appoints the admins, and could remove anybody")
 	}

@@ -216,7 +216,7 @@ func AnyIsolated(clusters []Cluster) (bool, error) {
 	return false, nil
 }
 
-// EvictedFile exists if the others had already removed this peer when it left, or when it last stopped.
+// EvictedFile exists if the others had already removed this peer when it left.
 const EvictedFile = "left-evicted"
 
 // MayHaveSigned reports whether this peer may have signed changes that are no longer on

@@ -6,8 +6,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 )
@@ -19,13 +17,12 @@ const (
 	// NewKeyFile is in the directory of a cluster that has admitted NextKey.
 	NewKeyFile = "new-key"
 
-	nextKeyFile     = "next.key"
-	formerPeersFile = "former-peers"
-	nextSuffix      = ".next" // of a cluster's directory that waits
+	nextKeyFile = "next.key"
+	nextSuffix  = ".next" // of a cluster's directory that waits
 )
 
-// NextKey returns the key that follows the present one. further has the keys for private items that it must keep.
-func (d Dir) NextKey(further string) (identity.Key, error) {
+// NextKey returns the key that follows an evicted one; see identity.Key.Succeeding.
+func (d Dir) NextKey(old identity.Key, readingKey string) (identity.Key, error) {
 	key, err := identity.LoadKey(d.Path(nextKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		key, err = identity.NewKey()
@@ -33,7 +30,7 @@ func (d Dir) NextKey(further string) (identity.Key, error) {
 	if err != nil {
 		return key, err
 	}
-	key = key.WithFurther(further)
+	key = key.Succeeding(old, readingKey)
 	return key, key.Save(d.Path(nextKeyFile))
 }
 
@@ -68,29 +65,9 @@ func (d Dir) TakeNextKey() error {
 }
 
 func (d Dir) replaceKey() error {
-	old, err := identity.LoadKey(d.KeyFile())
-	if err != nil {
-		return err
-	}
-	former, _ := os.ReadFile(d.Path(formerPeersFile)) // usually there is none
-	if err := disk.WriteFile(d.Path(formerPeersFile), append(former, old.ID().String()+"\n"...)); err != nil {
-		return err
-	}
-
 	// No copy of the new key exists yet.
 	if err := errors.Join(os.RemoveAll(d.KeySavedFile()), os.RemoveAll(d.KeyElsewhereFile())); err != nil {
 		return err
 	}
 	return errors.Join(disk.SyncDir(d.Path("clusters")), os.Rename(d.Path(nextKeyFile), d.KeyFile()), disk.SyncDir(string(d)))
-}
-
-// FormerPeers returns the IDs that this peer had before it got a new key.
-func (d Dir) FormerPeers() (ids []peer.ID) {
-	text, _ := os.ReadFile(d.Path(formerPeersFile)) // usually there is none
-	for line := range strings.FieldsSeq(string(text)) {
-		if id, err := peer.Decode(line); err == nil {
-			ids = append(ids, id)
-		}
-	}
-	return ids
 }

@@ -42,11 +42,14 @@ func (au *Auditor) Audit(ctx context.Context, maxAge time.Duration, challenges i
 		out.Members = append(out.Members, row)
 	}
 
-	for _, err := range pinset.Items(au.state.Pins(ctx, "")) {
+	counter := pinset.Counter{}
+	for item, err := range pinset.Items(au.state.Pins(ctx, "")) {
 		if err != nil {
 			return out, err
 		}
-		out.Pins++
+		if counter.IsNew(item) {
+			out.Pins++
+		}
 	}
 
 	view := au.reports.View()

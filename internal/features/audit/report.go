@@ -123,6 +123,9 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 	}
 
 	v, err := verifyReport(a.Founding().ID(), signed, trust{own: a})
+	if err == nil && v.claims.Report != nil && v.claims.Report.VersionsNote() != "" {
+		return v.document(versionsFormat, signed, err)
+	}
 	return v.document(ReportFormat, signed, err)
 }
 

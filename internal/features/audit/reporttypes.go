@@ -13,6 +13,9 @@ import (
 // ReportFormat is the value of SignedReceipt.Format for a report.
 const ReportFormat = "pinfold-report/1"
 
+// versionsFormat is that of a report that marks older versions. It has the same signed content, and other claims.
+const versionsFormat = "pinfold-report/2"
+
 // Report is the part of a report's claims that a plain receipt lacks.
 type Report struct {
 	Fingerprint string         `json:"fingerprint"` // SHA-256 of the signed content, in hex; it tells whether a printout belongs to a file

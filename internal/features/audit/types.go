@@ -88,7 +88,7 @@ type SignedReceipt struct {
 
 // Kind returns "receipt" or "report".
 func (doc SignedReceipt) Kind() string {
-	if doc.Format == ReportFormat {
+	if doc.Format == ReportFormat || doc.Format == versionsFormat {
 		return "report"
 	}
 	return "receipt"

@@ -39,7 +39,7 @@ func (v *verification) document(format string, signed []byte, err error) (Signed
 // signed the list of members. If it is "", that is the steward in own.
 func Verify(doc SignedReceipt, own *identity.Authority, steward peer.ID) (ReceiptCheck, error) {
 	check := verify
-	if doc.Format == ReportFormat {
+	if doc.Kind() == "report" {
 		check = verifyReport
 	} else if doc.Format != ReceiptFormat {
 		return ReceiptCheck{}, pinset.Invalid("format %q: want %s or %s", doc.Format, ReceiptFormat, ReportFormat).WithHint("if a newer version has made this receipt, update pinfold")
@@ -51,8 +51,8 @@ func Verify(doc SignedReceipt, own *identity.Authority, steward peer.ID) (Receip
 	}
 
 	v, err := check(id, doc.Signed, trust{own, steward})
-	if stored := doc.Claims.Report; stored != nil && v.claims.Report != nil && stored.VersionsNote() == "" {
-		for i := range v.claims.Report.Items { // the reports that people have kept do not all tell versions from items
+	if doc.Format == ReportFormat && v.claims.Report != nil {
+		for i := range v.claims.Report.Items {
 			v.claims.Report.Items[i].Older = false
 		}
 	}

@@ -213,6 +213,9 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 	if files, _ := p.tree.Count(); files == 0 {
 		return nil, p.emptyError()
 	}
+	if err := s.checkStillPlain(); err != nil {
+		return nil, err
+	}
 
 	p.loadIndex(ctx)
 	return p, nil

@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -119,10 +120,25 @@ func (s source) planPrivacy(ctx context.Context, r SourceRequest, isKnown bool) 
 	case s.isPrivate() || hasPins && s.cfg.Privacy.IsPrivate(item):
 		return nil, pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", s.name).WithCause(pinset.ErrMayBePrivate).
 			WithHint("add --private. For a plain item, stop following it, and choose another name with --name")
-	case isPlain || isFollowedHere:
+	case isPlain:
+		return nil, s.cfg.Privacy.ForgetMoved(s.at.Path)
+	case isFollowedHere:
 		return nil, nil
 	}
 	return nil, s.cfg.Privacy.CheckFollow(s.at.Path, isKnown)
+}
+
+// checkStillPlain returns an error if something private has moved into a folder that is followed in plain.
+func (s source) checkStillPlain() error {
+	if s.isPrivate() || s.cfg.Privacy == nil {
+		return nil
+	}
+	err := s.cfg.Privacy.CheckMoved(s.at.Path)
+	if errors.Is(err, pinset.ErrMayBePrivate) { // a finding reaches other members, so it names nothing
+		return pinset.Errorf(pinset.KindConflict, "something that you have added as private has moved into this folder, and all members could read it").
+			WithHint("move it out again. If they may read it: %s", pinset.DoFollowAdd.With("FOLDER", "--private=false"))
+	}
+	return err
 }
 
 // askedAgain returns a source without its choices about secrets if they were made before somebody became a reader.

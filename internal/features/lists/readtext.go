@@ -301,7 +301,7 @@ func (t *textReader) fromRow(line int, row []string) (d draft, hasColumn bool) {
 			hasColumn = true
 			t.hasAddress[i] = true
 		}
-		if l := t.choice.label(f, cell); len(hits) == 0 && !isNoName || l.rank >= rankName {
+		if l := t.choice.label(f, cell); len(hits) == 0 && (!isNoName || l.rank == rankTitle) || l.rank >= rankName {
 			d.name.consider(l)
 		}
 	}

@@ -155,7 +155,6 @@ func (c *Comparison) count(size uint64, m move) {
 		c.Totals.OneCopy++
 	}
 
-	c.Totals.Pins++
 	c.Totals.Bytes += size
 	if size == 0 {
 		c.Totals.Unsized++

@@ -42,10 +42,15 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 		hasDerived = true // Items reads all pins once before it yields an item
 	}
 
+	people := pinset.Counter{}
 	for item, err := range pinset.Items(pins) {
 		if err != nil {
 			return nil, err
 		}
+		if people.IsNew(item) {
+			c.Totals.Pins++
+		}
+
 		pins := append(item.Versions, item.Unfinished...)
 		if len(pins) == 1 && pins[0].IsAlias() { // its target counts
 			continue

@@ -2,9 +2,11 @@ package privacy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,8 +28,9 @@ var changingPaths sync.Mutex
 
 // place is a private file or folder. Its birth finds it again after it has moved on its disk.
 type place struct {
-	Path  []byte     `json:"path"` // need not be UTF-8
-	Birth disk.Birth `json:"birth,omitzero"`
+	Path   []byte     `json:"path"` // need not be UTF-8
+	Birth  disk.Birth `json:"birth,omitzero"`
+	IsFile bool       `json:"file,omitempty"`
 }
 
 func (p Paths) load() (all []place, err error) {
@@ -69,13 +72,13 @@ func (p Paths) Remember(path string) error {
 	changingPaths.Lock()
 	defer changingPaths.Unlock()
 	all, err := p.load()
-	now := place{[]byte(resolved(path)), disk.BirthOf(resolved(path))}
+	now := place{[]byte(resolved(path)), disk.BirthOf(resolved(path)), !isFolder(path)}
 	if err != nil || slices.ContainsFunc(all, func(known place) bool { return bytes.Equal(known.Path, now.Path) && known.Birth == now.Birth }) {
 		return err
 	}
 
 	// An editor makes a new file each time that it saves, and a folder that has moved is found now.
-	all = slices.DeleteFunc(all, func(known place) bool { return bytes.Equal(known.Path, now.Path) && !isFolder(path) })
+	all = slices.DeleteFunc(all, func(known place) bool { return bytes.Equal(known.Path, now.Path) && now.IsFile })
 	for i, known := range all {
 		if known.Birth == now.Birth {
 			all[i].Birth = disk.Birth{}
@@ -93,39 +96,77 @@ func isFolder(path string) bool {
 // CheckPlain returns an error if a path is at, inside or above a private one, wherever that is now.
 func (p Paths) CheckPlain(paths ...string) error {
 	all, err := p.load()
-	moved := map[disk.Birth][]byte{}
 	for _, known := range all {
 		for _, path := range paths {
 			if isWithin(path, string(known.Path)) || isWithin(string(known.Path), path) {
 				return errMayBePrivate("you have added %s as private, and all members could read it now", known.Path)
 			}
 		}
-		if known.Birth != (disk.Birth{}) && known.Birth != disk.BirthOf(string(known.Path)) {
-			moved[known.Birth] = known.Path
-		}
 	}
-	if len(moved) == 0 {
-		return err
-	}
-
-	return eachPath(paths, func(path string) error {
-		return visitAround(resolved(path), func(at string) error {
-			if was, isPrivate := moved[disk.BirthOf(at)]; isPrivate {
-				return errMayBePrivate("you have added %s as private when it was %s, and all members could read it now", at, was)
-			}
-			return nil
-		})
-	})
+	return cmp.Or(err, checkMoved(all, paths))
 }
 
-// visitAround visits the folders above a path, and all that is at or below it.
-func visitAround(path string, visit func(string) error) error {
-	for above := filepath.Dir(path); above != filepath.Dir(above); above = filepath.Dir(above) {
-		if err := visit(above); err != nil {
-			return err
+// CheckMoved is like CheckPlain, but only for what has moved there. A folder that is followed in plain needs that at each scan.
+func (p Paths) CheckMoved(path string) error {
+	all, err := p.load()
+	return cmp.Or(err, checkMoved(all, []string{path}))
+}
+
+func checkMoved(all []place, paths []string) error {
+	for at, known := range movedAround(all, paths) {
+		return errMayBePrivate("you have added %s as private when it was %s, and all members could read it now", at, known.Path)
+	}
+	return nil
+}
+
+// ForgetMoved lets CheckMoved accept what is there now.
+func (p Paths) ForgetMoved(path string) error {
+	changingPaths.Lock()
+	defer changingPaths.Unlock()
+	all, err := p.load()
+	hasChanged := false
+	for _, known := range movedAround(all, []string{path}) {
+		known.Birth = disk.Birth{}
+		hasChanged = true
+	}
+	if !hasChanged {
+		return err
+	}
+	raw, _ := json.Marshal(all) // cannot fail
+	return writeFile(p.File, raw)
+}
+
+// movedAround yields the places that have moved above, to or below some paths, with their new paths.
+func movedAround(all []place, paths []string) iter.Seq2[string, *place] {
+	moved := map[disk.Birth]*place{}
+	hasFiles := false
+	for i, known := range all {
+		if known.Birth != (disk.Birth{}) && known.Birth != disk.BirthOf(string(known.Path)) {
+			moved[known.Birth] = &all[i]
+			hasFiles = hasFiles || known.IsFile
 		}
 	}
-	return filepath.WalkDir(path, func(at string, _ fs.DirEntry, _ error) error { return visit(at) }) // the add reports what cannot be read
+
+	return func(yield func(string, *place) bool) {
+		goesOn := len(moved) > 0
+		visit := func(at string) {
+			if known := moved[disk.BirthOf(at)]; known != nil && goesOn {
+				goesOn = yield(at, known)
+			}
+		}
+		for i := 0; goesOn && i < len(paths); i++ {
+			path := resolved(paths[i])
+			for above := filepath.Dir(path); above != filepath.Dir(above); above = filepath.Dir(above) {
+				visit(above)
+			}
+			_ = filepath.WalkDir(path, func(at string, e fs.DirEntry, err error) error { // the add reports what cannot be read
+				if err == nil && (e.IsDir() || hasFiles) {
+					visit(at)
+				}
+				return nil
+			})
+		}
+	}
 }
 
 // CheckPrivate returns an error if a path is inside a folder that is followed in plain.

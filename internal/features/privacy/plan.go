@@ -224,6 +224,12 @@ func (s *Service) CheckFollow(path string, isKnown bool) error {
 	return s.cfg.Paths.CheckPlain(path)
 }
 
+// CheckMoved is Paths.CheckMoved.
+func (s *Service) CheckMoved(path string) error { return s.cfg.Paths.CheckMoved(path) }
+
+// ForgetMoved is Paths.ForgetMoved.
+func (s *Service) ForgetMoved(path string) error { return s.cfg.Paths.ForgetMoved(path) }
+
 func errMayBePrivate(format string, args ...any) error {
 	return pinset.Errorf(pinset.KindConflict, format, args...).WithCause(pinset.ErrMayBePrivate).
 		WithHint("add --private. For another item, which all members may read, add --private=false")
@@ -243,7 +249,10 @@ func (s *Service) CheckPlain(ctx context.Context, name string) error {
 
 // isOwnPrivate reports whether an item is private, and this computer or an earlier one has added it.
 func (s *Service) isOwnPrivate(item pinset.Item) bool {
-	isAddedHere := func(v pinset.Pin) bool { return v.By.Overlaps(s.members.AsAdder()) }
+	isAddedHere := func(v pinset.Pin) bool {
+		isAdder := func(id peer.ID) bool { return v.By.Overlaps(pinset.AddersOf(id)) }
+		return v.By.Overlaps(s.members.AsAdder()) || slices.ContainsFunc(s.cfg.FormerPeers, isAdder)
+	}
 	return s.store.has(item.Key.ID) || s.IsPrivate(item) && slices.ContainsFunc(slices.Concat(item.Versions, item.Unfinished), isAddedHere)
 }
 

@@ -28,10 +28,16 @@ func (fd *Finder) ListUnlisted(ctx context.Context) ([]Item, error) {
 }
 
 // PinUnlisted adds pins for the selected items to the cluster. A split pin gets its old
-// options, and other items get those of the policy.
+// options, and other items get those of the policy. A version that can have a withdrawn file must be named.
 func (fd *Finder) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
+	withdrawn, err := fd.cfg.Withdrawn(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+
 	partial := 0
-	r, err := fd.change(ctx, s, func(it Item) bool { return !it.Pinned && !it.Fragment }, func(chosen, _ []Item) error {
+	isUsual := func(it Item) bool { return !it.Pinned && !it.Fragment && !withdrawn[pinset.V1(it.pin.CID)] }
+	r, err := fd.change(ctx, s, isUsual, func(chosen, _ []Item) error {
 		var pins []pinset.Pin
 		seen := map[string]bool{}
 		for _, it := range chosen {

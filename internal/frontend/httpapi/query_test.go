@@ -39,10 +39,10 @@ func TestMalformed(t *testing.T) {
 		{"POST", good + "?replication=-2", []string{"only the policy"}},
 		{"POST", good + "?mode=deep", []string{"mode", `"deep"`, "recursive or direct"}},
 		{"POST", good + "?name=a&name=b", []string{"name", "2 times"}},
-		{"POST", good + "?name=" + strings.Repeat("x", 201), []string{"name", "201", "200"}},
+		{"POST", good + "?name=" + strings.Repeat("x", 201), []string{"name", "200 letters", "200"}},
 		{"POST", good + "?name=%ff", []string{"name", "UTF-8"}},
 		{"POST", good + "?name=%zz", []string{"query", "%zz"}},
-		{"POST", good + "?owner=" + strings.Repeat("x", 65), []string{"owner", "65", "64"}},
+		{"POST", good + "?owner=" + strings.Repeat("x", 65), []string{"owner", "64 letters", "64"}},
 		{"POST", good + "?user-allocations=bob", []string{"user-allocations", `"bob"`, "peer IDs"}},
 		{"POST", good + "?expire-at=tomorrow", []string{"expire-at", `"tomorrow"`, "2027-"}},
 		{"POST", good + "?expire-at=2001-01-01T00:00:00Z", []string{"expire-at", "2001", "future"}},
@@ -75,7 +75,7 @@ func TestMalformed(t *testing.T) {
 		{"POST", "/add?nocopy=true", []string{"nocopy"}},
 		{"POST", "/add?pin=maybe", []string{"pin"}},
 		{"POST", "/add?raw-leaves=2", []string{"raw-leaves", `"2"`}},
-		{"POST", "/add?name=" + strings.Repeat("x", 201), []string{"name", "201"}},
+		{"POST", "/add?name=" + strings.Repeat("x", 201), []string{"name", "200 letters"}},
 	} {
 		code, _, p := ask(t, http.DefaultClient, row.method, s.tcp+row.path, "Authorization: Bearer admin", "User-Agent: pinfold")
 		if code != 400 || p.Type != "invalid" {

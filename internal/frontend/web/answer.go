@@ -119,7 +119,7 @@ func (a answer) withRemoval(v *view) answer {
 	}
 	return answer{
 		Icon: "triangle-alert", Title: "This computer was removed from the cluster", Short: "Removed",
-		Text:    v.Say(v.Findings[i].Detail) + " " + v.plainAdvice(v.Findings[i].Todo),
+		Text:    v.Say(v.Findings[i].Detail) + " It keeps its data.",
 		Actions: []action{{"Join again with a new invite", "/web/clusters#join"}, {"Leave", "/web/computer#leave"}},
 	}
 }

@@ -324,6 +324,10 @@ func (a *archive) plan(r *http.Request) plan.Plan {
 			row.In.Bytes = uint64(float64(moved) / float64(lent) * float64(m.Lent))
 			row.After.Bytes = m.Used + row.In.Bytes
 		}
+		lacking := row.After.Bytes - min(row.After.Bytes, m.Lent)
+		row.In.Bytes -= lacking
+		row.After.Bytes -= lacking
+		p.NoRoom += lacking
 		p.Moved.Bytes += row.In.Bytes
 		p.Members = append(p.Members, row)
 	}

@@ -73,7 +73,7 @@ func TestChangeMembers(t *testing.T) {
 	b.press("Change role")
 	b.sees("Changed the role of attic")
 	b.sees("attic Kiel Online Connection: direct List of items: in sync 1.3 of 1.5 TB 6 Storage only")
-	ask("attic", "Drain this member", "The other members get their")
+	ask("attic", "Drain this member", "The other members fetch what they lack of their")
 	b.press("Start draining")
 	b.sees("Draining: hands the items over")
 	b.press("Undo")

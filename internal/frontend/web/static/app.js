@@ -85,7 +85,8 @@ const isTextField = (e) => e.matches('input:not([type=hidden], [type=checkbox], 
 // rememberFields returns a function that puts back what the user has typed or selected in a form.
 function rememberFields(form) {
 	const isBox = (e) => e.type === 'checkbox' || e.type === 'radio'
-	const fields = () => [...form?.elements ?? []].filter((e) => e.name && (isTextField(e) || isBox(e) || e.matches('textarea, select')))
+	const current = () => form?.isConnected === false ? document.querySelector(`[data-form="${form.dataset.form}"]`) : form
+	const fields = () => [...current()?.elements ?? []].filter((e) => e.name && (isTextField(e) || isBox(e) || e.matches('textarea, select')))
 	const key = (e) => isBox(e) ? `${e.name}=${e.value}` : e.name
 	const isTyped = (e) => isBox(e) ? e.checked !== e.defaultChecked : e.value !== e.defaultValue
 	const typed = new Map(fields().filter(isTyped).map((e) => [key(e), isBox(e) ? e.checked : e.value]))
@@ -192,8 +193,8 @@ document.addEventListener('submit', async (event) => {
 	sending.delete(form)
 	button?.removeAttribute('aria-busy')
 	if (response?.ok) form.closest('dialog')?.close()
-	else if (document.getElementById('refusal-question')) form.closest('dialog:not([data-close])')?.close() // closing the others leaves the page
-	else if (response) form.dataset.dirty = true // keeps the error on the page when something else changes
+	else if (document.getElementById('refusal-question') && form.closest('dialog:not([data-close])')) form.closest('dialog').close() // closing the others leaves the page
+	else if (response) form.dataset.dirty = true // keeps the error and the fields on the page when something else changes
 })
 
 // A search form shows its results while the user types.
