@@ -248,7 +248,8 @@ func TestEvictedMemberLeavesFreesTheSpaceAndReturns(t *testing.T) {
 	}
 	alice.Expect(testnettest.Command{Args: "peers evict bob --force"})
 
-	b.press("Leave, and join with a new key")
+	b.sees("Join again with a new invite")
+	b.press("Leave")
 	b.press("Leave the cluster")
 	b.sees("Free the disk space")
 	b.check("tick", `document.querySelector('[name=free]').click()`)
@@ -265,7 +266,6 @@ func TestEvictedMemberLeavesFreesTheSpaceAndReturns(t *testing.T) {
 	b.open(bob.pinfold("web"))
 	b.sees("Welcome to pinfold")
 	b.submit("#start button", map[string]string{"do": "join", "invite": alice.Invite(), "member": "robert", "give": "1", "unit": "GB"})
-	b.press("Open")
 	b.sees("Overview")
 	awaitOutput(t, alice, "robert", "peers")
 }

@@ -80,7 +80,8 @@ func (f *filter) matches(s *pinset.Summary) bool {
 	}
 	if len(s.Pins) > 0 && slices.Contains(f.states, s.State) {
 		hasMinimum := s.State == pinset.StateSafe || s.State.LacksKeys() || s.State == pinset.StatePartlyFound && s.Omitted > 0 && s.Remnant == nil
-		return !hasMinimum || slices.ContainsFunc(s.Pins, isCurrent)
+		isAlone := s.Copies > 0 && s.Shortage == pinset.ReasonTooFewMembers && len(s.Holdings) == 1 // then all versions lack the same
+		return !hasMinimum && !isAlone || slices.ContainsFunc(s.Pins, isCurrent)
 	}
 
 	hasOwnWord := func(h pinset.Holding) bool {

@@ -75,7 +75,7 @@ func TestChangeMembers(t *testing.T) {
 	b.sees("attic Kiel Online Connection: direct List of items: in sync 1.3 of 1.5 TB 6 Storage only")
 	ask("attic", "Drain this member", "The other members fetch what they lack of their")
 	b.press("Start draining")
-	b.sees("Draining: hands the items over")
+	b.sees("Drained: the others have all items")
 	b.press("Undo")
 	b.sees("attic keeps their copies")
 	ask("attic", "Move their copies", "That member gets")
