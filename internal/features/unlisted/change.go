@@ -30,13 +30,16 @@ func (fd *Finder) ListUnlisted(ctx context.Context) ([]Item, error) {
 // PinUnlisted adds pins for the selected items to the cluster. A split pin gets its old
 // options, and other items get those of the policy. A version that can have a withdrawn file must be named.
 func (fd *Finder) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
-	withdrawn, err := fd.cfg.Withdrawn(ctx)
+	withdrawn, err := pinset.ReadWithdrawals(ctx, fd.cfg.State)
 	if err != nil {
 		return Result{}, err
 	}
 
 	partial := 0
-	isUsual := func(it Item) bool { return !it.Pinned && !it.Fragment && !withdrawn[pinset.V1(it.pin.CID)] }
+	isUsual := func(it Item) bool {
+		isOfItem := func(w pinset.Withdrawal) bool { return w.Name == it.Name || w.Item.ID == it.pin.ID() }
+		return !it.Pinned && !it.Fragment && !slices.ContainsFunc(withdrawn, isOfItem)
+	}
 	r, err := fd.change(ctx, s, isUsual, func(chosen, _ []Item) error {
 		var pins []pinset.Pin
 		seen := map[string]bool{}
