@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 	"strings"
@@ -95,8 +94,7 @@ func (k nameKind) find(ctx context.Context, running *restclient.Client, arg stri
 // of this computer, and into the trash. line contains the words that the user has typed after "pinfold".
 func lookElsewhere(c *cli.Context, line []string, cause error) error {
 	kind := kindOfArguments(strings.TrimPrefix(c.Command.HelpName, c.App.HelpName+" "))
-	notFound, ok := errors.AsType[*pinset.Error](cause)
-	if kind == "" || !ok || pinset.KindOf(cause) != pinset.KindNotFound {
+	if kind == "" || pinset.KindOf(cause) != pinset.KindNotFound {
 		return cause
 	}
 	here, err := connect(c)
@@ -106,7 +104,7 @@ func lookElsewhere(c *cli.Context, line []string, cause error) error {
 
 	ctx, cancel := context.WithTimeout(c.Context, nameLookTime)
 	defer cancel()
-	notFound = pinset.NotFound("%s", pinset.Message(cause))
+	notFound := pinset.NotFound("%s", pinset.Message(cause))
 	var missing []string
 	for _, arg := range c.Args().Slice() {
 		if kind.find(ctx, here, arg) != "" {
