@@ -56,7 +56,7 @@ func TestReplaceTheClusterBelow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := p.Do(t.Context(), rights.Drain, rights.ByID{ID: self.Peer.ID}); err != nil {
+		if err := p.Do(t.Context(), rights.Drain, rights.ByID{ID: self.ID}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -62,7 +62,7 @@ func checkDatabase(path string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer file.Close() // bbolt v1.5.1 does not if it panics
+	defer func() { _ = file.Close() }() // bbolt v1.5.1 does not close it if it panics
 	defer disk.CatchDamage(&err)()
 
 	opened := func(string, int, os.FileMode) (*os.File, error) { return file, nil }

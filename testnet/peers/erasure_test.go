@@ -331,7 +331,7 @@ func TestBlockThatAllHaveLostMakesTheSplitPinLost(t *testing.T) {
 				time.Sleep(time.Minute)
 				for range 100 {
 					time.Sleep(3 * time.Second)
-					if o, err := c.Peers[0].Client.Get(t.Context(), overview.Get); err != nil || o.State != pinset.StateLost {
+					if o, err := c.Peers[0].Get(t.Context(), overview.Get); err != nil || o.State != pinset.StateLost {
 						t.Fatalf("overview = %+v, %v; want the state lost", o, err)
 					}
 				}

@@ -29,7 +29,7 @@ func TestEvictedMemberJoinsAgainAsItWas(t *testing.T) {
 		daemontest.Must(daemon.Join(t.Context(), options, r.Invite()))
 	}
 	ended := func(bob friend) {
-		<-bob.Done
+		bob.T.Log("the peer has ended:", <-bob.Done)
 		bob.Cancel = nil
 	}
 

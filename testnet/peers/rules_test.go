@@ -48,8 +48,8 @@ func TestRuleAddsCopiesThatSkipTheTrash(t *testing.T) {
 		r.AwaitPins(2)
 		must(b.Call(t.Context(), rules.Remove, rule))
 		expect("after its removal", 2)
-		for removed := range a.Stream(t.Context(), history.ListRemoved, history.Query{}) {
-			t.Errorf("removed: %+v", removed)
+		for removed, err := range a.Stream(t.Context(), history.ListRemoved, history.Query{}) {
+			t.Errorf("removed: %+v, %v", removed, err)
 		}
 
 		must(a.Call(t.Context(), rules.Set, add))

@@ -54,7 +54,8 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 		}
 
 		notified := false
-		for e := range r.Peers[2].Stream(t.Context(), events.List, events.Query{Severity: health.Warning}) {
+		for e, err := range r.Peers[2].Stream(t.Context(), events.List, events.Query{Severity: health.Warning}) {
+			daemontest.NoError(t, err)
 			notified = notified || e.Problem == history.MassRemovalCode
 		}
 
@@ -73,7 +74,8 @@ func TestMassRemovalCanBeUndone(t *testing.T) {
 			t.Fatalf("mass removals = %+v, %v; want one", mass, err)
 		}
 
-		for range admin.Stream(t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
+		for _, err := range admin.Stream(t.Context(), history.Restore, history.RestoreQuery{Query: history.Query{By: mass[0].By, Since: mass[0].Since}}) {
+			daemontest.NoError(t, err)
 		}
 		r.AwaitPins(pins)
 		alarm.AwaitEnd(healthOf(t, admin.Client))

@@ -114,7 +114,10 @@ func TestDeficitThroughTheClient(t *testing.T) {
 	defer c.Close()
 	f := &fakeAudit{}
 	s.fakeAudit = f
-	for range restclient.Summaries(c.Stream(t.Context(), overview.ListDeficit, api.None{})) {
+	for _, err := range restclient.Summaries(c.Stream(t.Context(), overview.ListDeficit, api.None{})) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		t.Error("an empty list has a row")
 	}
 
