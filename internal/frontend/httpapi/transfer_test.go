@@ -149,7 +149,7 @@ func TestImportReportsInvalidLines(t *testing.T) {
 		{"a shard", `{"cid":"` + id + `","type":"shard-pin"}`, `type "shard-pin"`},
 		{"a wrong peer", `{"cid":"` + id + `","user_allocations":["bob"]}`, "bob"},
 		{"a wrong number of copies", `{"cid":"` + id + `","replication_factor_min":3,"replication_factor_max":2}`, "3..2"},
-		{"a name that is too long", `{"cid":"` + id + `","name":"` + strings.Repeat("x", 201) + `"}`, "name of 201 bytes"},
+		{"a name that is too long", `{"cid":"` + id + `","name":"` + strings.Repeat("x", 201) + `"}`, "at most 200 letters"},
 	} {
 		lines := fmt.Sprintf("{\"cid\":%q}\n%s\n{\"cid\":%q}\n", id, tc.line, id)
 		s.imported = nil
