@@ -86,7 +86,7 @@ func addressError(err error) error {
 
 // cancelUpload removes the placeholder that an upload in parts has made. One that has only broken off keeps it, and can go on.
 func (s *Server) cancelUpload(r *http.Request) (*notice, error) {
-	took, _ := time.ParseDuration(r.PostForm.Get("took")) // without it, nothing is recent enough
+	took, _ := time.ParseDuration(r.PostForm.Get("took")) // in Go's format; without it, nothing is recent enough
 	began := time.Now().Add(-took - time.Second)          // the time of a pin can be rounded
 	for p, err := range s.API.QueryPins(r.Context(), url.Values{"name": {r.PostForm.Get("name")}}, nil) {
 		if err == nil && p.IsPlaceholder() && p.Created.After(began) {
