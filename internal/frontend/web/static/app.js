@@ -189,10 +189,11 @@ document.addEventListener('submit', async (event) => {
 	const button = event.submitter
 	button?.setAttribute('aria-busy', 'true')
 	sending.add(form)
+	const name = form.dataset.form
 	const response = await load(form.action, { method: 'POST', body: data, form })
 	sending.delete(form)
 	button?.removeAttribute('aria-busy')
-	if (response?.ok) form.closest('dialog')?.close()
+	if (response?.ok) form.closest(form.dataset.form === name ? 'dialog' : 'dialog:not([data-close])')?.close() // the response can put its own form there
 	else if (document.getElementById('refusal-question') && form.closest('dialog:not([data-close])')) form.closest('dialog').close() // closing the others leaves the page
 	else if (response) form.dataset.dirty = true // keeps the error and the fields on the page when something else changes
 })
