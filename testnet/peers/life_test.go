@@ -93,7 +93,7 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 			"too little":      {map[string]string{"give": "5"}, pinset.KindInvalid, "want at least"},
 			"a negative size": {map[string]string{"give": "-5GB"}, pinset.KindInvalid, "-5GB"},
 			"an absurd size":  {map[string]string{"give": "99999999999999TB"}, pinset.KindInvalid, "give"},
-			"two words":       {map[string]string{"household": "my home"}, pinset.KindInvalid, "my home"},
+			"two words":       {map[string]string{"household": "my,home"}, pinset.KindInvalid, "my,home"},
 		} {
 			_, err := p.Set(t.Context(), tc.set)
 			if pinset.KindOf(err) != tc.kind || !strings.Contains(fmt.Sprint(err), tc.say) {
