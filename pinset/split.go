@@ -49,7 +49,7 @@ func (r *Raid) UnmarshalText(text []byte) error {
 	data, err := strconv.ParseUint(first, 10, 8)
 	parity, err2 := strconv.ParseUint(second, 10, 8)
 	if *r = Raid(data<<8 | parity); err != nil || err2 != nil || *r != 0 && !r.isValid() {
-		return Invalid("raid %q: want DATA+PARITY as in 4+2, with at least 2+1 and at most %d shards", text, MaxShards)
+		return Invalid("erasure code %q: want DATA+PARITY as in 4+2, with at least 2+1 and at most %d shards", text, MaxShards)
 	}
 	return nil
 }

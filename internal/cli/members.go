@@ -54,6 +54,13 @@ func printPeers(c *cli.Context, running *restclient.Client, peers []pinset.Peer)
 		return err
 	}
 
+	var items overview.Overview
+	if slices.ContainsFunc(peers, func(p pinset.Peer) bool { return p.State == "draining" }) { // it costs time
+		if items, err = running.Get(c.Context, overview.Get); err != nil {
+			return err
+		}
+	}
+
 	slices.SortStableFunc(peers, func(a, b pinset.Peer) int { return strings.Compare(a.Name, b.Name) })
 	names := map[peer.ID]string{}
 	for _, p := range peers {
@@ -78,6 +85,9 @@ func printPeers(c *cli.Context, running *restclient.Client, peers []pinset.Peer)
 		node := cmp.Or(p.IPFS.Peer, p.ID)
 		usedByNode[node] = max(usedByNode[node], p.Used)
 		offline := slices.Contains(agreement.Offline, p.ID)
+		if items.HasDrained(&p) {
+			p.State = "drained"
+		}
 		cells := []string{p.Title(), memberState(p, offline, now),
 			strings.TrimSpace(string(p.Connection) + " " + roundTrip(p.RoundTrip)), pinset.FormatSize(p.Used), pinset.FormatSize(p.Lent), markedRole(p, peers, wide)}
 		if hasHouseholds {

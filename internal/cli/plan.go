@@ -146,7 +146,7 @@ func printPlan(c *cli.Context, o plan.Plan) {
 
 	for _, b := range o.Below {
 		if b.Short > 0 {
-			fmt.Fprintf(out, "    %s\n      %s\n", b.CID, wrap(fmt.Sprintf("%s missing: %s", count(b.Short, "copy"), b.Reason), 6))
+			fmt.Fprintf(out, "    %s\n      %s\n", strings.TrimSpace(b.CID+"  "+oneLine(b.Name)), wrap(fmt.Sprintf("%s missing: %s", count(b.Short, "copy"), b.Reason), 6))
 		}
 	}
 

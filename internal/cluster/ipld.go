@@ -100,7 +100,7 @@ func Follow(ctx context.Context, dag ipld.DAGService, at pinset.Address) (k cid.
 		}
 		lacking = cmp.Or(lacking, name)
 	}
-	return cid.Undef, 0, pinset.NotFound("path /ipfs/%s: %w", at, WrongPath(fmt.Sprintf("%q does not exist", lacking)))
+	return cid.Undef, 0, pinset.NotFound("path /ipfs/%s: %w", at, WrongPath(fmt.Sprintf("%q does not exist", lacking))).WithCause(pinset.ErrNoSuchPath)
 }
 
 // WrongPath is the part of an error of Follow that says what is wrong, without the path.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -25,8 +26,9 @@ import (
 func TestPlanAgreesWithWhatHappens(t *testing.T) {
 	t.Parallel()
 	changes := [][2]string{{"leave:p2", "peers evict --yes --force p2"}, {"drain:p2", "drain p2"}, {"replication=3", "policy set --yes replication=3"}}
-	for seed, change := range changes {
-		t.Run(change[0], func(t *testing.T) {
+	for seed := range 3 * len(changes) {
+		change := changes[seed%len(changes)]
+		t.Run(fmt.Sprint(change[0], " ", seed), func(t *testing.T) {
 			t.Parallel()
 			daemontest.Simulated(t, func(t *testing.T) {
 				dice := rand.New(rand.NewPCG(uint64(seed), 148))
@@ -61,6 +63,9 @@ func TestPlanAgreesWithWhatHappens(t *testing.T) {
 				}
 				if (predicted.OneCopy > 0) != (change[0] == "leave:p2") {
 					t.Errorf("%d items would have one copy", predicted.OneCopy)
+				}
+				if !strings.Contains(fmt.Sprint(predicted.Warnings), "p3 has paused") {
+					t.Errorf("the warnings are %q", predicted.Warnings)
 				}
 			})
 		})
@@ -128,9 +133,35 @@ func TestEndOfADrainIsShown(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 
 		ann.types("status", "drained")
+		ann.types("peers", "drained")
 		page := browse(t, ann.Peer, http.MethodGet, "/web/members?do=remove&member="+cleo.ID(t).String(), nil).Body.String()
 		if !strings.Contains(page, "Drained") || strings.Contains(page, "drain this member") {
 			t.Errorf("the page is:\n%s", page)
+		}
+	})
+}
+
+func TestDrainIsNotOverWhileCopiesAreNeeded(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := withRealBlocks(t, 1)
+		ann := sitsAt(t, r.Peers[0])
+		r.SetPolicy("replication", "1")
+		for version := range 3 {
+			ann.write("Papers/large", string(daemontest.Noise(1, 1_000_000)))
+			ann.write(fmt.Sprint("Papers/", version), "new")
+			ann.types("add -r ~/Papers")
+		}
+		bob := sitsAt(t, r.Join(nil))
+		daemontest.NoError(t, bob.Pause(t.Context(), 24*time.Hour))
+		time.Sleep(time.Minute)
+
+		ann.types("drain", "(1 MB)") // the versions share nearly all of their data
+		for _, wait := range []time.Duration{0, time.Second, time.Minute} {
+			time.Sleep(wait)
+			if said := ann.types("peers") + bob.types("peers"); strings.Contains(said, "drained") {
+				t.Errorf("after %s: %s", wait, said)
+			}
 		}
 	})
 }
@@ -149,7 +180,14 @@ func TestTypedTextIsUnderstood(t *testing.T) {
 		ann.write("more", daemontest.SimulatedCID(1).String())
 		ann.types("list add our-art ~/more")
 		ann.types("plan", "2 items")
+		ann.types("plan --if replication=9", "0 items → 2 items", "Films", "(1 of unknown size)")
 		ann.types("audit", "2 items,")
+		var doc audit.SignedReceipt
+		said, _ := ann.run("audit report --json")
+		daemontest.NoError(t, json.Unmarshal([]byte(said), &doc))
+		if n := doc.Claims.Report.Count(); n != 2 || !daemontest.Must(audit.Verify(doc, nil, ann.ID(t))).Valid {
+			t.Errorf("the audit report has %d items, or is not valid", n)
+		}
 		report := browse(t, ann.Peer, http.MethodGet, "/web/lists/report?list=our-art", nil).Body.String()
 		if size := ann.newest("Films").Size; !strings.Contains(report, fmt.Sprintf(",Ada,safe,3,%d,", size)) || size == 0 {
 			t.Errorf("the report is:\n%s", report)
@@ -159,6 +197,8 @@ func TestTypedTextIsUnderstood(t *testing.T) {
 		ann.types("peers", "old-mill")
 	})
 }
+
+var problemText = regexp.MustCompile(`(?s)role="alert".*?</(p|div)>`)
 
 func TestPageHasItsOwnWords(t *testing.T) {
 	withFriends(t, func(t *testing.T, _ *daemontest.Rig, ann, bob, _ friend) {
@@ -172,8 +212,16 @@ func TestPageHasItsOwnWords(t *testing.T) {
 			pages[path] = browse(t, ann.Peer, http.MethodGet, path, nil).Body.String()
 		}
 		pages["follow"] = browse(t, ann.Peer, http.MethodPost, "/web/follow", url.Values{"form": {"follow"}, "folder": {ann.home + "/none"}}).Body.String()
+		pages["address"] = browse(t, ann.Peer, http.MethodPost, "/web/add", url.Values{"form": {"address"}, "address": {ann.newest("Films").CID.String() + "/two"}}).Body.String()
+		for key, value := range map[string]string{"notify.webhook": "ntfy", "give": "0.000001", "traffic.day": "1 B", "traffic.month": "1 B", "traffic.schedule": "soon"} {
+			form := url.Values{"form": {"lend"}, key: {value}}
+			pages[key] = problemText.FindString(browse(t, ann.Peer, http.MethodPost, "/web/computer/settings", form).Body.String())
+			if pages[key] == "" {
+				t.Errorf("%s takes %q", key, value)
+			}
+		}
 		for path, page := range pages {
-			for _, foreign := range []string{"--if", "resolve /", "stat /", "is not pinned", "no link named"} {
+			for _, foreign := range []string{"--if", "resolve /", "stat /", "path /ipfs", "is not pinned", "no link named", "pin versions", "webhook:", "setting &#34;", "traffic."} {
 				if at := strings.Index(strings.ToLower(page), foreign); at >= 0 {
 					t.Errorf("%s says: %.200s", path, page[at:])
 				}
@@ -210,5 +258,29 @@ func TestHealthyFounderHasFewNotes(t *testing.T) {
 		}
 		ann.types("trash accept --yes")
 		ann.types("cluster secret rotate --yes")
+	})
+}
+
+func TestPlanKeepsToTheSpaceOfASmallMember(t *testing.T) {
+	t.Parallel()
+	daemontest.Simulated(t, func(t *testing.T) {
+		r := withRealBlocks(t, 2)
+		r.Join(map[string]string{"give": "5MB"})
+		r.SetPolicy("replication", "2")
+		ann := sitsAt(t, r.Peers[0])
+		var items []cid.Cid
+		for i := range 8 {
+			items = append(items, ann.AddNamed(t, fmt.Sprint("item ", i), string(daemontest.Noise(byte(i), 1_500_000))))
+		}
+		time.Sleep(10 * time.Minute)
+
+		predicted := daemontest.Must(ann.Call(t.Context(), plan.Get, plan.Query{If: []string{"leave:p2"}}))
+		ann.types("peers evict --yes --force p2")
+		time.Sleep(time.Hour)
+
+		small, has := predicted.Members[2], copiesOn(t, r, items)["p3"]
+		if small.After.Copies != has || predicted.NoRoom/1_500_000 != 8-has {
+			t.Errorf("p3 has %d copies, but the plan says %d, and that %d bytes fit nowhere", has, small.After.Copies, predicted.NoRoom)
+		}
 	})
 }

@@ -113,5 +113,15 @@ func TestSecondPersonWithANameIsNoNewComputer(t *testing.T) {
 		if said := ann.types("peers", called) + ann.types("health"); strings.Contains(said, "old computer") || strings.Contains(said, "(new computer)") || strings.Contains(said, "(new-computer") {
 			t.Errorf("the others see: %s", said)
 		}
+
+		r.End(other)
+		time.Sleep(10 * time.Minute)
+		third := r.Prepare(map[string]string{"name": "p2"})
+		daemontest.Must(daemon.Join(t.Context(), third.Options(), r.Invite()))
+		r.Run(third)
+		time.Sleep(10 * time.Minute)
+		if said, _ := ann.run("health"); strings.Contains(said, "p2 has a new computer") || !strings.Contains(said, "another person") {
+			t.Errorf("with a third one, health says: %s", said)
+		}
 	})
 }

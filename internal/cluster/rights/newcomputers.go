@@ -219,6 +219,8 @@ func (r *Replacer) question(a *identity.Authority, n NewComputer) health.Finding
 		f = kindNamesakes.Found(args)
 	case n.ID == r.self:
 		f = kindOwnNewComputer.Found(args)
+	case !n.hasAsked:
+		f = kindSameName.Found(args)
 	default:
 		f = kindNewComputer.Found(args)
 	}

@@ -96,6 +96,13 @@ var (
 		Cure:   pinset.Advise("an admin must say yes"),
 	})
 
+	kindSameName = health.Declare(health.Kind{
+		Code: NewComputerCode, Severity: health.Warning,
+		Title:  "{inviter} has invited another {member}, and the earlier one is offline",
+		Detail: "it can be a new computer, or another person. It gets the place and the role of the earlier one only with your yes",
+		Cure:   pinset.Advise("if both stay, rename one. If {member} has told you in person of a new computer: %s", pinset.DoPeersReplace.With("{member}")),
+	})
+
 	kindNamesakes = health.Declare(health.Kind{
 		Code: NewComputerCode, Severity: health.Note,
 		Title: "two computers are called {member}, and the older one is offline",

@@ -123,7 +123,7 @@ func (au *Auditor) Report(ctx context.Context, k cid.Cid) (SignedReceipt, error)
 	}
 
 	v, err := verifyReport(a.Founding().ID(), signed, trust{own: a})
-	if err == nil && v.claims.Report != nil && v.claims.Report.VersionsNote() != "" {
+	if err == nil && v.claims.Report != nil && v.claims.Report.Count() < len(v.claims.Report.Items) {
 		return v.document(versionsFormat, signed, err)
 	}
 	return v.document(ReportFormat, signed, err)

@@ -13,7 +13,7 @@ import (
 // ReportFormat is the value of SignedReceipt.Format for a report.
 const ReportFormat = "pinfold-report/1"
 
-// versionsFormat is that of a report that marks older versions. It has the same signed content, and other claims.
+// versionsFormat is that of a report that marks older versions and further rows. It has the same signed content, and other claims.
 const versionsFormat = "pinfold-report/2"
 
 // Report is the part of a report's claims that a plain receipt lacks.
@@ -61,9 +61,10 @@ type ReportItem struct {
 	Name    string      `json:"name,omitempty"`
 	Owner   string      `json:"owner,omitempty"`
 	Added   time.Time   `json:"added,omitzero"`
-	Older   bool        `json:"older,omitempty"`  // whether the report has a newer version of the item
-	Direct  bool        `json:"direct,omitempty"` // whether only the root block is pinned
-	Size    uint64      `json:"size"`             // 0 if not known
+	Older   bool        `json:"older,omitempty"`   // whether the report has a newer version of the item
+	Further bool        `json:"further,omitempty"` // whether the report has an earlier row of the same list
+	Direct  bool        `json:"direct,omitempty"`  // whether only the root block is pinned
+	Size    uint64      `json:"size"`              // 0 if not known
 	Split   bool        `json:"split,omitempty"`
 	Parts   int         `json:"parts,omitempty"` // number of parts of a split pin; 0 if some are not known
 	Raid    pinset.Raid `json:"raid,omitempty"`
@@ -103,20 +104,24 @@ func plural(n int, noun string) string {
 
 // Count returns the number of items. All versions of one count once.
 func (r *Report) Count() int {
-	return len(slices.DeleteFunc(slices.Clone(r.Items), func(it ReportItem) bool { return it.Older }))
+	return len(slices.DeleteFunc(slices.Clone(r.Items), func(it ReportItem) bool { return it.Older || it.Further }))
+}
+
+func (r *Report) olderVersions() int {
+	return len(slices.DeleteFunc(slices.Clone(r.Items), func(it ReportItem) bool { return !it.Older }))
 }
 
 // VersionsNote explains the sizes if the report has older versions. Otherwise it is "".
 func (r *Report) VersionsNote() string {
-	if r.Count() == len(r.Items) {
+	if r.olderVersions() == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The members' sizes are those of the newest versions, without the changes in %s.", plural(len(r.Items)-r.Count(), "older version"))
+	return fmt.Sprintf("The members' sizes are those of the newest versions, without the changes in %s.", plural(r.olderVersions(), "older version"))
 }
 
 // Holds returns the bytes of a member's copies. Versions share an unknown part of theirs, so only the newest ones count.
 func (r *Report) Holds(m ReportMember) (bytes uint64) {
-	if r.Count() == len(r.Items) {
+	if r.olderVersions() == 0 {
 		return m.Bytes
 	}
 	for _, it := range r.Items {
@@ -135,7 +140,7 @@ func (r *Report) Verdict() string {
 	case len(r.Items) == 0:
 		return "The cluster has no items."
 	case r.Unproven > 0 && r.Count() < len(r.Items):
-		return fmt.Sprintf("For %d of %s, this report proves no complete copy.", r.Unproven, plural(len(r.Items), "version"))
+		return fmt.Sprintf("For %d of the %d entries below, this report proves no complete copy.", r.Unproven, len(r.Items))
 	case r.Unproven > 0:
 		return fmt.Sprintf("For %d of %s, this report proves no complete copy.", r.Unproven, plural(len(r.Items), "item"))
 	case r.MayLose == 0:

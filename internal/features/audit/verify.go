@@ -54,6 +54,7 @@ func Verify(doc SignedReceipt, own *identity.Authority, steward peer.ID) (Receip
 	if doc.Format == ReportFormat && v.claims.Report != nil {
 		for i := range v.claims.Report.Items {
 			v.claims.Report.Items[i].Older = false
+			v.claims.Report.Items[i].Further = false
 		}
 	}
 	out := ReceiptCheck{Claims: v.claims, Faults: v.faults, Notes: v.notes}

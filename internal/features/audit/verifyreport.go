@@ -249,8 +249,10 @@ func (t *tally) readItems(items []itemEntry) error {
 			older[v.Key()] = v.Key() != item.Newest().Key()
 		}
 	}
+	counter := pinset.Counter{}
 	for i, p := range pins {
 		t.items[i].Older = older[p.Key()]
+		t.items[i].Further = !t.items[i].Older && !counter.IsNew(pinset.Item{Versions: []pinset.Pin{p}})
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (s *Service) DiffVersions(ctx context.Context, q DiffQuery) (VersionDiff, e
 	switch {
 	case q.From != "":
 	case to == 0:
-		return VersionDiff{}, pinset.NotFound("there is no older version to compare with").WithHint("%s", pinset.DoPinVersions.With(q.CID))
+		return VersionDiff{}, pinset.NotFound("this is the oldest version, so there is nothing to compare it with")
 	default:
 		before = item.Base(to)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/allocation"
@@ -22,6 +23,9 @@ type Comparison struct {
 	// These are nil in a comparison of allocations, in which each member has all that it should.
 	held func(pinset.Pin) []peer.ID
 	room map[peer.ID]uint64 // bytes that each member can still take
+
+	heldBack map[peer.ID]pinset.Reason // members whose own limits keep them from fetching now
+	lost     map[cid.Cid]bool
 }
 
 // Compare returns a Comparison of two allocations.
@@ -44,10 +48,18 @@ func (c *Comparison) startFrom(ctx context.Context, reports *members.Reports, le
 	}
 
 	known := reports.LastKnown(ctx)
+	c.heldBack = map[peer.ID]pinset.Reason{}
 	c.held = func(p pinset.Pin) (ids []peer.ID) {
-		for _, proof := range known.Proofs(ctx, copies.Assign(c.before, []pinset.Pin{p}, p.Size)).Copies {
+		assigned := copies.Assign(c.before, []pinset.Pin{p}, p.Size)
+		for _, proof := range known.Proofs(ctx, assigned).Copies {
 			if c.members[proof.Member] != nil {
 				ids = append(ids, proof.Member)
+			}
+		}
+
+		for _, id := range assigned.Holders {
+			if !slices.Contains(ids, id) && reports.Why(p.CID, id).IsHeldBack() {
+				c.heldBack[id] = reports.Why(p.CID, id)
 			}
 		}
 		return ids
@@ -82,7 +94,7 @@ func (c *Comparison) judge(p pinset.Pin) (m move, had []peer.ID) {
 	left := len(slices.DeleteFunc(slices.Clone(had), func(id peer.ID) bool { return !c.after.Has(id) }))
 	needed := m.is.Required + m.is.Short
 	m.atRisk = left < needed && (left < len(had) || needed > m.was.Required+m.was.Short)
-	m.oneCopy = left == 1 && len(had) > 1
+	m.oneCopy = left == 1 && len(had) > 1 && !c.lost[p.CID]
 	return m, had
 }
 
@@ -147,16 +159,14 @@ func (c *Comparison) place(it allocation.Item, is allocation.Placement, had []pe
 	return has
 }
 
-func (c *Comparison) count(size uint64, m move) {
+func (c *Comparison) count(m itemSum) {
 	if m.atRisk {
 		c.Totals.AtRisk++
 	}
 	if m.oneCopy {
 		c.Totals.OneCopy++
 	}
-
-	c.Totals.Bytes += size
-	if size == 0 {
+	if m.isUnsized {
 		c.Totals.Unsized++
 	}
 	if m.was.Short > 0 {

@@ -18,6 +18,13 @@ type counter struct {
 	splitPins map[string]*splitPin // by the owner of the parts
 	extra     map[extraKey][]pinset.Pin
 	below     []ShortPin
+	lists     map[string]*itemSum // by the owner of the rows
+}
+
+// itemSum is what a change does to an item, or to all rows of a list.
+type itemSum struct {
+	move
+	isUnsized bool
 }
 
 // extraKey is the same for the pins that a rule has made for the versions of an item.
@@ -28,7 +35,7 @@ type extraKey struct {
 
 // addAll adds all items to a comparison. It returns the first ones that lack copies after the change.
 func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error) {
-	n := counter{Comparison: c, splitPins: map[string]*splitPin{}, extra: map[extraKey][]pinset.Pin{}}
+	n := counter{Comparison: c, splitPins: map[string]*splitPin{}, extra: map[extraKey][]pinset.Pin{}, lists: map[string]*itemSum{}}
 	hasDerived := false
 	pins := func(yield func(pinset.Pin, error) bool) {
 		for p, err := range pl.state.SizedPins(ctx, "") {
@@ -61,6 +68,9 @@ func (pl *Planner) addAll(ctx context.Context, c *Comparison) ([]ShortPin, error
 
 	for _, versions := range n.extra {
 		n.addItem(versions)
+	}
+	for _, list := range n.lists {
+		n.count(*list)
 	}
 	return n.below, nil
 }
@@ -110,8 +120,16 @@ func (n *counter) addItem(versions []pinset.Pin) {
 		worst = worst.worst(m)
 	}
 
-	n.count(allocation.ItemOf(versions[0], 0).Size, worst)
+	size := allocation.ItemOf(versions[0], 0).Size
+	n.Totals.Bytes += size
+	if owner := versions[0].Owner; versions[0].Type().Purpose == pinset.PurposeList {
+		list := cmp.Or(n.lists[owner], &itemSum{move: worst})
+		n.lists[owner] = &itemSum{list.worst(worst), list.isUnsized || size == 0}
+	} else {
+		n.count(itemSum{worst, size == 0})
+	}
+
 	if worst.is.Short > 0 && len(n.below) < maxBelow {
-		n.below = append(n.below, ShortPin{CID: short.CID.String(), Short: worst.is.Short, Reason: worst.is.Reason})
+		n.below = append(n.below, ShortPin{CID: short.CID.String(), Name: short.Title(), Short: worst.is.Short, Reason: worst.is.Reason})
 	}
 }

@@ -36,12 +36,17 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 	after := sim.View()
 	diff := Compare(before, after)
 	diff.startFrom(ctx, pl.reports, sim.lent)
+
+	loss, only := pl.losses.LossOf(ctx, sim.leavers)
+	diff.lost = map[cid.Cid]bool{}
+	for _, k := range only.CIDs {
+		diff.lost[k] = true
+	}
+
 	below, err := pl.addAll(ctx, diff)
 	if err != nil {
 		return Plan{}, err
 	}
-
-	loss, only := pl.losses.LossOf(ctx, sim.leavers)
 
 	out := diff.Totals
 	out.Loss = loss

@@ -206,6 +206,9 @@ func (s *Simulation) Members(c *Comparison) []PlannedMember {
 			s.Warnings = append(s.Warnings, fmt.Sprintf("%s would be assigned %s but lends only %s, so they would refuse the rest",
 				m.Name, pinset.FormatSize(assigned), pinset.FormatSize(m.Lent.After)))
 		}
+		if why, ok := c.heldBack[id]; ok && m.In.Copies > 0 {
+			s.Warnings = append(s.Warnings, why.Text(m.Name)+", so the copies there come only later")
+		}
 		out = append(out, *m)
 	}
 	slices.SortFunc(out, func(a, b PlannedMember) int {

@@ -59,6 +59,7 @@ type PlannedMember struct {
 // ShortPin is a pin that would have fewer copies than its minimum.
 type ShortPin struct {
 	CID    string `json:"cid"`
+	Name   string `json:"name,omitempty"`
 	Short  int    `json:"short"` // number of missing copies
 	Reason string `json:"reason,omitempty"`
 }

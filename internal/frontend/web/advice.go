@@ -231,6 +231,10 @@ var pageWords = map[pinset.Cause]string{
 	pinset.ErrNoSuchPath: "this folder has no file or folder with this name",
 }
 
+// settingWords replaces the keys of the settings that the page has fields for.
+var settingWords = strings.NewReplacer(`setting "give"`, "what you lend", "notify.webhook", "the address for alarms",
+	"traffic.day", "the daily limit", "traffic.month", "the monthly limit", "setting traffic.schedule", "the hours", "traffic.schedule", "the hours")
+
 func inPageWords(err error) error {
 	if cause, _ := errors.AsType[pinset.Cause](err); pageWords[cause] != "" {
 		return pinset.Errorf(pinset.KindOf(err), "%s", pageWords[cause])

@@ -336,6 +336,9 @@ func (s *Server) changeSettings(r *http.Request) (*notice, error) {
 	}
 
 	warnings, err := s.API.Set(r.Context(), changes)
+	if err != nil && settingWords.Replace(err.Error()) != err.Error() {
+		return nil, pinset.Errorf(pinset.KindOf(err), "%s", settingWords.Replace(err.Error()))
+	}
 	if err == nil && strings.TrimSpace(r.PostForm.Get("notify.webhook")) != "" {
 		test, _ := s.API.Call(r.Context(), events.TestWebhook, api.None{}) // an error counts as no answer
 		if !test.HasArrived() {

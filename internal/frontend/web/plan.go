@@ -141,6 +141,9 @@ func (d *planData) answer(p *plan.Plan, v *view) answer {
 	if p.OneCopy > 0 && risk > 0 {
 		a.Text += " Until the others have copied, " + itemsAre(int(p.OneCopy), "would", "would") + " have only one copy."
 	}
+	for _, warning := range p.Warnings {
+		a.Text += " " + v.Say(warning)
+	}
 	if p.Older > 0 {
 		a.Text += " Sizes are a minimum, because each item counts with its largest version only."
 	} else if p.Unsized > 0 {

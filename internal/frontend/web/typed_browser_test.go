@@ -64,3 +64,24 @@ func TestSecondSearchReplacesTheFirst(t *testing.T) {
 	b.do(keytest.Type(kb.Enter))
 	b.sees("second.txt")
 }
+
+func TestCancelledUploadIsOver(t *testing.T) {
+	_, file := folder(t)
+	a := harbourStreet()
+	b := open(t, a, "/web/add", laptop)
+	eval[bool](b, `{
+		const send = XMLHttpRequest.prototype.send
+		XMLHttpRequest.prototype.send = function (body) { body instanceof FormData ? this.abort = this.onabort : send.call(this, body) }
+		const plain = fetch
+		asked = []
+		fetch = (url, options) => { asked.push(String(url)); return plain(url, options) }
+		true
+	}`) // the upload never ends
+	b.drop(file)
+	b.inView("#uploads small", "Uploading")
+
+	b.press("Cancel")
+	b.inView("#uploads small", "You have cancelled it")
+	b.await("!(" + asksBeforeLeaving + ")")
+	b.await("asked.some((url) => url.endsWith('/web/add/cancel'))")
+}

@@ -21,7 +21,7 @@ async function addUpload(target, read) {
 		uploads.splice(uploads.indexOf(upload), 1)
 		row.remove()
 	}
-	row.querySelector('.again').onclick = () => { upload.waits = true; show(upload, 'Waits for the other uploads'); uploadNext() }
+	row.querySelector('.again').onclick = () => { upload.waits = true; upload.isCancelled = false; show(upload, 'Waits for the other uploads'); uploadNext() }
 	for (const choice of ['version', 'both']) {
 		row.querySelector('.' + choice).onclick = async () => {
 			upload.choice = choice
@@ -92,7 +92,7 @@ function checkName(upload) {
 		uploadNext()
 	}
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
-	request.onabort = () => fail(upload, 'You have cancelled it.')
+	request.onabort = () => cancel(upload)
 	request.open('POST', prefix + '/name-conflicts')
 	request.setRequestHeader('Content-Type', 'application/json')
 	request.send(JSON.stringify([{ name: upload.name, from: '' }])) // no item comes from this folder, so all of them count
@@ -121,7 +121,7 @@ function send(upload) {
 	request.onload = () => request.status === 200 ? finish(upload) : explain(upload, request.responseText)
 	request.onerror = () => fail(upload, 'The connection to pinfold was lost.')
 	request.onabort = () => {
-		fail(upload, 'You have cancelled it.')
+		cancel(upload)
 		fetch(prefix + '/web/add/cancel', { method: 'POST', body: new URLSearchParams({ name: upload.name, took: Date.now() - began + 'ms' }), redirect: 'manual' })
 	}
 	const query = new URLSearchParams({ 'stream-channels': false, from: upload.from ?? uploadFolder, size: upload.stored })
@@ -200,8 +200,14 @@ function explain(upload, response) {
 	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First choose “Print your key first” on the page Add.')
 	if (problem.cause === 'may-be-private') return fail(upload, 'You have a private item with this name. Tick “Private” on the page Add, or use another name.')
 	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
-	const why = [problem.message, !isForTerminal && problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
+	const message = problem.message?.replace(/^query parameter \S+ ".*?": /, '') // the user has filled in a field
+	const why = [message, !isForTerminal && problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
 	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused' && problem.cause !== 'private')
+}
+
+function cancel(upload) {
+	fail(upload, 'You have cancelled it.')
+	upload.isCancelled = true
 }
 
 function fail(upload, why, isFull = false) {
@@ -256,8 +262,8 @@ addEventListener('drop', async (event) => {
 	addEntries(entries.map(droppedEntry))
 })
 
-// hasOpenUploads reports whether the user has chosen files that are neither added nor dismissed.
-const hasOpenUploads = () => uploads.some((u) => !u.isAdded) || document.getElementById('album')?.open
+// hasOpenUploads reports whether the user has chosen files that are not added, cancelled or dismissed.
+const hasOpenUploads = () => uploads.some((u) => !u.isAdded && !u.isCancelled) || document.getElementById('album')?.open
 
 // Opening another page would lose those files, so links only replace the content of this page.
 // The browser asks before it follows a link to something else.

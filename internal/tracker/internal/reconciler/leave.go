@@ -129,19 +129,20 @@ func (d *Departure) addToLeaveResult(ctx context.Context, it ledger.Replica, goe
 		w.Owned++
 	}
 
+	size := d.rc.account.AddedBy(it.CID, e.Size) // what versions share counts once
 	switch {
 	case e.Actual == ledger.Nothing: // the copy is external or was never fetched, or a crash has undone the record of its fetch
 	case !goes:
-		w.Need(e.PinnedCID(it.CID).String(), e.Size)
+		w.Need(e.PinnedCID(it.CID).String(), size)
 	default:
 		claimed, err := isKeptForFormerCluster(d.rc.sharers(ctx, it.CID, e.Wrapped))
 		if err != nil {
 			return err
 		}
 		if claimed {
-			w.Claimed.Add(e.Size)
+			w.Claimed.Add(size)
 		} else {
-			w.Unpinned.Add(e.Size)
+			w.Unpinned.Add(size)
 		}
 	}
 	return nil
@@ -189,7 +190,7 @@ func (d *Departure) visitForLeave(ctx context.Context, how evidence, consent boo
 			isHeld := it.Entry.Actual > ledger.Nothing
 			isShort, whyNobody := shortageAmong(view, list, it.Entry.Size)
 			if isHeld && isShort {
-				w.Short.Add(it.Entry.Size)
+				w.Short.Add(d.rc.account.AddedBy(it.CID, it.Entry.Size))
 			}
 			if isHeld && !goes {
 				d.addAwaited(ctx, list, got[it.CID], w)
