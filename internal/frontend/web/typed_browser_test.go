@@ -73,8 +73,8 @@ func TestCancelledUploadIsOver(t *testing.T) {
 		const send = XMLHttpRequest.prototype.send
 		XMLHttpRequest.prototype.send = function (body) { body instanceof FormData ? this.abort = this.onabort : send.call(this, body) }
 		const plain = fetch
-		asked = []
-		fetch = (url, options) => { asked.push(String(url)); return plain(url, options) }
+		isPeerTold = false
+		fetch = (url, options) => String(url).endsWith('/web/add/cancel') ? isPeerTold = true : plain(url, options)
 		true
 	}`) // the upload never ends
 	b.drop(file)
@@ -83,5 +83,5 @@ func TestCancelledUploadIsOver(t *testing.T) {
 	b.press("Cancel")
 	b.inView("#uploads small", "You have cancelled it")
 	b.await("!(" + asksBeforeLeaving + ")")
-	b.await("asked.some((url) => url.endsWith('/web/add/cancel'))")
+	b.await("isPeerTold")
 }
