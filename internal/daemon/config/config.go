@@ -39,7 +39,7 @@ import (
 // run a program, name a file, open a port or protect data.
 type Config struct {
 	Name      string       `key:"name" default:"name of the computer" options:"live,trimmed" doc:"name of this computer, as other members see it"`
-	Give      OptionalSize `key:"give" default:"half of the free space; with a link, all the space in the other cluster" options:"live" doc:"disk space that this computer lends to the cluster; with '0', it stores nothing"`
+	Give      OptionalSize `key:"give" default:"half of the free space, but none of the reserve; with a link, all the space in the other cluster" options:"live" doc:"disk space that this computer lends to the cluster; with '0', it stores nothing"`
 	Tags      []string     `key:"tags" options:"live,sorted" doc:"words that describe this computer, such as 'ssd'; items can require members with certain tags"`
 	Region    string       `key:"region" options:"live,word" doc:"region in which this computer is; copies are spread over regions"`
 	Household string       `key:"household" options:"live,word" doc:"household in which this computer is; copies are kept in different households where possible"`
