@@ -122,7 +122,8 @@ func (n *counter) addItem(versions []pinset.Pin) {
 
 	size := allocation.ItemOf(versions[0], 0).Size
 	n.Totals.Bytes += size
-	if owner := versions[0].Owner; versions[0].Type().Purpose == pinset.PurposeList {
+	if versions[0].Type().Purpose == pinset.PurposeList {
+		owner := versions[0].Owner
 		list := cmp.Or(n.lists[owner], &itemSum{move: worst})
 		n.lists[owner] = &itemSum{list.worst(worst), list.isUnsized || size == 0}
 	} else {
