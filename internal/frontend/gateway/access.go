@@ -113,6 +113,7 @@ func (g *Gateway) newHandler(rules httpserver.Rules) http.Handler {
 			ctx = browse.Mark(ctx, browse.Files)
 		}
 		next.ServeHTTP(v, r.WithContext(ctx))
+		v.end()
 		if v.Header().Get("X-Stream-Error") != "" { // boxo v0.43.0 sets this header after a CAR or tar file has failed, when it is too late to send it
 			httpserver.BreakOff(w, r, nil)
 		}

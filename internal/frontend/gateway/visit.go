@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -65,6 +66,8 @@ type visit struct {
 	mask        *mask // nil unless the path begins with the key of a link
 	hidesErrors bool  // whether the texts of errors are dropped, because boxo's contain CIDs
 
+	archive *bufio.Writer // nil unless the response is a TAR file, which takes three writes for each small file
+
 	isUTF8    func() bool // for the file that is sent; see noteFile
 	isWebsite bool        // whether it asks for a file of a website at the website's own host name
 
@@ -121,7 +124,17 @@ func (v *visit) WriteHeader(status int) {
 		http.Error(v.ResponseWriter, text, status)
 		return
 	}
+	if h.Get("Content-Type") == "application/x-tar" {
+		v.archive = bufio.NewWriterSize(v.ResponseWriter, 64<<10)
+	}
 	v.ResponseWriter.WriteHeader(status)
+}
+
+// end sends the rest of the response.
+func (v *visit) end() {
+	if v.archive != nil {
+		_ = v.archive.Flush() // the client has gone
+	}
 }
 
 func (v *visit) Write(p []byte) (n int, err error) {
@@ -130,11 +143,15 @@ func (v *visit) Write(p []byte) (n int, err error) {
 		return len(p), nil
 	}
 
+	body := io.Writer(v.ResponseWriter)
+	if v.archive != nil {
+		body = v.archive
+	}
 	for n < len(p) && err == nil {
 		piece := p[n:min(len(p), n+pieceSize)]
 		if err = v.wait(len(piece)); err == nil {
 			var m int
-			m, err = v.ResponseWriter.Write(piece)
+			m, err = body.Write(piece)
 			n += m
 		}
 	}
