@@ -81,7 +81,7 @@ type Challenge struct {
 // offline. Claims repeats the signed content in readable form, and must not differ from
 // it. A report is a receipt whose claims have the field report.
 type SignedReceipt struct {
-	Format string        `json:"format"` // pinfold-receipt/1, or pinfold-report/1 for a report
+	Format string        `json:"format"` // pinfold-receipt/1, or pinfold-report/1 or /2 for a report
 	Claims ReceiptClaims `json:"claims"`
 	Signed []byte        `json:"signed"` // signed content in base64, as described in docs/protocol.md
 }
