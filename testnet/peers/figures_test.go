@@ -144,16 +144,15 @@ func TestEndOfADrainIsShown(t *testing.T) {
 func TestDrainIsNotOverWhileCopiesAreNeeded(t *testing.T) {
 	t.Parallel()
 	daemontest.Simulated(t, func(t *testing.T) {
-		r := withRealBlocks(t, 1)
-		ann := sitsAt(t, r.Peers[0])
+		r := withRealBlocks(t, 2)
+		ann, bob := sitsAt(t, r.Peers[0]), sitsAt(t, r.Peers[1])
 		r.SetPolicy("replication", "1")
+		daemontest.NoError(t, bob.Pause(t.Context(), 24*time.Hour)) // before there is anything to fetch
 		for version := range 3 {
 			ann.write("Papers/large", string(daemontest.Noise(1, 1_000_000)))
 			ann.write(fmt.Sprint("Papers/", version), "new")
 			ann.types("add -r ~/Papers")
 		}
-		bob := sitsAt(t, r.Join(nil))
-		daemontest.NoError(t, bob.Pause(t.Context(), 24*time.Hour))
 		time.Sleep(time.Minute)
 
 		ann.types("drain", "(1 MB)") // the versions share nearly all of their data
