@@ -56,9 +56,7 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 		t.Errorf("cat returns %d other bytes", len(got))
 	}
 
-	for _, k := range shards {
-		peers[2].pinfold("queue", "recover", k)
-	}
+	peers[2].must("queue", "recover", "scans") // without it, the peer looks at Kubo's pins only once a minute
 	kubotest.Eventually(t, 60*time.Second, "Kubo has its shards again", func() error {
 		out := kubo.Run("pin", "ls", "-q", "--type=recursive")
 		for _, k := range shards {
