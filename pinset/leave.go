@@ -1,6 +1,8 @@
 package pinset
 
 import (
+	"cmp"
+
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 )
@@ -10,7 +12,8 @@ const MaxLeaveExamples = 20
 
 // OnlyCopies describes the items that can be lost without some members.
 type OnlyCopies struct {
-	CIDs        []cid.Cid
+	CIDs        []cid.Cid // one for each item, and for each row of a list
+	Items       int       // their number, with each list as one
 	Names       []string  // of the first few
 	Holders     []peer.ID // those of the members who may have one of the items
 	Unconfirmed []peer.ID // other members who may have one, but have not confirmed that
@@ -18,10 +21,19 @@ type OnlyCopies struct {
 	IsCertain   bool      // whether the reports prove that the holders have the items, and nobody else
 }
 
-// Add adds an item.
-func (o *OnlyCopies) Add(k cid.Cid, name string) {
+// Add adds an item or a row by one of its pins. counted must be the same in all calls.
+func (o *OnlyCopies) Add(p Pin, counted Counter) {
+	o.CIDs = append(o.CIDs, p.CID)
+	if !counted.IsNew(Item{Versions: []Pin{p}}) {
+		return
+	}
+
 	const named = 5
-	o.CIDs = append(o.CIDs, k)
+	name := cmp.Or(p.Title(), p.CID.String())
+	if list, isRow := PurposeList.NameOf(p.Owner); isRow {
+		name = "rows of the list " + list
+	}
+	o.Items++
 	if len(o.Names) < named {
 		o.Names = append(o.Names, name)
 	}

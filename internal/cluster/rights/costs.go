@@ -70,7 +70,7 @@ func (ro *Roles) LossOf(ctx context.Context, leavers []peer.ID) (text string, on
 	if !only.IsCertain {
 		have = english.PluralWord(len(only.Holders), "may have the only copy", "may have the only copies")
 	}
-	text = fmt.Sprintf("%s %s of %s: %s", ro.lastNames(only.Holders), have, english.Plural(len(only.CIDs), "item", ""), listOf(only.Names, len(only.CIDs)))
+	text = fmt.Sprintf("%s %s of %s: %s", ro.lastNames(only.Holders), have, english.Plural(only.Items, "item", ""), listOf(only.Names, only.Items))
 	if n := len(only.Unconfirmed); n > 0 {
 		text += fmt.Sprintf(". %s %s not confirmed a copy", ro.lastNames(only.Unconfirmed), english.PluralWord(n, "has", "have"))
 	}

@@ -41,12 +41,16 @@ func (rp *Reporter) OnlyOn(ctx context.Context, leavers []peer.ID) (pinset.OnlyC
 func (rp *Reporter) findOnlyOn(ctx context.Context, leavers []peer.ID) (out pinset.OnlyCopies, err error) {
 	e := eviction{Reporter: rp, leavers: leavers, answering: rp.askForReports(ctx), parts: map[cid.Cid]risk{}, pinned: map[peer.ID]map[uint64]bool{}}
 	var all risk
+	lists := pinset.Counter{}
 	isCounted := map[pinset.ItemKey]bool{} // an item counts once, however many of its versions are at risk
 	for pins, err := range stream.GroupByCID(rp.state.SizedPins(ctx, "")) {
 		if err != nil {
 			return out, err
 		}
-		i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() })
+		i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() && p.Type().Purpose != pinset.PurposeList })
+		if i < 0 { // a list must not hide an item
+			i = slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.Type().Listed() })
+		}
 		if i < 0 {
 			continue
 		}
@@ -61,7 +65,7 @@ func (rp *Reporter) findOnlyOn(ctx context.Context, leavers []peer.ID) (out pins
 		all.add(r)
 		if item := pins[i].ItemKey(); !isCounted[item] {
 			isCounted[item] = true
-			out.Add(pins[i].CID, cmp.Or(pins[i].Title(), pins[i].CID.String()))
+			out.Add(pins[i], lists)
 		}
 	}
 

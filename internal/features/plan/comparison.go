@@ -71,11 +71,12 @@ type move struct {
 	was, is allocation.Placement
 	atRisk  bool // see Plan.AtRisk
 	oneCopy bool // see Plan.OneCopy
+	isLost  bool // see Plan.Lost
 }
 
 // worst returns the move of an item that needs two pins.
 func (m move) worst(o move) move {
-	return move{worse(m.was, o.was), worse(m.is, o.is), m.atRisk || o.atRisk, m.oneCopy || o.oneCopy}
+	return move{worse(m.was, o.was), worse(m.is, o.is), m.atRisk || o.atRisk, m.oneCopy || o.oneCopy, m.isLost || o.isLost}
 }
 
 // judge says what the change does to a pin, and who has it now. It counts nothing.
@@ -94,7 +95,7 @@ func (c *Comparison) judge(p pinset.Pin) (m move, had []peer.ID) {
 	left := len(slices.DeleteFunc(slices.Clone(had), func(id peer.ID) bool { return !c.after.Has(id) }))
 	needed := m.is.Required + m.is.Short
 	m.atRisk = left < needed && (left < len(had) || needed > m.was.Required+m.was.Short)
-	m.oneCopy = left == 1 && len(had) > 1 && !c.lost[p.CID]
+	m.oneCopy = left == 1 && len(had) > 1
 	return m, had
 }
 
@@ -163,7 +164,7 @@ func (c *Comparison) count(m itemSum) {
 	if m.atRisk {
 		c.Totals.AtRisk++
 	}
-	if m.oneCopy {
+	if m.oneCopy && !m.isLost {
 		c.Totals.OneCopy++
 	}
 	if m.isUnsized {

@@ -114,6 +114,7 @@ func (n *counter) addItem(versions []pinset.Pin) {
 			hasCopies = true
 		}
 
+		m.isLost = n.lost[p.CID]
 		if m.is.Short > worst.is.Short {
 			short = p
 		}

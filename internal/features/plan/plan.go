@@ -50,7 +50,7 @@ func (pl *Planner) Outlook(ctx context.Context, changes []string) (Plan, error) 
 
 	out := diff.Totals
 	out.Loss = loss
-	out.Lost = uint64(len(only.CIDs))
+	out.Lost = uint64(only.Items)
 	out.Coded = BeforeAfter{before.UsableCoded(usualCode) << 20, after.UsableCoded(usualCode) << 20}
 	out.If = changes
 	out.Members = sim.Members(diff)

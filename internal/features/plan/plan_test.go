@@ -488,6 +488,23 @@ func TestPlanKnowsWhoReallyHasACopy(t *testing.T) {
 	}
 }
 
+func TestLostRowsCountAsTheirList(t *testing.T) {
+	r := filled(t, 0, 10, 10)
+	for i := range 4 {
+		r.Peers[0].WritePin(pinset.Pin{CID: memberstest.CID(i), Owner: pinset.ListOwner + "art", Size: 1e6})
+	}
+	r.Peers[1].Says()
+	r.Peers[0].Says(memberstest.CID(0), memberstest.CID(1), memberstest.CID(2))
+
+	o := memberstest.Value(plannerOf(r.Peers[0]).Outlook(t.Context(), []string{"leave:peer1"}))
+	if o.Pins != 1 || o.Lost != 1 || o.OneCopy != 0 {
+		t.Errorf("of %d items, %d are lost, and %d have one copy; want one that is lost", o.Pins, o.Lost, o.OneCopy)
+	}
+	if want := "of 1 item: rows of the list art. "; !strings.Contains(o.Loss, want) {
+		t.Errorf("Loss = %q, want %q", o.Loss, want)
+	}
+}
+
 func TestPlanKeepsToWhatMembersLend(t *testing.T) {
 	r := filled(t, 30, 100, 100, 100)
 	o := memberstest.Value(plannerOf(r.Peers[0]).Outlook(t.Context(), []string{"leave:peer1", "leave:peer2", "join:4.5GB"}))

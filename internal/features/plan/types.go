@@ -22,7 +22,7 @@ type Plan struct {
 	AtRisk   uint64          `json:"at_risk"`            // number of pins that would temporarily have too few copies if all leaving members went offline at once
 	OneCopy  uint64          `json:"one_copy,omitempty"` // number of pins that have several copies, and would then have only one
 	NoRoom   uint64          `json:"no_room,omitempty"`  // bytes of needed copies for which no member would have room
-	Lost     uint64          `json:"lost"`               // number of CIDs that can be lost with the leaving members, by the check that an eviction must pass
+	Lost     uint64          `json:"lost"`               // number of items that can be lost with the leaving members, by the check that an eviction must pass
 	Loss     string          `json:"loss,omitempty"`     // which these are, or why the check cannot run; empty only if nothing would be lost
 	Below    []ShortPin      `json:"below"`              // the first pins that cannot get their minimum number of copies
 	Usable   []Usable        `json:"usable"`
