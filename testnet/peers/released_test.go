@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -42,7 +41,7 @@ import (
 	"github.com/pinfold/pinfold/testnet/sim"
 )
 
-// The test in this file reads what a released program has stored: see testdata/released/README.md.
+// The test in this file and in releasedprivate_test.go reads what a released program has stored: see testdata/released/README.md.
 // If it fails, change the program, never the files.
 
 const recordedTop = "/srv/fixture" // the folder in which the peers ran
@@ -50,8 +49,12 @@ const recordedTop = "/srv/fixture" // the folder in which the peers ran
 // release is the commit of a program that has recorded a fixture.
 type release string
 
-// firstRelease has neither packs nor wrappers nor withdrawals, and its fixture has no removed versions.
-const firstRelease release = "9bdfa5e8"
+const (
+	// firstRelease has neither packs nor wrappers nor withdrawals, and its fixture has no removed versions.
+	firstRelease release = "9bdfa5e8"
+	// privateRelease is the first with private items, carried files and an inbox.
+	privateRelease release = "68efc3596"
+)
 
 func (r release) folder() string { return filepath.Join("testdata", "released", string(r)) }
 
@@ -62,11 +65,12 @@ type releasedFacts struct {
 	FixedLink, LatestLink string
 	Found, Missing        string // the addresses in the list
 	Dead                  string // a deleted block that is still in its pack
+	OldCarol              string // her peer ID before she was evicted
 }
 
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
-	for _, from := range []release{firstRelease, "44f8375eb"} {
+	for _, from := range []release{firstRelease, "44f8375eb", privateRelease} {
 		t.Run(string(from), func(t *testing.T) {
 			t.Parallel()
 			t.Run("one member alone", func(t *testing.T) {
@@ -74,27 +78,43 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 			})
 			t.Run("shards of several members", func(t *testing.T) { checkReleasedShards(t, from) })
 			t.Run("Kubo", func(t *testing.T) { checkReleasedKubo(t, from) })
+			if from == privateRelease {
+				checkReleasedKeys(t, from)
+			}
 		})
 	}
 }
 
-// checkReleasedMember runs only alice, so all bytes come from her blocks in ipfs.path.
-func checkReleasedMember(t *testing.T, from release) {
-	// The trash, the links and the token expire, so it is always the day after the recording.
+// dayAfter lets virtual time pass until the day after the recording, because the trash, the links and the token expire.
+func dayAfter(t *testing.T, from release) releasedFacts {
 	facts := readJSON[releasedFacts](t, from.folder(), "facts.json")
 	time.Sleep(time.Until(facts.Recorded.Add(24 * time.Hour)))
+	return facts
+}
+
+func releasedRig(t *testing.T) *daemontest.Rig {
+	return &daemontest.Rig{T: t, Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+}
+
+// runAlone starts a member of a fixture in virtual time. All bytes then come from its own blocks.
+func runAlone(t *testing.T, r *daemontest.Rig, p *daemontest.Peer) {
+	// This file tells the peer that its directory has moved. It would then wait for another member before any change.
+	daemontest.NoError(t, os.Remove(filepath.Join(daemontest.Must(stateDir(p.Dir)), "mark")))
+	r.Run(p)
+	time.Sleep(time.Minute)
+}
+
+// checkReleasedMember runs only alice, whose blocks are in ipfs.path.
+func checkReleasedMember(t *testing.T, from release) {
+	facts := dayAfter(t, from)
 
 	// With gateway.url, all readers are strangers, who get only what is shared.
-	r := &daemontest.Rig{T: t, Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+	r := releasedRig(t)
 	top := unpackReleased(t, from, "embedded.zip")
 	alice := releasedPeer(r, top, "alice", map[string]string{"proxy.listen": "", "gateway.listen": "127.0.0.1:0", "gateway.url": "http://files.example.org"})
 	alice.HasProxy = true
 	alice.HasGateway = true
-
-	// This file tells the peer that its directory has moved. It would then wait for another member before any change.
-	daemontest.NoError(t, os.Remove(filepath.Join(daemontest.Must(stateDir(alice.Dir)), "mark")))
-	r.Run(alice)
-	time.Sleep(time.Minute)
+	runAlone(t, r, alice)
 
 	checkReleasedItems(t, alice)
 	checkReleasedList(t, alice, facts)
@@ -102,9 +122,15 @@ func checkReleasedMember(t *testing.T, from release) {
 	checkReleasedToken(t, alice, facts)
 	checkReleasedTrash(t, alice)
 	checkReleasedFolder(t, alice, filepath.Join(top, "docs"))
+	if from == privateRelease {
+		checkReleasedPrivateItems(t, alice, top)
+		checkReleasedWithdrawnContent(t, alice, top)
+		checkReleasedCarriedFile(t, alice, top)
+		checkReleasedInbox(t, alice, top)
+	}
 	if from != firstRelease {
 		checkReleasedRemovals(t, alice)
-		checkReleasedWithdrawals(t, alice, top)
+		checkReleasedWithdrawals(t, alice, from, top)
 		checkReleasedDeadBlock(t, alice, facts, filepath.Join(top, "disk"))
 	}
 }
@@ -113,7 +139,7 @@ func checkReleasedMember(t *testing.T, from release) {
 func checkReleasedShards(t *testing.T, from release) {
 	tiertest.Second(t, "waits for several real peers")
 	t.Parallel()
-	r := &daemontest.Rig{T: t, Net: &daemontest.Memory{MemoryNetwork: sim.NewMemoryNetwork(time.Millisecond)}}
+	r := releasedRig(t)
 	top := unpackReleased(t, from, "embedded.zip")
 	aliceHost := runWithHost(r, releasedPeer(r, top, "alice", map[string]string{"proxy.listen": ""}))
 
@@ -378,7 +404,7 @@ func checkReleasedRemovals(t *testing.T, p *daemontest.Peer) {
 }
 
 // checkReleasedWithdrawals expects that "passport" is in no version, although the folders on disk still have it.
-func checkReleasedWithdrawals(t *testing.T, p *daemontest.Peer, top string) {
+func checkReleasedWithdrawals(t *testing.T, p *daemontest.Peer, from release, top string) {
 	t.Helper()
 	wantCovers := func(name string, covers ...string) {
 		t.Helper()
@@ -393,7 +419,7 @@ func checkReleasedWithdrawals(t *testing.T, p *daemontest.Peer, top string) {
 	wantCovers("mail", "mail 1", "mail 2")
 
 	for _, name := range []string{"scans", "mail"} {
-		daemontest.NoError(t, os.CopyFS(filepath.Join(top, name), fstest.MapFS{"cover": {Data: []byte("new")}, "passport": {Data: []byte("withdrawn from " + name)}}))
+		fileTree{"cover": "new", "passport": "withdrawn from " + name}.writeTo(t, filepath.Join(top, name))
 	}
 	runCommand(t, p, "follow", "sync", "mail")
 	wantCovers("mail", "mail 1", "mail 2", "new")
@@ -401,6 +427,14 @@ func checkReleasedWithdrawals(t *testing.T, p *daemontest.Peer, top string) {
 	// Only on the peer's computer does add ask what the folder leaves out. It needs --new-version, because the folder has moved.
 	runCommand(t, p, "--dir", string(p.Dir), "add", "-r", "--new-version", filepath.Join(top, "scans"))
 	wantCovers("scans", "scans 1", "scans 2", "scans 3", "new")
+
+	// Later releases have a record for each withdrawal, and no pattern.
+	if from == privateRelease {
+		fileTree{"cover": "new", "passport": "withdrawn from album"}.writeTo(t, filepath.Join(top, "album"))
+		runLocally(t, p, "add", "-r", "--new-version", filepath.Join(top, "album"))
+		wantCovers("album", "album 1", "album 2", "new")
+		return
+	}
 
 	// Nobody has added album since. Only its recorded path leads to its item, so the test asks as add would there.
 	if runtime.GOOS != "windows" {
