@@ -6,8 +6,8 @@ require (
 	filippo.io/age v1.4.0
 	github.com/BurntSushi/toml v1.6.0
 	github.com/KimMachineGun/automemlimit v1.0.2
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/cockroachdb/datadriven v1.0.3
 	github.com/cockroachdb/pebble/v2 v2.1.7
 	github.com/dgraph-io/badger v1.6.2
@@ -37,7 +37,7 @@ require (
 	github.com/jackpal/go-nat-pmp v1.1.1
 	github.com/kardianos/service v1.3.0
 	github.com/klauspost/compress v1.21.1
-	github.com/klauspost/reedsolomon v1.15.0
+	github.com/klauspost/reedsolomon v1.15.1
 	github.com/libp2p/go-libp2p v0.55.0
 	github.com/libp2p/go-libp2p-kad-dht v0.43.1
 	github.com/libp2p/go-libp2p-pubsub v0.20.0
