@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gofrs/flock"
-
 	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
@@ -58,55 +56,17 @@ func build(t testing.TB, name, pkg string) string {
 	t.Helper()
 	tiertest.Second(t, "needs Kubo")
 
-	cache, err := os.UserCacheDir()
+	bin, err := tiertest.BuildOnce("kubo-"+Version, name, func(exe string) error {
+		module, err := moduleDir()
+		if err != nil {
+			return err
+		}
+		return tiertest.GoBuild(module, "-o", exe, pkg)
+	})
 	if err != nil {
-		t.Fatalf("find cache directory: %v", err)
-	}
-
-	goVersion, _, _ := strings.Cut(runtime.Version(), " ") // remove additions from the version, as in "go1.26.4 X:…"
-	dir := filepath.Join(cache, "pinfold-test", "kubo-"+Version+"-"+goVersion)
-	bin := filepath.Join(dir, name)
-	if runtime.GOOS == "windows" {
-		bin += ".exe"
-	}
-	if err := buildOnce(dir, bin, pkg); err != nil {
 		t.Fatalf("build %s with Kubo %s: %v", pkg, Version, err)
 	}
 	return bin
-}
-
-func buildOnce(dir, bin, pkg string) error {
-	if _, err := os.Stat(bin); err == nil {
-		return nil
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-
-	lock := flock.New(filepath.Join(dir, "lock"))
-	if err := lock.Lock(); err != nil {
-		return fmt.Errorf("lock %s: %w", dir, err)
-	}
-	defer lock.Unlock()
-
-	if _, err := os.Stat(bin); err == nil {
-		return nil // another test process has built the program in the meantime
-	}
-	src, err := moduleDir()
-	if err != nil {
-		return err
-	}
-
-	temp := bin + ".part"
-
-	// Flags for the compiler, such as -trimpath, would keep the build from reusing the packages
-	// that go test has already compiled.
-	cmd := exec.Command("go", "build", "-C", src, "-ldflags=-s -w", "-o", temp, pkg)
-	cmd.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-mod=readonly")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
-	}
-	return os.Rename(temp, bin)
 }
 
 // moduleDir returns the directory of the Go module kubo/. It also works if the tests were

@@ -6,6 +6,7 @@
 //
 // The scripts in testdata/scripts check the output and the exit codes of commands. The one in
 // testdata/program belongs to the first tier: two peers, an invite, a folder, a kill, and get.
+// Those in testdata/released run a cluster of this program and the released one.
 //
 // TestGuides runs the commands of the README and of the guides for everyday tasks, as they are
 // written there, with real peers and a real Kubo. The commands of a document run from top to

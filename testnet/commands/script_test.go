@@ -49,8 +49,11 @@ func TestProgram(t *testing.T) { runScripts(t, "testdata/program") }
 
 func runScripts(t *testing.T, dir string) {
 	t.Parallel()
+	testscript.Run(t, scriptParams(t, dir))
+}
 
-	testscript.Run(t, testscript.Params{
+func scriptParams(t *testing.T, dir string) testscript.Params {
+	return testscript.Params{
 		Dir:           dir,
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
 		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
@@ -69,7 +72,7 @@ func runScripts(t *testing.T, dir string) {
 				})
 			},
 		},
-	})
+	}
 }
 
 // scriptFailer fails one script. Failing the test around it would hide the results of the others.

@@ -11,10 +11,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -49,29 +49,16 @@ func NewPeer(t testing.TB, exe string) *Peer {
 // Build returns the path of ipfs-cluster-service. If the program is not in the cache
 // directory yet, Build builds it with the dependencies of its release.
 func Build() (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
+	return tiertest.BuildOnce("ipfs-cluster-"+Version, "ipfs-cluster-service", func(exe string) error {
+		out, err := exec.Command("go", "mod", "download", "-json", modulePath+"@"+Version).Output()
+		var module struct{ Dir, Sum, Error string }
+		if json.Unmarshal(out, &module) != nil || err != nil || module.Sum != moduleSum {
+			return fmt.Errorf("download %s: %w, sum %q, want %q: %s", modulePath, err, module.Sum, moduleSum, module.Error)
+		}
 
-	exe := filepath.Join(cache, "pinfold-test", "ipfs-cluster-service-"+Version+"-"+strings.Fields(runtime.Version())[0])
-	if _, err := os.Stat(exe); err == nil {
-		return exe, nil
-	}
-
-	out, err := exec.Command("go", "mod", "download", "-json", modulePath+"@"+Version).Output()
-	var module struct{ Dir, Sum, Error string }
-	if json.Unmarshal(out, &module) != nil || err != nil || module.Sum != moduleSum {
-		return "", fmt.Errorf("download %s: %w, sum %q, want %q: %s", modulePath, err, module.Sum, moduleSum, module.Error)
-	}
-
-	// Without the tag, its version of cockroachdb/swiss refuses Go 1.27. The next one allows it with the same code.
-	build := exec.Command("go", "build", "-C", module.Dir, "-tags", "untested_go_version", "-o", exe, "./cmd/ipfs-cluster-service")
-	build.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-mod=readonly")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", modulePath, err, out)
-	}
-	return exe, nil
+		// Without the tag, its version of cockroachdb/swiss refuses Go 1.27. The next one allows it with the same code.
+		return tiertest.GoBuild(module.Dir, "-tags", "untested_go_version", "-o", exe, "./cmd/ipfs-cluster-service")
+	})
 }
 
 // Configure changes the default configuration: it sets addresses, makes the peer fast, and
