@@ -55,6 +55,19 @@ func wantError(t *testing.T, err, kind error, says string) {
 	}
 }
 
+// onText is a log that calls a function for each line with a text.
+type onText struct {
+	text string
+	call func()
+}
+
+func (w onText) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), w.text) {
+		w.call()
+	}
+	return len(line), nil
+}
+
 // wholeClients has the command line's client for each peer that start has returned.
 var wholeClients sync.Map
 
@@ -203,9 +216,11 @@ func TestSharedSecretFormsOneCluster(t *testing.T) {
 	first.Settings["network.listen"] = fmt.Sprint("/ip4/127.0.0.1/tcp/", port)
 
 	// Bob waits for the first host until his context ends, and can start again afterwards.
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := inprocess.Start(ctx, second); !errors.Is(err, context.DeadlineExceeded) || client.Hint(err) == "" {
+	impatient := second
+	impatient.Log = slog.New(slog.NewTextHandler(onText{"waiting for", cancel}, nil))
+	if _, err := inprocess.Start(ctx, impatient); !errors.Is(err, context.Canceled) || client.Hint(err) == "" {
 		t.Fatalf("without the first host: %v, want the end of the context, and a hint", err)
 	}
 

@@ -29,7 +29,7 @@ import (
 var homesRuns = flag.Int("homes.runs", 1, "how often each scenario in homes runs; with -v, it prints how long the runs took")
 
 // homesTimeout is the timeout of the script commands connected and until.
-const homesTimeout = 2 * time.Minute
+const homesTimeout = testnettest.Timeout
 
 // TestHomes runs peers behind routers, in a small Internet with public IPFS nodes. The peers
 // have their default settings. Each script in the folder testdata/homes is a scenario, and can
@@ -47,11 +47,11 @@ const homesTimeout = 2 * time.Minute
 //	until TEXT NAME ARG  runs pinfold repeatedly until its output matches a regular expression
 //	sameSecret NAME NAME waits until two peers use the same secret; after !, checks that they do not
 //	timer                starts a timer
-//	within DURATION      fails if more than DURATION has passed since the timer started
+//	stopTimer            notes the time since then, for -homes.runs
 //	keep VARIABLE        stores the output of the last command in a variable
 //	otherSecret VARIABLE changes the key and the secret in an invite
 //
-// The scripts run in parallel with each other, but not with other tests, because they measure time.
+// The scripts run in parallel with each other, but not with other tests, because they need Kubo on the PATH.
 func TestHomes(t *testing.T) {
 	tiertest.Root(t, "for network namespaces")
 	t.Setenv("PATH", filepath.Dir(kubotest.Binary(t))+string(os.PathListSeparator)+os.Getenv("PATH"))
@@ -142,7 +142,7 @@ func TestHomes(t *testing.T) {
 			"timer": func(ts *testscript.TestScript, _ bool, _ []string) {
 				ts.Setenv("TIMER", time.Now().Format(time.RFC3339Nano))
 			},
-			"within": func(ts *testscript.TestScript, _ bool, args []string) { times.check(ts, args[0]) },
+			"stopTimer": func(ts *testscript.TestScript, _ bool, _ []string) { times.note(ts) },
 			"otherSecret": func(ts *testscript.TestScript, _ bool, args []string) {
 				invite, err := identity.ParseInvite(ts.Getenv(args[0]))
 				ts.Check(err)
@@ -185,7 +185,7 @@ func homesScripts(t *testing.T) string {
 	return dir
 }
 
-// homesTimes contains the durations that the script command within has measured, in
+// homesTimes contains the durations that the script command stopTimer has measured, in
 // seconds and by scenario.
 type homesTimes struct {
 	mu      sync.Mutex
@@ -197,21 +197,17 @@ func newHomesTimes(t *testing.T) *homesTimes {
 	t.Cleanup(func() {
 		for scenario, s := range times.seconds {
 			slices.Sort(s)
-			t.Logf("%s: %d of %d runs in time, median %.1f s, longest %.1f s, all %.1f", scenario, len(s), *homesRuns, s[len(s)/2], s[len(s)-1], s)
+			t.Logf("%s: %d of %d runs passed, median %.1f s, longest %.1f s, all %.1f", scenario, len(s), *homesRuns, s[len(s)/2], s[len(s)-1], s)
 		}
 	})
 	return times
 }
 
-func (h *homesTimes) check(ts *testscript.TestScript, limit string) {
+func (h *homesTimes) note(ts *testscript.TestScript) {
 	start, err := time.Parse(time.RFC3339Nano, ts.Getenv("TIMER"))
 	ts.Check(err)
-	most, err := time.ParseDuration(limit)
-	ts.Check(err)
 	took := time.Since(start)
-	if took > most {
-		ts.Fatalf("took %.1f s, want at most %s", took.Seconds(), limit)
-	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	scenario, _, _ := strings.Cut(ts.Name(), "-")

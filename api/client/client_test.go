@@ -16,6 +16,7 @@ import (
 	"testing"
 	"testing/fstest"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -351,12 +352,14 @@ func TestWatchEndsWhenItsTokenIsRevoked(t *testing.T) {
 }
 
 func TestWatchOfAStoppedPeerSaysWhyItWasSilent(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	err := lastError(client.New(filepath.Join(t.TempDir(), "api.sock"), "").Watch(ctx))
-	if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, client.ErrUnavailable) {
-		t.Errorf("error = %v, want the deadline, and that the peer is not available", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		err := lastError(client.New(filepath.Join(t.TempDir(), "api.sock"), "").Watch(ctx))
+		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, client.ErrUnavailable) {
+			t.Errorf("error = %v, want the deadline, and that the peer is not available", err)
+		}
+	})
 }
 
 func TestZeroClientWorks(t *testing.T) {

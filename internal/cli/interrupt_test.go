@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // silentInput interrupts the command that reads it, and never answers.
@@ -45,7 +47,7 @@ func TestInterruptEndsCommandsWithSilentInput(t *testing.T) {
 				if code != 130 {
 					t.Errorf("exit code = %d, want 130: %s", code, &out)
 				}
-			case <-time.After(5 * time.Second):
+			case <-time.After(tiertest.Hang):
 				t.Error("the command still runs")
 			}
 		})

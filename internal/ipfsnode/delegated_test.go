@@ -54,7 +54,7 @@ func TestDelegatedRouterFindsProvider(t *testing.T) {
 		c.Records = dssync.MutexWrap(ds.NewMapDatastore())
 		c.Delegated = []string{broken.URL, router.URL}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), tiertest.Hang)
 	defer cancel()
 
 	if !n.LacksNetwork(ctx, n.cfg.Allowed) || provider.LacksNetwork(ctx, n.cfg.Allowed) {

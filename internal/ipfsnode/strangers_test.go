@@ -9,6 +9,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -30,7 +31,8 @@ func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
 	}
 
 	_, limit := source.SendLimits()
-	limit.ReserveN(time.Now(), limit.Burst()) // strangers have used up their part
+	limit.SetLimit(1) // so whoever waits for this limit waits for days
+	limit.ReserveN(time.Now(), limit.Burst())
 	large := add(t, source, file(noise(3, 8<<20)), pinset.AddOptions{}, "large")
 	ctx, stop := context.WithCancel(t.Context())
 	var fetching sync.WaitGroup
@@ -41,15 +43,19 @@ func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
 		for range stranger.DAG(ctx, large) {
 		}
 	})
-	for deadline := time.Now().Add(10 * time.Second); limit.Tokens() > -100_000; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(tiertest.Hang); limit.Tokens() > -100_000; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the stranger does not wait for the strangers' limit")
 		}
 	}
 
 	root := add(t, source, file(wanted), pinset.AddOptions{}, "wanted")
-	began := time.Now()
-	if got := read(t, member, "/ipfs/"+root.String()); !bytes.Equal(got, wanted) || time.Since(began) > 5*time.Second {
-		t.Errorf("the member has got %d bytes in %s", len(got), time.Since(began))
+	fetch, cancel := context.WithTimeout(t.Context(), tiertest.Hang)
+	defer cancel()
+	if err := member.Pin(fetch, root, pinset.PinOptions{}); err != nil {
+		t.Fatalf("the member waits behind the stranger: %v", err)
+	}
+	if got := read(t, member, "/ipfs/"+root.String()); !bytes.Equal(got, wanted) {
+		t.Errorf("the member has got %d other bytes", len(got))
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // The build tags that add tests.
@@ -23,6 +24,9 @@ const (
 	Tag        = "secondtier"
 	ReleaseTag = "release" // it needs Tag, too
 )
+
+// Hang is the deadline for whatever usually takes seconds of real time. It only keeps a test from waiting for ever.
+const Hang = 3 * time.Minute
 
 // The tags are read from the program, and not from files that have them. Otherwise Go would compile
 // this package, and so every test, once for each set of tags.

@@ -75,7 +75,7 @@ func testIPFSClusterAbove(t *testing.T, port string, pinfold *testnet.Peer, kubo
 	content := testnettest.Random(20_000_000)
 	added := above.add(t, content)
 	above.awaitStatus(t, added, "pinned")
-	if got := kubo.Run("--timeout=20s", "cat", added.String()); got != string(content) {
+	if got := kubo.Run("--timeout="+testTimeout.String(), "cat", added.String()); got != string(content) {
 		t.Errorf("Kubo has %d bytes of the added file, want %d", len(got), len(content))
 	}
 
@@ -126,7 +126,7 @@ func TestPinfoldUsesIPFSClusterAsNode(t *testing.T) {
 	content := testnettest.Random(20_000_000)
 	added := testnettest.Add(t, peer, content, 1)
 	testnettest.AwaitStored(t, peer, added)
-	if got := kubo.Run("--timeout=20s", "cat", added.String()); got != string(content) {
+	if got := kubo.Run("--timeout="+testTimeout.String(), "cat", added.String()); got != string(content) {
 		t.Errorf("Kubo has %d bytes of the added file, want %d", len(got), len(content))
 	}
 

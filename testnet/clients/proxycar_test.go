@@ -28,7 +28,7 @@ func TestImportKeepsBlocksThatNoRootReaches(t *testing.T) {
 			t.Errorf("the answer is not about the one root: %s", r.body)
 		}
 		ask(t, p.api, request{path: "repo/gc"})
-		if r := ask(t, p.api, request{path: "block/get?offline=true&timeout=10s&arg=" + other.Cid().String()}); r.body != "other" {
+		if r := ask(t, p.api, request{path: "block/get?offline=true&arg=" + other.Cid().String()}); r.body != "other" {
 			t.Errorf("after a garbage collection: %s", r.body)
 		}
 	}
@@ -53,7 +53,7 @@ func TestIncompleteImportIsKeptAndNamesWhatIsMissing(t *testing.T) {
 			t.Errorf("the answer does not name the missing block: %s", r.body)
 		}
 		ask(t, p.api, request{path: "repo/gc"})
-		if r := ask(t, p.api, request{path: "block/get?offline=true&timeout=10s&arg=" + present.Cid().String()}); r.body != "present" {
+		if r := ask(t, p.api, request{path: "block/get?offline=true&arg=" + present.Cid().String()}); r.body != "present" {
 			t.Errorf("after a garbage collection: %s", r.body)
 		}
 	}

@@ -125,7 +125,6 @@ type answer struct {
 	header  http.Header
 	trailer string
 	body    string
-	took    time.Duration
 }
 
 func ask(t testing.TB, base string, q request) answer {
@@ -165,7 +164,6 @@ func ask(t testing.TB, base string, q request) answer {
 	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, Transport: &http.Transport{
 		DisableKeepAlives: true, DisableCompression: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, // who is there is not the question here
 	}}
-	start := time.Now()
 	resp, err := client.Do(r)
 	if err != nil {
 		t.Fatalf("%s %s gets no answer: %v", method, at, err)
@@ -176,7 +174,7 @@ func ask(t testing.TB, base string, q request) answer {
 	if err != nil {
 		t.Fatalf("%s %s: %v after %q", method, at, err, raw)
 	}
-	return answer{resp.StatusCode, resp.Header, resp.Trailer.Get("X-Stream-Error"), string(raw), time.Since(start)}
+	return answer{resp.StatusCode, resp.Header, resp.Trailer.Get("X-Stream-Error"), string(raw)}
 }
 
 // pinfold runs a command on the peer, and returns its output and exit code.

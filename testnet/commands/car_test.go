@@ -71,7 +71,7 @@ func TestRESTAddsCARFiles(t *testing.T) {
 		if resp.StatusCode != tc.code || !strings.Contains(string(body), tc.says) {
 			t.Errorf("%s: %d %s, want %d and %s", tc.name, resp.StatusCode, body, tc.code, tc.says)
 		}
-		if _, pins, _ := p.Run("--json", "pin", "ls"); strings.Contains(pins, root.Cid().String()) != tc.pinned {
+		if pins := p.Output("--json", "pin", "ls"); strings.Contains(pins, root.Cid().String()) != tc.pinned {
 			t.Errorf("%s: want pinned=%t, but the pins are %s", tc.name, tc.pinned, pins)
 		}
 	}

@@ -20,7 +20,7 @@ func TestEvictAsksOnlyOnATerminal(t *testing.T) {
 	t.Parallel()
 	alice := testnettest.StartPeer(t, "alice", "")
 	isMember := func(name string) bool {
-		_, out, _ := alice.Run("--json", "peers")
+		out := alice.Output("--json", "peers")
 		return strings.Contains(out, `"peername":"`+name+`"`)
 	}
 	for _, name := range []string{"bob", "carol"} {

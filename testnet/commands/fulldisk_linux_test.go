@@ -110,7 +110,7 @@ func TestFullDisk(t *testing.T) {
 	smallDisk(t, dir)
 	p := testnettest.StartPeerIn(t, dir, "", map[string]string{"tracker.reserve": "0B", "give": "100MB", "api.listen": "127.0.0.1:0"})
 	first, second := small(t, "first"), small(t, "second")
-	_, id, _ := p.Run("add", "-Q", first)
+	id := p.Output("add", "-Q", first)
 	free := fill(t, dir)
 	p.Expect(
 		testnettest.Command{Args: "add " + second, Code: 5, Text: []string{"the disk is full", "hint: free some disk space"}},
@@ -121,7 +121,7 @@ func TestFullDisk(t *testing.T) {
 		testnettest.Command{Args: "cat " + id, Code: 0, Text: []string{"first"}},
 	)
 
-	_, link, _ := p.Run("web", "--no-browser")
+	link := p.Output("web", "--no-browser")
 	if page := webPage(t, strings.TrimSpace(link)); !strings.Contains(page, "The disk is full") {
 		t.Errorf("the web page does not say that the disk is full:\n%s", page)
 	}
@@ -205,7 +205,7 @@ func TestEmbeddedNodeWithAFullDisk(t *testing.T) {
 	})
 
 	free := fill(t, blocks)
-	_, theirs, _ := bob.Run("add", "-Q", small(t, "theirs"))
+	theirs := bob.Output("add", "-Q", small(t, "theirs"))
 	theirs = strings.TrimSpace(theirs)
 	p.Expect(testnettest.Command{Args: "add " + small(t, "full"), Code: 5, Text: []string{"the disk is full", "hint: free some disk space"}})
 

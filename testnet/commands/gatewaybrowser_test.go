@@ -128,7 +128,7 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 	b.showsSite(inFolder+"/", "fetch font module storage")
 	b.showsSite(site+"/", "")
 
-	_, link, _ := p.Run("web", "--no-browser")
+	link := p.Output("web", "--no-browser")
 	b.open(strings.TrimSpace(link))
 	b.sees("2 items")
 	page, _ := b.run("return location.href")
@@ -143,7 +143,7 @@ func TestGatewayShowsMediaAndWebsitesInChromium(t *testing.T) {
 	b.open(inFolder + "/index.html?filename=a.mp4") // a page must not get the origin of a film
 	b.check("a page in disguise", `if (typeof broken !== 'undefined') return 'its script runs'`)
 
-	_, shared, _ := p.Run("share", "site")
+	shared := p.Output("share", "site")
 	site, _, _ = strings.Cut(shared, "/\n")
 	b.showsSite(site+"/", "storage")
 	b.plays(site + "/film.webm")

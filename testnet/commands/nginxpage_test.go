@@ -88,7 +88,7 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 	b := newBrowser(t)
 	b.open(public)
 	b.sees("Log in")
-	_, link, _ := p.Run("web", "--no-browser")
+	link := p.Output("web", "--no-browser")
 	if !strings.HasPrefix(link, public+"/web/login?") {
 		t.Fatalf("pinfold web prints %s", link)
 	}
@@ -145,7 +145,7 @@ func testPageBehindNginx(t *testing.T, p testnettest.Peer, public string) {
 	// A page on another host of the same site gets the cookie sent along, and here it even knows the secret prefix.
 	b.open(strings.Replace(public, "://", "://evil.", 1) + "/version")
 	b.check("a hostile page", `await fetch('`+session+`/pins/bafkqaa3cmfsa', { method: 'POST', mode: 'no-cors', credentials: 'include' })`)
-	if _, out, _ := p.Run("--json", "pin", "ls"); strings.Contains(out, "bafkqaa3cmfsa") || !strings.Contains(out, "bafkqablimvwgy3y") {
+	if out := p.Output("--json", "pin", "ls"); strings.Contains(out, "bafkqaa3cmfsa") || !strings.Contains(out, "bafkqablimvwgy3y") {
 		t.Errorf("pins after the visit of a hostile page: %s", out)
 	}
 

@@ -35,7 +35,7 @@ func TestAnotherUserOfTheComputerIsAStranger(t *testing.T) {
 		if err := os.WriteFile(diary, []byte("dear diary"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, root, _ := alice.Run("add", "-Q", diary)
+		root := alice.Output("add", "-Q", diary)
 		root = strings.TrimSpace(root)
 
 		expect := func(uid uint32, method, url string, want bool) {

@@ -37,7 +37,7 @@ func (b browser) press(text string) {
 // logIn opens the page of a peer, and returns the address of the session.
 func (b browser) logIn(p testnettest.Peer) string {
 	b.t.Helper()
-	_, link, _ := p.Run("web", "--no-browser")
+	link := p.Output("web", "--no-browser")
 	b.open(strings.TrimSpace(link))
 	b.sees("Overview")
 	session, err := b.run("return location.origin + prefix")
@@ -94,7 +94,7 @@ func TestPageOnEachNode(t *testing.T) {
 			b.press("Delete notes.txt")
 			b.press("Delete for good")
 			b.sees(afterDeleting)
-			if _, out, _ := p.Run("trash", "ls"); strings.Contains(out, "notes.txt") || !strings.Contains(out, "diary.txt") {
+			if out := p.Output("trash", "ls"); strings.Contains(out, "notes.txt") || !strings.Contains(out, "diary.txt") {
 				t.Errorf("the trash has %s, want only diary.txt", out)
 			}
 			b.press("Restore diary.txt")

@@ -109,7 +109,7 @@ func TestAddressesSurviveGarbageCollection(t *testing.T) {
 	}
 
 	run("unpinned", "pin", "rm", merkledag.NewRawNode([]byte("picture 1")).Cid().String())
-	if _, out, _ := p.Run("pin", "ls", "--json"); strings.Contains(out, "png") {
+	if out := p.Output("pin", "ls", "--json"); strings.Contains(out, "png") {
 		t.Errorf("an address has outlived its file:\n%s", out)
 	}
 }

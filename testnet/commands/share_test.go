@@ -35,7 +35,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 		}
 	}
 
-	_, root, _ := alice.Run("add", "-rQ", "--on", "alice", dir)
+	root := alice.Output("add", "-rQ", "--on", "alice", dir)
 	folder := "/ipfs/" + strings.TrimSpace(root)
 	bob := testnettest.StartPeerIn(t, testnettest.NewDir(t), alice.Invite(), map[string]string{"name": "bob", "gateway.listen": "127.0.0.1:0"})
 	alice.Expect(

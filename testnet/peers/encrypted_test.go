@@ -244,7 +244,7 @@ func TestWriterCannotPassFilesOffAsTheOwners(t *testing.T) {
 		commit(follow.Records.Set("Papers", def))
 
 		ann.write("Papers/will", "to the cat")
-		ann.run("follow sync Papers --force")
+		ann.types("follow sync Papers --force")
 		time.Sleep(time.Hour)
 		for _, v := range versionsNamed(t, ann.Peer, "Papers") {
 			if said, _ := bob.run("cat " + v.CID.String() + "/will"); strings.Contains(said, "to the cat") || strings.Contains(said, "to Cleo") {
@@ -390,7 +390,7 @@ func TestAlarmOfAPrivateFolderCountsItsFiles(t *testing.T) {
 		ann.write("Papers/will", "to Bob")
 		ann.types("follow add --readers p2 ~/Papers")
 		daemontest.NoError(t, os.RemoveAll(filepath.Join(ann.home, "Papers/letters")))
-		ann.run("follow sync Papers")
+		ann.types("follow sync Papers")
 
 		ann.types("follow ls", "40 of 41")
 		ann.write("open/note", "for all")

@@ -104,7 +104,7 @@ func TestEveryViewCountsItemsAsStatusDoes(t *testing.T) {
 				t.Errorf("with %d members, the page lists versions:\n%s", members, page)
 			}
 
-			said, _ := ann.run("audit report --json")
+			said := ann.types("audit report --json")
 			var doc audit.SignedReceipt
 			daemontest.NoError(t, json.Unmarshal([]byte(said), &doc))
 			report := doc.Claims.Report
@@ -182,7 +182,7 @@ func TestTypedTextIsUnderstood(t *testing.T) {
 		ann.types("plan --if replication=9", "0 items → 2 items", "Films", "(1 of unknown size)")
 		ann.types("audit", "2 items,")
 		var doc audit.SignedReceipt
-		said, _ := ann.run("audit report --json")
+		said := ann.types("audit report --json")
 		daemontest.NoError(t, json.Unmarshal([]byte(said), &doc))
 		if n := doc.Claims.Report.Count(); n != 2 || !daemontest.Must(audit.Verify(doc, nil, ann.ID(t))).Valid {
 			t.Errorf("the audit report has %d items, or is not valid", n)

@@ -74,7 +74,7 @@ func TestEvictedMemberJoinsAgainAsItWas(t *testing.T) {
 				if said := bob.types("status Photos"); strings.Contains(said, "owner of the IPFS node") {
 					t.Errorf("the old copy is not the peer's own: %s", said)
 				}
-				bob.run("unlisted pin")
+				bob.types("unlisted pin")
 				bob.types("! cat Photos/tax", "does not exist")
 				bob.types("cat Papers/will", "to Ann")
 				bob.types("! add -r ~/Papers", "--private=false")

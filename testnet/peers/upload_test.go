@@ -88,7 +88,7 @@ func (u *rawUpload) expectClosed() {
 func TestUploadClosesItsConnectionOnlyAfterAnUnreadBody(t *testing.T) {
 	tiertest.Second(t, "waits for connections to close, in real time")
 	p := testnettest.StartPeerWith(t, testnettest.Settings("api.listen=127.0.0.1:0", "proxy.listen=127.0.0.1:0"))
-	_, out, _ := p.Run("token", "add", "test", "--scope", "add")
+	out := p.Output("token", "add", "test", "--scope", "add")
 	auth := "Authorization: Bearer " + regexp.MustCompile(`pinfold-token-\w+`).FindString(out) + "\r\n"
 
 	// The response begins with a report on the progress of this file.

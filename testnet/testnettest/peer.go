@@ -122,6 +122,16 @@ func (p Peer) Run(args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
+// Output returns what a command prints. The command must succeed.
+func (p Peer) Output(args ...string) string {
+	p.t.Helper()
+	code, stdout, stderr := p.Run(args...)
+	if code != 0 {
+		p.t.Fatalf("pinfold %s: exit code %d\n%s%s", strings.Join(args, " "), code, stdout, stderr)
+	}
+	return stdout
+}
+
 // RunInto runs a command line that writes to out and errs, and returns its exit code.
 func (p Peer) RunInto(ctx context.Context, out, errs io.Writer, args ...string) int {
 	return cli.Run(ctx, append([]string{"pinfold", "--dir", p.Dir}, args...), cli.Streams{In: strings.NewReader(""), Out: out, Err: errs})

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/dag/batch"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -119,7 +120,7 @@ func TestVersionIsLockedUntilAllItsFilesAreBack(t *testing.T) {
 func TestRepeatedDirectoriesAreComparedOnce(t *testing.T) {
 	dag := mdtest.Mock()
 	s, _ := sourceOn(t, dag, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), tiertest.Hang)
 	defer cancel()
 	compare := func(depth int) (loss, error) {
 		st := settlement{source: s, rules: s.goodPass(false), spread: map[int]copies{1: {exist: true}}}

@@ -36,7 +36,7 @@ type albumTab struct {
 func newAlbumTab(t *testing.T) albumTab {
 	chromium := tiertest.Chromium(t)
 
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*tiertest.Hang)
 	ctx, stop := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium), chromedp.NoSandbox)...)
 	ctx, _ = chromedp.NewContext(ctx)
 	t.Cleanup(func() { _ = chromedp.Cancel(ctx); stop(); cancel() })
@@ -57,7 +57,7 @@ func (b albumTab) text(script string) (string, error) {
 
 func (b albumTab) eventually(what string, isTrue func() bool) {
 	b.t.Helper()
-	for end := time.Now().Add(20 * time.Second); !isTrue(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(tiertest.Hang); !isTrue(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			shown, _ := b.text("location.href + '\\n' + document.body.innerText")
 			b.t.Fatalf("this never became true: %s\nthe page shows: %s", what, shown)

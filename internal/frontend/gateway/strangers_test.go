@@ -136,7 +136,7 @@ func TestIdleConnectionsKeepNobodyOut(t *testing.T) {
 	}
 	defer resp.Body.Close()
 
-	_ = first.SetReadDeadline(time.Now().Add(time.Second))
+	_ = first.SetReadDeadline(time.Now().Add(httpserver.HeaderTimeout / 2))
 	if _, err := first.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("the oldest idle connection is still open: %v", err)
 	}

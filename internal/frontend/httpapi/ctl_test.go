@@ -73,7 +73,7 @@ func TestClusterCtl(t *testing.T) {
 		}
 		s.mu.Unlock()
 
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), tiertest.Hang)
 		args := append([]string{"--host", "/ip4/" + host + "/tcp/" + port, "--basic-auth", "me:admin", "--force-http"}, strings.Fields(row.args)...)
 		out, err := exec.CommandContext(ctx, ctl, args...).CombinedOutput()
 		cancel()

@@ -99,7 +99,7 @@ var (
 func open(t *testing.T, a *archive, path string, s size) *tab {
 	t.Helper()
 	address, page := serve(t, a)
-	ctx, cancel := context.WithTimeout(browser(t), time.Minute)
+	ctx, cancel := context.WithTimeout(browser(t), 2*tiertest.Hang) // longer than a wait, whose error says what the page shows
 	b := &tab{t: t, ctx: ctx, address: address, flushed: make(chan struct{}, 1)}
 	t.Cleanup(func() {
 		// With an open upload, the browser would ask before it leaves the page.
@@ -244,9 +244,9 @@ func eval[T any](b *tab, script string) T {
 // await waits until a JavaScript expression is true.
 func (b *tab) await(script string) {
 	b.t.Helper()
-	for begin := time.Now(); time.Since(begin) < 10*time.Second; {
+	for begin := time.Now(); time.Since(begin) < tiertest.Hang; {
 		// An early error means that the browser has opened another page in the meantime.
-		if _, err := chromedp.Run(b.ctx, chromedp.Poll[bool](script, chromedp.WithPollingTimeout(10*time.Second))); err == nil {
+		if _, err := chromedp.Run(b.ctx, chromedp.Poll[bool](script, chromedp.WithPollingTimeout(tiertest.Hang))); err == nil {
 			return
 		}
 	}

@@ -106,8 +106,9 @@ type archive struct {
 	paused     time.Time
 	free       uint64 // free disk space of this computer
 	tokens     []api.MadeToken
-	stopped    atomic.Bool   // whether the peer does not answer
-	disconnect func()        // closes the connections of all browsers
+	stopped    atomic.Bool // whether the peer does not answer
+	disconnect func()      // closes the connections of all browsers
+	testEnded  <-chan struct{}
 	requests   []string      // method and URL of each request that changed something
 	changed    chan struct{} // closed and replaced after each change
 
@@ -342,7 +343,7 @@ func (a *archive) obstruct(w http.ResponseWriter, r *http.Request) bool {
 	if isUnanswered {
 		select {
 		case <-r.Context().Done():
-		case <-time.After(time.Minute): // the test has failed
+		case <-a.testEnded: // the page does not cancel what it runs in the background
 		}
 		return true
 	}
@@ -878,6 +879,7 @@ var served atomic.Value
 // serve shows the web page of an archive on the site and returns the page's address.
 func serve(t *testing.T, a *archive) (address string, page *web.Server) {
 	t.Helper()
+	a.testEnded = t.Context().Done()
 	rest := httptest.NewServer(a)
 	t.Cleanup(rest.Close)
 	addrs := func() []string {

@@ -23,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/items"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/internal/tiertest/keytest"
 )
 
@@ -174,6 +175,9 @@ func (b formTab) expectResult(form string, use formUse) {
 		b.await("!" + form + "?.checkVisibility()")
 	}
 
+	// The browser tells the page only with its next frame that a dialog has closed, and the page then loads anew.
+	b.await("!document.querySelector('dialog[data-close]:not([open])')")
+
 	// If the server refuses a form, the browser's console has an error, which fails the test.
 	b.await("document.readyState === 'complete' && !loading && !document.querySelector('[aria-busy]')")
 	b.flushConsole()
@@ -196,7 +200,7 @@ func (b formTab) awaitRequest(want *regexp.Regexp) {
 		if arrived {
 			return
 		}
-		if time.Since(began) > 10*time.Second {
+		if time.Since(began) > tiertest.Hang {
 			b.t.Fatalf("no request matches %s. The changes are %q, and the problem is %q", want, changes, b.text(".problem"))
 		}
 	}
