@@ -104,15 +104,10 @@ func givenFlags(c *cli.Context, flags []cli.Flag) url.Values {
 	return q
 }
 
+// pinOptions reads only the pinFlags.
 func pinOptions(c *cli.Context, running *restclient.Client) (url.Values, error) {
 	q := givenFlags(c, pinFlags())
 	q.Del("meta")
-	if c.IsSet("from") {
-		q.Set("gateway", c.String("from"))
-	}
-	if c.IsSet("origins") {
-		q.Set("origins", c.String("origins"))
-	}
 
 	for _, name := range []string{"on", "replication", "replication-min", "replication-max"} {
 		if q.Has("raid") && q.Has(name) {
@@ -171,8 +166,24 @@ func convertReplication(q url.Values) error {
 	return nil
 }
 
+// pinAddOptions adds the flags that say where `pin add` finds the data. Other commands have a --from that means something else.
+func pinAddOptions(c *cli.Context, running *restclient.Client) (url.Values, error) {
+	q, err := pinOptions(c, running)
+	if err != nil {
+		return nil, err
+	}
+
+	if c.IsSet("from") {
+		q.Set("gateway", c.String("from"))
+	}
+	if c.IsSet("origins") {
+		q.Set("origins", c.String("origins"))
+	}
+	return q, nil
+}
+
 func pinAdd(c *cli.Context, running *restclient.Client) error {
-	options, err := pinOptions(c, running)
+	options, err := pinAddOptions(c, running)
 	if err != nil {
 		return err
 	}

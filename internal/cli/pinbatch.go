@@ -118,7 +118,7 @@ func checkCAR(ctx context.Context, name string) error {
 // importCARs sends CAR files to the peer, which pins what they contain. It returns a request for each
 // of these pins, also after an error.
 func (b *pinBatch) importCARs(names []string) (requests []pinRequest, err error) {
-	options, err := pinOptions(b.c, b.running)
+	options, err := pinAddOptions(b.c, b.running)
 	if err != nil {
 		return nil, err
 	}
