@@ -36,6 +36,8 @@ const scriptTimeout = 5 * time.Minute
 //	keep NAME [REGEXP]    stores the output of the last command, or a part of it, in a variable
 //	paste TEXT            runs the printed command that has the text in sh, up to the end of its line
 //	interrupt DIR         stops the peer that runs in the background, as Ctrl-C does
+//	await REGEXP FILE     waits until a file has a match
+//	kubo NAME [SECRET]    starts a Kubo, with its API in $NAME and its repository in $NAME_PATH; puts ipfs on the PATH
 //
 // The variable $P contains a directory for peers. Its path is short, because the path of
 // a Unix socket has a maximum length. $PORT1 and $PORT2 are free, and $SECRET1 and $SECRET2 are valid.
@@ -58,6 +60,8 @@ func scriptParams(t *testing.T, dir string) testscript.Params {
 		UpdateScripts: os.Getenv("PINFOLD_UPDATE_SCRIPTS") != "",
 		Setup:         func(e *testscript.Env) error { return setUpScript(t, e) },
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"await":     awaitCommand(t),
+			"kubo":      kuboCommand(t),
 			"exit":      exits,
 			"interrupt": interrupt,
 			"paste":     paste,
