@@ -3,9 +3,11 @@
 package testnet_test
 
 import (
+	"bufio"
 	"errors"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -154,6 +156,52 @@ func TestHomes(t *testing.T) {
 			},
 		},
 	})
+}
+
+// TestTestnetBehindRouters runs the commands with which a user builds homes.
+func TestTestnetBehindRouters(t *testing.T) {
+	tiertest.Root(t, "for network namespaces")
+	tiertest.Program(t, "nft")
+	t.Setenv("PATH", filepath.Dir(kubotest.Binary(t))+string(os.PathListSeparator)+os.Getenv("PATH"))
+	run := func(args ...string) string {
+		t.Helper()
+		out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%q: %v\n%s", args, err, out)
+		}
+		return string(out)
+	}
+
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), "pinfold", "testnet", "--homes", "2", "--nat", "public,symmetric", "--keep", dir)
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.Stderr = t.Output()
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // it reports the end of the context
+
+	for lines := bufio.NewScanner(out); !strings.Contains(lines.Text(), "The members run on"); {
+		if !lines.Scan() {
+			t.Fatal("the testnet has ended")
+		}
+	}
+
+	// The namespaces have the names that internet.sh describes.
+	internet := fmt.Sprintf("pinfold-%08x", crc32.ChecksumIEEE([]byte(dir)))
+	if all := run("ip", "netns", "list"); strings.Contains(all, internet+"-p1-router") {
+		t.Errorf("the public member has a router:\n%s", all)
+	}
+	router := func() string { return run("ip", "-n", internet+"-p2-router", "-4", "-brief", "addr", "show", "wan") }
+	before := router()
+	run("pinfold", "testnet", "move", "--in", dir, "p2")
+	if after := router(); after == before {
+		t.Errorf("the router still has its address: %s", after)
+	}
 }
 
 // homesScripts returns the directory of the scripts. If each scenario runs several times,

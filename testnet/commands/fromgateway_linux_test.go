@@ -58,6 +58,8 @@ func TestRescueFromKubosGatewayGetsAllLivingFiles(t *testing.T) {
 		})
 	}
 
+	pinFromGateway(t, members["the embedded node"], source, gateway)
+
 	source.Kill()
 	kubo.Run("repo", "gc")
 	for node, p := range members {
@@ -66,6 +68,39 @@ func TestRescueFromKubosGatewayGetsAllLivingFiles(t *testing.T) {
 				t.Fatalf("the member on %s lacks %s: %s", node, name, errs)
 			}
 		}
+	}
+}
+
+// pinFromGateway checks the other commands that take a gateway with --from.
+func pinFromGateway(t *testing.T, p testnettest.Peer, source *kubotest.Daemon, gateway string) {
+	dir := t.TempDir()
+	add := func(name string) string {
+		file := filepath.Join(dir, name)
+		writeOrFail(t, file, []byte(name))
+		return strings.TrimSpace(source.Run("add", "-Q", "--progress=false", file))
+	}
+	single := add("single")
+	imported := add("imported")
+	packed := add("packed")
+
+	export := filepath.Join(dir, "pins.jsonl")
+	writeOrFail(t, export, []byte(`{"cid":"`+imported+`","type":"pin","mode":"recursive"}`))
+	car := filepath.Join(dir, "packed.car")
+	writeOrFail(t, car, []byte(source.Run("dag", "export", "--progress=false", packed)))
+
+	p.Expect(
+		testnettest.Command{Args: "pin add " + single + " --from " + gateway},
+		testnettest.Command{Args: "state import " + export + " --from " + gateway},
+		testnettest.Command{Args: "pin add " + car + " --from " + gateway},
+		testnettest.Command{Args: "pin ls --json " + packed, Text: []string{gateway}},
+	)
+	for _, k := range []string{single, imported} {
+		testnettest.Poll(t, 2*time.Minute, k+" arrives from the gateway", func() error {
+			if _, out, _ := p.Run("status", "--local", k); !strings.Contains(out, " pinned ") {
+				return fmt.Errorf("the status is %s", out)
+			}
+			return nil
+		})
 	}
 }
 

@@ -68,8 +68,10 @@ cat /config.toml >$dir/config.toml
 says '\(inactive\|failed\)' systemctl --user is-active pinfold # it is "activating" between attempts
 
 alice pinfold service uninstall
-alice pinfold service install
+alice pinfold service install --name alma --give 2GB --household attic --region kiel --tags ssd --set tracker.concurrency=3
 says running pinfold service status
+says '.*"peername":"alma".*"tags":\["ssd"\],"region":"kiel","household":"attic","lent":2000000000' pinfold id --json
+says 3 pinfold config get tracker.concurrency
 alice pinfold service uninstall
 says "not installed" pinfold service status
 
@@ -81,5 +83,13 @@ alice pinfold down
 eventually says inactive systemctl is-active pinfold@alice
 says ".*sudo systemctl restart pinfold@alice" pinfold web --no-browser
 says "not running" pinfold service status
+
+: "A new peer waits for its Kubo, which the container lacks."
+systemctl disable pinfold@alice
+rm -r $dir
+alice pinfold service install --name alice --give 1GB --kubo --set ipfs.api=/unix/alice/kubo.sock --set network.bootstrap= --set network.mdns=false --set network.port_map=false
+says running pinfold service status
+says kubo pinfold config get ipfs.node
+alice pinfold service uninstall
 
 : >/passed
