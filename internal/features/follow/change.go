@@ -68,6 +68,9 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 			if err := s.start(ctx, force); err != nil {
 				return err
 			}
+			if err := s.applyPinOptions(ctx, r.Options); err != nil {
+				return err
+			}
 			_, err := s.rename(ctx, r.Name, nil) // the pass can have made the first version
 			return err
 		})
