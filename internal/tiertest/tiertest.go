@@ -10,6 +10,7 @@
 package tiertest
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"runtime/debug"
@@ -42,12 +43,23 @@ func hasTag(tag string) bool {
 	})
 }
 
-// The first tier has small heaps and much garbage. With Go's default, collecting it takes a tenth of the time.
 func init() {
-	if testing.Testing() && !isSecond && os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400)
+	if testing.Testing() && !isSecond {
+		CollectRarely()
 	}
 }
+
+// CollectRarely is for tests with small heaps and much garbage. With Go's default, collecting it takes a tenth of the time.
+// The first tier does so by itself. Benchmarks must not, because they measure what users get.
+func CollectRarely() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+		debug.SetMemoryLimit(3 << 30) // a few tests have large heaps
+	}
+}
+
+// RunsBenchmarks reports whether the command line selects benchmarks. Call flag.Parse first.
+func RunsBenchmarks() bool { return flag.Lookup("test.bench").Value.String() != "" }
 
 // All reports whether the tests run before a release, for a test that does more then.
 func All(testing.TB) bool { return isRelease }

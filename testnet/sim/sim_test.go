@@ -24,6 +24,11 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	flag.Parse()
+	if !tiertest.RunsBenchmarks() {
+		tiertest.CollectRarely()
+	}
+
 	disktest.UseMemory()
 	os.Exit(m.Run())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/tiertest"
 )
 
 // MainAsProgram runs the tests, and lets them run the test binary as the program pinfold. Call
@@ -34,7 +35,7 @@ func (m withExe) Run() int {
 	}
 
 	flag.Parse()
-	if flag.Lookup("test.bench").Value.String() != "" { // benchmarks measure the real program
+	if tiertest.RunsBenchmarks() { // benchmarks measure the real program
 		return buildAndRun(m.M)
 	}
 

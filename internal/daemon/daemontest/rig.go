@@ -5,13 +5,16 @@ package daemontest
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +35,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/disk/disktest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -41,6 +45,13 @@ import (
 
 // Main runs the tests with their temporary files in memory. Call it from TestMain.
 func Main(m *testing.M) {
+	// Tests in real time mostly wait, and would leave the processors idle.
+	_ = flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // the flag exists; the command line is read next, and wins
+	flag.Parse()
+	if !tiertest.RunsBenchmarks() {
+		tiertest.CollectRarely()
+	}
+
 	disktest.UseMemory()
 	_, _ = net.LookupHost("localhost") // the first lookup makes a channel, which must not belong to the virtual time of one test
 	os.Exit(m.Run())
