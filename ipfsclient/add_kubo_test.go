@@ -20,6 +20,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -137,7 +138,7 @@ func TestKuboFailedAddLeavesNoPin(t *testing.T) {
 	}
 
 	cancel()
-	kubotest.Eventually(t, 2*time.Minute, "no pin is left", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "no pin is left", func() error {
 		if pins := pinsOf(t, c); len(pins) > 0 {
 			return errors.New(pins[0].CID.String() + " is pinned as " + pins[0].Name)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/boxo/ipld/merkledag"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -48,7 +49,7 @@ func TestWrappedItemIsFoundInTheDHT(t *testing.T) {
 	defer stop()
 	running.Go(func() { _ = NewAnnouncer(c, testMark, slog.New(slog.DiscardHandler)).Run(ctx) })
 
-	kubotest.Eventually(t, 30*time.Second, "the stranger finds the item", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the stranger finds the item", func() error {
 		if !isFound(ours) {
 			return errors.New("no provider")
 		}

@@ -12,13 +12,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -188,7 +188,7 @@ func TestKuboRestart(t *testing.T) {
 		done <- c.Pin(t.Context(), missing, pinset.PinOptions{})
 	}()
 	<-progressing
-	kubotest.Eventually(t, 2*time.Minute, "the pin has started", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the pin has started", func() error {
 		if out := d.Run("diag", "cmds"); !strings.Contains(out, "pin/add") || !strings.Contains(out, "true") {
 			return errors.New(out)
 		}
@@ -234,7 +234,7 @@ func TestKuboRemovesAPinBeforeReplacingIt(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- c.Pin(ctx, root.CID, pinset.PinOptions{Name: "again"}) }()
-	kubotest.Eventually(t, 2*time.Minute, "the pin is removed", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the pin is removed", func() error {
 		if _, err := c.PinOf(t.Context(), root.CID); pinset.KindOf(err) != pinset.KindNotFound {
 			return fmt.Errorf("still pinned, or: %w", err)
 		}

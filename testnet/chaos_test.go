@@ -259,7 +259,7 @@ func (c *chaos) awaitNodes() {
 // awaitCopies waits until the cluster reports three copies of every pin.
 func (c *chaos) awaitCopies() {
 	c.t.Helper()
-	within := testnettest.Timeout + time.Duration(len(c.cids))*200*time.Millisecond
+	within := 2*testnettest.Timeout + time.Duration(len(c.cids))*200*time.Millisecond // a copy on Kubo counts after a minute
 	kubotest.Eventually(c.t, within, "all pins have three copies", func() error {
 		for s, err := range c.net.Peers[0].Client.StatusAll(c.t.Context(), nil, nil) {
 			if err != nil {

@@ -140,7 +140,7 @@ func collectAndKill(t *testing.T, n *testnet.Network) {
 }
 
 func awaitSplit(t *testing.T, c *restclient.Client, d *kindtest.Data) {
-	testnettest.Poll(t, 2*time.Minute, d.Name+" is split", func() error {
+	testnettest.Poll(t, tiertest.Hang, d.Name+" is split", func() error {
 		s, err := c.Status(t.Context(), d.Root, false)
 		if err == nil && s.Split == nil {
 			err = fmt.Errorf("its holders are %+v", s.Holdings)

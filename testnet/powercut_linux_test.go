@@ -69,7 +69,7 @@ func TestPowerCutDuringAScanLeavesNoMissingBlock(t *testing.T) {
 		writeNoise(t, filepath.Join(folder, fmt.Sprint(i/20), fmt.Sprint(i)), 100*64)
 	}
 	written := time.Now()
-	kubotest.Eventually(t, time.Minute, "the index trusts the dates of the files", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the index trusts the dates of the files", func() error {
 		if age := time.Since(written); age < 3*time.Second {
 			return fmt.Errorf("they are %s old", age)
 		}

@@ -23,6 +23,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/pinfold/pinfold/internal/network/publicnodes"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -101,7 +102,7 @@ func TestPublicNetwork(t *testing.T) {
 	}()
 
 	theirs := add(t, second, file(noise(1, 1_000_000)), pinset.AddOptions{}, "theirs")
-	kubotest.Eventually(t, 3*time.Minute, "Kubo has announced its file", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "Kubo has announced its file", func() error {
 		resp, err := http.Post("http://"+second.api+"/api/v0/routing/provide?arg="+theirs.String(), "", nil)
 		if err != nil {
 			return err
@@ -147,7 +148,7 @@ func TestPublicNetwork(t *testing.T) {
 	}
 
 	public.Store(true)
-	kubotest.Eventually(t, time.Minute, "the file is announced", func() error { return second.finds(ours, n.swarm.host.ID()) })
+	kubotest.Eventually(t, tiertest.Hang, "the file is announced", func() error { return second.finds(ours, n.swarm.host.ID()) })
 	if err := second.Pin(fetch, ours, pinset.PinOptions{}); err != nil {
 		t.Errorf("a public Kubo fetches data of this node: %v", err)
 	}
@@ -197,7 +198,7 @@ func TestKuboReadsFromNodePeeredDuringRequest(t *testing.T) {
 		_, err := reader.Open(ctx, "/ipfs/"+k.String())
 		opened <- err
 	}()
-	kubotest.Eventually(t, time.Minute, "Kubo waits for the block", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "Kubo waits for the block", func() error {
 		if d.Run("bitswap", "wantlist") == "" && len(opened) == 0 {
 			return errors.New("its wantlist is empty")
 		}

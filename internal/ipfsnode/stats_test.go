@@ -5,7 +5,6 @@ package ipfsnode
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -25,7 +24,7 @@ func TestNetworkStats(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	kubotest.Eventually(t, 2*time.Minute, "the traffic is counted", func() error { // the counters are updated once per second
+	kubotest.Eventually(t, tiertest.Hang, "the traffic is counted", func() error { // the counters are updated once per second
 		if s := b.Bandwidth().GetBandwidthTotals(); s.TotalIn < size || s.TotalIn > size+size/20 {
 			return fmt.Errorf("%+v", s)
 		}
@@ -49,7 +48,7 @@ func TestExchangedBytesOfMembersAndOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	kubotest.Eventually(t, 2*time.Minute, "the bytes are counted", func() error { // the counters are updated once per second
+	kubotest.Eventually(t, tiertest.Hang, "the bytes are counted", func() error { // the counters are updated once per second
 		x, y := a.Exchanged(), b.Exchanged()
 		if x.ToMembers < 3<<20 || x.ToOthers > 0 {
 			return fmt.Errorf("sent %+v, want at least 3 MiB, all to members", x)

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -263,7 +262,7 @@ func (b sides) do(what string, f func(*side) any) {
 func (b sides) see(what string, f func(*side) any) {
 	b.t.Helper()
 	var result string
-	testnettest.Poll(b.t, 3*time.Minute, what, func() (err error) {
+	testnettest.Poll(b.t, 2*testTimeout, what, func() (err error) { // a dead node takes a minute to show
 		result, err = b.compare(f)
 		return err
 	})

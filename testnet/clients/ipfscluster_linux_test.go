@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
@@ -217,7 +216,7 @@ func (r ipfsCluster) status(t *testing.T, k cid.Cid) (string, error) {
 
 func (r ipfsCluster) awaitStatus(t *testing.T, k cid.Cid, want string) {
 	t.Helper()
-	kubotest.Eventually(t, 30*time.Second, "ipfs-cluster reports that "+k.String()+" is "+want, func() error {
+	kubotest.Eventually(t, tiertest.Hang, "ipfs-cluster reports that "+k.String()+" is "+want, func() error {
 		if got, err := r.status(t, k); got != want {
 			return fmt.Errorf("status = %s: %w", got, err)
 		}

@@ -16,11 +16,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/dag/wrapper"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 	"github.com/pinfold/pinfold/testnet"
@@ -269,7 +269,7 @@ func (m *move) fillOldCluster() {
 
 	m.cids["direct"] = addUnpinned(m.T, m.kubos[0], 1000).String()
 	m.old[0].change(m.T, http.MethodPost, "/pins/ipfs/"+m.cids["direct"]+"?mode=direct&name=direct&replication-min=2&replication-max=2")
-	testnettest.Poll(m, time.Minute, "ipfs-cluster has pinned everything", func() error {
+	testnettest.Poll(m, tiertest.Hang, "ipfs-cluster has pinned everything", func() error {
 		pins := m.oldPins()
 		for i, old := range m.old {
 			have := m.pins(i)
@@ -346,7 +346,7 @@ func (m *move) logFetches() {
 
 	probe := strings.TrimSpace(m.sh(0, "echo probe | ipfs block put"))
 	m.sh(1, "ipfs --timeout 2m block get "+probe)
-	testnettest.Poll(m, time.Minute, "Kubo logs a block that it fetches", func() error {
+	testnettest.Poll(m, tiertest.Hang, "Kubo logs a block that it fetches", func() error {
 		if !slices.Contains(m.blocksFetched()[1], blockName(probe)) {
 			return fmt.Errorf("no line for %s in:\n%s", probe, m.kubos[1].Log())
 		}
@@ -398,7 +398,7 @@ func (m *move) checkOptions() {
 func (m *move) awaitCopies() {
 	for _, k := range m.cids {
 		for _, p := range m.peers {
-			kubotest.Eventually(m, time.Minute, "all holders have "+k, func() error {
+			kubotest.Eventually(m, tiertest.Hang, "all holders have "+k, func() error {
 				s, err := p.Client.Status(m.Context(), cid.MustParse(k), false)
 				for _, h := range s.Holdings {
 					if h.Status != pinset.StatusPinned && h.Status != pinset.StatusRemote {
@@ -417,7 +417,7 @@ func (m *move) awaitCopies() {
 // awaitOnlyAssignedCopies waits until the old copies that pinfold does not need are unpinned.
 func (m *move) awaitOnlyAssignedCopies() {
 	want := map[string]int{"holiday": 2, "expires": 2, "direct": 2, "all": 3, "named": 3, "range": 3}
-	testnettest.Poll(m, 2*time.Minute, "the spare copies are gone", func() error {
+	testnettest.Poll(m, tiertest.Hang, "the spare copies are gone", func() error {
 		all := []map[string]string{m.pins(0), m.pins(1), m.pins(2)}
 		for name, k := range m.cids {
 			copies := 0
@@ -451,7 +451,7 @@ func (m *move) checkRemovalFreesSpace(had [][]string) {
 	}
 	m.step(1, "pinfold pin rm holiday")
 	m.sh(1, "pinfold pin rm named")
-	testnettest.Poll(m, time.Minute, "the blocks of the removed pin are gone", func() error {
+	testnettest.Poll(m, tiertest.Hang, "the blocks of the removed pin are gone", func() error {
 		out, err := m.run(0, m.fromGuide("pinfold trash empty --yes holiday")+"; pinfold trash empty --yes named") // a removal may not have arrived yet
 		for i := range m.kubos {
 			m.sh(i, "pinfold trash accept")

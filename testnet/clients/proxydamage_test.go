@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/storage/packs/packstest"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -84,7 +83,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 
 			repaired := func(what string) {
 				t.Helper()
-				kubotest.Eventually(t, 30*time.Second, what, func() error {
+				kubotest.Eventually(t, tiertest.Hang, what, func() error {
 					status, _ := bad.pinfold("--json", "status", "--local", "d")
 					health, _ := bad.pinfold("health")
 					if !hasBlock(blocks, text) || !strings.Contains(status, `"pinned"`) || strings.Contains(health, "do not count") {
@@ -116,7 +115,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			if err := vanish(); err != nil {
 				t.Fatal(err)
 			}
-			kubotest.Eventually(t, 30*time.Second, "a challenge meets the lost block", func() error {
+			kubotest.Eventually(t, tiertest.Hang, "a challenge meets the lost block", func() error {
 				out, _ := good.pinfold("audit", "--challenge", "1")
 				if !hasBlock(blocks, text) {
 					return errors.New(out)
@@ -126,7 +125,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 
 			repaired("the repair after a challenge")
 			for _, p := range peers {
-				kubotest.Eventually(t, 30*time.Second, "the repairs are among the events", func() error {
+				kubotest.Eventually(t, tiertest.Hang, "the repairs are among the events", func() error {
 					if out, _ := p.pinfold("events"); !strings.Contains(out, "repaired damaged data") {
 						return errors.New(out)
 					}
@@ -155,7 +154,7 @@ func TestLostBlocksAreRepaired(t *testing.T) {
 			}
 
 			bad.pinfold("verify")
-			kubotest.Eventually(t, 30*time.Second, "the copy stops counting", func() error {
+			kubotest.Eventually(t, tiertest.Hang, "the copy stops counting", func() error {
 				status, _ := bad.pinfold("--json", "status", "--local", "d")
 				health, _ := bad.pinfold("health")
 

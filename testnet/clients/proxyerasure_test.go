@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -36,7 +36,7 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 	}
 
 	a.must("pin", "add", "--name", "scans", "--raid", "2+1", root)
-	kubotest.Eventually(t, 60*time.Second, "the shards are on their members", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the shards are on their members", func() error {
 		if out, _ := a.pinfold("--json", "status", root); !strings.Contains(out, `"complete":true`) || !strings.Contains(out, `"short":0,"members"`) {
 			return errors.New(out)
 		}
@@ -57,7 +57,7 @@ func TestCodedPinOnKuboAndEmbeddedNodes(t *testing.T) {
 	}
 
 	peers[2].must("queue", "recover", "scans") // without it, the peer looks at Kubo's pins only once a minute
-	kubotest.Eventually(t, 60*time.Second, "Kubo has its shards again", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "Kubo has its shards again", func() error {
 		out := kubo.Run("pin", "ls", "-q", "--type=recursive")
 		for _, k := range shards {
 			if !strings.Contains(out, k) {
@@ -84,7 +84,7 @@ func TestCodingAForeignFileKeepsKubosQuota(t *testing.T) {
 	kubotest.Connect(t, kubo, stranger)
 	peers := startClusterWith(t, [][]string{{"give=5MB", "ipfs.node=kubo", "ipfs.api=" + kubo.API}, {"give=90MB"}, {"give=90MB"}, {"give=90MB"}})
 	peers[0].must("pin", "add", "--raid", "2+1", root)
-	kubotest.Eventually(t, 60*time.Second, "what Kubo has fetched counts as used", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "what Kubo has fetched counts as used", func() error {
 		var used uint64
 		for p, err := range restclient.New(peers[0].dir.Socket(), "").Peers(t.Context()) {
 			if err == nil && p.Lent == 5e6 {

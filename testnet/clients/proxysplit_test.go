@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -34,7 +34,7 @@ func TestPinThatFitsNoMemberIsSplit(t *testing.T) {
 	a, b := peers[0], peers[1]
 	isSafe := func(what string) {
 		t.Helper()
-		kubotest.Eventually(t, 90*time.Second, what, func() error {
+		kubotest.Eventually(t, tiertest.Hang, what, func() error {
 			if out, _ := b.pinfold("--json", "status", root); !strings.Contains(out, `"complete":true`) || !strings.Contains(out, `"short":0,"members"`) {
 				return errors.New(out)
 			}

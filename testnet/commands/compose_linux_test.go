@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -72,7 +71,7 @@ func replaceEachContainer(t *testing.T, read func(*testing.T) []*container) {
 	all[0].Expect(testnettest.Command{Args: "policy set grace=2h"}) // it is still the admin
 
 	all[2].Expect(testnettest.Command{Args: "leave --force"})
-	testnettest.Poll(t, time.Minute, "the container idles", func() error {
+	testnettest.Poll(t, tiertest.Hang, "the container idles", func() error {
 		if log, _ := os.ReadFile(all[2].Dir + ".log"); !strings.Contains(string(log), "remove the container") {
 			return errors.New(string(log))
 		}
@@ -223,7 +222,7 @@ func readManifests(t *testing.T) (all []*container) {
 
 func awaitOutput(t *testing.T, p testnettest.Peer, text string, args ...string) {
 	t.Helper()
-	testnettest.Poll(t, 2*time.Minute, fmt.Sprintf("%q prints %q", args, text), func() error {
+	testnettest.Poll(t, tiertest.Hang, fmt.Sprintf("%q prints %q", args, text), func() error {
 		if code, out, errs := p.Run(args...); code != 0 || !strings.Contains(out, text) {
 			return errors.New(out + errs)
 		}

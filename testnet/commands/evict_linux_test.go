@@ -7,7 +7,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/tiertest"
@@ -25,7 +24,7 @@ func TestEvictAsksOnlyOnATerminal(t *testing.T) {
 	}
 	for _, name := range []string{"bob", "carol"} {
 		testnettest.StartPeer(t, name, alice.Invite())
-		testnettest.Poll(t, time.Minute, name+" is a member", func() error {
+		testnettest.Poll(t, tiertest.Hang, name+" is a member", func() error {
 			if !isMember(name) {
 				return errors.New("not yet")
 			}
@@ -54,7 +53,7 @@ func TestLeaveAsksOnlyOnATerminal(t *testing.T) {
 	alice := testnettest.StartPeer(t, "alice", "")
 	bob := testnettest.StartPeer(t, "bob", alice.Invite())
 	awaitStatus := func(want string) {
-		testnettest.Poll(t, time.Minute, want, func() error {
+		testnettest.Poll(t, tiertest.Hang, want, func() error {
 			if _, out, _ := bob.Run("status"); !strings.Contains(testnettest.Unwrap(out), want) {
 				return errors.New(out)
 			}

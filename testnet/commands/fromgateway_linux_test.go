@@ -23,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -50,7 +51,7 @@ func TestRescueFromKubosGatewayGetsAllLivingFiles(t *testing.T) {
 	}
 
 	for node, p := range members {
-		testnettest.Poll(t, 2*time.Minute, "the member on "+node+" keeps a part", func() error {
+		testnettest.Poll(t, tiertest.Hang, "the member on "+node+" keeps a part", func() error {
 			if _, out, _ := p.Run("status", root); !strings.Contains(out, "partly found") {
 				return fmt.Errorf("the status is %s", out)
 			}
@@ -95,7 +96,7 @@ func pinFromGateway(t *testing.T, p testnettest.Peer, source *kubotest.Daemon, g
 		testnettest.Command{Args: "pin ls --json " + packed, Text: []string{gateway}},
 	)
 	for _, k := range []string{single, imported} {
-		testnettest.Poll(t, 2*time.Minute, k+" arrives from the gateway", func() error {
+		testnettest.Poll(t, tiertest.Hang, k+" arrives from the gateway", func() error {
 			if _, out, _ := p.Run("status", "--local", k); !strings.Contains(out, " pinned ") {
 				return fmt.Errorf("the status is %s", out)
 			}

@@ -13,14 +13,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
 
-const testTimeout = 2 * time.Minute
+const testTimeout = testnettest.Timeout
 
 // TestGuides gives each document a network of its own, so that the usual ports are free and
 // the Internet is out of reach. With -v, it prints all commands and their output.

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
@@ -59,7 +58,7 @@ func TestListsTellOfItemsWithoutACopyOnline(t *testing.T) {
 // awaitLists waits until `pin ls` gives a state to all three items, and pin/verify a result.
 func awaitLists(t *testing.T, p testnettest.Peer, state, result string) {
 	t.Helper()
-	testnettest.Poll(t, 2*time.Minute, "the lists", func() error {
+	testnettest.Poll(t, tiertest.Hang, "the lists", func() error {
 		_, out, _ := p.Run("pin", "ls")
 		if strings.Count(out, "item") != 3 {
 			return fmt.Errorf("pin ls prints %s", out)

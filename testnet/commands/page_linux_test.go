@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
@@ -219,7 +218,7 @@ func TestMemberWithoutAShareIsShownWithItsCopies(t *testing.T) {
 	)
 
 	awaitOutput(t, alice, "short", "--json", "status", "diary.txt")
-	testnettest.Poll(t, time.Minute, "alice has reported that she drains", func() error {
+	testnettest.Poll(t, tiertest.Hang, "alice has reported that she drains", func() error {
 		if _, out, _ := alice.Run("--json", "audit"); !strings.Contains(out, `"held":0`) {
 			return errors.New(out)
 		}
@@ -255,7 +254,7 @@ func TestEvictedMemberLeavesFreesTheSpaceAndReturns(t *testing.T) {
 	b.check("tick", `document.querySelector('[name=free]').click()`)
 	b.press("Leave now")
 	b.sees("This computer then gets a new key")
-	testnettest.Poll(t, time.Minute, "the film is gone", func() error {
+	testnettest.Poll(t, tiertest.Hang, "the film is gone", func() error {
 		if hasFileWith(home, testnettest.Random(1 << 20)[1000:1100]) {
 			return errors.New("not yet")
 		}

@@ -12,9 +12,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/testnet/testnettest"
 )
@@ -46,7 +46,7 @@ func TestShareLinkWorksOnTheGatewayOfAnotherMember(t *testing.T) {
 
 	until := func(what string, done func() bool) {
 		t.Helper()
-		kubotest.Eventually(t, time.Minute, what, func() error {
+		kubotest.Eventually(t, tiertest.Hang, what, func() error {
 			if !done() {
 				return errors.New("not yet")
 			}

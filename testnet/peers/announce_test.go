@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
@@ -22,7 +22,7 @@ func TestPeerBesideKuboAnnouncesItsDeltas(t *testing.T) {
 	p := r.Join(map[string]string{"ipfs.node": "kubo", "ipfs.api": kubo.URL})
 
 	daemontest.PinAll(t, p, 1, 0, 1)
-	kubotest.Eventually(t, 30*time.Second, "gossip has taken the new deltas", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "gossip has taken the new deltas", func() error {
 		if n := len(p.Daemon.State().Announcements()); n > 0 {
 			return fmt.Errorf("%d wait", n)
 		}

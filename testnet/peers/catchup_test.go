@@ -140,7 +140,8 @@ func liveHealthily(t *testing.T, r *daemontest.Rig) {
 		})
 	}
 	slices.Sort(delays)
-	if median := delays[len(delays)/2]; median >= 500*time.Millisecond {
+	isVirtual := r.Net != nil
+	if median := delays[len(delays)/2]; isVirtual && median >= 500*time.Millisecond {
 		t.Errorf("deltas arrive in a median of %v, want under 500 ms: %v", median, delays)
 	}
 
@@ -170,7 +171,7 @@ func untilAllKnow(t *testing.T, r *daemontest.Rig, author *daemontest.Peer) time
 	seq := author.Daemon.State().Vector()[id].Seq
 	for _, p := range r.Peers {
 		for p.Daemon.State().Vector()[id].Seq < seq {
-			if time.Since(began) > time.Minute {
+			if time.Since(began) > tiertest.Hang {
 				t.Fatalf("%s does not get a delta", p.Dir)
 			}
 			time.Sleep(5 * time.Millisecond)

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p"
@@ -24,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/volunteer"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/text/cbor"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -83,7 +83,7 @@ func TestReportedCopiesAreShownButDoNotCount(t *testing.T) {
 		t.Error("volunteers have made the archive safe")
 	}
 
-	kubotest.Eventually(t, time.Minute, "the other member has the sums", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the other member has the sums", func() error {
 		if p := publish.Reported(daemontest.Must(member.Get(ctx, publish.List))); p == nil || p.Volunteers.Count != 3 {
 			return fmt.Errorf("got %+v", p)
 		}
@@ -102,7 +102,7 @@ func TestReportedCopiesAreShownButDoNotCount(t *testing.T) {
 	}
 
 	r.SetPolicy("public", "false")
-	kubotest.Eventually(t, 30*time.Second, "a private cluster does not answer", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "a private cluster does not answer", func() error {
 		if claimTheOnlyUnit(t, invite, admin.ID(t), item) == nil {
 			return errors.New("it answers")
 		}

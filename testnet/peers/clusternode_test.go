@@ -20,13 +20,14 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 func awaitFindingCode(t *testing.T, p *daemontest.Peer, code string) {
 	t.Helper()
-	kubotest.Eventually(t, time.Minute, "health reports "+code, func() error {
+	kubotest.Eventually(t, tiertest.Hang, "health reports "+code, func() error {
 		_, all, err := p.Health(t.Context())
 		if err == nil && !slices.ContainsFunc(all, func(f health.Finding) bool { return f.Code == code }) {
 			err = fmt.Errorf("findings = %+v, want %s", all, code)
@@ -91,7 +92,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	stranger.Run("swarm", "peering", "add", slow.AwaitNode(t, 2)[0])
 	stranger.Run("swarm", "connect", slow.AwaitNode(t, 2)[0])
 	second, _, _ := strings.Cut(slow.AwaitNode(t, 2)[1], "/p2p/")
-	kubotest.Eventually(t, time.Minute, "the first member has told the stranger of the second", func() error { // libp2p looks for new addresses every 5 s
+	kubotest.Eventually(t, tiertest.Hang, "the first member has told the stranger of the second", func() error { // libp2p looks for new addresses every 5 s
 		if known := stranger.Run("swarm", "addrs"); !strings.Contains(known, second) {
 			return fmt.Errorf("it knows %s", known)
 		}
@@ -121,7 +122,7 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 		got, _ := daemontest.KuboCat(t, stranger, lateCID, time.Minute, io.Discard)
 		fetched <- got
 	}()
-	kubotest.Eventually(t, time.Minute, "the stranger asks", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the stranger asks", func() error {
 		if wants := stranger.Run("bitswap", "wantlist"); !strings.Contains(wants, lateCID) {
 			return fmt.Errorf("it wants %q", wants)
 		}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -62,7 +62,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 	for i, p := range []*daemontest.Peer{embedded, private, embedded} {
 		holder := map[*daemontest.Peer]*daemontest.Peer{embedded: private, private: embedded}[p]
 		root := add(p, 20+i)
-		kubotest.Eventually(t, 30*time.Second, "both members have the version, with the same size", func() error {
+		kubotest.Eventually(t, tiertest.Hang, "both members have the version, with the same size", func() error {
 			s, err := p.Status(t.Context(), root, false)
 			if err != nil || len(s.Holdings) != 2 {
 				return fmt.Errorf("status = %+v, want 2 holdings: %w", s, err)
@@ -94,7 +94,7 @@ func TestVersionsReachAKuboInAPrivateSwarm(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	kubotest.Eventually(t, 30*time.Second, "the version that does not fit is refused", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the version that does not fit is refused", func() error {
 		if l, err := embedded.Daemon.Tracker().Local(t.Context(), large); err != nil || l.Status != pinset.StatusRefused {
 			return fmt.Errorf("copy = %+v, want it refused: %w", l, err)
 		}

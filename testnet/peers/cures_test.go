@@ -24,6 +24,7 @@ import (
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/health/healthtest"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -297,7 +298,7 @@ func TestOnlyACommandThroughTheSocketMutesAMassRemoval(t *testing.T) {
 	expect := func(when string, atAlice, atBob health.State) {
 		t.Helper()
 		for p, want := range map[*daemontest.Peer]health.State{alice: atAlice, bob: atBob} {
-			kubotest.Eventually(t, time.Minute, when, func() error {
+			kubotest.Eventually(t, tiertest.Hang, when, func() error {
 				if f := cmp.Or(daemontest.Finding(t, p, "mass-removal"), new(health.Finding)); f.State != want {
 					return fmt.Errorf("the problem is %q, want %q", f.State, want)
 				}

@@ -200,7 +200,7 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 			r.Run(p)
 		}
 
-		kubotest.Eventually(t, time.Minute, "both members may sign again, and are in good health", func() error {
+		kubotest.Eventually(t, tiertest.Hang, "both members may sign again, and are in good health", func() error {
 			for _, p := range r.Peers {
 				if _, found, err := p.Health(t.Context()); err != nil || slices.ContainsFunc(found, func(f health.Finding) bool { return f.Severity == health.Error || f.State == health.Pending }) {
 					return fmt.Errorf("findings = %+v, %v; want no error and nothing pending", found, err)
@@ -229,7 +229,7 @@ func TestFixtureClusterGoesOn(t *testing.T) {
 			t.Errorf("agreement: %+v", a)
 		}
 
-		kubotest.Eventually(t, time.Minute, "the cluster has raised its feature level", func() error {
+		kubotest.Eventually(t, tiertest.Hang, "the cluster has raised its feature level", func() error {
 			if level := r.Peers[0].Daemon.State().Authority().Level(); level < identity.ConvergeLevel {
 				return fmt.Errorf("level = %d", level)
 			}

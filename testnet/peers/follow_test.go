@@ -18,6 +18,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -35,7 +36,7 @@ func syncSource(t *testing.T, p *daemontest.Peer, name string) follow.Source {
 
 func awaitSource(t *testing.T, p *daemontest.Peer, name, what string, want func(follow.Source) bool) {
 	t.Helper()
-	kubotest.Eventually(t, time.Minute, what, func() error {
+	kubotest.Eventually(t, tiertest.Hang, what, func() error {
 		all, err := p.Get(t.Context(), follow.List)
 		if err == nil && !slices.ContainsFunc(all, func(s follow.Source) bool { return s.Name == name && want(s) }) {
 			err = fmt.Errorf("the sources are %+v", all)
@@ -117,7 +118,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 	}
 
 	later := kuboAdd(t, own, "later", "--pin-name", "later")
-	kubotest.Eventually(t, time.Minute, "the mirror has both pins with their names", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the mirror has both pins with their names", func() error {
 		if got := other.Run("pin", "ls", "--names", "-t", "recursive"); !strings.Contains(got, "first") || !strings.Contains(got, "later") {
 			return fmt.Errorf("it has %q", got)
 		}
@@ -127,7 +128,7 @@ func TestFollowNodeAndMirrorIt(t *testing.T) {
 		t.Errorf("the owner's pins have changed: %s", got)
 	}
 
-	kubotest.Eventually(t, 20*time.Second, "health shows no problems", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "health shows no problems", func() error {
 		if found := append(alice.Warnings(t), bob.Warnings(t)...); len(found) > 0 {
 			return fmt.Errorf("warnings = %+v, want none", found)
 		}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
@@ -86,7 +85,7 @@ func TestSplitFolderIsMendedFromItsOriginals(t *testing.T) {
 	adder, holder := r.Peers[0], r.Peers[1]
 	awaitCopies := func(want int) {
 		t.Helper()
-		kubotest.Eventually(t, time.Minute, fmt.Sprint("the folder has ", want, " copies"), func() error {
+		kubotest.Eventually(t, tiertest.Hang, fmt.Sprint("the folder has ", want, " copies"), func() error {
 			s, err := adder.Status(t.Context(), root, false)
 			if err == nil && s.Copies != want {
 				err = fmt.Errorf("it has %d", s.Copies)

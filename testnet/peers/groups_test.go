@@ -14,6 +14,7 @@ import (
 	"github.com/ipfs/boxo/files"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 )
 
@@ -53,7 +54,7 @@ func TestGroupsRunOnRealNodes(t *testing.T) {
 
 			// A busy computer can make a whole group late, so this adds further rounds until one has worked.
 			notes := 0
-			kubotest.Eventually(t, 2*time.Minute, "groups have pinned items", func() error {
+			kubotest.Eventually(t, tiertest.Hang, "groups have pinned items", func() error {
 				if grouped.items.Load() >= 10 {
 					return nil
 				}
@@ -64,7 +65,7 @@ func TestGroupsRunOnRealNodes(t *testing.T) {
 				}
 				awaitAgreement(r)
 				daemontest.NoError(t, bob.Resume(ctx))
-				kubotest.Eventually(t, time.Minute, "Bob has all copies", func() error {
+				kubotest.Eventually(t, tiertest.Hang, "Bob has all copies", func() error {
 					held := 0
 					for _, err := range bob.Daemon.Node().Pins(ctx) {
 						daemontest.NoError(t, err)

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/ipfs/boxo/bitswap/network/bsnet"
 	"github.com/ipfs/go-cid"
@@ -27,6 +26,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -125,7 +125,7 @@ func (n *publicNodes) tempt(t *testing.T, r *daemontest.Rig, seed byte) (added, 
 	}
 
 	added = addFolder(t, r.Peers[0], daemontest.Noise(seed, 600_000))
-	kubotest.Eventually(t, time.Minute, "both members have the file", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "both members have the file", func() error {
 		s, err := r.Peers[1].Status(t.Context(), added, false)
 		if err == nil && s.Copies < 2 {
 			err = fmt.Errorf("%d copies", s.Copies)
@@ -152,7 +152,7 @@ func TestPublicNodesHearNoCIDOfAnIsolatedCluster(t *testing.T) {
 	public.SetPolicy("public", "true")
 	public.Join(n.settings("embedded"))
 	open, openWish := n.tempt(t, public, 2)
-	kubotest.Eventually(t, time.Minute, "the public nodes hear the CIDs of the public cluster", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the public nodes hear the CIDs of the public cluster", func() error {
 		announced, asked := n.requestsFor(open), n.requestsFor(openWish)
 		if !slices.Contains(announced, "ADD_PROVIDER") || !slices.Contains(asked, "GET_PROVIDERS") || !slices.Contains(asked, "bitswap") {
 			return fmt.Errorf("the file in %v, and the missing CID in %v", announced, asked)
@@ -180,7 +180,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	archive.SetPolicy("public", "true")
 	item := addFolder(t, member, daemontest.Noise(1, 600_000))
 	var published publish.Published
-	kubotest.Eventually(t, time.Minute, "the name and the list are announced", func() (err error) {
+	kubotest.Eventually(t, tiertest.Hang, "the name and the list are announced", func() (err error) {
 		if published, err = member.Get(t.Context(), publish.Start); err != nil {
 			return err
 		}
@@ -207,7 +207,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 		return err
 	}
 
-	kubotest.Eventually(t, time.Minute, "the volunteer has the item", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the volunteer has the item", func() error {
 		if _, err := v.Call(t.Context(), follow.Sync, follow.SyncQuery{Name: source}); err != nil {
 			return err
 		}
@@ -216,7 +216,7 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 
 	archive.End(member)
 	stranger := (&daemontest.Rig{T: t}).Join(n.settings("embedded"))
-	kubotest.Eventually(t, time.Minute, "the volunteer has announced the item", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the volunteer has announced the item", func() error {
 		if found, err := n.dht.FindProviders(t.Context(), item); len(found) < 2 {
 			return fmt.Errorf("providers: %v, %v", found, err)
 		}
@@ -225,5 +225,5 @@ func TestVolunteerServesStrangersWhenTheArchiveIsGone(t *testing.T) {
 	if _, err := clienttest.Pin(t.Context(), stranger, pinset.Pin{CID: item}, ""); err != nil {
 		t.Fatal(err)
 	}
-	kubotest.Eventually(t, time.Minute, "a stranger has the item", func() error { return has(stranger) })
+	kubotest.Eventually(t, tiertest.Hang, "a stranger has the item", func() error { return has(stranger) })
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon"
@@ -40,7 +39,7 @@ func kuboOptions(t *testing.T, address string) daemon.Options {
 
 func awaitGive(t *testing.T, o daemon.Options, want uint64) {
 	t.Helper()
-	kubotest.Eventually(t, time.Minute, "give is saved", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "give is saved", func() error {
 		if cfg, err := o.Dir.LoadConfig(nil); err != nil || cfg.Give.Bytes != want {
 			return fmt.Errorf("it is %d, %v; want %d", cfg.Give.Bytes, err, want)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/audit"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -80,7 +81,7 @@ func (l *kuboLevels) pinTypes(k cid.Cid) (types []string) {
 
 func (l *kuboLevels) awaitTypes(k cid.Cid, want string) {
 	l.Helper()
-	kubotest.Eventually(l, time.Minute, fmt.Sprintf("the pins of %s on all Kubos are %q", k, want), func() error {
+	kubotest.Eventually(l, tiertest.Hang, fmt.Sprintf("the pins of %s on all Kubos are %q", k, want), func() error {
 		if got := l.pinTypes(k); got[0] != want || got[1] != want {
 			return fmt.Errorf("they are %q", got)
 		}
@@ -172,7 +173,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 		if _, err := p.Unpin(t.Context(), pinset.Removal{CID: shared}); err != nil {
 			t.Fatal(err)
 		}
-		kubotest.Eventually(t, time.Minute, "the pin is gone at the bottom", func() error {
+		kubotest.Eventually(t, tiertest.Hang, "the pin is gone at the bottom", func() error {
 			l.emptyTrash(l.above, l.mid.Peers[0], other)
 			s, err := l.base.Peers[0].Status(t.Context(), shared, false)
 			if err == nil && len(s.Pins) != 2-i {
@@ -194,7 +195,7 @@ func (l *kuboLevels) owners(t *testing.T) {
 
 	// A link cannot delete data for good that other owners have removed and may want back.
 	l.awaitTypes(shared, "recursive")
-	kubotest.Eventually(t, time.Minute, "all members know of the removal", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "all members know of the removal", func() error {
 		for _, p := range l.base.Peers {
 			if s, err := p.Status(t.Context(), shared, true); err != nil || len(s.Pins) > 0 {
 				return fmt.Errorf("status = %+v, want no pins: %w", s, err)
@@ -239,14 +240,14 @@ func (l *kuboLevels) severalPins(t *testing.T) {
 
 	// The admin's removal can be undone, until the trash is emptied.
 	l.awaitTypes(a, "recursive")
-	kubotest.Eventually(t, time.Minute, "the Kubos have unpinned both", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the Kubos have unpinned both", func() error {
 		l.emptyTrash(l.above, l.mid.Peers[0], l.base.Peers[0])
 		if got := slices.Concat(l.pinTypes(a), l.pinTypes(b)); strings.Join(got, "") != "" {
 			return fmt.Errorf("the pins are %q", got)
 		}
 		return nil
 	})
-	kubotest.Eventually(t, time.Minute, "both are unpinned without an error", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "both are unpinned without an error", func() error {
 		for _, k := range []cid.Cid{a, b} {
 			if s, err := l.above.Status(t.Context(), k, true); err != nil || len(s.Holdings) != 1 || s.Holdings[0].Status != pinset.StatusUnpinned {
 				return fmt.Errorf("status = %+v, want one unpinned holding: %w", s, err)
@@ -262,7 +263,7 @@ func (l *kuboLevels) missingData(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "cluster middle: 0 of 1 copies: p1: cluster base: 0 of 2 copies: "
-	kubotest.Eventually(t, time.Minute, "the reason arrives on top", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the reason arrives on top", func() error {
 		s, err := l.above.Status(t.Context(), k, false)
 		switch {
 		case err != nil:
@@ -288,7 +289,7 @@ func (l *kuboLevels) lostData(t *testing.T) {
 	l.pin(l.above, pinset.Pin{CID: k, Replication: pinset.Replication{Min: 1, Max: 1}, Include: []peer.ID{l.above.ID(t)}})
 	proven := func(want bool) {
 		t.Helper()
-		kubotest.Eventually(t, time.Minute, fmt.Sprintf("the member proves that it has the data: %v", want), func() error {
+		kubotest.Eventually(t, tiertest.Hang, fmt.Sprintf("the member proves that it has the data: %v", want), func() error {
 			a, err := auditor.Call(t.Context(), audit.Get, audit.Query{Since: time.Hour, Challenges: 100})
 			if err != nil {
 				return err

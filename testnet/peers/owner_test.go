@@ -17,6 +17,7 @@ import (
 	"github.com/multiformats/go-multihash"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -159,7 +160,7 @@ func TestItemWithALongCIDGetsAStoredWrapper(t *testing.T) {
 	long := daemontest.Must(cid.V1Builder{Codec: cid.Raw, MhType: multihash.IDENTITY}.Sum(daemontest.Noise(1, 120)))
 	wantPins := func(want int) {
 		t.Helper()
-		kubotest.Eventually(t, time.Minute, "the pins on Kubo", func() error {
+		kubotest.Eventually(t, tiertest.Hang, "the pins on Kubo", func() error {
 			var pins []pinset.NodePin
 			for pin, err := range k.node.Pins(t.Context()) {
 				k.must(err)
@@ -174,7 +175,8 @@ func TestItemWithALongCIDGetsAStoredWrapper(t *testing.T) {
 		})
 	}
 
-	daemontest.Must(p.PinWith(t.Context(), long.String(), url.Values{"wait": {"pinned"}}))
+	daemontest.Must(p.PinWith(t.Context(), long.String(), url.Values{}))
+	wantPins(1)
 	k.kubo.Run("repo", "gc")
 	wantPins(1)
 	if unlisted, err := p.Daemon.Tracker().UnlistedPins(t.Context()); len(unlisted) > 0 || err != nil {

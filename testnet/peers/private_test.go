@@ -83,7 +83,7 @@ func (*eavesdropper) PeerDisconnected(peer.ID) {}
 
 func (e *eavesdropper) await(t *testing.T, what string, isDone func() bool) {
 	t.Helper()
-	kubotest.Eventually(t, time.Minute, what, func() error {
+	kubotest.Eventually(t, tiertest.Hang, what, func() error {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		if !isDone() {
@@ -334,7 +334,7 @@ func TestStrangerLearnsNothingFromGroups(t *testing.T) {
 	daemontest.NoError(t, bob.Resume(ctx))
 
 	for _, k := range wanted {
-		kubotest.Eventually(t, time.Minute, "Bob has a copy", func() error {
+		kubotest.Eventually(t, tiertest.Hang, "Bob has a copy", func() error {
 			_, err := bob.Daemon.Node().PinOf(ctx, k)
 			return err
 		})

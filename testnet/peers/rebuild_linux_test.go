@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/ipfs/go-cid"
 
@@ -16,14 +15,15 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/publish"
 	"github.com/pinfold/pinfold/internal/features/volunteer"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // awaitItems waits until the cluster of a peer has a copy of each item.
-func awaitItems(t *testing.T, p *daemontest.Peer, within time.Duration, what string, items []cid.Cid) {
+func awaitItems(t *testing.T, p *daemontest.Peer, what string, items []cid.Cid) {
 	t.Helper()
-	kubotest.Eventually(t, within, what, func() error {
+	kubotest.Eventually(t, tiertest.Hang, what, func() error {
 		for _, item := range items {
 			s, err := p.Status(t.Context(), item, false)
 			if err != nil || s.Copies == 0 {
@@ -49,7 +49,7 @@ func TestArchiveIsRebuiltFromItsVolunteer(t *testing.T) {
 
 	archive.SetPolicy("public", "true")
 	var list publish.Published
-	kubotest.Eventually(t, time.Minute, "the name and the list are announced", func() (err error) {
+	kubotest.Eventually(t, tiertest.Hang, "the name and the list are announced", func() (err error) {
 		list, err = member.Get(ctx, publish.Start)
 		if err != nil || list.Error != "" || !slices.Contains(n.requestsFor(cid.MustParse(list.CID)), "ADD_PROVIDER") {
 			return fmt.Errorf("published = %+v, %v; want an ADD_PROVIDER for its CID", list, err)
@@ -64,7 +64,7 @@ func TestArchiveIsRebuiltFromItsVolunteer(t *testing.T) {
 	daemontest.Must(daemon.Init(ctx, o, "volunteer"))
 	volunteers.Add(v, "")
 	source, _ := follow.DefaultName(list.Name)
-	kubotest.Eventually(t, time.Minute, "the volunteer has read the list", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the volunteer has read the list", func() error {
 		_, err := v.Call(ctx, follow.Sync, follow.SyncQuery{Name: source})
 		share, _ := v.Get(ctx, volunteer.GetShare) // zero after an error
 		if share.Items < len(items) {
@@ -78,18 +78,18 @@ func TestArchiveIsRebuiltFromItsVolunteer(t *testing.T) {
 		daemontest.NoError(t, err)
 		share = append(share, pin.CID)
 	}
-	awaitItems(t, v, time.Minute, "the volunteer has its share", share)
+	awaitItems(t, v, "the volunteer has its share", share)
 	archive.End(member)
 
 	// The new clusters are not public, so neither serves the other.
 	heir := (&daemontest.Rig{T: t}).Join(n.settings("embedded"))
 	runCommand(t, heir, "state", "import", list.Name)
-	awaitItems(t, heir, time.Minute, "the new cluster has all items", items)
+	awaitItems(t, heir, "the new cluster has all items", items)
 
 	// This cluster has the pins already, and its fetches ask only members.
 	stuck := (&daemontest.Rig{T: t}).Join(n.settings("embedded"))
 	stuck.ImportState(t, privateExport, pinset.ImportOptions{})
-	kubotest.Eventually(t, time.Minute, "a fetch searches in vain", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "a fetch searches in vain", func() error {
 		l, err := stuck.Daemon.Tracker().Local(ctx, items[0])
 		if err != nil || l.Status != pinset.StatusWaiting {
 			return fmt.Errorf("status = %v, %v", l.Status, err)
@@ -97,8 +97,8 @@ func TestArchiveIsRebuiltFromItsVolunteer(t *testing.T) {
 		return nil
 	})
 
-	// Left alone, the fetch would go on for half a minute, and the split item would be retried after more than a minute.
+	// TestPublicImportRestartsFetchesThatAskOnlyMembers shows that this waits for no retry.
 	runCommand(t, stuck, "state", "import", list.Name)
-	awaitItems(t, stuck, 20*time.Second, "the second import has mended the whole item", items[:1])
-	awaitItems(t, stuck, 50*time.Second, "the second import has mended the split item", items[1:])
+	awaitItems(t, stuck, "the second import has mended the whole item", items[:1])
+	awaitItems(t, stuck, "the second import has mended the split item", items[1:])
 }

@@ -4,6 +4,7 @@ package peers_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -11,11 +12,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/publish"
+	"github.com/pinfold/pinfold/ipfsclient/ipfsclienttest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -103,4 +106,44 @@ func TestRecordedExportsStayPrivate(t *testing.T) {
 			wantSame(t, "searches", searchesFor(t, heir, v.CID), false)
 		}
 	})
+}
+
+// farNode finds data only if it may ask strangers.
+type farNode struct{ *ipfsclienttest.Fake }
+
+func (n farNode) Pin(ctx context.Context, c cid.Cid, opts pinset.PinOptions) error {
+	if pinset.IsMembersOnly(ctx) {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return n.Fake.Pin(ctx, c, opts)
+}
+
+// At the first of these times, the fetch still runs. At the others, it waits for its next attempt.
+func TestPublicImportRestartsFetchesThatAskOnlyMembers(t *testing.T) {
+	t.Parallel()
+	for _, after := range []time.Duration{5 * time.Second, 2 * time.Minute, time.Hour} {
+		t.Run(after.String(), func(t *testing.T) {
+			daemontest.Simulated(t, func(t *testing.T) {
+				old := daemontest.New(t, 1, nil)
+				item := old.Peers[0].AddNamed(t, "letter", "Dear all")
+				private, _ := old.Peers[0].ExportState(t)
+				old.SetPolicy("public", "true")
+				public, _ := old.Peers[0].ExportState(t)
+
+				next := old.Elsewhere()
+				heir := next.Prepare(nil)
+				node := farNode{heir.Node.(*ipfsclienttest.Fake)}
+				heir.Node = node
+				next.Add(heir, "")
+				heir.ImportState(t, private, pinset.ImportOptions{})
+				time.Sleep(after)
+				wantSame(t, "held after the private export", node.Holds(item), false)
+
+				heir.ImportState(t, public, pinset.ImportOptions{})
+				time.Sleep(time.Second)
+				wantSame(t, "held a second after the public export", node.Holds(item), true)
+			})
+		})
+	}
 }

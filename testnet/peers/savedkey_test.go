@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
@@ -21,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/restclient/clienttest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -38,7 +38,7 @@ func deadLaptop(t *testing.T, admin *restclient.Client) (key string, was pinset.
 	file := filepath.Join(t.TempDir(), "key")
 	id, _, err := o.Dir.SaveKey(file)
 	daemontest.NoError(t, err)
-	kubotest.Eventually(t, time.Minute, "the laptop is a keeper", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the laptop is a keeper", func() error {
 		return admin.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"})
 	})
 	return string(daemontest.Must(os.ReadFile(file))), pinset.Peer{ID: id, Name: "laptop", Role: "keeper"}
@@ -85,7 +85,7 @@ func TestPageRestoresASavedKey(t *testing.T) {
 			send(key, inviteFrom(t, admin), "/web/start?")
 
 			restored := restclient.New(daemontest.Must(o.Dir.Select("choir")).Socket(), "")
-			kubotest.Eventually(t, time.Minute, "the new computer is the old member", func() error {
+			kubotest.Eventually(t, tiertest.Hang, "the new computer is the old member", func() error {
 				got, err := restored.Self(t.Context())
 				switch {
 				case err != nil:

@@ -12,13 +12,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/ipfsclient/kubotest"
 	"github.com/pinfold/pinfold/pinset"
@@ -81,7 +81,7 @@ func (s *sharedKubo) pin(cluster int, it *sharedItem, upload bool) error {
 	}
 
 	it.clusters[cluster] = true
-	kubotest.Eventually(s.t, time.Minute, "the item is pinned", func() error {
+	kubotest.Eventually(s.t, tiertest.Hang, "the item is pinned", func() error {
 		status, err := p.Status(ctx, it.cid, true)
 		if err == nil && !slices.ContainsFunc(status.Holdings, func(h pinset.Holding) bool { return h.Status == pinset.StatusPinned }) {
 			err = fmt.Errorf("holdings = %+v, want a pinned one", status.Holdings)
@@ -190,7 +190,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		if it.clusters[0] {
 			_, err := successor.PinWith(t.Context(), it.cid.String(), url.Values{"replication-min": {"1"}, "replication-max": {"2"}})
 			s.must(err)
-			kubotest.Eventually(t, time.Minute, "the second member has a copy", func() error {
+			kubotest.Eventually(t, tiertest.Hang, "the second member has a copy", func() error {
 				if !strings.Contains(other.Run("pin", "ls"), it.cid.String()) {
 					return errors.New("it has none")
 				}
@@ -200,7 +200,7 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		it.clusters[0] = false
 	}
 
-	kubotest.Eventually(t, time.Minute, "the first member needs to keep nothing", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the first member needs to keep nothing", func() error {
 		result, err := first.Peers[0].PreviewLeave(t.Context())
 		if err == nil && result.Needed.Copies > 0 {
 			err = fmt.Errorf("preview = %+v, want no needed copies", result)
@@ -217,5 +217,5 @@ func TestTwoClustersShareOneKubo(t *testing.T) {
 		s.step(rnd, []int{1})
 		_ = s.check()
 	}
-	kubotest.Eventually(t, time.Minute, "the node has nothing else", s.check)
+	kubotest.Eventually(t, tiertest.Hang, "the node has nothing else", s.check)
 }

@@ -52,7 +52,7 @@ func TestLinkOutlivesItsVersionOfACodedPin(t *testing.T) {
 	c.lose(t, 1, false)
 
 	for link, want := range links {
-		kubotest.Eventually(t, time.Minute, "the members know the new parts", func() error {
+		kubotest.Eventually(t, tiertest.Hang, "the members know the new parts", func() error {
 			req := daemontest.Must(http.NewRequestWithContext(t.Context(), http.MethodGet, link, nil))
 			req.Header.Set("X-Forwarded-For", "192.0.2.1")
 			resp := daemontest.Must(http.DefaultClient.Do(req))

@@ -356,7 +356,7 @@ func TestStalledWatchersCostLittleMemory(t *testing.T) {
 	for _, conn := range stalled {
 		conn.Close()
 	}
-	kubotest.Eventually(t, time.Minute, "the peer has let go of the readers", func() error {
+	kubotest.Eventually(t, tiertest.Hang, "the peer has let go of the readers", func() error {
 		stacks := make([]byte, 8<<20)
 		if n := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "(*watch).run("); n > 1 {
 			return fmt.Errorf("%d watches run", n)

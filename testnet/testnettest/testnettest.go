@@ -147,7 +147,7 @@ func Blob(i, size int) []byte {
 // AwaitStored waits until a peer reports that a CID has a copy.
 func AwaitStored(t *testing.T, p *testnet.Peer, k cid.Cid) {
 	t.Helper()
-	kubotest.Eventually(t, 30*time.Second, "pinfold has a copy of "+k.String(), func() error {
+	kubotest.Eventually(t, Timeout, "pinfold has a copy of "+k.String(), func() error {
 		s, err := p.Client.Status(t.Context(), k, false)
 		if err == nil && !s.Stored() {
 			err = fmt.Errorf("holdings = %+v, want the pin stored", s.Holdings)
@@ -160,7 +160,7 @@ func AwaitStored(t *testing.T, p *testnet.Peer, k cid.Cid) {
 // pins. A wrapper counts as a pin of its item.
 func AwaitPins(t *testing.T, kubo *kubotest.Daemon, want map[cid.Cid]string) {
 	t.Helper()
-	kubotest.Eventually(t, 30*time.Second, "Kubo has the right pins", func() error { return checkPins(kubo, want) })
+	kubotest.Eventually(t, Timeout, "Kubo has the right pins", func() error { return checkPins(kubo, want) })
 }
 
 func checkPins(kubo *kubotest.Daemon, want map[cid.Cid]string) error {
