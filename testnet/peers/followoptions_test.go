@@ -44,3 +44,27 @@ func TestChangedOptionsOfASourceApplyToItsVersions(t *testing.T) {
 		})
 	}
 }
+
+func TestCopiesApplyToTheVersionsThatHaveNoCode(t *testing.T) {
+	withFriends(t, func(t *testing.T, _ *daemontest.Rig, ann, _, _ friend) {
+		wantLayouts := func(want ...string) {
+			t.Helper()
+			var got []string
+			for _, v := range versionsNamed(t, ann.Peer, "Photos") {
+				layout := v.Replication.String()
+				if v.Raid != 0 {
+					layout = v.Raid.String()
+				}
+				got = append(got, layout)
+			}
+			wantSame(t, "layouts of the versions", got, want)
+		}
+		ann.write("Photos/sea", "blue")
+		ann.types("follow add ~/Photos --replication 1")
+		ann.write("Photos/hill", "green")
+		ann.types("follow add ~/Photos --raid 2+1")
+
+		ann.types("follow add ~/Photos --replication 2")
+		wantLayouts("2", "2+1")
+	})
+}

@@ -41,7 +41,7 @@ func (s source) applyPinOptions(ctx context.Context, named map[string]string) er
 
 // withOptions returns a pin with the named options of a template. Its layout, whole, in parts or with a code, stays.
 func withOptions(p, template pinset.Pin, named map[string]string) pinset.Pin {
-	hasSameCode := p.Raid == template.Raid // a code takes the place of copies and named members
+	hasCopies := p.Raid == 0 // a code takes the place of copies and named members
 	p.Metadata = maps.Clone(p.Metadata)
 	for name := range named {
 		switch key, isMetadata := strings.CutPrefix(name, "meta-"); {
@@ -51,9 +51,9 @@ func withOptions(p, template pinset.Pin, named map[string]string) pinset.Pin {
 			p.Tags = template.Tags
 		case name == "priority":
 			p.Priority = template.Priority
-		case strings.HasPrefix(name, "replication") && hasSameCode:
+		case strings.HasPrefix(name, "replication") && hasCopies:
 			p.Replication = template.Replication
-		case name == "user-allocations" && hasSameCode:
+		case name == "user-allocations" && hasCopies:
 			p.Include = template.Include
 		}
 	}
