@@ -68,7 +68,7 @@ func TestEachFlagIsTried(t *testing.T) {
 	}
 }
 
-// readAll returns the text of all files that match a pattern.
+// readAll returns the text of all files that match a pattern. It leaves out the files inside a script.
 func readAll(t *testing.T, pattern string) string {
 	files, err := filepath.Glob(pattern)
 	if err != nil {
@@ -81,12 +81,13 @@ func readAll(t *testing.T, pattern string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all.Write(text)
+		code, _, _ := strings.Cut(string(text), "\n-- ")
+		all.WriteString(code + "\n")
 	}
 	return all.String()
 }
 
-// succeedingCommands returns the arguments of each command in the scripts that must succeed.
+// succeedingCommands returns the arguments of each command in the scripts that must succeed, or print a certain text.
 func succeedingCommands(t *testing.T) (all [][]string) {
 	scripts := readAll(t, "../../testnet/commands/testdata/scripts/*.txtar")
 

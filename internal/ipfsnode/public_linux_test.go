@@ -168,7 +168,7 @@ func TestConnectedNodeIsAskedWhileTheDHTIsEmpty(t *testing.T) {
 	connect(t, stranger, n)
 	root := add(t, stranger, file(noise(1, 1_000_000)), pinset.AddOptions{}, "theirs")
 
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), tiertest.Hang)
 	defer cancel()
 	if err := n.Pin(ctx, root, pinset.PinOptions{}); err != nil {
 		t.Error(err)

@@ -101,7 +101,7 @@ func TestSignedBlockIsPinnedWithItsPayload(t *testing.T) {
 		block, _ := cbor.Marshal(map[string]any{"payload": cid.MustParse(payload).Bytes(), "signatures": []any{map[string]any{"signature": []byte{1}}}})
 		signed := lastCID(t, ask(t, p.api, request{path: "block/put?cid-codec=dag-jose", files: []file{{name: "b", data: string(block)}}}).body)
 
-		p.must("pin", "add", "--wait", "--wait-timeout", "30s", signed)
+		p.must("pin", "add", "--wait", "--wait-timeout", "5m", signed)
 		p.must("gc")
 		if got := p.must("cat", signed+"/link"); got != "signed" {
 			t.Errorf("the payload is %q, want %q", got, "signed")

@@ -174,7 +174,7 @@ func TestStartOnANearlyFullDisk(t *testing.T) {
 	more := map[string]string{"tracker.reserve": "0B", "give": "100MB"}
 	var id string
 	t.Run("before", func(t *testing.T) {
-		_, id, _ = testnettest.StartPeerIn(t, dir, "", more).Run("add", "-Q", small(t, "first"))
+		id = testnettest.StartPeerIn(t, dir, "", more).Output("add", "-Q", small(t, "first"))
 	})
 	fill(t, dir)
 	filler := filepath.Join(dir, "filler")

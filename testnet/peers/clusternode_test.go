@@ -119,7 +119,10 @@ func TestKuboFetchesFromTheClusterAsOneNode(t *testing.T) {
 	pinWithoutHolders(t, r.Peers[1], lateCID)
 	fetched := make(chan []byte)
 	go func() {
-		got, _ := daemontest.KuboCat(t, stranger, lateCID, time.Minute, io.Discard)
+		got, err := daemontest.KuboCat(t, stranger, lateCID, 2*tiertest.Hang, io.Discard)
+		if err != nil {
+			t.Errorf("the stranger's request: %v", err)
+		}
 		fetched <- got
 	}()
 	kubotest.Eventually(t, tiertest.Hang, "the stranger asks", func() error {

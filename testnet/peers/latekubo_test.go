@@ -4,6 +4,7 @@ package peers_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -59,7 +60,9 @@ func TestPeerLendsHalfOfKubosDisk(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_ = d.Run(ctx)
+		if err := d.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
+			t.Errorf("%s, the peer has ended with: %v", when, err)
+		}
 	}
 	startAndStop("at first")
 

@@ -20,7 +20,7 @@ func Released(t testing.TB) string {
 	t.Helper()
 	tiertest.Program(t, "git")
 	if out, err := exec.Command("git", "cat-file", "-e", ReleasedCommit+"^{tree}").CombinedOutput(); err != nil {
-		t.Skipf("needs the released commit: %s\nIn a shallow clone, type: git fetch --depth=1 origin %s", out, ReleasedCommit)
+		t.Skipf("needs the released commit: %s\nIn a shallow clone, type: git fetch --depth=1 origin %s\nThen test with -count=1, or Go repeats this result", out, ReleasedCommit)
 	}
 
 	exe, err := tiertest.BuildOnce("pinfold-"+ReleasedCommit[:9], "pinfold", func(exe string) error { return buildReleased(t.TempDir(), exe) })

@@ -36,7 +36,7 @@ func check(answer io.Reader, reasons map[string]string, out io.Writer) error {
 		case v.fixedIn != "": // also for an accepted one, whose reason was that it had no fix
 			problems = append(problems, fmt.Errorf("%s\n  Update %s to %s", v, v.module, v.fixedIn))
 		case reasons[id] == "":
-			problems = append(problems, fmt.Errorf("%s\n  It has no fix. Avoid the call, or give a reason in internal/tiertest/vulntest/accepted.go", v))
+			problems = append(problems, fmt.Errorf("%s\n  It has no fix. Avoid the call, or give a reason in internal/tiertest/vulntest/accepted.go and SECURITY.md", v))
 		default:
 			fmt.Fprintf(out, "%s is accepted: %s\n", id, reasons[id])
 		}
@@ -97,7 +97,7 @@ func reachedIn(answer io.Reader) (map[string]vulnerability, error) {
 	}
 
 	if !tracesCalls {
-		return nil, errors.New("it does not say which functions are called")
+		return nil, errors.New("it is empty, or does not say which functions are called")
 	}
 	return reached, nil
 }
