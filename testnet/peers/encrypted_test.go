@@ -244,7 +244,7 @@ func TestWriterCannotPassFilesOffAsTheOwners(t *testing.T) {
 		commit(follow.Records.Set("Papers", def))
 
 		ann.write("Papers/will", "to the cat")
-		ann.types("follow sync Papers --force")
+		ann.types("! follow sync Papers --force", "p2 has signed this version")
 		time.Sleep(time.Hour)
 		for _, v := range versionsNamed(t, ann.Peer, "Papers") {
 			if said, _ := bob.run("cat " + v.CID.String() + "/will"); strings.Contains(said, "to the cat") || strings.Contains(said, "to Cleo") {

@@ -40,6 +40,9 @@ func TestChangedOptionsOfASourceApplyToItsVersions(t *testing.T) {
 
 				ann.types("follow add ~/Photos --on p2 --priority high --meta year=2026", "changed")
 				wantOptions("3 copies, on bob true, high, map[place:Kiel year:2026]")
+
+				ann.types("follow add ~/Photos --on= --priority= --meta place= --replication-min 2", "changed")
+				wantOptions("2..3 copies, on bob false, normal, map[year:2026]")
 			})
 		})
 	}

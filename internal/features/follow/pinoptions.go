@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -33,8 +32,8 @@ func (s source) applyPinOptions(ctx context.Context, named map[string]string) er
 		next := withOptions(current, template, named)
 		if slices.Contains(current.Include, s.cfg.Self) { // the follower holds what it has read
 			next.Include = append(slices.Clone(next.Include), s.cfg.Self)
-			next.Normalise()
 		}
+		next.Normalise()
 		return next, len(api.ChangedOptions(current, next)) > 0
 	})
 }
@@ -42,11 +41,10 @@ func (s source) applyPinOptions(ctx context.Context, named map[string]string) er
 // withOptions returns a pin with the named options of a template. Its layout, whole, in parts or with a code, stays.
 func withOptions(p, template pinset.Pin, named map[string]string) pinset.Pin {
 	hasCopies := p.Raid == 0 // a code takes the place of copies and named members
-	p.Metadata = maps.Clone(p.Metadata)
 	for name := range named {
-		switch key, isMetadata := strings.CutPrefix(name, "meta-"); {
-		case isMetadata:
-			p.Metadata = withEntry(p.Metadata, key, template.Metadata[key])
+		switch {
+		case strings.HasPrefix(name, "meta-"):
+			p.Metadata = template.Metadata
 		case name == "tags":
 			p.Tags = template.Tags
 		case name == "priority":
@@ -58,17 +56,4 @@ func withOptions(p, template pinset.Pin, named map[string]string) pinset.Pin {
 		}
 	}
 	return p
-}
-
-// withEntry sets an entry, or deletes it for an empty value.
-func withEntry(entries map[string]string, key, value string) map[string]string {
-	if value == "" {
-		delete(entries, key)
-		return entries
-	}
-	if entries == nil {
-		entries = map[string]string{}
-	}
-	entries[key] = value
-	return entries
 }
