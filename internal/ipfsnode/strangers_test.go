@@ -31,8 +31,8 @@ func TestMembersDoNotWaitBehindStrangers(t *testing.T) {
 	}
 
 	_, limit := source.SendLimits()
-	limit.SetLimit(1) // so whoever waits for this limit waits for days
-	limit.ReserveN(time.Now(), limit.Burst())
+	limit.SetLimit(1)                                      // so whoever waits for this limit waits for days
+	limit.ReserveN(time.Now(), int(limit.Tokens())-20_000) // the rest is enough for the root block, but for no leaf
 	large := add(t, source, file(noise(3, 8<<20)), pinset.AddOptions{}, "large")
 	ctx, stop := context.WithCancel(t.Context())
 	var fetching sync.WaitGroup
