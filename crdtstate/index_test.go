@@ -21,7 +21,10 @@ import (
 func checkIndex(t testing.TB, s *crdtstate.State) {
 	t.Helper()
 	queries := []pinset.PinQuery{{Kind: pinset.ExpiringPins}, {Kind: pinset.SplitPins}}
-	for p := range s.Pins(t.Context(), "") {
+	for p, err := range s.Pins(t.Context(), "") {
+		if err != nil {
+			t.Fatal(err)
+		}
 		if len(queries) > 8 {
 			break
 		}

@@ -66,7 +66,9 @@ func vectorOutlastsCompaction(t *testing.T) {
 			t.Fatalf("epoch %d: known up to %d, want %d", epoch, got, seq)
 		}
 		now := s.Vector()
-		s.Compact()
+		if err := s.Compact(); err != nil {
+			t.Fatal(err)
+		}
 		for deadline := time.Now().Add(time.Minute); s.Epoch() == epoch && time.Now().Before(deadline); {
 			time.Sleep(time.Second)
 		}

@@ -147,7 +147,10 @@ func TestListsMatchAScan(t *testing.T) {
 			case 4:
 				q := someQuery(rng)
 				var places []pinset.Cursor
-				for p := range s[at].Pins(t.Context(), "") {
+				for p, err := range s[at].Pins(t.Context(), "") {
+					if err != nil {
+						t.Fatal(err)
+					}
 					places = append(places, pinset.CursorAt(q.Order, &p))
 				}
 				if len(places) > 0 && rng.Intn(2) == 0 {

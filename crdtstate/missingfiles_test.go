@@ -32,7 +32,9 @@ func later(t *testing.T, store string) crdtstate.Config {
 		c.Commit(s, sixty(n))
 	}
 
-	s.Compact()
+	if err := s.Compact(); err != nil {
+		t.Fatal(err)
+	}
 	time.Sleep(time.Minute)
 	if s.Epoch() != 1 {
 		t.Fatal("no epoch began")

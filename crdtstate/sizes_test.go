@@ -97,7 +97,9 @@ func TestCompactionKeepsAllClaimedSizes(t *testing.T) {
 			c.meet(1, time.Second)
 		}
 
-		c.peers[0].state.Compact()
+		if err := c.peers[0].state.Compact(); err != nil {
+			t.Fatal(err)
+		}
 		c.meet(6, 6*time.Second)
 		for _, p := range c.peers {
 			changes, large, _ := p.state.SizeChanges(t.Context(), k)

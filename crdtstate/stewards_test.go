@@ -98,7 +98,9 @@ func TestTrueCharterDoesNotCountBehindFalsePredecessor(t *testing.T) {
 func compactAmong(t *testing.T, c *crdtstatetest.Cluster, states ...*crdtstate.State) {
 	t.Helper()
 	want := states[0].Epoch() + 1
-	states[0].Compact()
+	if err := states[0].Compact(); err != nil {
+		t.Fatal(err)
+	}
 	for range 6 {
 		for _, to := range states {
 			for _, from := range states {

@@ -227,7 +227,10 @@ func TestRepeatedDataIsChargedOnce(t *testing.T) {
 		t.Errorf("charged %d bytes", p.Tracker.Charged)
 	}
 
-	for pin := range p.Pins(t.Context()) {
+	for pin, err := range p.Pins(t.Context()) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		if pin.Size != p.Tracker.Charged {
 			t.Errorf("the pin has the size %d", pin.Size)
 		}
@@ -247,7 +250,10 @@ func TestAddDoesNotWaitForTheSize(t *testing.T) {
 			t.Errorf("took %s", took)
 		}
 
-		for pin := range p.Pins(t.Context()) {
+		for pin, err := range p.Pins(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			if pin.Size != 0 {
 				t.Errorf("size %d", pin.Size)
 			}

@@ -23,7 +23,10 @@ import (
 func recordOwnChange(t *testing.T, p *clustertest.Peer, pins ...string) {
 	p.State.Changes = &memberstest.ChangeLog{}
 	p.State.Changes.Add(pinset.LogEntry{Author: p.ID(), Seq: p.State.Vector()[p.ID()].Seq, Set: pins})
-	for range p.Removed(t.Context(), history.RemovedFilter{}) { // reads the log
+	for _, err := range p.Removed(t.Context(), history.RemovedFilter{}) { // reads the log
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

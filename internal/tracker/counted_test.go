@@ -55,7 +55,10 @@ func TestCollectedPartialFetchFreesQuota(t *testing.T) {
 		r.sets.pin(p)
 		settle(6 * time.Second)
 		r.stop() // after about 60 MB have arrived
-		for range r.node.GC(context.Background()) {
+		for _, err := range r.node.GC(context.Background()) {
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
 
 		r.start()

@@ -285,7 +285,10 @@ func TestWatchGivesAnAliasTheSizeOfItsTarget(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		w.check(t)
-		for pin := range p.Public(t).List(t.Context(), client.Filter{}) {
+		for pin, err := range p.Public(t).List(t.Context(), client.Filter{}) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			if !pinset.IsAliasCID(pin.CID) || pin.Size == 0 {
 				t.Errorf("%+v is no alias with a size, so this test shows nothing", pin)
 			}

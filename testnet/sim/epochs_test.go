@@ -27,7 +27,9 @@ func TestCompactionWhilePeersWrite(t *testing.T) {
 			for i := range 12 {
 				p.write(t.Context(), p.peers[i%3], i%6, i%4 == 3)
 			}
-			p.peers[1].State.Compact()
+			if err := p.peers[1].State.Compact(); err != nil {
+				t.Fatal(err)
+			}
 			start := time.Now()
 			for n := 0; p.peers[0].State.Epoch() < epoch || p.peers[1].State.Epoch() < epoch || p.peers[2].State.Epoch() < epoch; n++ {
 				p.write(t.Context(), p.peers[n%3], n%6, false)

@@ -115,7 +115,9 @@ func TestChecksFindWrongHeadsStatesAndSnapshots(t *testing.T) {
 		}
 
 		p.snapshots = map[uint64]string{1: "other"}
-		p.peers[0].State.Compact()
+		if err := p.peers[0].State.Compact(); err != nil {
+			t.Fatal(err)
+		}
 		time.Sleep(2 * time.Minute)
 		if err := p.checkSnapshots(); err == nil || !strings.Contains(err.Error(), "epoch 1 began with snapshot") {
 			t.Errorf("another snapshot: %v", err)

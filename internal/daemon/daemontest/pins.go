@@ -167,7 +167,10 @@ func (r *Rig) NodePins() (n int) {
 		if _, _, err := p.GC(r.T.Context()); err != nil {
 			r.T.Fatal(err)
 		}
-		for range p.Node.Pins(r.T.Context()) {
+		for _, err := range p.Node.Pins(r.T.Context()) {
+			if err != nil {
+				r.T.Fatal(err)
+			}
 			n++
 		}
 	}

@@ -89,7 +89,10 @@ func TestIdlePeerRarelyComputesFindings(t *testing.T) {
 			t.Helper()
 			time.Sleep(d)
 			var got []string
-			for e := range log.Events(ctx, events.Query{}) {
+			for e, err := range log.Events(ctx, events.Query{}) {
+				if err != nil {
+					t.Fatal(err)
+				}
 				got = append(got, e.Text)
 			}
 			if !slices.Equal(got, want) {

@@ -55,7 +55,10 @@ func newLargeFolder(t *testing.T) string {
 
 // evening starts the member anew after a garbage collection, and lets it store some blocks of a folder.
 func (m *member) evening(dir string, each time.Duration, blocks int) error {
-	for range m.peer.Node.GC(m.ctx) {
+	for _, err := range m.peer.Node.GC(m.ctx) {
+		if err != nil {
+			m.t.Fatal(err)
+		}
 	}
 	cfg := m.cfg
 	cfg.Node = slowImports{m.peer.Node, each, blocks}
@@ -67,7 +70,10 @@ func (m *member) evening(dir string, each time.Duration, blocks int) error {
 }
 
 func (m member) batches() (all []pinset.NodePin) {
-	for pin := range m.peer.Node.Pins(m.ctx) {
+	for pin, err := range m.peer.Node.Pins(m.ctx) {
+		if err != nil {
+			m.t.Fatal(err)
+		}
 		if batch.IsRoot(pin.CID) {
 			all = append(all, pin)
 		}

@@ -308,7 +308,9 @@ func TestPinRemovedJustBeforeACompactionCanBeRestored(t *testing.T) {
 		p := crdtstatetest.Pin(1)
 		ids.Commit(state, crdtstatetest.PinOp(p))
 		ids.Commit(state, crdtstatetest.UnpinOp(p))
-		state.Compact()
+		if err := state.Compact(); err != nil {
+			t.Fatal(err)
+		}
 		synctest.Wait()
 		if state.Epoch() != 1 {
 			t.Fatal("no compaction")

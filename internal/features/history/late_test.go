@@ -97,7 +97,10 @@ func TestLateChangesAreUndone(t *testing.T) {
 			}
 
 			values := memberstest.Value(r.founder.Records(ctx, pinset.RecordPrefix))
-			for p := range r.founder.Pins(ctx, "") {
+			for p, err := range r.founder.Pins(ctx, "") {
+				if err != nil {
+					t.Fatal(err)
+				}
 				values[p.Key()] = crdtstatetest.PinOp(p).Value
 			}
 

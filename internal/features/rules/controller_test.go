@@ -71,7 +71,10 @@ func (r *rig) expect(when string, want int) {
 	r.t.Helper()
 	time.Sleep(20 * time.Second)
 	got := 0
-	for range r.QueryPins(r.t.Context(), pinset.PinQuery{Owner: "rule:r", Owned: true}) {
+	for _, err := range r.QueryPins(r.t.Context(), pinset.PinQuery{Owner: "rule:r", Owned: true}) {
+		if err != nil {
+			r.t.Fatal(err)
+		}
 		got++
 	}
 	if got != want {

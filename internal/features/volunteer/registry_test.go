@@ -107,7 +107,10 @@ func (r *registryRig) report(c checkIn, time int64, rows ...int) {
 }
 
 func (r *registryRig) storedBytes() (n int) {
-	for e := range ds.QueryIter(r.t.Context(), r.cfg.Store, query.Query{}) {
+	for e, err := range ds.QueryIter(r.t.Context(), r.cfg.Store, query.Query{}) {
+		if err != nil {
+			r.t.Fatal(err)
+		}
 		n += len(e.Value)
 	}
 	return n

@@ -222,7 +222,10 @@ func TestManyRecordsSurviveExportAsLinesAndAsBlocks(t *testing.T) {
 	for want, lines := range map[int][]string{len(e.Records): read, 0: slices.Concat(read[:2], read[3:])} {
 		r := &importReader{in: textfile.NewScanner(strings.NewReader(strings.Join(lines, "\n")))}
 		got := 0
-		for l := range r.lines() {
+		for l, err := range r.lines() {
+			if err != nil {
+				t.Fatal(err)
+			}
 			got += len(l.Records)
 		}
 		if got != want || r.signed != (want > 0) {
