@@ -229,7 +229,9 @@ func TestWriterCannotPassFilesOffAsTheOwners(t *testing.T) {
 			commit(pinset.Op{Key: v.Key(), Value: value}, err)
 		}
 
-		for what, root := range map[string]cid.Cid{"his own": bob.newest("forged").CID, "a plain": bob.newest("open").CID, "an old": old.CID} {
+		// The order decides about which of them the scan below complains.
+		for i, root := range []cid.Cid{bob.newest("forged").CID, bob.newest("open").CID, old.CID} {
+			what := []string{"his own", "a plain", "an old"}[i]
 			pinAsNewest(root)
 			for _, reader := range []friend{ann, cleo} {
 				if said, code := reader.run("cat Papers/will"); code == 0 || strings.Contains(said, "to Bob") {
