@@ -203,16 +203,6 @@ func (c Caller) Changed(asked *string) (owner string, err error) {
 	return *asked, pinset.ValidateOwner(*asked)
 }
 
-// ForItem returns the caller for a change to one of several items that have the same CID. owner is
-// the owner of that item's pin. The caller acts as that owner if its token is for the default owner,
-// and pinset.IsFurtherOwner(owner) is true. Otherwise it stays as it is.
-func (c Caller) ForItem(owner string) Caller {
-	if c.Owner == "" && pinset.IsFurtherOwner(owner) {
-		c.Owner = owner
-	}
-	return c
-}
-
 func (c Caller) checkOwn(asked *string) error {
 	if asked != nil && *asked != c.Owner {
 		return pinset.Forbidden("%s may only use items of owner %q, not of %q", c.Name, c.Owner, *asked)

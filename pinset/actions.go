@@ -122,7 +122,7 @@ const (
 
 // actionFlags has the flags that advice passes to With, and says whether each takes a value.
 var actionFlags = map[ActionKind]map[string]bool{
-	DoAdd:             {"-r": false},
+	DoAdd:             {"-r": false, "--to": true},
 	DoAuditReport:     {"--html": false},
 	DoStewardClaim:    {"--old": true},
 	DoClusterNew:      {"--isolated": false},

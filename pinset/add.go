@@ -42,6 +42,10 @@ type AddOptions struct {
 	NoVersion bool
 	// Exact makes a new version without the files that have come into its item from elsewhere.
 	Exact bool
+	// UnknownFiles decides about the files that the folder lacks, if pinfold cannot tell whether they have come from it.
+	UnknownFiles UnknownFiles
+	// WithoutWithdrawals is the yes to a refusal with the cause ErrClosedWithdrawals.
+	WithoutWithdrawals bool
 
 	// Private says whether the files are encrypted. If it is nil, they are not, and the add is refused where they may be
 	// meant to be. Readers replaces the other members that can open them, unless it is nil.
@@ -68,6 +72,16 @@ type AddOptions struct {
 	// options above.
 	Kubo map[string][]string
 }
+
+// UnknownFiles is a value of AddOptions.UnknownFiles. Without one, the files are kept, and named in a warning.
+type UnknownFiles string
+
+// The values of UnknownFiles.
+const (
+	AskAboutUnknown UnknownFiles = "ask"  // fail with the cause ErrUnknownFiles
+	KeepUnknown     UnknownFiles = "keep" // they are those of others
+	OmitUnknown     UnknownFiles = "omit" // they were deleted from the folder
+)
 
 // Layout controls how the embedded node splits data into blocks. Zero is Kubo's default.
 // For a Kubo node, only Hash, Trickle and the numbers of links have an effect.

@@ -91,23 +91,25 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 type Cause string
 
 const (
-	ErrHiddenFiles  Cause = "hidden-files"   // a person must decide whether the hidden files of a folder are stored
-	ErrSecrets      Cause = "secrets"        // the same for hidden files that their owner has made private
-	ErrOtherFolder  Cause = "other-folder"   // a person must confirm that another folder continues an item
-	ErrOthersFiles  Cause = "others-files"   // a person must agree that a version in parts lacks the files of others
-	ErrRiskyFiles   Cause = "risky-files"    // a person must agree that hidden files or symbolic links of others are saved
-	ErrLacksPins    Cause = "lacks-pins"     // a person must decide whether a new Kubo gets the saved pins
-	ErrStillShared  Cause = "still-shared"   // a person must decide whether the share links to a removed file end
-	ErrPrivate      Cause = "private"        // an item is encrypted, and the caller has no key or may not use it
-	ErrMayBePrivate Cause = "may-be-private" // a person must say whether all members may read files that seem to be private
-	ErrOneKey       Cause = "one-key"        // only this computer could open a new private item
-	ErrNoSuchPath   Cause = "no-such-path"   // a folder has no entry of this name
-	ErrNotPinned    Cause = "not-pinned"     // the owner has no pin of this CID
-	ErrOtherData    Cause = "other-data"     // the data is neither a file nor a directory
-	ErrIPNSAddress  Cause = "ipns-address"   // an IPNS address stands where a CID must
-	ErrJoinLater    Cause = "join-later"     // no member who can let a newcomer in is online
-	ErrMassRemoval  Cause = "mass-removal"   // a removal would exceed the policy mass_removal; it has KindRefused
-	ErrStillNeeded  Cause = "still-needed"   // a peer may not leave, because the cluster needs what it has; it has KindRefused
+	ErrHiddenFiles       Cause = "hidden-files"       // a person must decide whether the hidden files of a folder are stored
+	ErrSecrets           Cause = "secrets"            // the same for hidden files that their owner has made private
+	ErrOtherFolder       Cause = "other-folder"       // a person must confirm that another folder continues an item
+	ErrOthersFiles       Cause = "others-files"       // a person must agree that a version in parts lacks the files of others
+	ErrUnknownFiles      Cause = "unknown-files"      // a person must say whether files that a folder lacks were deleted, or are from others
+	ErrClosedWithdrawals Cause = "closed-withdrawals" // a person must agree that a private version can have what was withdrawn with another key
+	ErrRiskyFiles        Cause = "risky-files"        // a person must agree that hidden files or symbolic links of others are saved
+	ErrLacksPins         Cause = "lacks-pins"         // a person must decide whether a new Kubo gets the saved pins
+	ErrStillShared       Cause = "still-shared"       // a person must decide whether the share links to a removed file end
+	ErrPrivate           Cause = "private"            // an item is encrypted, and the caller has no key or may not use it
+	ErrMayBePrivate      Cause = "may-be-private"     // a person must say whether all members may read files that seem to be private
+	ErrOneKey            Cause = "one-key"            // only this computer could open a new private item
+	ErrNoSuchPath        Cause = "no-such-path"       // a folder has no entry of this name
+	ErrNotPinned         Cause = "not-pinned"         // the owner has no pin of this CID
+	ErrOtherData         Cause = "other-data"         // the data is neither a file nor a directory
+	ErrIPNSAddress       Cause = "ipns-address"       // an IPNS address stands where a CID must
+	ErrJoinLater         Cause = "join-later"         // no member who can let a newcomer in is online
+	ErrMassRemoval       Cause = "mass-removal"       // a removal would exceed the policy mass_removal; it has KindRefused
+	ErrStillNeeded       Cause = "still-needed"       // a peer may not leave, because the cluster needs what it has; it has KindRefused
 )
 
 func (c Cause) Error() string { return string(c) }

@@ -68,10 +68,13 @@ func ValidateUserOwner(owner string) error {
 	return ValidateOwner(owner)
 }
 
-// Keeper says who looks after the versions of a followed source; see package follow.
+// Keeper says who looks after the versions of a source, which can have been stopped; see package follow.
 type Keeper struct {
 	Name      string
 	Follower  peer.ID // "" if no single member follows it
 	IsRunning bool    // whether some computer scans it, or will when it is online again
-	MayChange bool    // whether this member may stop it, and so end the life of its versions
+
+	Maker     peer.ID // the member whose backup it is, or ""
+	IsOthers  bool    // whether that is another member
+	MayChange bool    // whether this member may end the life of its versions
 }

@@ -72,10 +72,16 @@ func (p Pin) AsDrop(d Drop) Pin {
 }
 
 // FromDisk returns who has made a version from a folder on their disk; nobody for the result of an edit. If
-// the version also has files of others, carried names the list of their paths, which only its maker has.
+// the version also has files of others, carried is not empty. Only its maker can tell from that which they are.
 func (p Pin) FromDisk() (by Adders, carried string) {
 	r, _ := p.role(diskField)
 	return r.By, r.Carried
+}
+
+// IsEditOfDisk reports whether a version has not come from a disk, but an earlier one has. It has inherited the field.
+func (p Pin) IsEditOfDisk() bool {
+	_, isSet := p.role(diskField)
+	return !isSet && p.extra[diskField] != nil
 }
 
 // AsFromDisk returns a copy of p with the results of FromDisk. Set the CID first.

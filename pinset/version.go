@@ -101,6 +101,9 @@ func (p Pin) IsMadeBy(member peer.ID, asAdder Adders) bool {
 	return p.Seen[seenKey(member)] == p.Number
 }
 
+// LastNumberOf returns the highest Number among a member's versions that p includes, or 0. A first version does not count.
+func (p Pin) LastNumberOf(member peer.ID) uint64 { return p.Seen[seenKey(member)] }
+
 // seenKey returns what stands for a member in Pin.Seen.
 func seenKey(member peer.ID) string {
 	sum := sha256.Sum256([]byte(member))

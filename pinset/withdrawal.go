@@ -3,7 +3,6 @@ package pinset
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -193,6 +192,9 @@ func (w Withdrawal) Records() ([]Op, error) {
 	return ops, nil
 }
 
+// FirstKey returns the key of the record with all fields but Files.
+func (w Withdrawal) FirstKey() string { return withdrawalRecords.Key(w.ID + " 0") }
+
 // WithdrawalOfKey returns the ID of the withdrawal to which a record belongs.
 func WithdrawalOfKey(key string) string {
 	_, id, _ := ParseRecordKey(key) // another key belongs to none
@@ -200,13 +202,7 @@ func WithdrawalOfKey(key string) string {
 	return id
 }
 
-// ReadWithdrawals returns all withdrawals, the oldest first.
-func ReadWithdrawals(ctx context.Context, state RecordReader) (Withdrawals, error) {
-	entries, err := state.Records(ctx, WithdrawalPrefix)
-	return DecodeWithdrawals(entries), err
-}
-
-// DecodeWithdrawals is ReadWithdrawals for records by their keys.
+// DecodeWithdrawals returns the withdrawals in some records, the oldest first. Package item knows which are in force.
 func DecodeWithdrawals(entries map[string][]byte) (all Withdrawals) {
 	records := withdrawalRecords.Decode(entries)
 	files := map[string][]Fingerprint{}

@@ -149,7 +149,7 @@ func askAboutInbox(c *cli.Context, running *restclient.Client, name string) bool
 
 	text := oneLine(cmp.Or(sources[i].Inbox.Text, "its inbox has files"))
 	if asker(c) != nil {
-		return asker(c)(text + ". Remove them, too? With no, they stay as items of their own.")
+		return agrees(c, text+". Remove them, too? With no, they stay as items of their own.")
 	}
 	printProblem(c.App.ErrWriter, "note", text+"; they stay as items of their own")
 	return false

@@ -137,6 +137,8 @@ func add(c *cli.Context) error {
 	options.Set("report-waits", "true")
 	if c.Bool("exact") || c.Bool("like-ipfs") {
 		options.Set("exact", "true")
+	} else if asker(c) != nil {
+		options.Set("unknown-files", string(pinset.AskAboutUnknown))
 	}
 
 	uploads, err := planUploads(c, running, ins, options)

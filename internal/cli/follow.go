@@ -226,6 +226,9 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 	if s.Privacy != "" {
 		has += "\n" + wrap(oneLine(s.Privacy), 2)
 	}
+	if s.Inbox != nil && s.Inbox.Text != "" {
+		has += "\n" + oneLine(s.Inbox.Text) + " in its inbox: " + advise(c, "%s", pinset.DoFollowAccept.With(pinset.Name(s.Name)))
+	}
 	if s.Keeps != "" && !r.Once {
 		has += "\n" + wrap("it keeps "+s.Keeps, 2)
 	}
@@ -461,6 +464,11 @@ func followRemove(c *cli.Context, running *restclient.Client) error {
 		return err
 	}
 	q := follow.RemoveQuery{Name: storedSourceName(c, running, c.Args().First()), Unpin: c.Bool("unpin"), Force: c.Bool("force"), Drops: c.Bool("drops")}
+	if q.Unpin {
+		if err := confirmOwnerRemoval(c, running, pinset.FollowOwner+q.Name, false); err != nil {
+			return err
+		}
+	}
 	if q.Unpin && !q.Drops {
 		q.Drops = askAboutInbox(c, running, q.Name)
 	}

@@ -30,12 +30,14 @@ func checkHiddenFlags(c *cli.Context) error {
 
 // folderQuestions has the end of each question that the cause of an error stands for.
 var folderQuestions = map[pinset.Cause]string{
-	pinset.ErrHiddenFiles: "Store them, except for secrets?",
-	pinset.ErrSecrets:     "Store that all the same?",
-	pinset.ErrOtherFolder: "Continue that item with this folder?",
-	pinset.ErrOthersFiles: "Make it without them? The older versions keep them.",
-	pinset.ErrRiskyFiles:  "Save these, too?",
-	pinset.ErrLacksPins:   "Pin them there again? With no, they count as removed.",
+	pinset.ErrHiddenFiles:       "Store them, except for secrets?",
+	pinset.ErrSecrets:           "Store that all the same?",
+	pinset.ErrOtherFolder:       "Continue that item with this folder?",
+	pinset.ErrOthersFiles:       "Make it without them? The older versions keep them.",
+	pinset.ErrUnknownFiles:      "Leave them out of the new version? The older ones keep them.",
+	pinset.ErrClosedWithdrawals: "Go on without the key?",
+	pinset.ErrRiskyFiles:        "Save these, too?",
+	pinset.ErrLacksPins:         "Pin them there again? With no, they count as removed.",
 }
 
 // askAboutFolder returns the user's answer if an error is one of folderQuestions. It returns any other
@@ -67,6 +69,10 @@ func answerFor(c *cli.Context, r *follow.SourceRequest, refusal error) error {
 		r.Folder.KeepHidden = true
 	case errors.Is(refusal, pinset.ErrHiddenFiles):
 		r.Folder.Hidden = new(false)
+	case errors.Is(refusal, pinset.ErrClosedWithdrawals) && yes:
+		r.WithoutWithdrawals = true
+	case errors.Is(refusal, pinset.ErrClosedWithdrawals):
+		return refusal
 	case !yes:
 		return pinset.Errorf(pinset.KindRefused, "nothing has changed").WithHint("to follow the folder as a new item, choose another name with --name")
 	default:

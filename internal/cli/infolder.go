@@ -67,20 +67,7 @@ func findFolderAsTyped(c *cli.Context, running *restclient.Client, s selection, 
 	}
 
 	at.Owner = item.Owner
-	return at, itemOf(versions), checkOwnFolder(c, running, at)
-}
-
-// checkOwnFolder refuses the pin of a source or a program if the user has an item with the same
-// CID. The peer would change that item instead.
-func checkOwnFolder(c *cli.Context, running *restclient.Client, at api.FolderChange) error {
-	if pinset.UserOf(at.Owner) == "" {
-		return nil
-	}
-	status, err := running.Status(c.Context, at.CID, true)
-	if err != nil || len(pinset.DefaultPins(status.Pins)) == 0 {
-		return err
-	}
-	return folders.CheckChangeable(pinset.Pin{CID: at.CID, Owner: at.Owner}, "")
+	return at, itemOf(versions), nil
 }
 
 // statInFolder describes the entry that findInFolder has returned for arg.
@@ -105,9 +92,7 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 	}
 	target := c.String("to")
 	at, item, err := findFolder(c, running, selectionOf(c), target)
-	if item.Newest().IsFollowedFolder() && at.CID.Defined() { // its inbox needs no data of it, and changes no other item
-		err = nil
-	} else if err == nil {
+	if err == nil && !item.Newest().IsFollowedFolder() { // an inbox needs no data of its folder
 		noteMerge(c, item)
 		err = checkIsNoFileAt(c, running, target, at)
 	}

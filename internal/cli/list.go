@@ -13,7 +13,6 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/restclient"
@@ -342,11 +341,11 @@ func printListLinks(c *cli.Context, running *restclient.Client) error {
 }
 
 func removeAddressList(c *cli.Context, running *restclient.Client) error {
-	if err := confirmRescueRemoval(c, running); err != nil {
+	list := listNamed(c)
+	if err := confirmOwnerRemoval(c, running, pinset.ListOwner+list.Name, c.Bool("yes")); err != nil {
 		return err
 	}
 
-	list := listNamed(c)
 	stop := showWork(c, running, pinset.WorkRemove, list.Name)
 	removed, err := running.Call(c.Context, lists.Remove, lists.RemoveQuery{ByName: list, Force: c.Bool("force")})
 	stop()
@@ -359,21 +358,4 @@ func removeAddressList(c *cli.Context, running *restclient.Client) error {
 
 	undo := advise(c, "to undo: %s", pinset.DoPinRestore.With("--owner", pinset.Name(removed.Owner), "--since", removed.Since.Format(time.RFC3339)))
 	return printResult(c, removed, fmt.Sprintf("removed the list %s with %s\n%s\n%s", list.Name, count(removed.Pins, "item"), pinset.UndoNote, undo))
-}
-
-// confirmRescueRemoval warns that a removed rescue will be deleted in an hour, if pins wait for space.
-// At a terminal, it asks whether to go on.
-func confirmRescueRemoval(c *cli.Context, running *restclient.Client) error {
-	o, err := running.Get(c.Context, overview.Get)
-	isFull := func(o overview.Obstacle) bool { return o.Reason.NeedsLentSpace() || o.Reason == pinset.ReasonDiskFull }
-	if err != nil || !slices.ContainsFunc(o.Obstacles, isFull) {
-		return nil // a token may be allowed to remove pins, but not to read the overview
-	}
-
-	const warning = "items are waiting for space, so data that was pinned in the last day can be deleted for good in one hour"
-	if asker(c) == nil && !readsArguments(c) || c.Bool("yes") {
-		fmt.Fprintln(c.App.ErrWriter, "warning:", warning)
-		return nil
-	}
-	return insist(c, "Other "+warning+". Remove it?")
 }

@@ -151,12 +151,35 @@ func planAct(c *cli.Context, running *restclient.Client, act *items.Act, yes boo
 				WithHint("add --all-versions to remove all, or --version N to remove one. To list them: %s", pinset.DoPinVersions.With(pinset.Name(act.Items[0].Name)))
 		case q.Code == items.OwnFiles:
 			return plan, pinset.Errorf(pinset.KindConflict, "nothing was removed: %s", q.Text).WithHint("to remove it anyway, add --force")
+		case q.Code == items.KeysLost:
+			return plan, pinset.Errorf(pinset.KindRefused, "nothing has changed, because %s", q.Text).
+				WithHint("give this computer the sheet of that key: %s\nTo withdraw anyway, run the command in a terminal", pinset.DoKeyAdd.With("FILE"))
 		case asker(c) == nil:
 			return plan, pinset.Errorf(pinset.KindRefused, "nothing has changed, because this needs your answer: %s", q.Text).WithHint("run the command in a terminal, or add --yes")
 		default:
-			return plan, pinset.Errorf(pinset.KindRefused, "nothing has changed, because you did not type yes")
+			return plan, errNoYes
 		}
 		act.Yes = append(act.Yes, q.Code)
 	}
 	return plan, nil
 }
+
+// confirmOwnerRemoval gets the user's answers to the questions about removing all items of a list or a source. A script may pass all of them.
+func confirmOwnerRemoval(c *cli.Context, running *restclient.Client, owner string, yes bool) error {
+	questions, err := running.Call(c.Context, items.PlanOwnerRemoval, items.OwnerQuery{Owner: owner})
+	if err != nil {
+		return err
+	}
+
+	for _, q := range questions {
+		switch passes := yes || asker(c) == nil; {
+		case passes && !c.Bool("json"):
+			printProblem(c.App.ErrWriter, "warning", q.Text)
+		case !passes && !agrees(c, "Mind that "+oneLine(q.Text)+". Go on?"):
+			return errNoYes
+		}
+	}
+	return nil
+}
+
+var errNoYes = pinset.Errorf(pinset.KindRefused, "nothing has changed, because you did not type yes")

@@ -319,6 +319,26 @@ func (u upload) reportChanged(c *cli.Context, running *restclient.Client, a api.
 	return nil
 }
 
+// answer asks the question in the peer's refusal of a request, and changes the request. It reports whether that is to be sent again.
+func (u upload) answer(c *cli.Context, refusal error) bool {
+	yes, err := askAboutFolder(c, refusal)
+	switch {
+	case err != nil:
+		return false
+	case errors.Is(refusal, pinset.ErrUnknownFiles) && yes:
+		u.options.Set("unknown-files", string(pinset.OmitUnknown))
+	case errors.Is(refusal, pinset.ErrUnknownFiles):
+		u.options.Set("unknown-files", string(pinset.KeepUnknown))
+	case !yes:
+		return false
+	case errors.Is(refusal, pinset.ErrClosedWithdrawals):
+		u.options.Set("without-withdrawals", "true")
+	default:
+		u.options.Set("exact", "true")
+	}
+	return true
+}
+
 // uploadAll sends the requests one after the other.
 func uploadAll(c *cli.Context, running *restclient.Client, uploads []upload) iter.Seq2[api.Added, error] {
 	return func(yield func(api.Added, error) bool) {
@@ -328,14 +348,7 @@ func uploadAll(c *cli.Context, running *restclient.Client, uploads []upload) ite
 				if err == nil && a.CID != nil {
 					err = u.reportChanged(c, running, a)
 				}
-				if errors.Is(err, pinset.ErrOthersFiles) {
-					if isAgreed, _ := askAboutFolder(c, err); isAgreed { // otherwise the refusal stands
-						uploads[next].options.Set("exact", "true")
-						next--
-						break
-					}
-				}
-				if err != nil && u.mayRetry() {
+				if err != nil && (u.answer(c, err) || u.mayRetry()) {
 					next--
 					break
 				}

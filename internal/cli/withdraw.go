@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -85,6 +86,10 @@ func withdraw(c *cli.Context, running *restclient.Client, o withdrawOptions, arg
 		return err
 	}
 
+	if err := offerToRemove(c, running, describe, o.yes); err != nil {
+		return err
+	}
+
 	w, err := describe(searchTime)
 	if err != nil {
 		return err
@@ -150,6 +155,36 @@ func awaitReplacements(c *cli.Context, running *restclient.Client, describe func
 			return err
 		}
 	}
+}
+
+// offerToRemove removes the versions in parts that can go, if the user agrees. A script keeps them if they have files of their own.
+func offerToRemove(c *cli.Context, running *restclient.Client, describe func(time.Duration) (items.Withdrawal, error), yes bool) error {
+	w, err := describe(0)
+	if err != nil || len(w.Left.Removable) == 0 {
+		return err
+	}
+
+	act := items.Act{Action: items.Remove}
+	var numbers []int
+	for _, v := range w.Left.Removable {
+		act.Items = append(act.Items, items.Ref{Name: v.CID.String(), Owner: &v.Owner})
+		numbers = append(numbers, v.VersionNumber())
+	}
+	question := "A later version without it is safe. Remove " + oneLine(pinset.NameVersions(strconv.Quote(w.Item), numbers...)) + "?"
+	if only := w.Left.OnlyThere; only != "" {
+		question += " No other version has " + oneLine(only) + "."
+		yes = false
+	}
+	if !yes && !agrees(c, question) {
+		return nil
+	}
+
+	act.Yes = []pinset.QuestionCode{items.OwnFiles, items.OwnEdits}
+	if _, err := planAct(c, running, &act, yes); err != nil {
+		return err
+	}
+	_, err = forEach(running.Stream(c.Context, items.DoAct, api.BodyOf(act)), func(items.Done) error { return nil })
+	return err
 }
 
 // offerToDelete asks an admin whether the removed versions with the content should go for good.

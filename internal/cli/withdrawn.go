@@ -65,6 +65,19 @@ func unfinished(w items.Withdrawal, nameOf func(peer.ID) string) error {
 	case len(left.WaitsFor) > 0:
 		return pinset.Errorf(pinset.KindUnavailable, "%q stays in %s until the new versions have reached %s", w.Path, count(len(left.Having), "version"), joinNames(left.WaitsFor, nameOf)).
 			WithHint("pinfold goes on by itself. To check: %s", pinset.DoWithdraw)
+	case len(left.Removable) > 0:
+		remove := []any{"--force"}
+		for _, v := range left.Removable {
+			remove = append(remove, v.CID)
+		}
+		if owner := left.Removable[0].Owner; owner != "" {
+			remove = append([]any{"--owner", owner}, remove...)
+		}
+		return pinset.Errorf(pinset.KindConflict, "%q is still in %s in parts", w.Path, count(len(left.Removable), "version")).
+			WithHint("to remove that, with all files that no other version has: %s", pinset.DoPinRm.With(remove...))
+	case len(left.InParts) > 0:
+		return pinset.Errorf(pinset.KindUnavailable, "%q stays out of new versions, but is still in %s in parts", w.Path, count(len(left.InParts), "version")).
+			WithHint("add or scan the folder again. When that version is safe, repeat this command, which then offers to remove the older ones")
 	case len(left.Having) > 0:
 		return pinset.Errorf(pinset.KindUnavailable, "%q is still in %s", w.Path, count(len(left.Having), "version")).
 			WithHint("an old version goes when it has expired, or its replacement has enough copies. To check: %s", pinset.DoWithdraw)

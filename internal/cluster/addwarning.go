@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -18,14 +19,18 @@ const warningTime = 10 * time.Second // for comparing the versions; somebody wai
 // warningFor names the files that other members have added to an item, and that its new version lacks.
 // It also says if an older version gets a new number. It returns "" if there is nothing to say.
 func (a *adder) warningFor(ctx context.Context, root pinset.Added) string {
-	item, found := a.itemToContinue(a.newPin(root).Name)
-	carried := a.fromDisk[pinset.V1(root.CID)]
-	if !found || carried.IsPartial || pinset.SameCID(item.Newest().CID, root.CID) {
-		return carried.Warning
+	carried := a.fromDisk[pinset.V1(root.CID)].warning
+	draft, err := a.drafts.of(ctx, a.drafts.nameOf(root)) // it is known by now
+	if err != nil || !draft.Continues() {
+		return carried
 	}
-	warnings := []string{carried.Warning, a.foreignFilesWarning(ctx, item, root)}
-	if was := item.NumberOf(root.CID); was > 0 {
-		warnings = append(warnings, Renumbered(was, a.asVersion(a.newPin(root)).VersionNumber()))
+	if draft.Intent.IsPartial || pinset.SameCID(draft.Item.Newest().CID, root.CID) {
+		return carried
+	}
+
+	warnings := []string{carried, a.foreignFilesWarning(ctx, draft, root)}
+	if was := draft.Item.NumberOf(root.CID); was > 0 {
+		warnings = append(warnings, Renumbered(was, draft.Preview(a.newPin(root)).VersionNumber()))
 	}
 	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), ". ")
 }
@@ -35,7 +40,8 @@ func Renumbered(was, is int) string {
 	return fmt.Sprintf("this is the content of version %d, which is version %d from now on", was, is)
 }
 
-func (a *adder) foreignFilesWarning(ctx context.Context, item pinset.Item, root pinset.Added) string {
+func (a *adder) foreignFilesWarning(ctx context.Context, draft *item.Draft, root pinset.Added) string {
+	item := draft.Item.Item
 	if !slices.ContainsFunc(item.Versions, a.c.isForeign) || a.opts.ReadingKeys != nil {
 		return ""
 	}
@@ -43,8 +49,8 @@ func (a *adder) foreignFilesWarning(ctx context.Context, item pinset.Item, root 
 	ctx, cancel := context.WithTimeout(ctx, warningTime)
 	defer cancel()
 	var contributed []string // these can have other paths than in the versions that have added them
-	if a.opts.Exact && a.c.carrier != nil {
-		contributed, _ = a.c.carrier.Contributed(ctx, item) // the comparison fails as well
+	if a.opts.Exact {
+		contributed, _ = a.c.cfg.Carrier.Contributed(ctx, draft) // the comparison fails as well
 	}
 	paths, err := a.c.foreignPathsMissingIn(ctx, root.CID, item, contributed)
 	switch {
@@ -57,7 +63,9 @@ func (a *adder) foreignFilesWarning(ctx context.Context, item pinset.Item, root 
 }
 
 func (c *Cluster) isForeign(version pinset.Pin) bool {
-	return !version.IsMadeBy(c.self, c.members.AsAdder())
+	self := c.items.Self()
+	by, _ := version.FromDisk()
+	return !self.HasMade(version) && !self.IsAmong(by)
 }
 
 // foreignPathsMissingIn returns the sorted paths of the files that other members have added to an item,

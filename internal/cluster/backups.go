@@ -1,36 +1,18 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A backup belongs to the member who makes it. The peer that gets a request enforces that. The validation of
-// deltas does not, because all members must accept the same ones, and those with an older version know no such rule.
-
-// SetSources must be called before the first change of a pin. Without it, no source is followed.
-func (c *Cluster) SetSources(f func(ctx context.Context, name string) (pinset.Keeper, error)) {
-	c.sources = f
-}
-
-// SourceOf returns the source that has made the last of some versions of an item, and that version. It is zero for other items.
-func (c *Cluster) SourceOf(ctx context.Context, versions ...pinset.Pin) (s pinset.Keeper, last pinset.Pin, err error) {
-	for _, v := range slices.Backward(versions) {
-		if name, ok := pinset.PurposeSource.NameOf(v.Owner); ok && c.sources != nil && v.ReplacedBy() == "" {
-			s, err = c.sources(ctx, name)
-			return s, v, err
-		}
-	}
-	return pinset.Keeper{MayChange: true}, last, nil
-}
+// A backup belongs to the member who has made it; see item.Store.KeeperOf. Every removal and every change of a pin
+// passes these checks.
 
 // CheckBackup returns an error if a removal takes a version of another member's backup, or one that the next scan would bring back.
 func (c *Cluster) CheckBackup(ctx context.Context, all ...ItemRemoval) error {
 	for _, r := range all {
-		s, last, err := c.SourceOf(ctx, r.Item.Versions...)
+		s, last, err := c.items.KeeperOf(ctx, r.Item.Versions...)
 		isCurrent := last.Noted().Ends == 0 && last.ExpireAt.IsZero() // a node's pin has an end once it has left the node
 		switch {
 		case err != nil:
@@ -45,20 +27,44 @@ func (c *Cluster) CheckBackup(ctx context.Context, all ...ItemRemoval) error {
 	return nil
 }
 
-// checkLife returns an error if a change lets a version of another member's backup expire earlier.
-func (c *Cluster) checkLife(ctx context.Context, old pinset.Pin, op pinset.Op) error {
-	if p, err := pinset.Check(op.Key, op.Value); err != nil || !p.ExpiresBefore(old) {
+// checkMaker returns an error if a change renames a version of another member's backup, or lets it expire earlier.
+func (c *Cluster) checkMaker(ctx context.Context, old pinset.Pin, op pinset.Op) error {
+	p, err := pinset.Check(op.Key, op.Value)
+	isRenamed, endsEarlier := p.Name != old.Name, p.ExpiresBefore(old)
+	if err != nil || !isRenamed && !endsEarlier {
 		return err
 	}
+
 	item, err := c.ItemWith(ctx, old)
-	s, _, sourceErr := c.SourceOf(ctx, item.Versions...)
-	if err := cmp.Or(err, sourceErr); err != nil || s.MayChange {
+	if err != nil {
 		return err
 	}
-	return c.othersBackupError(item, s)
+	switch s, _, err := c.items.KeeperOf(ctx, item.Versions...); {
+	case err != nil:
+		return err
+	case isRenamed && s.IsOthers:
+		return c.othersNameError(item, s)
+	case endsEarlier && !s.MayChange:
+		return c.othersBackupError(item, s)
+	}
+	return nil
+}
+
+// CheckRename returns an error if an item is another member's backup. That member finds her files by its name.
+func (c *Cluster) CheckRename(ctx context.Context, item pinset.Item) error {
+	s, _, err := c.items.KeeperOf(ctx, item.Versions...)
+	if err != nil || !s.IsOthers {
+		return err
+	}
+	return c.othersNameError(item, s)
+}
+
+func (c *Cluster) othersNameError(item pinset.Item, s pinset.Keeper) error {
+	return pinset.Forbidden("%q is a backup of %s, and only that member can rename it", item.Name, c.members.LastNameOf(s.Maker)).
+		WithHint("ask that member")
 }
 
 func (c *Cluster) othersBackupError(item pinset.Item, s pinset.Keeper) error {
-	return pinset.Forbidden("%q is a backup of %s, and only that member or an admin can remove its versions, or let them expire", item.Name, c.members.LastNameOf(s.Follower)).
+	return pinset.Forbidden("%q is a backup of %s, and only that member or an admin can remove its versions, or let them expire", item.Name, c.members.LastNameOf(s.Maker)).
 		WithHint("ask one of them")
 }

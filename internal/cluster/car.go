@@ -31,7 +31,8 @@ import (
 // the further item, and an incomplete root is no error, because that command shows the status of each root.
 func (c *Cluster) AddCARs(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error] {
 	return func(yield func(pinset.Added, error) bool) {
-		im := &carImport{adder: adder{c: c, opts: opts, template: template, isPinAdd: opts.RenameExisting}, named: cid.NewSet()}
+		im := &carImport{adder: c.newAdder(opts, template), named: cid.NewSet()}
+		im.isPinAdd = opts.RenameExisting
 		added, err := im.run(ctx, dir)
 		for _, a := range added {
 			if !yield(a, nil) {
@@ -46,7 +47,7 @@ func (c *Cluster) AddCARs(ctx context.Context, dir files.Directory, opts pinset.
 
 // carImport is one call of AddCARs.
 type carImport struct {
-	adder
+	*adder
 	uploads   pinset.PendingUploads
 	inventory carfile.Inventory
 
@@ -264,10 +265,12 @@ func (a *adder) adoptUnreached(ctx context.Context, uploads *pinset.PendingUploa
 	size += w.Size()
 	other := pinset.Added{Path: name, CID: w.Root, Size: size, Distinct: size, OtherBlocks: len(cids)}
 
-	item := adder{c: a.c, opts: a.opts, template: a.template, isPinAdd: a.isPinAdd}
-	item.template.Name = name
+	template := a.template
+	template.Name = name
+	further := a.c.newAdder(a.opts, template)
+	further.isPinAdd = a.isPinAdd
 	if err = a.c.storeWrapper(ctx, uploads, w); err == nil {
-		err = item.adopt(ctx, other)
+		err = further.adopt(ctx, other)
 	}
 	if err != nil {
 		return pinset.Added{}, fmt.Errorf("keep the %d blocks that no root reaches: %w", len(cids), err)

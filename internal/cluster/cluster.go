@@ -16,6 +16,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
@@ -26,8 +27,7 @@ import (
 
 // Config contains the components that a Cluster uses.
 type Config struct {
-	TempDir    string // for files that no restart needs
-	CarriedDir string // for the lists of the files that versions have carried along; see Carrier
+	TempDir string // for files that no restart needs
 
 	Clock wait.Clock
 	Log   *slog.Logger
@@ -36,6 +36,7 @@ type Config struct {
 	Version string // version of pinfold, shown to other members
 
 	State    State
+	Items    *item.Store
 	Node     Node
 	Network  Network
 	Tracker  Tracker
@@ -45,19 +46,24 @@ type Config struct {
 	// Status asks the members which of them have a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
 
-	// Readers says in words who can fetch the files. It may be nil.
+	// These components stand on the cluster, and are made after it. It calls none of them before it gets a request, or runs.
+	Splitter Splitter
+	Paths    Paths
+	Carrier  Carrier
+	Privacy  Privacy
+
+	// Readers says in words who can fetch the files.
 	Readers func() string
-	// MembersOnly reports whether no stranger can fetch them. It must be set if Readers is.
+	// MembersOnly reports whether no stranger can fetch them.
 	MembersOnly func() bool
 
-	// OldPeer returns the ipfs-cluster peer that has used this peer's Kubo, or "". It may be nil.
+	// OldPeer returns the ipfs-cluster peer that has used this peer's Kubo, or "".
 	OldPeer func(context.Context) peer.ID
 
-	// Announce tells strangers that the IPFS node has a root that was just added and pinned. It must not
-	// block, and may be nil.
+	// Announce tells strangers that the IPFS node has a root that was just added and pinned. It must not block.
 	Announce func(root cid.Cid)
 
-	// HasUpload reports whether a client has stored all of a DAG on the embedded node. It may be nil.
+	// HasUpload reports whether a client has stored all of a DAG on the embedded node.
 	HasUpload func(ctx context.Context, root cid.Cid) bool
 
 	// Settings is the node whose import settings apply; see ipfsclient.WithImportSettings. It may be nil.
@@ -76,14 +82,9 @@ type Cluster struct {
 	network Network
 	tracker Tracker
 	fetcher *fetch.Fetcher
+	items   *item.Store
 
-	onRead         atomic.Pointer[func(root cid.Cid, path string)]
-	splitter       Splitter                                                      // nil in a peer that cannot split pins
-	carrier        Carrier                                                       // can be nil
-	privacy        Privacy                                                       // can be nil
-	paths          Paths                                                         // can be nil
-	sources        func(ctx context.Context, name string) (pinset.Keeper, error) // can be nil
-	highestRemoved func(context.Context, pinset.ItemKey) (uint64, bool)          // can be nil
+	onRead atomic.Pointer[func(root cid.Cid, path string)]
 
 	changing pinLocks
 	acting   itemLocks // by the IDs of items; see LockItems
@@ -100,7 +101,7 @@ type Cluster struct {
 func New(ms *members.Members, cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, members: ms, reports: ms.Reports(), self: cfg.Key.ID(), log: cfg.Log,
-		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher, tasks: wait.NewTasks(),
+		state: cfg.State, node: cfg.Node, network: cfg.Network, tracker: cfg.Tracker, fetcher: cfg.Fetcher, items: cfg.Items, tasks: wait.NewTasks(),
 	}
 	c.abouts = wait.Requests[pinset.Peer]{Tasks: c.tasks, Wait: answerWait, Timeout: members.TaskTimeout}
 	ms.Mux().Handle(aboutRequest, func(ctx context.Context, _ peer.ID, _ ask.None) (about, error) { return c.about(ctx), nil })

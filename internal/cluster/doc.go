@@ -22,7 +22,7 @@
 //   - An acknowledged pin is on this peer's disk.
 //   - Added data is protected from garbage collection before its CID is returned.
 //
-// A new version counts as including all that its author knows. So Unpin removes neither side of a conflict
+// Package item has the rules for a new version. That counts as including all that its author knows. So Unpin removes neither side of a conflict
 // unless it is told to. pinset/item.go alone says which pins form an item.
 //
 // # Rules for all clients
@@ -31,7 +31,7 @@
 // change, and has questions with codes. The request names both, and the peer plans again in the item's turn. It
 // refuses if the item has gained a version, or a question is open.
 //
-// The rules that bind every client lie below that, in this package: a backup belongs to its follower, and a number
+// The rules that bind every client lie below that, here and in package item: a backup belongs to its maker, and a number
 // is not used twice. They bind requests, and never the validation of deltas. TestAllWaysToDestroyRefuseAlike and
 // TestEachRestoreUndoesExactlyOneAct in testnet/peers guard this.
 //

@@ -9,6 +9,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -43,7 +44,7 @@ func (c *Cluster) asShared(p pinset.Pin, existing []pinset.Pin) pinset.Pin {
 func (c *Cluster) ItemsOf(ctx context.Context, k cid.Cid, owner string) (own, others []pinset.Pin, err error) {
 	existing, err := c.state.PinsOf(ctx, k)
 	for _, item := range c.itemsAmong(existing, owner) {
-		if owner != "" || !item.IsPersonal() || len(item.By) > 0 && c.members.AsAdder().Includes(item.By) {
+		if owner != "" || !item.IsPersonal() || c.items.Self().IsAllOf(item.By) {
 			own = append(own, item)
 		} else {
 			others = append(others, item)
@@ -74,11 +75,11 @@ func (c *Cluster) VersionOwner(ctx context.Context, p pinset.Pin) (string, error
 
 // WasWrittenHere reports whether this member has made or last changed a pin.
 func (c *Cluster) WasWrittenHere(ctx context.Context, p pinset.Pin) bool {
-	if pinset.IsFurtherOwner(p.Owner) && p.By.Overlaps(c.members.AsAdder()) { // any member can have moved it to this owner
+	if pinset.IsFurtherOwner(p.Owner) && c.items.Self().IsAmong(p.By) { // any member can have moved it to this owner
 		return true
 	}
 	author, _, err := c.state.Origin(ctx, p.Key())
-	return err == nil && author == c.self
+	return err == nil && c.items.Self().Is(author)
 }
 
 // itemsAmong returns those pins of a CID that a user has made for an owner, and that still count.
@@ -152,20 +153,20 @@ func checkSameName(p, other pinset.Pin) error {
 
 // asItem chooses the owner of an added root. Without AddOptions.From, the client speaks the API of
 // Kubo or ipfs-cluster, and expects one pin for each CID.
-func (a *adder) asItem(p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err error) {
+func (a *adder) asItem(draft *item.Draft, p pinset.Pin, existing []pinset.Pin) (_ pinset.Pin, err error) {
 	if a.isPinAdd && a.template.Name != "" && len(a.c.itemsAmong(existing, p.Owner)) == 0 {
 		p = withOwnID(p)
 	}
 	if a.opts.From == "" {
 		return a.c.asShared(p, existing), nil
 	}
-	if item, found := a.itemToContinue(p.Name); found {
-		p.Owner, err = a.c.versionOwner(p.AsNewItem(item.Key.ID), existing)
+	if draft.Continues() {
+		p.Owner, err = a.c.versionOwner(p.AsNewItem(draft.Item.Key.ID), existing)
 		return p, err
 	}
 
 	for _, item := range a.c.itemsAmong(existing, p.Owner) {
-		if (item.Name == p.Name || p.Name == "") && isFrom(&item, a.from) {
+		if (item.Name == p.Name || p.Name == "") && a.drafts.folder.HasFed(item) {
 			p.Owner = item.Owner
 			return p, nil
 		}

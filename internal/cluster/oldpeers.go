@@ -23,9 +23,6 @@ const (
 )
 
 func (c *Cluster) oldPeer(ctx context.Context, _ peer.ID, _ ask.None) (string, error) {
-	if c.cfg.OldPeer == nil {
-		return "", nil
-	}
 	return c.cfg.OldPeer(ctx).String(), nil
 }
 

@@ -17,10 +17,7 @@ type Paths interface {
 	Removing(alias pinset.Pin)
 }
 
-// SetPaths must be called before the first change of a pin.
-func (c *Cluster) SetPaths(p Paths) { c.paths = p }
-
-// rewritePaths tells c.paths about the pins with an address among some changes.
+// rewritePaths tells Config.Paths about the pins with an address among some changes.
 func (c *Cluster) rewritePaths(ctx context.Context, written []pinset.Op) error {
 	var aliases []pinset.Pin
 	for _, op := range written {
@@ -28,16 +25,16 @@ func (c *Cluster) rewritePaths(ctx context.Context, written []pinset.Op) error {
 			aliases = append(aliases, p)
 		}
 	}
-	if len(aliases) == 0 || c.paths == nil {
+	if len(aliases) == 0 {
 		return nil
 	}
-	return c.paths.Written(ctx, aliases)
+	return c.cfg.Paths.Written(ctx, aliases)
 }
 
 // noteRemoval is called before a pin is removed.
 func (c *Cluster) noteRemoval(p pinset.Pin) {
-	if p.Address != "" && c.paths != nil {
-		c.paths.Removing(p)
+	if p.Address != "" {
+		c.cfg.Paths.Removing(p)
 	}
 }
 

@@ -32,10 +32,8 @@ func (c *Cluster) Self(ctx context.Context) pinset.Peer {
 
 	addReported(&p, c.about(ctx))
 	p.Exchange = c.cfg.Exchange()
-	if c.cfg.Readers != nil {
-		p.Readers = c.cfg.Readers()
-		p.MembersOnly = c.cfg.MembersOnly()
-	}
+	p.Readers = c.cfg.Readers()
+	p.MembersOnly = c.cfg.MembersOnly()
 	for _, s := range c.network.Peers() {
 		if s.Sync != nil {
 			p.Sync = s.Sync.String()

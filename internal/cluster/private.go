@@ -8,7 +8,6 @@ import (
 
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
-	ipld "github.com/ipfs/go-ipld-format"
 
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/pinset"
@@ -25,8 +24,8 @@ type Privacy interface {
 	NoteImport(context.Context) error
 	// Without returns a version without some paths, in which the objects that exist already are only linked.
 	Without(ctx context.Context, old pinset.Pin, paths []string) (_ files.Directory, keys []string, end func(), err error)
-	// DecryptingOwn returns a context that opens the versions which this user has signed.
-	DecryptingOwn(context.Context) context.Context
+	// KeysLostIn names those who open a version, and for whom this computer cannot write its replacement.
+	KeysLostIn(ctx context.Context, v pinset.Pin) ([]string, error)
 }
 
 // PrivateAdd describes the next version of a private item.
@@ -35,6 +34,8 @@ type PrivateAdd struct {
 	Item    pinset.Item // zero if it is new
 	Origin  string      // lets the first add go on after an interruption
 	Readers *[]string   // see pinset.AddOptions
+
+	WithoutWithdrawals bool // likewise
 }
 
 // Encryption makes that version.
@@ -47,69 +48,60 @@ type Encryption interface {
 	Finish(item pinset.ItemID) error
 }
 
-// SetPrivacy must be called before the first add.
-func (c *Cluster) SetPrivacy(p Privacy) { c.privacy = p }
-
-// Privacy returns the argument of SetPrivacy, or nil.
-func (c *Cluster) Privacy() Privacy { return c.privacy }
-
-// ReaderOf reads the DAG below a root as Open does. It shows the plain files of a private item if ctx decrypts.
-func (c *Cluster) ReaderOf(ctx context.Context, root cid.Cid) ipld.DAGService {
-	if private.IsMadeUp(root) { // the fetcher would ask the members about it
-		return private.Reader(ctx, nil)
-	}
-	return private.Reader(ctx, c.fetcher.Reader(ctx, root), root)
-}
-
 // privateEntry is the name under which the IPFS node gets a private folder.
 const privateEntry = "private"
 
-// addPrivate is Add for one root that is encrypted first.
-func (c *Cluster) addPrivate(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin, yield func(pinset.Added, error) bool) error {
-	ctx = c.privacy.DecryptingOwn(ctx) // for the withdrawals
-	opts.Private = new(true)
-	template.Name = cmp.Or(template.Name, opts.Name)
-	if template.Name == "" || opts.From == "" || opts.OnlyHash || opts.NoPin || template.Owner != "" {
+// isPrivate reports whether a request wants its files encrypted.
+func isPrivate(opts pinset.AddOptions) bool {
+	return opts.Readers != nil || opts.Private != nil && *opts.Private
+}
+
+func checkPrivateAdd(opts pinset.AddOptions, template pinset.Pin) error {
+	isItem := template.Name != "" && opts.From != "" && template.Owner == ""
+	if !isItem || opts.OnlyHash || opts.NoPin {
 		return pinset.Invalid("a private item needs name and from, the default owner, and a pin").WithHint("give it a name with --name. All members see that")
 	}
+	return nil
+}
 
-	a := &adder{c: c, opts: opts, template: template}
-	dir, err := a.screened(ctx, dir)
-	defer a.screen.close()
-	if err := cmp.Or(err, c.checkTemplate(template), checkName(opts, template.Name), a.findVersions(ctx, template.Name)); err != nil {
-		return err
-	}
-	item, _ := a.itemToContinue(template.Name)
-	encryption, err := c.privacy.Begin(ctx, PrivateAdd{Name: template.Name, Item: item, Origin: a.from + template.Name, Readers: opts.Readers})
+// encrypted returns the private folder for the one root of an upload, and the function that takes the results of its
+// import. Call end after that.
+func (a *adder) encrypted(ctx context.Context, dir files.Directory, yield results) (_ files.Directory, _ results, end func(), err error) {
+	opts, itemName := a.opts, a.template.Name
+	draft, err := a.drafts.of(ctx, itemName)
 	if err != nil {
-		return err
+		return nil, nil, nil, err
 	}
-
+	encryption, err := a.c.cfg.Privacy.Begin(ctx, PrivateAdd{
+		Name: itemName, Item: draft.Item.Item, Origin: a.drafts.origin() + itemName, Readers: opts.Readers, WithoutWithdrawals: opts.WithoutWithdrawals,
+	})
+	if err != nil {
+		return nil, nil, nil, err
+	}
 	name, root, checkEnd, err := onlyRoot(dir, opts.Wrap)
 	if err != nil {
-		return err
+		return nil, nil, nil, err
 	}
+
 	isOff := func(isOn bool, option string) bool { return !isOn && slices.Contains(opts.Named, option) }
-	folder, end := encryption.Encrypt(ctx, name, root, private.Options{
+	folder, endEncryption := encryption.Encrypt(ctx, name, root, private.Options{
 		NoMode: isOff(opts.Layout.KeepMode, "preserve-mode"), NoTime: isOff(opts.Layout.KeepMtime, "preserve-mtime"), AnyOrder: opts.AnyOrder, Check: checkEnd,
 	})
-	defer end()
-	defer func() { _ = dir.Close() }() // ends a read that waits for the client
+	end = func() {
+		_ = dir.Close() // ends a read that waits for the client
+		endEncryption()
+	}
 
-	for e, err := range c.AddEncrypted(ctx, folder, opts, template, encryption) {
+	upload, finish := a.withEncryption(ctx, folder, encryption, func(e pinset.Added, err error) bool {
 		switch {
-		case err != nil:
-			return err
 		case e.Path == privateEntry && e.CID.Defined():
 			e.Path, e.Warning = name, cmp.Or(a.screen.warningFor(name), e.Warning)
 		case e.CID.Defined(): // an object means nothing to the client
-			continue
+			return true
 		}
-		if !yield(e, nil) {
-			break
-		}
-	}
-	return nil
+		return yield(e, err)
+	})
+	return upload, finish, end, nil
 }
 
 // onlyRoot returns the one entry of an upload. checkEnd returns an error if another one follows.
@@ -131,28 +123,44 @@ func onlyRoot(dir files.Directory, isWrapped bool) (name string, root files.Node
 
 // AddEncrypted is Add for a result of Encryption.Encrypt, which it finishes.
 func (c *Cluster) AddEncrypted(ctx context.Context, folder files.Directory, opts pinset.AddOptions, template pinset.Pin, encryption Encryption) iter.Seq2[pinset.Added, error] {
-	opts = private.WithLayout(opts)
-	opts.Wrap, opts.UnnamedDir, opts.Private, opts.Readers = false, false, nil, nil
-	opts.ReadingKeys = encryption.Keys()
-
 	return func(yield func(pinset.Added, error) bool) {
-		for e, err := range c.Add(ctx, files.NewMapDirectory(map[string]files.Node{privateEntry: folder}), opts, template) {
-			if err == nil {
-				err = private.Check(e)
-			}
-			if err == nil && opts.IsRoot(e) {
-				err = c.finishEncryption(ctx, e.CID, encryption)
-			}
-			if !yield(e, err) || err != nil {
-				return
-			}
+		a := c.newAdder(opts, template)
+		upload, finish := a.withEncryption(ctx, folder, encryption, yield)
+		err := c.checkTemplate(template)
+		if err == nil {
+			err = a.store(ctx, upload, finish)
 		}
+		if err != nil {
+			yield(pinset.Added{}, err)
+		}
+	}
+}
+
+// withEncryption prepares the adder for a private folder. It returns the arguments for adder.store.
+func (a *adder) withEncryption(ctx context.Context, folder files.Directory, encryption Encryption, yield results) (files.Directory, results) {
+	a.opts = private.WithLayout(a.opts)
+	a.opts.Wrap = false
+	a.opts.UnnamedDir = false
+	a.opts.ReadingKeys = encryption.Keys()
+
+	return files.NewMapDirectory(map[string]files.Node{privateEntry: folder}), func(e pinset.Added, err error) bool {
+		if err == nil {
+			err = private.Check(e)
+		}
+		if err == nil && a.opts.IsRoot(e) {
+			err = a.c.finishEncryption(ctx, e.CID, encryption)
+		}
+		if err != nil {
+			yield(pinset.Added{}, err)
+			return false
+		}
+		return yield(e, nil)
 	}
 }
 
 func (c *Cluster) finishEncryption(ctx context.Context, root cid.Cid, encryption Encryption) error {
 	pins, err := c.state.PinsOf(context.WithoutCancel(ctx), root)
-	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.IsPrivate() && p.By.Overlaps(c.members.AsAdder()) }); i >= 0 {
+	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.IsPrivate() && c.items.Self().IsAmong(p.By) }); i >= 0 {
 		return encryption.Finish(pins[i].ID())
 	}
 	return err
@@ -160,19 +168,20 @@ func (c *Cluster) finishEncryption(ctx context.Context, root cid.Cid, encryption
 
 // withoutPrivate returns an upload whose roots are refused, before they are read, if they may be meant for a private item.
 func (a *adder) withoutPrivate(ctx context.Context, dir files.Directory) (files.Directory, error) {
-	if a.c.privacy == nil || a.opts.From == "" || a.opts.ReadingKeys != nil {
+	if a.opts.From == "" {
 		return dir, nil
 	}
-	own := &adder{c: a.c, opts: a.opts, template: a.template} // the import can read the upload in another goroutine
+	isChosen, privacy := a.opts.Private != nil, a.c.cfg.Privacy
 	check := func(path string) error {
-		name := own.newPin(pinset.Added{Path: path}).Name
-		if err := own.findVersions(ctx, name); err != nil || a.opts.Private != nil {
+		name := a.drafts.nameOf(pinset.Added{Path: path})
+		draft, err := a.drafts.of(ctx, name)
+		switch {
+		case err != nil || isChosen:
 			return err
-		}
-		if item, found := own.itemToContinue(name); found && a.c.privacy.IsPrivate(item) {
+		case draft.Continues() && privacy.IsPrivate(draft.Item.Item):
 			return errPrivateForLife(name)
 		}
-		return a.c.privacy.CheckPlain(ctx, name)
+		return privacy.CheckPlain(ctx, name)
 	}
 
 	if a.opts.Wrap || a.template.Name != "" {

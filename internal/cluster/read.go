@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
@@ -153,5 +154,10 @@ func rootOf(path string) cid.Cid {
 
 // TreeOf returns the DAG below a root, which it reads as Open does. A private item that stays closed is an error.
 func (c *Cluster) TreeOf(ctx context.Context, root cid.Cid) dagwalk.Tree {
-	return dagwalk.Tree{DAG: private.FilesReader(ctx, c.fetcher.Reader(ctx, root), root), Root: root}
+	return dagwalk.Tree{DAG: c.items.Files(ctx, root, item.Access{}), Root: root}
+}
+
+// ReaderOf reads the DAG below a root as Open does. It shows the plain files of a private item if ctx decrypts.
+func (c *Cluster) ReaderOf(ctx context.Context, root cid.Cid) ipld.DAGService {
+	return c.items.Show(ctx, root, item.Access{})
 }

@@ -71,8 +71,8 @@ func (c *Cluster) Unpin(ctx context.Context, r pinset.Removal) (pinset.Pin, pins
 			return pinset.Pin{}, pinset.ChangeID{}, keptError(r, "it was pinned again in the meantime")
 		}
 	}
-	if p.IsSplit() && c.splitter != nil {
-		c.splitter.Removed(ctx, p)
+	if p.IsSplit() {
+		c.cfg.Splitter.Removed(ctx, p)
 	}
 	return p, change, nil
 }

@@ -156,8 +156,8 @@ func (c *Cluster) commitRemovals(ctx context.Context, group []ItemRemoval, ops [
 
 	for _, r := range group {
 		for _, p := range r.Gone {
-			if p.IsSplit() && c.splitter != nil {
-				c.splitter.Removed(ctx, p)
+			if p.IsSplit() {
+				c.cfg.Splitter.Removed(ctx, p)
 			}
 		}
 		done(r, change)

@@ -8,11 +8,11 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/ipfs/boxo/files"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -21,8 +21,9 @@ import (
 // stored. An upload does not announce sizes. So each file waits in a spool until it has ended, or has become
 // larger than all withdrawn ones.
 type screen struct {
-	adder *adder // its own, because the import can read the upload in another goroutine
-	all   pinset.Withdrawals
+	drafts  *drafts
+	all     pinset.Withdrawals
+	tempDir string
 
 	mu      sync.Mutex
 	leftOut map[string][]string // by the name of the root
@@ -34,22 +35,28 @@ const maxInMemory = 8 << 20
 
 // screened returns an upload without what was withdrawn from the items that it continues. Call screen.close afterwards.
 func (a *adder) screened(ctx context.Context, dir files.Directory) (files.Directory, error) {
-	a.screen = &screen{adder: &adder{c: a.c, opts: a.opts, template: a.template}, leftOut: map[string][]string{}}
-	if a.opts.From == "" || a.opts.ReadingKeys != nil {
+	a.screen = &screen{drafts: a.drafts, tempDir: a.c.cfg.TempDir, leftOut: map[string][]string{}}
+	if a.opts.From == "" {
 		return dir, nil
 	}
+
+	who := item.Caller
+	if isPrivate(a.opts) {
+		who = item.Owner
+	}
 	var err error
-	if a.screen.all, err = pinset.ReadWithdrawals(ctx, a.c.state); len(a.screen.all) == 0 {
+	if a.screen.all, err = a.c.items.Withdrawals(ctx, who); len(a.screen.all) == 0 {
 		return dir, err
 	}
 
+	isWrapped := a.opts.Wrap
 	return mappedDir{dir, func(name string, n files.Node) (files.Node, error) {
 		root, below := name, ""
-		if a.opts.Wrap {
+		if isWrapped {
 			root, below = "", name
 		}
 		rules, err := a.screen.rulesFor(ctx, root)
-		if err != nil || len(rules.content) == 0 {
+		if err != nil || len(rules.Content) == 0 {
 			return n, err
 		}
 
@@ -63,46 +70,29 @@ func (a *adder) screened(ctx context.Context, dir files.Directory) (files.Direct
 // screenRules say what one root loses.
 type screenRules struct {
 	*screen
-	root           string
-	content, paths pinset.Withdrawals
-	largest        uint64
+	item.Filter
+	root    string
+	largest uint64 // size of the largest withdrawn file, in bytes
 }
 
-// rulesFor judges other people's folders by content alone. The item's own folder also loses the withdrawn paths,
-// even if it begins a new item. The maker's add under the item's name can come from a folder that has moved.
 func (s *screen) rulesFor(ctx context.Context, root string) (screenRules, error) {
-	a, r := s.adder, screenRules{screen: s, root: root}
-	name := a.newPin(pinset.Added{Path: root}).Name
-	if err := a.findVersions(ctx, name); err != nil {
-		return r, err
+	draft, err := s.drafts.of(ctx, s.drafts.nameOf(pinset.Added{Path: root}))
+	if err != nil {
+		return screenRules{}, err
 	}
 
-	item, continues := a.itemToContinue(name)
-	namesakes, err := itemsNamed(ctx, a.c.state, a.template.Owner, name)
-	for _, w := range s.all {
-		isOwnFolder, isMaker := strings.Contains(w.From, a.from), a.c.members.IsOwnComputer(w.By)
-		isContinued := continues && w.Item == item.Key
-		hasItsName := w.Name == name || slices.ContainsFunc(namesakes, func(it pinset.Item) bool { return it.Key == w.Item })
-		applies := isContinued || hasItsName && (isOwnFolder || isMaker)
-		isPrivate := a.opts.Private != nil && *a.opts.Private
-		if !applies || isPrivate && !w.IsPrivate() { // any writer can make a plain record, and would learn from the result
-			continue
-		}
-
-		r.content = append(r.content, w)
-		if isOwnFolder || isMaker && isContinued {
-			r.paths = append(r.paths, w)
-		}
+	r := screenRules{screen: s, Filter: draft.Filter(s.all), root: root}
+	for _, w := range r.Content {
 		if len(w.Files) > 0 {
 			r.largest = max(r.largest, w.Files[len(w.Files)-1].Size())
 		}
 	}
-	return r, err
+	return r, nil
 }
 
 // apply returns what the import gets in place of an entry, or nil.
 func (r screenRules) apply(at string, n files.Node) (_ files.Node, err error) {
-	isWithdrawn := r.paths.Covers(at)
+	isWithdrawn := r.Paths.Covers(at)
 	switch f := n.(type) {
 	case files.Directory:
 		n = mappedDir{f, func(name string, n files.Node) (files.Node, error) { return r.apply(path.Join(at, name), n) }}
@@ -138,7 +128,7 @@ func (r screenRules) read(f files.File) (_ files.Node, isWithdrawn bool, err err
 		}
 	}
 
-	isWithdrawn = err == nil && r.content.Has(pinset.Content{Size: uint64(size), Sum: [sha256.Size]byte(hash.Sum(nil))})
+	isWithdrawn = err == nil && r.Content.Has(pinset.Content{Size: uint64(size), Sum: [sha256.Size]byte(hash.Sum(nil))})
 	return spooledFile{f, io.MultiReader(spooled, f)}, isWithdrawn, err
 }
 
@@ -146,7 +136,7 @@ func (r screenRules) read(f files.File) (_ files.Node, isWithdrawn bool, err err
 func (s *screen) toSpool(from io.Reader, most uint64) (_ *io.SectionReader, err error) {
 	s.mu.Lock()
 	if s.spool == nil {
-		if s.spool, err = os.CreateTemp(s.adder.c.cfg.TempDir, "upload"); err == nil {
+		if s.spool, err = os.CreateTemp(s.tempDir, "upload"); err == nil {
 			_ = os.Remove(s.spool.Name()) // so that a crash leaves nothing; on Windows, close does this
 		}
 	}
@@ -159,7 +149,7 @@ func (s *screen) toSpool(from io.Reader, most uint64) (_ *io.SectionReader, err 
 	if err := spool.Truncate(0); err != nil {
 		return nil, err
 	}
-	free, err := disk.Free(s.adder.c.cfg.TempDir)
+	free, err := disk.Free(s.tempDir)
 	if err != nil {
 		return nil, err
 	}

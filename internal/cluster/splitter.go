@@ -39,18 +39,15 @@ type SplitAdd struct {
 
 // WillSplit reports whether a whole pin is too large, so that a member splits it soon.
 func (c *Cluster) WillSplit(ctx context.Context, p pinset.Pin) bool {
-	return c.splitter != nil && c.splitter.WillSplit(ctx, p)
+	return c.cfg.Splitter.WillSplit(ctx, p)
 }
 
-// SetSplitter must be called before the first change of a pin.
-func (c *Cluster) SetSplitter(s Splitter) { c.splitter = s }
-
 // rewriteParts tells the splitter about the split pins among some changes.
-func rewriteParts(ctx context.Context, s Splitter, written []pinset.Op) error {
+func (c *Cluster) rewriteParts(ctx context.Context, written []pinset.Op) error {
 	for _, op := range written {
 		p, err := pinset.Check(op.Key, op.Value)
-		if err == nil && s != nil && p.Split {
-			err = s.Written(ctx, p)
+		if err == nil && p.Split {
+			err = c.cfg.Splitter.Written(ctx, p)
 		}
 		if err != nil {
 			return err
@@ -73,7 +70,7 @@ func (c *Cluster) Room(isVersion bool) uint64 {
 // returns a directory with the same entries.
 func (a *adder) planSplit(ctx context.Context, dir files.Directory) (_ files.Directory, split bool, err error) {
 	asked := a.template.Split || a.template.Raid != 0
-	if a.c.splitter == nil || a.pinName == "" || !asked && a.opts.Size == 0 {
+	if a.pinName == "" || !asked && a.opts.Size == 0 {
 		return dir, false, nil
 	}
 
@@ -91,7 +88,7 @@ func (a *adder) planSplit(ctx context.Context, dir files.Directory) (_ files.Dir
 		a.newBytes = a.opts.Size
 	}
 	if err == nil {
-		split, err = a.c.splitter.Plan(p, a.opts.Size, a.opts.Size <= a.c.Room(isVersion))
+		split, err = a.c.cfg.Splitter.Plan(p, a.opts.Size, a.opts.Size <= a.c.Room(isVersion))
 	}
 	return dir, split, err
 }
@@ -99,13 +96,13 @@ func (a *adder) planSplit(ctx context.Context, dir files.Directory) (_ files.Dir
 // splitOptions returns the options for a root, with those that it inherits from an earlier version.
 func (a *adder) splitOptions(ctx context.Context, path string) (p pinset.Pin, isVersion bool, err error) {
 	p = a.newPin(pinset.Added{Path: path, CID: pinset.PlaceholderCID("")})
-	if err := a.findVersions(ctx, p.Name); err != nil {
+	draft, err := a.drafts.of(ctx, p.Name)
+	if err != nil {
 		return p, false, err
 	}
-	_, isVersion = a.itemToContinue(p.Name)
-	p = a.asVersion(p)
+	p = draft.Preview(p)
 	p.Normalise()
-	return p, isVersion, nil
+	return p, draft.Continues(), nil
 }
 
 // peekedDir is a directory whose first entry was read already.
@@ -199,15 +196,15 @@ func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string,
 		return root, err
 	}
 
-	err = a.c.splitter.Add(ctx, SplitAdd{
-		Options: options, From: a.from, Report: report,
+	err = a.c.cfg.Splitter.Add(ctx, SplitAdd{
+		Options: options, From: a.drafts.origin(), Report: report,
 		Import: func(ctx context.Context, dag ipld.DAGService) (err error) {
 			root, err = im.Import(ctx, dag, name, f)
 			return err
 		},
 		Write: func(ctx context.Context, describe func(pinset.Pin) pinset.Pin) (pinset.Pin, error) {
 			if isFolder {
-				a.noteFromDisk(root.CID, Carried{})
+				a.noteFromDisk(root.CID, diskVersion{})
 			}
 			pins := []pinset.Pin{a.newPin(root)}
 			err := a.write(ctx, pins, func(p pinset.Pin) pinset.Pin { return asUploaded(describe(p)) })

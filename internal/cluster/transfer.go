@@ -14,6 +14,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -31,6 +32,14 @@ func ExportState(ctx context.Context, state State, key identity.Key, now time.Ti
 	}
 	if e.Records[identity.PolicyKey], err = state.Authority().Policy().Encode(); err != nil {
 		return e, nil, err
+	}
+	for p, err := range api.Filter(state.Pins(ctx, ""), isExported) {
+		if err == nil {
+			err = pinset.ExportRoles(e.Records, p)
+		}
+		if err != nil {
+			return e, nil, err
+		}
 	}
 	if state.SigningPaused() != nil {
 		e.Warning = "the export can lack items: this computer's state was restored, moved or damaged, and has not caught up with another member"
@@ -105,7 +114,14 @@ func (c *Cluster) MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error) {
 const rowLinks = pinset.RecordPrefix + "rowlink/"
 
 // exportedPrefixes contains the prefixes of the records that an export carries.
-var exportedPrefixes = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/", rowLinks, pinset.WithdrawalPrefix}
+var exportedPrefixes = slices.Concat(countedPrefixes, []string{rowLinks}, item.RecordPrefixes)
+
+// countedPrefixes contains those of the sources and the rules; see pinset.Import.Records.
+var countedPrefixes = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/"}
+
+func hasAnyPrefix(key string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}
 
 func isExported(p *pinset.Pin) bool { return p.Type().Exported() }
 
@@ -201,6 +217,7 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			}
 		}
 
+		l.Pin = l.Pin.WithExportedRoles(records)
 		key := l.Pin.Key()
 		if len(group) == groupSize || seen[key] { // importGroup needs different pins, so import the earlier line about this pin first
 			if err := c.importGroup(ctx, group, o, moved, &out); err != nil {
@@ -210,8 +227,8 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 			clear(seen)
 		}
 
-		if l.Pin.IsPrivate() && !o.DryRun && c.privacy != nil {
-			if err := c.privacy.NoteImport(ctx); err != nil {
+		if l.Pin.IsPrivate() && !o.DryRun {
+			if err := c.cfg.Privacy.NoteImport(ctx); err != nil {
 				return out, err
 			}
 		}
@@ -235,7 +252,10 @@ func (c *Cluster) Import(ctx context.Context, lines iter.Seq2[pinset.ImportLine,
 		out.Policy = membership.ComparePolicy(exported, c.state.Authority().Policy())
 	}
 
-	err := importRecords(ctx, c.state, records, o, &out)
+	records, err := c.items.WithoutEnded(ctx, records)
+	if err == nil {
+		err = importRecords(ctx, c.state, records, o, &out)
+	}
 	if err == nil && hasPublic && !o.DryRun { // fetches of the pins that were there before have asked only members
 		err = c.tracker.RestartFetches(ctx)
 	}
@@ -267,12 +287,12 @@ func importRecords(ctx context.Context, state State, records map[string][]byte, 
 
 	var ops []pinset.Op
 	for key, value := range records {
-		isKnownKind := slices.ContainsFunc(exportedPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+		isKnownKind := hasAnyPrefix(key, exportedPrefixes)
 		oldStays := existing[key] != nil && (!o.Replace || bytes.Equal(existing[key], value))
 		if !isKnownKind || len(value) == 0 || oldStays {
 			continue
 		}
-		if !strings.HasPrefix(key, rowLinks) && !strings.HasPrefix(key, pinset.WithdrawalPrefix) {
+		if hasAnyPrefix(key, countedPrefixes) {
 			out.Records++
 		}
 		if !o.DryRun {
@@ -307,7 +327,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 
 	var had []cid.Cid // CIDs whose pins may not show that a member has had the data
 	_, err = c.changePins(ctx, pins, func(i int, existing []pinset.Pin) (pinset.Op, error) {
-		op, err := c.importPin(group[i], existing, o, moved, out)
+		op, err := c.importPin(ctx, group[i], existing, o, moved, out)
 		if o.DryRun {
 			op = pinset.Op{}
 		}
@@ -329,7 +349,7 @@ func (c *Cluster) importGroup(ctx context.Context, group []pinset.ImportLine, o 
 
 // importPin checks one line of an import, and counts it in the statistics. It returns the
 // change that must be committed, or an empty one.
-func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, moved *move, out *pinset.Import) (op pinset.Op, err error) {
+func (c *Cluster) importPin(ctx context.Context, l pinset.ImportLine, pins []pinset.Pin, o pinset.ImportOptions, moved *move, out *pinset.Import) (op pinset.Op, err error) {
 	if l.Pin.IsDerived() { // its aliases or its parent make it again
 		return op, nil
 	}
@@ -382,7 +402,7 @@ func (c *Cluster) importPin(l pinset.ImportLine, pins []pinset.Pin, o pinset.Imp
 	case exists && bytes.Equal(unchanged.Value, op.Value):
 		out.Same++
 		return op, nil
-	case exists && !o.Replace:
+	case exists && !o.Replace, exists && c.checkMaker(ctx, old, op) != nil: // the latter is another member's backup
 		out.Kept++
 		return unchanged, nil
 	case exists:

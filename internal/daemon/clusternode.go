@@ -48,7 +48,7 @@ func (l *nodeLayer) openAnnouncer() (func(cid.Cid), component) {
 	c := component{name: "provider records"}
 	kubo, isKubo := l.node.kubo()
 	if !isKubo {
-		return nil, c
+		return func(cid.Cid) {}, c
 	}
 
 	announcer := ipfsclient.NewAnnouncer(kubo, pinPrefix(l.key.FirstID()), l.log)

@@ -21,6 +21,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/fetch/lines"
 	"github.com/pinfold/pinfold/internal/cluster/fetch/uplink"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/paths"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
@@ -194,9 +195,16 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 	})
 	l.pinnedBlocks = gateway.NewPinnedBlocks(gateway.PinnedConfig{State: l.gatewayState(), Node: l.node, Store: l.store, Public: l.servesStrangers, Log: l.log})
 
+	l.items = item.New(item.Config{
+		Key: l.key, FormerKeys: l.opts.Dir.FormerKeys(l.key), Keyring: l.readingKeys.Ring, Clock: l.clock,
+		SentDir: l.opts.Dir.Path("sent"), CarriedDir: l.clusterDir.Path("carried"), FollowerFile: l.clusterDir.Path(followsDir, "withdrawals"),
+		State: l.timedState, Reader: l.fetcher.Reader, HighestRemoved: l.late.highestRemoved, Source: l.late.source,
+	})
+
 	announce, announcer := l.openAnnouncer()
 	core := cluster.Config{
-		Clock: l.clock, Log: l.clusterLog, TempDir: l.clusterDir.Path(), CarriedDir: l.clusterDir.Path("carried"),
+		Clock: l.clock, Log: l.clusterLog, TempDir: l.clusterDir.Path(),
+		Items: l.items, Splitter: &l.late.splitter, Paths: &l.late.paths, Carrier: &l.late.carrier, Privacy: &l.late.privacy,
 		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers, MembersOnly: l.membersOnly,
 		Status: l.reporter.Status, Settings: l.node.Node, HasUpload: l.node.hasUpload, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
 	}
@@ -213,7 +221,6 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 		Block: l.fetcher.Blocks().Get, LocalBlock: l.fetcher.Blocks().Local, RemovedSplit: l.splitter.Removed,
 	})
 	l.folders = folders.New(ms, l.cluster, core)
-	l.cluster.SetCarrier(l.folders)
 	l.pinner = pinner.New(pinner.Config{Self: l.self, Cluster: l.cluster, Status: l.reporter, Tracker: l.tracker, Now: l.clock.Now})
 
 	l.late.bindCore(l)
@@ -418,7 +425,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 
 	l.history, err = history.New(ctx, ms, history.Config{
 		Self: l.self, Clock: l.clock, Log: l.clusterLog,
-		State: l.timedState, Feed: l.state.SubscribeBatches(batchPause), Store: l.store, Pins: l.cluster, Events: log, Trash: l.tracker, Parts: l.splitter, Totals: l.aggregator.Totals, Keep: l.keep(),
+		State: l.timedState, Feed: l.state.SubscribeBatches(batchPause), Store: l.store, Items: l.items, Pins: l.cluster, Events: log, Trash: l.tracker, Parts: l.splitter, Totals: l.aggregator.Totals, Keep: l.keep(),
 		ForRestore: l.folders.ForRestore,
 	})
 	if err != nil {
@@ -426,7 +433,6 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	}
 	l.late.history = l.history
 	l.late.removals.Store(l.history)
-	l.cluster.SetHistory(l.history.HighestRemoved)
 
 	auditor := audit.New(ms, audit.Config{
 		Clock: l.clock, Log: l.clusterLog,
@@ -448,16 +454,16 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		Contact: l.network.Contact, Volunteers: registry,
 	})
 	l.privacy = privacy.New(ms, privacy.Config{
-		Clock: l.clock, ClusterName: l.founding.Name(), FormerPeers: l.key.FormerPeers(),
-		Keys: l.timedState.keys, Paths: PrivatePaths(l.opts.Dir), State: l.timedState, Cluster: l.cluster, Reader: l.fetcher.Reader,
+		Clock: l.clock, ClusterName: l.founding.Name(),
+		Keys: l.readingKeys, Paths: PrivatePaths(l.opts.Dir), State: l.timedState, Cluster: l.cluster, Items: l.items,
 		ChangeRecord: l.record.Change, Predecessors: l.rights.NewComputers.Predecessors,
 	})
-	l.cluster.SetPrivacy(l.privacy)
+	l.late.privacy.Privacy = l.privacy
 	l.follower, err = follow.New(ms, follow.Config{
 		Privacy: l.privacy,
 		Self:    l.self, Clock: l.clock, Log: l.clusterLog,
 		Dir: l.clusterDir.Path(followsDir), DataDir: string(l.opts.Dir.Home()), Reserve: l.cfg.Tracker.Reserve,
-		State: l.timedState, Feed: l.state.SubscribeRecords(), Pins: l.cluster, Folders: l.folders, Node: l.node.Node, PinOf: l.tracker.PinOf,
+		State: l.timedState, Feed: l.state.SubscribeRecords(), Items: l.items, Pins: l.cluster, Folders: l.folders, Node: l.node.Node, PinOf: l.tracker.PinOf,
 		Status: l.reporter.Status, Reported: l.reporter.ReportedCopies, Answer: status.Answers{Reporter: l.reporter}.Status, Recover: l.reporter.Recover, Reader: l.fetcher.Reader, PlanSplit: l.splitter.Plan, Room: l.cluster.Room,
 		Batches: l.tracker.Batches(), Work: &l.progressBoard, PublishSize: l.fetcher.PublishSize,
 		StrangersRead: func() bool { return !l.membersOnly() },
@@ -470,11 +476,11 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		return nil, err
 	}
 
-	l.cluster.SetSources(l.follower.Keeper)
+	l.late.follower = l.follower
 	l.late.items = items.New(ms, items.Config{
 		Self: l.self, Clock: l.clock,
-		State: l.timedState, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher, History: l.history, Overview: l.aggregator.Overview, LinksNeeding: l.late.linksNeeding,
-		Sources: l.follower, Status: l.reporter.Status, MembersOnly: l.membersOnly, CheckPinset: l.state.CheckPinset, LinksShowing: l.late.linksShowing,
+		State: l.timedState, Items: l.items, Privacy: l.privacy, Cluster: l.cluster, Folders: l.folders, Fetcher: l.fetcher, History: l.history, Overview: l.aggregator.Overview, LinksNeeding: l.late.linksNeeding,
+		Sources: l.follower, Status: l.reporter.Status, Answer: status.Answers{Reporter: l.reporter}.Status, MembersOnly: l.membersOnly, CheckPinset: l.state.CheckPinset, LinksShowing: l.late.linksShowing,
 	})
 
 	clusterNode, err := l.openClusterNode()

@@ -16,10 +16,12 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/repair"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/dag/batch"
+	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
@@ -40,6 +42,11 @@ type lateBindings struct {
 	// Each of these is set when it is built. Nothing calls it before Serve, except where a method says so.
 	parts    laterParts
 	reporter struct{ *status.Reporter }
+	splitter struct{ cluster.Splitter }
+	paths    struct{ cluster.Paths }
+	carrier  struct{ cluster.Carrier }
+	privacy  struct{ cluster.Privacy } // it reads items and their versions through the cluster
+	follower *follow.Follower
 	secret   *rights.SharedSecret
 	history  *history.History
 	items    *items.Service
@@ -66,9 +73,11 @@ func (lb *lateBindings) bindCore(c *coreLayer) {
 	// The fetcher asks which shards can rebuild a block. The reporter reads the manifests through the fetcher.
 	lb.reporter.Reporter = c.reporter
 
-	// The cluster hands over a pin that is too large, or is an alias. Both write their own pins through the cluster.
-	c.cluster.SetSplitter(c.splitter)
-	c.cluster.SetPaths(c.paths)
+	// The cluster hands over a pin that is too large or is an alias, and a folder to which others have added. All three write
+	// their own pins through the cluster.
+	lb.splitter.Splitter = c.splitter
+	lb.paths.Paths = c.paths
+	lb.carrier.Carrier = c.folders
 
 	lb.core.Store(c)
 }
@@ -276,6 +285,16 @@ func (lb *lateBindings) trashKeepers(ctx context.Context, k cid.Cid) []peer.ID {
 }
 
 func (lb *lateBindings) lateChanges() []health.Finding { return lb.history.LateHealth() }
+
+// A new version needs the numbers of the removed ones, and the follower of its item. The history and the follower make versions.
+
+func (lb *lateBindings) highestRemoved(ctx context.Context, key pinset.ItemKey) (uint64, bool) {
+	return lb.history.HighestRemoved(ctx, key)
+}
+
+func (lb *lateBindings) source(ctx context.Context, name string) (pinset.Keeper, error) {
+	return lb.follower.Keeper(ctx, name)
+}
 
 // The events ask package items what a version has changed. That package needs the history, too.
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/paths"
 	"github.com/pinfold/pinfold/internal/cluster/pinner"
@@ -89,6 +90,7 @@ type nodeLayer struct {
 type stateLayer struct {
 	*nodeLayer
 	clusterDir     datadir.Cluster
+	readingKeys    *privacy.Keys
 	founding       *identity.Founding
 	rendezvousKeys *identity.RendezvousKeys
 	stewards       *identity.Stewards
@@ -114,6 +116,7 @@ type coreLayer struct {
 	tracker      *tracker.Tracker
 	reporter     *status.Reporter
 	pinnedBlocks *gateway.PinnedBlocks
+	items        *item.Store
 	cluster      *cluster.Cluster
 	splitter     *split.Splitter
 	remnants     *remnants.Controller

@@ -71,11 +71,10 @@ func openState(ctx context.Context, below *nodeLayer) (_ *stateLayer, err error)
 	}
 
 	l.closers = append(l.closers, l.state.Close)
-	keys, err := l.openReadingKeys()
-	if err != nil {
+	if l.readingKeys, err = l.openReadingKeys(); err != nil {
 		return nil, err
 	}
-	l.timedState = &timedState{State: l.state, keys: keys, measure: l.late.committed, returning: rights.OpenReturn(l.opts.Dir.Path(returningFile), l.self, l.state)}
+	l.timedState = &timedState{State: l.state, measure: l.late.committed, returning: rights.OpenReturn(l.opts.Dir.Path(returningFile), l.self, l.state)}
 	l.keepLent()
 	l.record = members.NewRecord(members.RecordConfig{Key: l.key, State: l.timedState, Node: l.node, Peer: ownRecord{l}, Log: l.log})
 	if err := l.record.Sync(ctx, nil); err != nil && l.state.SigningPaused() == nil { // while signing is paused, Record.Run writes the record later

@@ -16,7 +16,7 @@ func (r ownRecord) WithSettings(have identity.Record) identity.Record {
 		r.log.Warn("cannot restore the name and place of the old computer; set them with `pinfold config set`", "err", err)
 	}
 	have.Version = r.opts.Version
-	return memberRecord(r.settings.config(), r.key, r.timedState.keys.Describe(have.WithShareKeys()), have.IPFSPeer)
+	return memberRecord(r.settings.config(), r.key, r.readingKeys.Describe(have.WithShareKeys()), have.IPFSPeer)
 }
 
 func (r ownRecord) Joining() bool     { return r.joining() }

@@ -5,19 +5,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/crdtstate"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
-	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// timedState measures how long each commit takes, and can refuse commits. It also encrypts the withdrawals from private items.
+// timedState measures how long each commit takes, and can refuse commits.
 type timedState struct {
 	*crdtstate.State
 	returning *rights.Return
-	keys      *privacy.Keys
 	measure   func(time.Duration) // called with the duration of each commit
 
 	mu      sync.RWMutex // each commit holds a read lock, so that refuseCommits waits for running commits
@@ -42,23 +38,10 @@ func (t *timedState) Commit(ctx context.Context, ops ...pinset.Op) (pinset.Chang
 		return pinset.ChangeID{}, err
 	}
 
-	ops, err := t.keys.Seal(ops)
-	if err != nil {
-		return pinset.ChangeID{}, err
-	}
-
 	start := time.Now()
 	receipt, err := t.State.Commit(ctx, ops...)
 	if err == nil {
 		t.measure(time.Since(start))
 	}
 	return receipt, err
-}
-
-func (t *timedState) Records(ctx context.Context, prefix string) (map[string][]byte, error) {
-	return t.keys.Records(ctx, t.State, prefix)
-}
-
-func (t *timedState) Origin(ctx context.Context, key string) (author peer.ID, seq uint64, err error) {
-	return t.State.Origin(ctx, privacy.SealedKey(key))
 }

@@ -8,7 +8,7 @@ import (
 // openUnlisted returns the component that looks after data without a pin.
 func (l *coreLayer) openUnlisted() component {
 	cfg := unlisted.Config{
-		State: l.timedState, Feed: l.state.SubscribeBatches(batchPause), Tracker: l.tracker, Node: l.node, Dir: string(l.opts.Dir), Log: l.log,
+		State: l.timedState, Items: l.items, Feed: l.state.SubscribeBatches(batchPause), Tracker: l.tracker, Node: l.node, Dir: string(l.opts.Dir), Log: l.log,
 		SplitPins: l.reporter.SplitPins, ChangePins: l.cluster.ChangePins, AsAdder: l.members.AsAdder, GC: l.cluster.GC,
 	}
 	if node, ok := l.node.Node.(*ipfsnode.Node); ok {

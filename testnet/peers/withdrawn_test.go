@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
@@ -157,7 +158,7 @@ func TestFollowerObeysOnlyItsOwnWithdrawals(t *testing.T) {
 			t.Errorf("an admin has ended the follower's withdrawal: %s", out)
 		}
 
-		forged := daemontest.Must(pinset.ReadWithdrawals(t.Context(), bob.Daemon.State()))[0]
+		forged := daemontest.Must(bob.Daemon.Cluster().ItemStore().Withdrawals(t.Context(), item.Caller))[0]
 		var ops []pinset.Op
 		for _, op := range daemontest.Must(forged.Records()) {
 			ops = append(ops, pinset.Op{Key: op.Key})
@@ -289,7 +290,7 @@ func TestNothingWithdrawnComesBackAndNothingElseGoes(t *testing.T) {
 				l.Net.Divide()
 				time.Sleep(30 * time.Minute)
 
-				withdrawn := daemontest.Must(pinset.ReadWithdrawals(t.Context(), alice.Daemon.State()))
+				withdrawn := daemontest.Must(alice.Daemon.Cluster().ItemStore().Withdrawals(t.Context(), item.Caller))
 				isWithdrawn := func(text string) bool {
 					return withdrawn.Has(pinset.Content{Size: uint64(len(text)), Sum: sha256.Sum256([]byte(text))})
 				}

@@ -9,6 +9,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -26,11 +27,13 @@ import (
 	"github.com/pinfold/pinfold/identity/identitytest"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/cluster/status"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/features/events"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/health"
@@ -55,12 +58,17 @@ type Peer struct {
 	*events.Log
 	*history.History
 
+	ItemStore *item.Store
 	Rights    *rights.Rights
 	Tracker   *Tracker
 	Findings  []health.Finding // problems of other components, which Health includes
 	Announced sync.Map         // has a key for each CID that cluster.Config.Announce has got
 
 	rig       *Rig
+	dir       string // for local files; empty with OnState
+	splitter  struct{ cluster.Splitter }
+	paths     struct{ cluster.Paths }
+	items     item.Config
 	manifests sync.Map // their blocks by CID; see NewVersion
 }
 
@@ -82,7 +90,7 @@ func (r *Rig) Open(i int, store ds.Datastore) *Peer { return r.complete(r.Rig.Op
 // complete adds the other components to a member.
 func (r *Rig) complete(member *memberstest.Peer) *Peer {
 	p := &Peer{
-		Peer: member, rig: r,
+		Peer: member, rig: r, dir: r.T.TempDir(),
 		Tracker: &Tracker{Items: map[string]pinset.Local{}, order: &r.Shared.Order},
 	}
 	p.build(r.IDs.Keys[p.Index], p.State, p.Net, func() anyFeed { return r.Shared.Subscribe() })
@@ -186,11 +194,23 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 		FormerPins: func(ctx context.Context) iter.Seq2[pinset.Pin, error] { return p.FormerPins(ctx) },
 	})
 	reporter.Reporter = p.Reporter
+	p.items = item.Config{
+		Key: key, Keyring: sync.OnceValue(func() *private.Keyring { return private.NewKeyring(private.KeyOf(key)) }),
+		SentDir: filepath.Join(p.dir, "sent"), FollowerFile: filepath.Join(p.dir, "withdrawals"), Clock: clock, State: state, Reader: p.Reader,
+		HighestRemoved: func(context.Context, pinset.ItemKey) (uint64, bool) { return 0, false },
+		Source:         func(_ context.Context, name string) (pinset.Keeper, error) { return pinset.Keeper{Name: name}, nil },
+	}
+	p.ItemStore = item.New(p.items)
+	p.SetSplitter(noSplitter{})
+	p.SetPaths(noPaths{})
 	p.Cluster = cluster.New(p.Members, cluster.Config{
 		Clock: clock, Log: log,
 		Key: key, Version: "test", State: state, Node: p.Node, Network: net, Tracker: p.Tracker, Fetcher: p.Fetcher, Status: p.Reporter.Status,
 		Announce: func(root cid.Cid) { p.Announced.Store(root, true) },
 		Exchange: func() *pinset.Exchange { return nil },
+		Readers:  func() string { return "" }, MembersOnly: func() bool { return false },
+		OldPeer: func(context.Context) peer.ID { return "" }, HasUpload: func(context.Context, cid.Cid) bool { return false },
+		Items: p.ItemStore, Splitter: &p.splitter, Paths: &p.paths, Carrier: noCarrier{}, Privacy: noPrivacy{},
 	})
 	p.Aggregator = overview.New(p.Members, overview.Config{
 		Self: key.ID(), Clock: clock, Log: log,
@@ -206,7 +226,7 @@ func (p *Peer) build(key identity.Key, state anyState, net anyNetwork, subscribe
 	}))
 	p.History = memberstest.Value(history.New(ctx, p.Members, history.Config{
 		Self: key.ID(), Clock: clock, Log: log,
-		State: state, Feed: subscribe(), Store: p.Store, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker, Totals: p.Totals,
+		State: state, Feed: subscribe(), Store: p.Store, Items: p.ItemStore, Pins: p.Cluster, Events: p.Log, Trash: p.Tracker, Totals: p.Totals,
 	}))
 }
 

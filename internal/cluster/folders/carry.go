@@ -1,310 +1,180 @@
 package folders
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// A version that a user makes from her disk keeps the files that have come into the item in other ways. Her last
-// such version, without the files that it has carried along, says what is hers. All else that a side has gained
-// since then is a contribution.
-
-// FromMembers makes a read fail once the members that are online have said that they lack the data.
-func FromMembers(ctx context.Context) context.Context {
-	return pinset.MembersOnly(browse.Mark(ctx, browse.Files))
-}
-
-// isFromOwnDisk reports whether this peer's user has made a version from a folder. What a source has saved counts too,
-// or the files that it has deleted would come back.
-func (f *Folders) isFromOwnDisk(v pinset.Pin) bool {
-	by, _ := v.FromDisk()
-	return by.Overlaps(f.members.AsAdder()) || v.IsFollowedFolder()
-}
-
-// lastFromDisk returns the last version from this user's disk for which known is true.
-func (f *Folders) lastFromDisk(item pinset.Item, known func(pinset.Pin) bool) (_ pinset.Pin, found bool) {
-	for _, v := range slices.Backward(item.Versions) {
-		if f.isFromOwnDisk(v) && v.ReplacedBy() == "" && known(v) {
-			return v, true
-		}
-	}
-	return pinset.Pin{}, false
-}
-
-func anyVersion(pinset.Pin) bool { return true }
-
-// knownTo returns a function that reports whether a version is a side, or comes before it.
-func knownTo(side pinset.Pin) func(pinset.Pin) bool {
-	return func(v pinset.Pin) bool { return v.Key() == side.Key() || v.Number < side.Number && side.Includes(v) }
-}
-
-// contribution is what one side of an item has that is not from this user's disk.
-type contribution struct {
-	side      pinset.Pin
-	paths     []string
-	overruled []dagwalk.File // her files that the side has replaced or removed
-}
-
-// contributions returns nothing for an item without a version from this user's disk.
-func (f *Folders) contributions(ctx context.Context, e *unixfs.Editor, item pinset.Item, sides []pinset.Pin) (all []contribution, err error) {
-	latest, found := f.lastFromDisk(item, anyVersion)
-	if !found {
-		return nil, nil
-	}
-
-	tree := func(root cid.Cid) dagwalk.Tree { return dagwalk.Tree{DAG: e.DAG(), Root: root} }
-	for _, side := range sides {
-		base, found := f.lastFromDisk(item, knownTo(side))
-		if !found { // it was removed, so this may bring back a file that she has deleted
-			base = latest
-		}
-		carried := f.recallCarried(base)
-		if base.Key() == side.Key() && len(carried) == 0 {
-			continue
-		}
-
-		own, err := e.Without(ctx, base.CID, carried...)
-		if err != nil {
-			return nil, err
-		}
-		d, err := dagwalk.Compare(ctx, tree(own), tree(side.CID))
-		if err != nil {
-			return nil, err
-		}
-
-		c := contribution{side: side, overruled: slices.Concat(d.Changed, d.Removed)}
-		if c.paths, err = foreignPaths(ctx, d.Added, tree(own)); err != nil {
-			return nil, err
-		}
-		all = append(all, c)
-	}
-	return all, nil
-}
-
-// foreignPaths returns the paths of the files whose content a tree lacks under any name.
-func foreignPaths(ctx context.Context, files []dagwalk.File, own dagwalk.Tree) (paths []string, err error) {
-	files = slices.DeleteFunc(files, func(f dagwalk.File) bool { return f.Name == "" }) // the whole version is a file
-	if len(files) == 0 {
-		return nil, nil
-	}
-
-	trees := make([]dagwalk.Tree, len(files))
-	for i, file := range files {
-		trees[i] = dagwalk.Tree{DAG: own.DAG, Root: file.CID}
-	}
-	missing, err := dagwalk.FindMissing(ctx, trees, []dagwalk.Tree{own})
-	for i, l := range missing {
-		if l.Files > 0 || files[i].Size == 0 { // an empty file has no content that could be hers
-			paths = append(paths, files[i].Name)
-		}
-	}
-	return paths, err
-}
-
-// addContributions overwrites nothing, so a contributed file whose path is taken gets a number.
-func addContributions(ctx context.Context, e *unixfs.Editor, root cid.Cid, all []contribution) (cid.Cid, error) {
-	for _, c := range slices.Backward(all) { // the files of the newest side keep their names
-		if len(c.paths) == 0 {
-			continue
-		}
-		files, err := e.Only(ctx, c.side.CID, c.paths...)
-		if err == nil {
-			root, err = e.Add(ctx, root, "", files, cid.Undef)
-		}
-		if err != nil {
-			return cid.Undef, err
-		}
-	}
-	return root, nil
-}
+// A version that a user makes from her disk keeps the files that have come into the item in other ways.
 
 // Contributed implements cluster.Carrier.
-func (f *Folders) Contributed(ctx context.Context, item pinset.Item) (paths []string, err error) {
-	ctx, cancel := context.WithCancel(FromMembers(ctx))
+func (f *Folders) Contributed(ctx context.Context, draft *item.Draft) ([]string, error) {
+	ctx, cancel := context.WithCancel(item.FromMembers.Context(ctx))
 	defer cancel()
-	all, err := f.contributions(ctx, unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, item.Newest().CID)), item, item.Sides())
-	for _, c := range all {
-		paths = append(paths, c.paths...)
-	}
-	slices.Sort(paths)
-	return slices.Compact(paths), err
+	e := unixfs.NewEditor(draft.Item.Files(ctx, draft.Item.Newest().CID))
+	all, err := contributions(ctx, e, draft, draft.Item.Sides(), cid.Undef)
+	return pathsOf(all), err
 }
 
 // Carry implements cluster.Carrier.
-func (f *Folders) Carry(ctx context.Context, item pinset.Item, fromDisk pinset.Pin) cluster.Carried {
-	ctx, cancel := context.WithCancel(FromMembers(ctx))
+func (f *Folders) Carry(ctx context.Context, draft *item.Draft, fromDisk pinset.Pin, unknown pinset.UnknownFiles) (cluster.Carried, error) {
+	ctx, cancel := context.WithCancel(item.FromMembers.Context(ctx))
 	defer cancel()
-	result, err := f.carry(ctx, item, fromDisk)
-	if err == nil {
-		return result
+	result, err := f.carry(ctx, draft, draft.Preview(fromDisk), unknown)
+	if err == nil || errors.Is(err, pinset.ErrUnknownFiles) {
+		return result, err
 	}
 
-	result = cluster.Carried{IsPartial: true, Warning: fmt.Sprintf("what others have added to %q cannot be fetched now (%s). It stays in their versions, and pinfold merges it when it can",
-		item.Name, pinset.Message(err))}
-	if last, found := f.lastFromDisk(item, anyVersion); found && len(f.recallCarried(last)) == 0 {
-		result.Includes = slices.DeleteFunc(slices.Clone(item.Versions), func(v pinset.Pin) bool { return !knownTo(last)(v) })
+	// All that has files of others stays in conflict with the new version, and so cannot be taken for replaced.
+	draft.Intent.IsPartial = true
+	if last := draft.Item.LastFromDisk(); last.CID.Defined() && draft.Item.OwnIn(last, nil).IsAll {
+		draft.Intent.Heads = []pinset.Pin{last}
 	}
-	return result
+	return cluster.Carried{Warning: fmt.Sprintf("what others have added to %q cannot be fetched now (%s). It stays in their versions, and pinfold merges it when it can",
+		draft.Item.Name, pinset.Message(err))}, nil
 }
 
-func (f *Folders) carry(ctx context.Context, item pinset.Item, next pinset.Pin) (result cluster.Carried, err error) {
+func (f *Folders) carry(ctx context.Context, draft *item.Draft, next pinset.Pin, unknown pinset.UnknownFiles) (result cluster.Carried, err error) {
 	fromDisk := next.CID
-	e, err := f.newEditor(ctx, new(pinset.PendingUploads), item)
+	e, err := f.newEditor(ctx, new(pinset.PendingUploads), draft)
 	if err != nil {
 		return result, err
 	}
 	defer func() { e.uploads.Done(result.Root.LikelySize()) }()
 
-	all, err := f.contributions(ctx, e.Editor, item, item.Sides())
-	if err == nil {
-		next.CID, err = addContributions(ctx, e.Editor, fromDisk, all)
-	}
-	if err == nil && next.CID != fromDisk {
-		next.CID, err = f.withoutWithdrawn(ctx, e, pinset.Pin{CID: fromDisk}, next.CID)
-	}
-	if err == nil {
-		result.Warning, err = carryWarning(ctx, e, next.CID, all)
-	}
-	if err != nil || next.CID == fromDisk {
+	all, err := contributions(ctx, e.Editor, draft, draft.Item.Sides(), fromDisk)
+	if err != nil {
 		return result, err
 	}
-
-	d, err := dagwalk.Compare(ctx, dagwalk.Tree{DAG: e.DAG(), Root: fromDisk}, dagwalk.Tree{DAG: e.DAG(), Root: next.CID})
-	if err == nil {
-		result.List, err = f.rememberCarried(item, d.Added)
-	}
+	all, unsure, err := settleUnknown(draft.Item.Name, all, unknown)
 	if err != nil {
 		return result, err
 	}
 
-	size, err := f.storeVersion(ctx, e, next, item)
-	if err == nil {
-		_, result.Settled, err = f.cluster.ProtectVersion(ctx, next, size.Distinct)
+	if next.CID, err = addContributions(ctx, e.Editor, fromDisk, all); err != nil {
+		return result, err
 	}
-	if err == nil {
+	if next.CID != fromDisk {
+		if next.CID, err = f.withoutWithdrawn(ctx, e, next.CID, pinset.Pin{CID: fromDisk}); err != nil {
+			return result, err
+		}
+	}
+
+	undone, err := overruled(ctx, e.Editor, next.CID, all)
+	result.Warning = carryWarning(unsure, undone, e.Renamed)
+	if err != nil || next.CID == fromDisk {
+		return result, err
+	}
+
+	size, err := f.storeVersion(ctx, e, next, draft.Item.Item)
+	if err != nil {
+		return result, err
+	}
+	if _, result.Settled, err = f.cluster.ProtectVersion(ctx, next, size.Distinct); err == nil {
 		result.Root = size
 	}
 	return result, err
 }
 
-// carryWarning names the changes of others that a new version undoes, and their files that have got a number.
-func carryWarning(ctx context.Context, e folderEditor, root cid.Cid, all []contribution) (string, error) {
-	var undone, warnings []string
+// overruled returns the paths of her files that others have removed, moved or replaced, and that a new version has again.
+func overruled(ctx context.Context, e *unixfs.Editor, root cid.Cid, all []contribution) (paths []string, _ error) {
 	for _, c := range all {
-		if len(c.overruled) == 0 {
+		if !c.own.Last.CID.Defined() {
 			continue
 		}
-		d, err := dagwalk.Compare(ctx, dagwalk.Tree{DAG: e.DAG(), Root: c.side.CID}, dagwalk.Tree{DAG: e.DAG(), Root: root})
+		theirs, err := dagwalk.Compare(ctx, treeOf(e, c.own.Last.CID), treeOf(e, c.side.CID))
 		if err != nil {
-			return "", err
+			return nil, err
+		}
+		touched := slices.Concat(theirs.Changed, theirs.Removed)
+		if len(touched) == 0 {
+			continue
 		}
 
+		hers, err := dagwalk.Compare(ctx, treeOf(e, c.side.CID), treeOf(e, root))
+		if err != nil {
+			return nil, err
+		}
 		differs := map[string]bool{}
-		for _, file := range slices.Concat(d.Added, d.Changed, d.Removed) {
+		for _, file := range slices.Concat(hers.Added, hers.Changed, hers.Removed) {
 			differs[file.Name] = true
 		}
-		for _, file := range c.overruled {
+		for _, file := range touched {
 			if differs[file.Name] {
-				undone = append(undone, file.Name)
+				paths = append(paths, file.Name)
 			}
 		}
 	}
+	slices.Sort(paths)
+	return slices.Compact(paths), nil
+}
 
-	slices.Sort(undone)
-	if undone = slices.Compact(undone); len(undone) > 0 {
+// carryWarning names the changes of others that a new version undoes, and their files that have got a number.
+func carryWarning(unsure string, undone, renamed []string) string {
+	var warnings []string
+	if unsure != "" {
+		warnings = append(warnings, unsure)
+	}
+	if len(undone) > 0 {
 		warnings = append(warnings, "your folder wins over what was removed, moved or replaced in the cluster: "+pinset.NamePaths(undone, len(undone)))
 	}
-	if len(e.Renamed) > 0 {
-		warnings = append(warnings, "a name was taken, so look for the other file as "+pinset.NamePaths(e.Renamed, len(e.Renamed)))
+	if len(renamed) > 0 {
+		warnings = append(warnings, "a name was taken, so look for the other file as "+pinset.NamePaths(renamed, len(renamed)))
 	}
-	return strings.Join(warnings, ". "), nil
+	return strings.Join(warnings, ". ")
 }
 
 // mergeOntoDisk is the folderEdit for sides that have missed the last version from this user's disk. It returns
 // errNeedsPerson unless they have only added files.
-func (f *Folders) mergeOntoDisk(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
-	trunk, others := f.splitAtDisk(item)
+func (f *Folders) mergeOntoDisk(ctx context.Context, e folderEditor, it pinset.Item) (cid.Cid, error) {
+	trunk, others := splitAt(it, e.draft.Item.LastFromDisk())
 	if len(others) == 0 {
 		return cid.Undef, errNeedsPerson
 	}
 	for _, side := range others {
-		base, found := f.lastFromDisk(item, knownTo(side))
-		if !found {
+		own := e.draft.Item.OwnIn(side, nil)
+		if own.IsUnsure || !own.Last.CID.Defined() {
 			return cid.Undef, errNeedsPerson
 		}
-		if err := f.checkOnlyAdded(ctx, base, side); err != nil {
+		if err := f.checkOnlyAdded(ctx, own.Last, side); err != nil {
 			return cid.Undef, err
 		}
 	}
 
-	all, err := f.contributions(ctx, e.Editor, item, others)
+	all, err := contributions(ctx, e.Editor, e.draft, others, trunk.CID)
 	if err != nil {
 		return cid.Undef, err
 	}
 	return addContributions(ctx, e.Editor, trunk.CID, all)
 }
 
-// splitAtDisk returns the one side that knows the last version from this user's disk, and the others. Without
+// splitAt returns the one side that knows the last version from this user's disk, and the others. Without
 // such a side, there are no others.
-func (f *Folders) splitAtDisk(item pinset.Item) (trunk pinset.Pin, others []pinset.Pin) {
-	last, found := f.lastFromDisk(item, anyVersion)
-	for _, side := range item.Sides() {
-		if knownTo(side)(last) {
+func splitAt(it pinset.Item, lastFromDisk pinset.Pin) (trunk pinset.Pin, others []pinset.Pin) {
+	if !lastFromDisk.CID.Defined() || lastFromDisk.IsFollowedFolder() {
+		return trunk, nil
+	}
+	for _, side := range it.Sides() {
+		if item.Knows(side, lastFromDisk) {
 			trunk = side
 		} else {
 			others = append(others, side)
 		}
 	}
-	if !found || last.IsFollowedFolder() || len(others) != len(item.Conflicts) {
+
+	if len(others) != len(it.Conflicts) {
 		return trunk, nil
 	}
 	return trunk, others
-}
-
-// The paths that a version has carried along are in a file, whose name is a hash of them.
-
-func (f *Folders) carriedDir(item pinset.ItemID) string {
-	return filepath.Join(f.cfg.CarriedDir, item.String())
-}
-
-// recallCarried returns nothing if the file is missing, as on a new computer.
-func (f *Folders) recallCarried(v pinset.Pin) []string {
-	_, list := v.FromDisk()
-	raw, _ := os.ReadFile(filepath.Join(f.carriedDir(v.ID()), filepath.Base(list)))
-	if len(raw) == 0 {
-		return nil
-	}
-	return strings.Split(string(raw), "\x00")
-}
-
-// rememberCarried returns the name of the file, and removes those that no version needs.
-func (f *Folders) rememberCarried(item pinset.Item, files []dagwalk.File) (list string, err error) {
-	paths := make([]string, len(files))
-	for i, file := range files {
-		paths[i] = file.Name
-	}
-	list = cluster.HashPaths("carried", paths...)
-
-	dir := f.carriedDir(item.Key.ID)
-	old, _ := os.ReadDir(dir) // a list that stays does no harm
-	for _, entry := range old {
-		if !slices.ContainsFunc(item.Versions, func(v pinset.Pin) bool { _, name := v.FromDisk(); return name == entry.Name() }) {
-			_ = os.Remove(filepath.Join(dir, entry.Name()))
-		}
-	}
-	return list, cmp.Or(os.MkdirAll(dir, 0o700), disk.WriteFile(filepath.Join(dir, list), []byte(strings.Join(paths, "\x00"))))
 }

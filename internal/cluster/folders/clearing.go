@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/pinset"
@@ -30,7 +32,10 @@ func (f *Folders) KeepClear(ctx context.Context, feed cluster.Feed) error {
 	defer feed.Close()
 	report := logs.Retrying(f.cfg.Log, "take withdrawn files out of versions")
 	for {
-		all, err := pinset.ReadWithdrawals(f.decrypting(ctx), f.cfg.State)
+		all, err := f.items.Withdrawals(ctx, item.Owner)
+		if err == nil && f.members.CheckWriter() == nil {
+			err = f.items.DeleteEnded(ctx)
+		}
 		var findings []health.Finding
 		for i, w := range all {
 			if len(all[:i].Of(w.Item)) == 0 {
@@ -46,7 +51,7 @@ func (f *Folders) KeepClear(ctx context.Context, feed cluster.Feed) error {
 		if len(all) > 0 || err != nil {
 			idle = clearingRetry
 		}
-		if len(findings) > 0 && all[len(all)-1].By == f.cfg.Key.ID() {
+		if len(findings) > 0 && f.items.Self().Is(all[len(all)-1].By) {
 			_ = f.cluster.FinishReplacements(ctx) // the cluster's own loop reports the error
 			idle = min(max(f.cfg.Clock.Now().Sub(all[len(all)-1].At).Abs()/8, 200*time.Millisecond), idle)
 		}
@@ -82,20 +87,13 @@ func (f *Folders) awaitWork(ctx context.Context, feed cluster.Feed, all pinset.W
 	}
 }
 
-func (f *Folders) decrypting(ctx context.Context) context.Context {
-	if privacy := f.cluster.Privacy(); privacy != nil {
-		return privacy.DecryptingOwn(ctx)
-	}
-	return ctx
-}
-
 // keepAnyItemClear opens a private item only for its owner's own records. Its error can reach the log, so it names no file.
 func (f *Folders) keepAnyItemClear(ctx context.Context, all pinset.Withdrawals) ([]health.Finding, error) {
 	own := slices.DeleteFunc(slices.Clone(all), func(w pinset.Withdrawal) bool { return !w.IsPrivate() })
 	if len(own) == 0 {
 		return f.keepItemClear(ctx, all)
 	}
-	findings, err := f.keepItemClear(f.decrypting(ctx), own)
+	findings, err := f.keepItemClear(f.items.As(ctx, item.Owner), own)
 	if err != nil {
 		err = pinset.Errorf(pinset.KindOf(err), "a version of the private item %q could not be replaced", own[0].Name)
 	}
@@ -105,46 +103,58 @@ func (f *Folders) keepAnyItemClear(ctx context.Context, all pinset.Withdrawals) 
 // keepItemClear does this peer's part for the withdrawals of one item, and returns the warnings about it.
 func (f *Folders) keepItemClear(ctx context.Context, all pinset.Withdrawals) (findings []health.Finding, err error) {
 	item, versions, err := f.withDrops(ctx, all[0].Item)
-	source, _, sourceErr := f.cluster.SourceOf(ctx, item.Versions...)
+	source, _, sourceErr := f.items.KeeperOf(ctx, item.Versions...)
 	if err := cmp.Or(err, sourceErr); err != nil {
 		return nil, err
 	}
 
 	// Searching what others hold costs traffic. But the maker must learn of a version that nobody can read.
 	_, isAsked := f.asked.LoadAndDelete(item.Key)
-	searchesAll := isAsked || slices.ContainsFunc(all, func(w pinset.Withdrawal) bool { return w.By == f.cfg.Key.ID() })
+	searchesAll := isAsked || slices.ContainsFunc(all, func(w pinset.Withdrawal) bool { return f.items.Self().Is(w.By) })
 	versions = slices.DeleteFunc(versions, func(v pinset.Pin) bool { return !searchesAll && !f.cluster.HasCopy(ctx, v.CID) })
 
-	var having, unread []int
-	isDue := false
+	var having, inParts, unread []int
+	hasWork := false
 	for i, t := range f.Search(ctx, all, versions) {
 		switch v := versions[i]; {
+		case len(t.Found) > 0 && v.IsSplit():
+			inParts = append(inParts, v.VersionNumber())
 		case len(t.Found) > 0:
 			having = append(having, v.VersionNumber())
-			isDue = isDue || v.ReplacedBy() == ""
+			hasWork = hasWork || v.ReplacedBy() == ""
 		case t.Err != nil && f.cfg.Clock.Now().Sub(v.Created).Abs() > clearingRetry:
 			unread = append(unread, v.VersionNumber())
 		}
 	}
 
-	if isDue && f.members.CheckWriter() == nil {
+	if hasWork && f.members.CheckWriter() == nil {
 		unlock := f.cluster.LockItems(pinset.Pin{Item: item.Key.ID})
 		isFollowers := func(v pinset.Pin) bool { return v.ItemKey() == item.Key && (source.Follower != "" || source.IsRunning) }
 		_, err = f.clear(ctx, all, item, slices.DeleteFunc(versions, isFollowers), false)
 		unlock()
 	}
 
-	state := "still has"
-	if len(having) == 0 {
-		having, state = unread, "cannot be read, and may have"
+	return warnOfWithdrawn(item.Newest().Title(), having, inParts, unread), err
+}
+
+// warnOfWithdrawn returns at most one finding, given the numbers of an item's versions.
+func warnOfWithdrawn(name string, having, inParts, unread []int) []health.Finding {
+	found := func(numbers []int, state string) health.Finding {
+		return kindWithdrawnStays.Found(health.Args{"versions": pinset.NameVersions(name, numbers...), "state": state})
 	}
-	if len(having) > 1 {
-		state = strings.Replace(state, "has", "have", 1)
+
+	all := slices.Sorted(slices.Values(slices.Concat(having, inParts)))
+	state := english.PluralWord(len(all), "still has", "still have")
+	switch {
+	case len(inParts) > 0:
+		return []health.Finding{found(all, state).WithCure(pinset.Advise("a version in parts cannot be changed. Add or scan the folder again, which leaves the file out. "+
+			"When that version is safe, withdraw the path again, and pinfold offers to remove the older ones: %s", pinset.DoWithdraw.With("NAME/PATH")))}
+	case len(having) > 0:
+		return []health.Finding{found(all, state)}
+	case len(unread) > 0:
+		return []health.Finding{found(unread, "cannot be read, and may have")}
 	}
-	if len(having) > 0 {
-		findings = append(findings, kindWithdrawnStays.Found(health.Args{"versions": pinset.NameVersions(item.Newest().Title(), having...), "state": state}))
-	}
-	return findings, err
+	return nil
 }
 
 // Health warns of the versions that have withdrawn content, or cannot be read.
@@ -155,7 +165,7 @@ func (f *Folders) Health() []health.Finding {
 // NewestClear returns the newest of an item's versions that has no withdrawn content, or zero. After an error, the
 // search goes on in the background.
 func (f *Folders) NewestClear(ctx context.Context, versions []pinset.Pin) (pinset.Pin, error) {
-	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+	all, err := f.items.Withdrawals(ctx, item.Caller)
 	if err != nil {
 		return pinset.Pin{}, err
 	}
@@ -176,7 +186,7 @@ func (f *Folders) NewestClear(ctx context.Context, versions []pinset.Pin) (pinse
 
 // WithdrawnIn returns the paths at which a version is known to have something that was withdrawn from its item.
 func (f *Folders) WithdrawnIn(ctx context.Context, v pinset.Pin) []string {
-	all, _ := pinset.ReadWithdrawals(ctx, f.cfg.State) // after an error, nothing is known
+	all, _ := f.items.Withdrawals(ctx, item.Caller) // after an error, nothing is known
 	t := f.Search(ctx, all.Of(v.ItemKey()), []pinset.Pin{v})[0]
 	if t.Err != nil {
 		f.asked.Store(v.ItemKey(), true)
@@ -186,7 +196,7 @@ func (f *Folders) WithdrawnIn(ctx context.Context, v pinset.Pin) []string {
 
 // SearchWithdrawn returns the withdrawals that take something out of a drop, each with the path at which the drop has that.
 func (f *Folders) SearchWithdrawn(ctx context.Context, drop pinset.Pin) (found pinset.Withdrawals, err error) {
-	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+	all, err := f.items.Withdrawals(ctx, item.Caller)
 	t := f.Search(ctx, all.For(drop), []pinset.Pin{drop})[0]
 	for _, path := range t.Paths() {
 		found = append(found, pinset.Withdrawal{Path: path})

@@ -105,26 +105,22 @@ func (f *Folders) Routes() []api.Route {
 			return api.None{}, f.ReportChanged(ctx, api.CallerOf(ctx), r)
 		}),
 		api.Handle(RemoveFromFolder, func(ctx context.Context, q RemoveQuery) (api.NewVersion, error) {
-			return f.RemoveFromFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)
+			return f.RemoveFromFolder(ctx, api.CallerOf(ctx), q)
 		}),
 		api.Handle(MakeFolder, func(ctx context.Context, q NewFolderQuery) (api.NewVersion, error) {
-			return f.MakeFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)
+			return f.MakeFolder(ctx, api.CallerOf(ctx), q)
 		}),
 		api.Handle(MoveInFolder, func(ctx context.Context, q MoveQuery) (api.NewVersion, error) {
-			return f.MoveInFolder(ctx, api.CallerOf(ctx).ForItem(q.Owner), q)
+			return f.MoveInFolder(ctx, api.CallerOf(ctx), q)
 		}),
 		api.Handle(MergeVersion, func(ctx context.Context, q MergeQuery) (api.NewVersion, error) {
-			return f.MergeVersion(ctx, api.CallerOf(ctx).ForItem(q.Owner), q.CID)
+			return f.MergeVersion(ctx, api.CallerOf(ctx), q)
 		}),
 		api.Handle(RestoreFile, func(ctx context.Context, at api.FolderChange) (api.NewVersion, error) {
-			return f.RestoreFile(ctx, api.CallerOf(ctx).ForItem(at.Owner), at)
+			return f.RestoreFile(ctx, api.CallerOf(ctx), at)
 		}),
 		api.Handle(RestoreVersion, func(ctx context.Context, q RestoreQuery) (api.NewVersion, error) {
-			over, err := pinset.ParseRoot(q.Over)
-			if err != nil {
-				return api.NewVersion{}, pinset.Wrap(pinset.KindInvalid, err, "over")
-			}
-			return f.RestoreVersion(ctx, api.CallerOf(ctx).ForItem(q.Owner), q.CID, over)
+			return f.RestoreVersion(ctx, api.CallerOf(ctx), q)
 		}),
 	}
 }

@@ -19,9 +19,9 @@ import (
 	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/health"
@@ -37,6 +37,7 @@ type Folders struct {
 	cfg     cluster.Config
 	cluster *cluster.Cluster
 	members *members.Members
+	items   *item.Store
 	browser *unixfs.Browser
 	links   Links // can be nil
 
@@ -48,7 +49,7 @@ type Folders struct {
 
 // New returns the folders of a cluster. cfg is that from which the cluster was made.
 func New(ms *members.Members, c *cluster.Cluster, cfg cluster.Config) *Folders {
-	f := &Folders{cfg: cfg, cluster: c, members: ms, browser: unixfs.NewBrowser()}
+	f := &Folders{cfg: cfg, cluster: c, members: ms, items: cfg.Items, browser: unixfs.NewBrowser()}
 	f.searched, _ = lru.New[searched, []Trace](maxSearched) // fails only if the size is not positive
 	f.contents, _ = lru.New[string, pinset.Content](maxContents)
 	return f
@@ -132,7 +133,7 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderA
 	}
 
 	var added cid.Cid
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (_ cid.Cid, err error) {
+	return f.changeFolder(ctx, by, version{at.CID, at.Owner}, func(ctx context.Context, e folderEditor, item pinset.Item) (_ cid.Cid, err error) {
 		if !added.Defined() {
 			if added, err = storeFiles(ctx, e.uploads, f.cfg.Node, dir, int(at.CID.Version())); err != nil {
 				return cid.Undef, err
@@ -182,9 +183,9 @@ func (f *Folders) RemoveFromFolder(ctx context.Context, by api.Caller, q RemoveQ
 		return root, err
 	}
 	if q.DryRun {
-		return f.dryRun(ctx, by, q.CID, remove)
+		return f.dryRun(ctx, by, version{q.CID, q.Owner}, remove)
 	}
-	return f.changeFolder(ctx, by, q.CID, remove)
+	return f.changeFolder(ctx, by, version{q.CID, q.Owner}, remove)
 }
 
 // RestoreFile makes a new version from the newest one and one file or folder of an older version.
@@ -198,7 +199,7 @@ func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderC
 		return api.NewVersion{}, pinset.Invalid("path: missing")
 	}
 
-	return f.changeFolder(ctx, by, at.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, version{at.CID, at.Owner}, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		old, err := f.entryOf(ctx, at.CID, path)
 		if err != nil {
 			return cid.Undef, err
@@ -208,10 +209,10 @@ func (f *Folders) RestoreFile(ctx context.Context, by api.Caller, at api.FolderC
 }
 
 // MergeVersion makes a new version from the newest one and the files that were added in the
-// versions that conflict with it. k is any version. It removes no file. Otherwise it works as
+// versions that conflict with it. It removes no file. Otherwise it works as
 // AddToFolder does.
-func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, k cid.Cid) (api.NewVersion, error) {
-	return f.changeFolder(ctx, by, k, nil)
+func (f *Folders) MergeVersion(ctx context.Context, by api.Caller, q MergeQuery) (api.NewVersion, error) {
+	return f.changeFolder(ctx, by, version{q.CID, q.Owner}, nil)
 }
 
 // mergeConflicts is the folderEdit that adds the new files of all conflicts to the newest version.
@@ -238,80 +239,103 @@ func mergeConflicts(ctx context.Context, e folderEditor, item pinset.Item) (root
 }
 
 // RestoreVersion makes an older version the newest one again, with the copies that the newest one
-// has now. The error is KindConflict unless over is that version, so that nobody undoes a change
+// has now. The error is KindConflict unless q.Over is that version, so that nobody undoes a change
 // that they have not seen. For the same reason, the item must have no conflicts.
-func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, k, over cid.Cid) (api.NewVersion, error) {
-	item, unlock, err := f.lockItem(ctx, by, k)
+func (f *Folders) RestoreVersion(ctx context.Context, by api.Caller, q RestoreQuery) (api.NewVersion, error) {
+	over, err := pinset.ParseRoot(q.Over)
+	if err != nil {
+		return api.NewVersion{}, pinset.Wrap(pinset.KindInvalid, err, "over")
+	}
+	it, unlock, err := f.lockItem(ctx, by, version{q.CID, q.Owner})
 	if err != nil {
 		return api.NewVersion{}, err
 	}
 	defer unlock()
 
-	last := item.Newest()
-	if !pinset.SameCID(last.CID, over) {
+	last, i := it.Newest(), it.Find(q.CID)
+	switch {
+	case i < 0:
+		return api.NewVersion{}, errVersionGone
+	case !pinset.SameCID(last.CID, over):
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "somebody has made a newer version of %q in the meantime", last.Name).
 			WithHint("look at that version, and try again")
-	}
-	if len(item.Conflicts) > 0 {
+	case len(it.Conflicts) > 0:
 		return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "two members have changed %q at the same time", last.Name).
 			WithHint("first keep the files of both: %s", pinset.DoPinMerge.With(last.CID))
 	}
 
-	owner := by.Owner
-	if i := item.Find(k); i >= 0 {
-		owner = item.Versions[i].Owner
-		if err := f.checkClear(ctx, item.Versions[i]); err != nil {
-			return api.NewVersion{}, err
-		}
+	older := it.Versions[i]
+	if err := f.checkClear(ctx, older); err != nil {
+		return api.NewVersion{}, err
+	}
+	draft, err := f.items.Of(it, item.Access{}).Begin(ctx, item.Intent{Way: item.CID, Options: withCopiesOf})
+	if err != nil {
+		return api.NewVersion{}, err
 	}
 
-	before := f.cluster.WithRemoved(ctx, item.Key, item.Versions)
-	made, _, err := f.cluster.ChangePin(ctx, k, owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+	made, _, err := f.cluster.ChangePin(ctx, q.CID, older.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
-			return old, pinset.NotFound("this version was removed in the meantime")
+			return old, errVersionGone
 		}
-		p := old.After(before, f.cfg.Key.ID(), f.cfg.Clock.Now())
-		p.PlacementKey = allocation.PlacementKeyOf(last)
-		p.ExpireAt = last.ExpireAt
-		if !p.Split { // the copies of a split pin are those of its parts
-			p.Replication = last.Replication
-			p.Tags = last.Tags
-			p.Include = last.WithoutFormerMembers(f.members.IsMember).Include
-		}
-		return overOlder(p, old), nil
+		return draft.Commit(ctx, old)
 	})
-	return api.NewVersion{CID: k.String(), Owner: owner, Before: last.CID.String(), BeforeOwner: last.Owner, Number: made.VersionNumber(), WasNumber: item.NumberOf(k)}, err
+	return api.NewVersion{CID: q.CID.String(), Owner: older.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, Number: made.VersionNumber(), WasNumber: older.VersionNumber()}, err
 }
 
-// overOlder returns the pin of a new version that has the same CID as an older one, and so replaces
-// it. The data stays at least as long as before.
-func overOlder(p, older pinset.Pin) pinset.Pin {
-	if older.ExpireAt.IsZero() || !p.ExpireAt.IsZero() && older.ExpireAt.After(p.ExpireAt) {
-		p.ExpireAt = older.ExpireAt
+var errVersionGone = pinset.NotFound("this version was removed in the meantime")
+
+// withCopiesOf returns an older version with the copies of the newest one. It stays as long as either would have.
+func withCopiesOf(newest, older pinset.Pin) pinset.Pin {
+	p := older
+	p.ExpireAt = newest.ExpireAt
+	if !p.Split { // the copies of a split pin are those of its parts
+		p.Replication = newest.Replication
+		p.Tags = newest.Tags
+		p.Include = newest.Include
 	}
-	return p
+	return item.Outlasting(p, older)
 }
 
-// pinToChange returns the pin of a CID that a client means, if it may change that.
-func (f *Folders) pinToChange(ctx context.Context, by api.Caller, k cid.Cid) (pinset.Pin, error) {
-	pins, err := f.cfg.State.PinsOf(ctx, k)
+// version is the pin that a request names. Without an owner, the CID can also stand for a pin of another one.
+type version struct {
+	cid   cid.Cid
+	owner string
+}
+
+// meantBy returns the pin that a request means among the visible ones of its CID. own is the caller's owner. An owner that
+// the request names is never exchanged for another, whose item would then change.
+func (v version) meantBy(own string, pins []pinset.Pin) (_ pinset.Pin, found bool) {
+	of := func(owner string) []pinset.Pin {
+		return slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return p.Owner != owner })
+	}
+
+	candidates := of(v.owner)
+	if v.owner == "" {
+		candidates = slices.Concat(of(own), pinset.DefaultPins(pins), pins)
+	}
+	if len(candidates) == 0 {
+		return pinset.Pin{}, false
+	}
+	return candidates[0], true
+}
+
+// pinToChange returns the pin that a client means, if its token may change pins with that name.
+func (f *Folders) pinToChange(ctx context.Context, by api.Caller, v version) (pinset.Pin, error) {
+	pins, err := f.cfg.State.PinsOf(ctx, v.cid)
 	if err != nil {
 		return pinset.Pin{}, err
 	}
-
-	pins = by.VisiblePins(pins)
-	own := slices.DeleteFunc(slices.Clone(pins), func(p pinset.Pin) bool { return p.Owner != by.Owner })
-	if len(pins) == 0 || len(own) == 0 && pinset.IsFurtherOwner(by.Owner) {
-		return pinset.Pin{}, pinset.NotPinned(k).WithHint("%s", pinset.DoPinLs)
+	p, found := v.meantBy(by.Owner, by.VisiblePins(pins))
+	if !found {
+		return p, pinset.NotPinned(v.cid).WithHint("%s", pinset.DoPinLs)
 	}
-	p := slices.Concat(own, pinset.DefaultPins(pins), pins)[0]
 	return p, cmp.Or(by.CheckName(p.Name), f.members.CheckWriter())
 }
 
 // lockItem returns the item that a client wants to change. Other
 // changes of the item on this peer wait until unlock is called.
-func (f *Folders) lockItem(ctx context.Context, by api.Caller, k cid.Cid) (item pinset.Item, unlock func(), err error) {
-	p, err := f.pinToChange(ctx, by, k)
+func (f *Folders) lockItem(ctx context.Context, by api.Caller, v version) (item pinset.Item, unlock func(), err error) {
+	p, err := f.pinToChange(ctx, by, v)
 	if err != nil {
 		return item, nil, err
 	}
@@ -345,32 +369,40 @@ type folderEditor struct {
 	*unixfs.Editor
 	uploads *pinset.PendingUploads // what all attempts of the change have sent to the IPFS node
 
-	withdrawn pinset.Withdrawals // those of the item
+	draft     *item.Draft
+	withdrawn pinset.Withdrawals // those whose content stays out
 	leftOut   *[]string
 }
 
-func (f *Folders) newEditor(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item) (folderEditor, error) {
-	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
-	return folderEditor{unixfs.NewEditor(f.cfg.Fetcher.Reader(ctx, item.Newest().CID)), uploads, all.Of(item.Key), new([]string)}, err
+func (f *Folders) newEditor(ctx context.Context, uploads *pinset.PendingUploads, draft *item.Draft) (folderEditor, error) {
+	all, err := f.items.Withdrawals(ctx, item.Caller)
+	editor := unixfs.NewEditor(draft.Item.Files(ctx, draft.Item.Newest().CID))
+	return folderEditor{editor, uploads, draft, draft.Filter(all).Content, new([]string)}, err
+}
+
+// beginEdit returns the editor for a version of an item, or for a drop.
+func (f *Folders) beginEdit(ctx context.Context, uploads *pinset.PendingUploads, it pinset.Item, way item.Way) (folderEditor, error) {
+	draft, err := f.items.Of(it, item.Access{}).Begin(ctx, item.Intent{Way: way})
+	if err != nil {
+		return folderEditor{}, err
+	}
+	return f.newEditor(ctx, uploads, draft)
 }
 
 // folderEdit returns the root of the next version. It is called again if another member has made a
 // version in the meantime.
 type folderEdit func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error)
 
-// errOvertaken means that an item has got another version while an edit was made.
-var errOvertaken = pinset.Errorf(pinset.KindConflict, "somebody has made another version in the meantime").WithHint("try again")
-
 // maxAttempts limits how often one change of a folder merges, or begins again.
 const maxAttempts = 20
 
-// changeFolder pins the result of an edit as the newest version of the item that k belongs to. A
+// changeFolder pins the result of an edit as the newest version of the item that v belongs to. A
 // new version counts as including all older ones, so changeFolder first merges the conflicts. The
 // merge is a version of its own, which stays if somebody undoes the edit.
 //
 // If edit is nil, changeFolder only merges.
-func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit) (api.NewVersion, error) {
-	item, unlock, err := f.lockItem(ctx, by, k)
+func (f *Folders) changeFolder(ctx context.Context, by api.Caller, v version, edit folderEdit) (api.NewVersion, error) {
+	it, unlock, err := f.lockItem(ctx, by, v)
 	if err != nil {
 		return api.NewVersion{}, err
 	}
@@ -387,15 +419,15 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 	for range maxAttempts {
 		step := edit
 		isLast := true
-		if len(item.Conflicts) > 0 {
+		if len(it.Conflicts) > 0 {
 			step = mergeConflicts
 			isLast = edit == nil
 		} else if edit == nil {
-			return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "the newest version of %q already contains the changes of all others", item.Name)
+			return api.NewVersion{}, pinset.Errorf(pinset.KindConflict, "the newest version of %q already contains the changes of all others", it.Name)
 		}
 
-		made, size, err := f.applyEdit(ctx, uploads, item, step)
-		if err != nil && !errors.Is(err, errOvertaken) {
+		made, size, err := f.applyEdit(ctx, uploads, it, step)
+		if err != nil && !errors.Is(err, item.ErrOvertaken) {
 			return api.NewVersion{}, f.cluster.ExplainAddError(err)
 		}
 
@@ -405,59 +437,54 @@ func (f *Folders) changeFolder(ctx context.Context, by api.Caller, k cid.Cid, ed
 			made.Renamed, made.LeftOut = renamed, leftOut
 			return made, nil
 		}
-		if item, err = f.changeableItem(ctx, item.Newest(), by.Owner); err != nil {
+		if it, err = f.changeableItem(ctx, it.Newest(), by.Owner); err != nil {
 			return api.NewVersion{}, err
 		}
 	}
-	return api.NewVersion{}, errOvertaken
+	return api.NewVersion{}, item.ErrOvertaken
 }
 
 // applyEdit pins the result of an edit, without withdrawn content, as the version after those of an item. It also returns the
-// size of the new version in bytes. The error is errOvertaken if the item has changed meanwhile.
-func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads, item pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
-	last := item.Newest()
-	e, err := f.newEditor(ctx, uploads, item)
+// size of the new version in bytes. The error is item.ErrOvertaken if the item has changed meanwhile.
+func (f *Folders) applyEdit(ctx context.Context, uploads *pinset.PendingUploads, it pinset.Item, edit folderEdit) (_ api.NewVersion, bytes uint64, err error) {
+	last := it.Newest()
+	e, err := f.beginEdit(ctx, uploads, it, item.Edit)
 	if err != nil {
 		return api.NewVersion{}, 0, err
 	}
 
-	root, err := edit(ctx, e, item)
+	root, err := edit(ctx, e, it)
 	if err == nil {
-		root, err = f.withoutWithdrawn(ctx, e, last, root)
+		root, err = f.withoutWithdrawn(ctx, e, root, last)
 	}
 	if err != nil {
 		return api.NewVersion{}, 0, err
 	}
 
 	result := api.NewVersion{CID: root.String(), Owner: last.Owner, Before: last.CID.String(), BeforeOwner: last.Owner, ExpireAt: last.ExpireAt, Renamed: e.Renamed, Replaced: e.Replaced, LeftOut: *e.leftOut}
-	if root.Equals(last.CID) && len(item.Conflicts) == 0 {
+	if root.Equals(last.CID) && len(it.Conflicts) == 0 {
 		return result, 0, nil
 	}
 
-	model := last.WithoutFormerMembers(f.members.IsMember)
-	next := allocation.NextVersion(model, root, f.cluster.WithRemoved(ctx, item.Key, item.Versions), f.cfg.Key.ID(), f.cfg.Clock.Now()).WithUploaded(true)
-	size, err := f.storeVersion(ctx, e, next, item)
+	size, err := f.storeVersion(ctx, e, e.draft.Preview(pinset.Pin{CID: root}), it)
 	if err != nil {
 		return api.NewVersion{}, 0, err
 	}
+	changed := f.stillChanged(ctx, it, root)
+	next, err := e.draft.Commit(ctx, pinset.Pin{CID: root})
+	if err != nil {
+		return api.NewVersion{}, 0, err
+	}
+
 	next.Size = size.LikelySize()
-	next = next.WithChanged(f.stillChanged(ctx, item, root))
-
-	now, err := pinset.FindItem(ctx, f.cfg.State, item.Key)
-	if err != nil {
+	if result.Owner, err = f.pinVersion(ctx, next.WithUploaded(true).WithChanged(changed), size.Distinct); err != nil {
 		return api.NewVersion{}, 0, err
 	}
-	if !pinset.SameCID(now.Newest().CID, last.CID) || len(now.Conflicts) != len(item.Conflicts) {
-		return api.NewVersion{}, 0, errOvertaken
-	}
-
-	if result.Owner, err = f.pinVersion(ctx, next, size.Distinct); err != nil {
-		return api.NewVersion{}, 0, err
-	}
-	result.Number = next.VersionNumber()
+	was := 0
 	if !root.Equals(last.CID) {
-		result.WasNumber = item.NumberOf(root)
+		was = it.NumberOf(root)
 	}
+	result.Number, result.WasNumber = next.VersionNumber(), was
 	return result, next.Size, nil
 }
 
@@ -560,11 +587,14 @@ func (f *Folders) pinVersion(ctx context.Context, p pinset.Pin, size uint64) (ow
 	defer settled()
 
 	p.Owner = owner
-	_, _, err = f.cluster.ChangePin(ctx, p.CID, p.Owner, func(old pinset.Pin, exists bool) (pinset.Pin, error) {
+	if p.Drop().For == 0 { // a drop names its senders
+		p = p.AddedBy(f.members.AsAdder())
+	}
+	err = f.cluster.ChangeTogether(ctx, []pinset.Pin{p}, func(_ int, old pinset.Pin, exists bool) (pinset.Pin, error) {
 		if !exists {
 			return p, nil
 		}
-		return overOlder(p, old).WithRolesOf(old), cluster.CheckSameItem(p, old)
+		return item.Outlasting(p, old).WithRolesOf(old), cluster.CheckSameItem(p, old)
 	})
 	if err != nil {
 		return "", err

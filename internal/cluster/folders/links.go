@@ -58,8 +58,8 @@ func (f *Folders) linksBrokenBy(ctx context.Context, by api.Caller, item pinset.
 }
 
 // dryRun makes the checks of an edit, which must not use its editor.
-func (f *Folders) dryRun(ctx context.Context, by api.Caller, k cid.Cid, edit folderEdit) (api.NewVersion, error) {
-	item, unlock, err := f.lockItem(ctx, by, k)
+func (f *Folders) dryRun(ctx context.Context, by api.Caller, v version, edit folderEdit) (api.NewVersion, error) {
+	item, unlock, err := f.lockItem(ctx, by, v)
 	if err != nil {
 		return api.NewVersion{}, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/pinset"
@@ -124,7 +125,7 @@ func (f *Folders) mergeIfHeld(ctx context.Context, seen pinset.Item) error {
 	if !last.IsUploaded() || CheckChangeable(last, last.Owner) != nil {
 		return errNeedsPerson
 	}
-	_, missedDisk := f.splitAtDisk(seen)
+	_, missedDisk := splitAt(seen, f.items.Of(seen, item.Access{}).LastFromDisk())
 	isElsewhere := func(v pinset.Pin) bool {
 		if f.cluster.HasCopy(ctx, v.CID) || len(missedDisk) == 0 {
 			return !f.cluster.HasCopy(ctx, v.CID)
@@ -136,24 +137,24 @@ func (f *Folders) mergeIfHeld(ctx context.Context, seen pinset.Item) error {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(FromMembers(ctx), mergeTimeout)
+	ctx, cancel := context.WithTimeout(item.FromMembers.Context(ctx), mergeTimeout)
 	defer cancel()
-	item, unlock, err := f.lockItem(ctx, api.Caller{Owner: last.Owner}, last.CID)
+	it, unlock, err := f.lockItem(ctx, api.Caller{Owner: last.Owner}, version{last.CID, last.Owner})
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if len(item.Conflicts) == 0 || slices.ContainsFunc(item.Sides(), isElsewhere) { // it has changed since it was seen
+	if len(it.Conflicts) == 0 || slices.ContainsFunc(it.Sides(), isElsewhere) { // it has changed since it was seen
 		return nil
 	}
 
 	uploads := new(pinset.PendingUploads)
-	_, size, err := f.applyEdit(ctx, uploads, item, f.mergeOnlyAdditions)
+	_, size, err := f.applyEdit(ctx, uploads, it, f.mergeOnlyAdditions)
 	if errors.Is(err, errNeedsPerson) {
-		_, size, err = f.applyEdit(ctx, uploads, item, f.mergeOntoDisk)
+		_, size, err = f.applyEdit(ctx, uploads, it, f.mergeOntoDisk)
 	}
 	uploads.Done(size)
-	if errors.Is(err, errOvertaken) {
+	if errors.Is(err, item.ErrOvertaken) {
 		return nil
 	}
 	return err

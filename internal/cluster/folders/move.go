@@ -22,7 +22,7 @@ func (f *Folders) MakeFolder(ctx context.Context, by api.Caller, q NewFolderQuer
 	if err := unixfs.CheckName(q.Name); err != nil {
 		return api.NewVersion{}, err
 	}
-	return f.changeFolder(ctx, by, q.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+	return f.changeFolder(ctx, by, version{q.CID, q.Owner}, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		return e.MakeFolder(ctx, item.Newest().CID, gopath.Join(parent, q.Name))
 	})
 }
@@ -40,7 +40,7 @@ func (f *Folders) MoveInFolder(ctx context.Context, by api.Caller, q MoveQuery) 
 		change = f.dryRun
 	}
 	var broken []string
-	made, err := change(ctx, by, q.CID, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
+	made, err := change(ctx, by, version{q.CID, q.Owner}, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
 		seen, err := f.entryOf(ctx, q.CID, from)
 		if err == nil && from != to {
 			broken, err = f.linksBrokenBy(ctx, by, item, from)
@@ -84,10 +84,18 @@ func (f *Folders) entryOf(ctx context.Context, version cid.Cid, path string) (pi
 // PathToChange returns a path inside an item without extra slashes. It refuses "." and "..", so that
 // a change never reaches another entry than the one that the path names last.
 func PathToChange(path string) (string, error) {
+	depth := 0
 	for name := range strings.SplitSeq(path, "/") {
 		if name == "." || name == ".." {
 			return "", pinset.Invalid("a path inside an item cannot contain %q", name)
 		}
+		if name != "" {
+			depth++
+		}
+	}
+
+	if depth > unixfs.MaxDepth {
+		return "", pinset.Invalid("the path has %d names, and pinfold enters at most %d folders in each other", depth, unixfs.MaxDepth)
 	}
 	return unixfs.CleanPath(path), nil
 }

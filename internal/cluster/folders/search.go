@@ -6,14 +6,12 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -75,41 +73,15 @@ func digestOf(all pinset.Withdrawals) [sha256.Size]byte {
 	return [sha256.Size]byte(hash.Sum(nil))
 }
 
-// quietly lets a search ask only members, and not wait for those that are offline.
-func quietly(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithCancel(pinset.MembersOnly(browse.Mark(ctx, browse.Items)))
-}
-
-// rootTime is how long a removed version may take to show its first block. A download would wait for ever.
-const rootTime = 20 * time.Second
-
-// versionReader reads a version that nobody may have any more.
-type versionReader struct {
-	ipld.DAGService
-	root cid.Cid
-}
-
+// readerOf reads a version that nobody may have any more.
 func (f *Folders) readerOf(ctx context.Context, root cid.Cid) ipld.DAGService {
-	return private.FilesReader(ctx, versionReader{f.cfg.Fetcher.Reader(ctx, root), root}, root)
-}
-
-func (r versionReader) Get(ctx context.Context, k cid.Cid) (ipld.Node, error) {
-	if k != r.root {
-		return r.DAGService.Get(ctx, k)
-	}
-	limited, cancel := context.WithTimeout(ctx, rootTime)
-	defer cancel()
-	node, err := r.DAGService.Get(limited, k)
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = pinset.Errorf(pinset.KindUnavailable, "no member that is online has %s", k)
-	}
-	return node, err
+	return f.items.Files(ctx, root, item.Access{Wait: item.Briefly})
 }
 
 // Search returns what some withdrawals take out of each version: their content under any name, and
 // their paths if the version is one of their item that their maker knew.
 func (f *Folders) Search(ctx context.Context, all pinset.Withdrawals, versions []pinset.Pin) []Traces {
-	ctx, cancel := quietly(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	found := f.searchContent(ctx, all, versions, nil)
 
@@ -238,7 +210,7 @@ type Fingerprinted struct {
 
 // Fingerprint adds to a withdrawal what some versions have at its path.
 func (f *Folders) Fingerprint(ctx context.Context, before pinset.Withdrawal, versions []pinset.Pin) (Fingerprinted, error) {
-	ctx, cancel := quietly(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w := Fingerprinted{Withdrawal: before}
 	different := map[string]*unixfs.Entry{}

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -33,9 +33,10 @@ func (f *Folders) EntryIn(ctx context.Context, v pinset.Pin, path string) (cid.C
 	return entry.CID, err
 }
 
-// withoutWithdrawn returns the result of an edit of a version without the withdrawn content.
-func (f *Folders) withoutWithdrawn(ctx context.Context, e folderEditor, last pinset.Pin, root cid.Cid) (cid.Cid, error) {
-	t := f.searchContent(ctx, e.withdrawn, []pinset.Pin{last, {CID: root}}, e.DAG())[1]
+// withoutWithdrawn returns the result of an edit without the withdrawn content. What it shares with some neighbours
+// is searched only once.
+func (f *Folders) withoutWithdrawn(ctx context.Context, e folderEditor, root cid.Cid, neighbours ...pinset.Pin) (cid.Cid, error) {
+	t := f.searchContent(ctx, e.withdrawn, append(neighbours, pinset.Pin{CID: root}), e.DAG())[len(neighbours)]
 	if t.Err != nil {
 		return cid.Undef, pinset.Wrap(pinset.KindUnavailable, t.Err, "search the new version for withdrawn files")
 	}
@@ -45,7 +46,7 @@ func (f *Folders) withoutWithdrawn(ctx context.Context, e folderEditor, last pin
 
 // checkClear returns an error if a version may have withdrawn content.
 func (f *Folders) checkClear(ctx context.Context, v pinset.Pin) error {
-	all, err := pinset.ReadWithdrawals(ctx, f.cfg.State)
+	all, err := f.items.Withdrawals(ctx, item.Caller)
 	t := f.Search(ctx, all.Of(v.ItemKey()), []pinset.Pin{v})[0]
 	if paths := t.Paths(); len(paths) > 0 {
 		return pinset.Errorf(pinset.KindConflict, "this version still has what was withdrawn: %s", pinset.NamePaths(paths, len(paths))).
@@ -54,22 +55,25 @@ func (f *Folders) checkClear(ctx context.Context, v pinset.Pin) error {
 	return cmp.Or(err, t.Err)
 }
 
-// RemoveFromNewest makes a new version without what some withdrawals take out of the newest one. Members without
-// records see from that which versions have missed it. The caller must hold the item's lock.
-func (f *Folders) RemoveFromNewest(ctx context.Context, all pinset.Withdrawals, item pinset.Item) error {
-	paths := f.Search(ctx, all, []pinset.Pin{item.Newest()})[0].Paths()
-	if len(paths) == 0 || len(item.Conflicts) > 0 || item.Newest().IsPrivate() {
+// RemoveFromNewest makes a new version without what some withdrawals take out of the newest one. The caller must
+// hold the item's lock.
+func (f *Folders) RemoveFromNewest(ctx context.Context, all pinset.Withdrawals, it pinset.Item) error {
+	if newest := it.Newest(); len(it.Conflicts) > 0 || newest.IsPrivate() || newest.IsSplit() {
+		return nil
+	}
+	paths := f.Search(ctx, all, []pinset.Pin{it.Newest()})[0].Paths()
+	if len(paths) == 0 {
 		return nil
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	uploads := new(pinset.PendingUploads)
-	_, size, err := f.applyEdit(ctx, uploads, item, func(ctx context.Context, e folderEditor, item pinset.Item) (cid.Cid, error) {
-		return e.Without(ctx, item.Newest().CID, paths...)
+	_, size, err := f.applyEdit(ctx, uploads, it, func(ctx context.Context, e folderEditor, it pinset.Item) (cid.Cid, error) {
+		return e.Without(ctx, it.Newest().CID, paths...)
 	})
 	uploads.Done(size)
-	if errors.Is(err, errOvertaken) { // Clear replaces whatever is the newest now
+	if errors.Is(err, item.ErrOvertaken) { // Clear replaces whatever is the newest now
 		return nil
 	}
 	return f.cluster.ExplainAddError(err)
@@ -90,10 +94,10 @@ func (f *Folders) Clear(ctx context.Context, all pinset.Withdrawals, isAsked boo
 }
 
 // clear is Clear for some versions or drops of an item.
-func (f *Folders) clear(ctx context.Context, all pinset.Withdrawals, item pinset.Item, versions []pinset.Pin, isAsked bool) (replaced map[cid.Cid]pinset.Pin, failed error) {
+func (f *Folders) clear(ctx context.Context, all pinset.Withdrawals, it pinset.Item, versions []pinset.Pin, isAsked bool) (replaced map[cid.Cid]pinset.Pin, failed error) {
 	versions = slices.DeleteFunc(versions, func(v pinset.Pin) bool {
-		isOurs := f.cluster.HasCopy(ctx, v.CID) && (v.IsPersonal() || v.IsRewritten() || v.Type().Purpose == pinset.PurposeSource)
-		return !isAsked && !isOurs || CheckReplaceable(item, v) != nil || v.ReplacedBy() != "" || v.Expired(f.cfg.Clock.Now())
+		isOurs := isAsked || isOwnWork(v) && f.cluster.HasCopy(ctx, v.CID)
+		return !isOurs || !isDue(it, v, f.cfg.Clock.Now())
 	})
 
 	replaced = map[cid.Cid]pinset.Pin{}
@@ -104,7 +108,7 @@ func (f *Folders) clear(ctx context.Context, all pinset.Withdrawals, item pinset
 		next, err := f.replaceVersion(ctx, versions[i], t)
 		if err = f.cluster.ExplainAddError(err); err == nil {
 			replaced[versions[i].CID] = next
-		} else if !errors.Is(err, errOvertaken) {
+		} else if !errors.Is(err, item.ErrOvertaken) {
 			failed = cmp.Or(failed, pinset.Wrap(pinset.KindOf(err), err, "replace version %d", versions[i].VersionNumber()))
 		}
 	}
@@ -114,13 +118,21 @@ func (f *Folders) clear(ctx context.Context, all pinset.Withdrawals, item pinset
 	return replaced, cmp.Or(failed, ctx.Err())
 }
 
-// CheckReplaceable returns an error if a version of an item cannot get a replacement.
+// isDue reports whether a version gets a replacement if it has withdrawn content. One in parts can only be removed as a whole.
+func isDue(it pinset.Item, v pinset.Pin, now time.Time) bool {
+	isGoing := v.ReplacedBy() != "" || v.Expired(now)
+	return !isGoing && !v.IsSplit() && CheckReplaceable(it, v) == nil
+}
+
+// isOwnWork reports whether pinfold has made a version's CID. A client that has pinned a CID would not know the new one.
+func isOwnWork(v pinset.Pin) bool {
+	return v.IsPersonal() || v.IsRewritten() || v.Type().Purpose == pinset.PurposeSource
+}
+
+// CheckReplaceable returns an error if a version of an item cannot get a replacement, and the next one would be the same.
 func CheckReplaceable(item pinset.Item, v pinset.Pin) error {
-	switch {
-	case v.IsSplit():
-		return pinset.Errorf(pinset.KindRefused, "%q is kept in parts, so its versions cannot be changed", item.Name).
-			WithHint("add the folder again without that file, and remove the versions that have it. To list them: %s", pinset.DoPinVersions.With(v.CID))
-	case v.Key() == item.Newest().Key() && v.Type().Purpose == pinset.PurposeSource && !v.IsFollowedFolder():
+	isOfOtherSource := v.Type().Purpose == pinset.PurposeSource && !v.IsFollowedFolder()
+	if isOfOtherSource && v.Key() == item.Newest().Key() {
 		return pinset.Errorf(pinset.KindConflict, "the newest version of %q still has it, and only its source changes that", item.Name).
 			WithHint("remove it at the source, and scan that. Then run this again")
 	}
@@ -140,7 +152,10 @@ func (f *Folders) ForRestore(ctx context.Context, all pinset.Withdrawals, old pi
 	switch {
 	case t.IsClear() || len(t.Found) == 0 && !isReplaced:
 		return old, nil, func() {}, nil
-	case t.Err != nil || old.IsSplit() || t.Paths()[0] == "":
+	case old.IsSplit() && len(t.Found) > 0:
+		return old, nil, nil, pinset.Errorf(pinset.KindRefused, "%s stays removed, because it has a withdrawn file, and is kept in parts", pinset.NameVersions(old.Title(), old.VersionNumber())).
+			WithHint("to restore it with that file, first end the withdrawal: %s", pinset.DoWithdraw.With("--undo", "NAME/PATH"))
+	case t.Err != nil || t.Paths()[0] == "":
 		return old, nil, nil, pinset.Errorf(pinset.KindUnavailable, "%s stays removed, because it has a withdrawn file that cannot be taken out now", pinset.NameVersions(old.Title(), old.VersionNumber())).
 			WithHint("try again when a member with its data is online, or end the withdrawal: %s", pinset.DoWithdraw.With("--undo", "NAME/PATH"))
 	}
@@ -169,7 +184,9 @@ func (f *Folders) storeReplacement(ctx context.Context, old pinset.Pin, paths []
 	if err != nil {
 		return next, nil, err
 	}
-	next = replacementOf(old, root, keys, paths)
+	if next, err = f.replacementOf(ctx, old, root, keys, paths); err != nil {
+		return next, nil, err
+	}
 	size, err := f.storeVersion(ctx, e, next, pinset.Item{Versions: []pinset.Pin{old}})
 	if err != nil {
 		return next, nil, err
@@ -187,7 +204,7 @@ func (f *Folders) storeReplacement(ctx context.Context, old pinset.Pin, paths []
 
 // storeEncrypted puts the new blocks of a private version without some paths on the IPFS node.
 func (f *Folders) storeEncrypted(ctx context.Context, uploads *pinset.PendingUploads, old pinset.Pin, paths []string) (_ cid.Cid, keys []string, err error) {
-	dir, keys, end, err := f.cluster.Privacy().Without(ctx, old, paths)
+	dir, keys, end, err := f.cfg.Privacy.Without(ctx, old, paths)
 	if err != nil {
 		return cid.Undef, nil, err
 	}
@@ -212,16 +229,19 @@ func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, t Traces) 
 	err = f.cluster.ChangeTogether(ctx, []pinset.Pin{old, stored}, func(i int, now pinset.Pin, exists bool) (_ pinset.Pin, err error) {
 		if i == 0 {
 			if !exists || now.Number != old.Number || now.ReplacedBy() != "" || pinset.SameCID(old.CID, stored.CID) {
-				return now, errOvertaken
+				return now, item.ErrOvertaken
 			}
 			old = now
 			return old.ReplacedBecauseOf(t.Found[0].Withdrawal, stored.CID), nil
 		}
 
-		next = replacementOf(old, stored.CID, stored.ReadingKeys(), t.Paths())
+		if next, err = f.replacementOf(ctx, old, stored.CID, stored.ReadingKeys(), t.Paths()); err != nil {
+			return next, err
+		}
 		next.Owner, next.Size = stored.Owner, stored.Size
 		if exists {
-			next, err = merged(next, now)
+			err = cluster.CheckSameItem(next, now)
+			next = item.Merged(next, now)
 		}
 		return next, err
 	})
@@ -232,47 +252,16 @@ func (f *Folders) replaceVersion(ctx context.Context, old pinset.Pin, t Traces) 
 }
 
 // replacementOf returns a version with another CID, which lacks some paths. keys is nil unless it is private.
-func replacementOf(old pinset.Pin, root cid.Cid, keys, paths []string) pinset.Pin {
-	p := old.ForCID(root)
+func (f *Folders) replacementOf(ctx context.Context, old pinset.Pin, root cid.Cid, keys, paths []string) (pinset.Pin, error) {
+	draft, err := f.items.Of(pinset.Item{}, item.Access{}).Begin(ctx, item.Intent{Way: item.Replacement, Base: old})
+	if err != nil {
+		return pinset.Pin{}, err
+	}
+
+	stored := pinset.Pin{CID: root}
 	if keys != nil {
-		p = p.AsPrivate(keys)
+		stored = stored.AsPrivate(keys)
 	}
-	p.Item, p.Number, p.Seen = old.ID(), old.Number, old.Seen
-	p.Created = old.Created
-	p.PlacementKey = allocation.PlacementKeyOf(old)
-	p.Notes = old.NotReplaced().Notes
-	p.Rescued = false
-
-	changed := old.ChangedFiles()
-	changed.Paths = slices.DeleteFunc(changed.Paths, func(other string) bool {
-		return slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(other+"/", path+"/") })
-	})
-	drop := old.Drop()
-	drop.Files -= min(drop.Files, uint64(len(paths)))
-	p = p.WithRolesOf(old).AsDrop(drop)
-	return p.WithOmitted(old.Omitted()).WithChanged(changed).WithWithdrawn(old.Withdrawn()...).WithUploaded(true).AsRewritten()
-}
-
-// merged returns the one pin for two versions that have become equal. It stays for as long as either would have.
-func merged(a, b pinset.Pin) (pinset.Pin, error) {
-	if err := cluster.CheckSameItem(a, b); err != nil {
-		return a, err
-	}
-	older, newer := a, b
-	if a.Number > b.Number {
-		older, newer = b, a
-	}
-
-	p := overOlder(newer, older).WithEarlier(append(older.Noted().Earlier, older.Created.Unix())...)
-	p = p.WithWithdrawn(older.Withdrawn()...)
-	p.Item = a.Item
-	p.Seen = pinset.MergeSeen(a.Seen, b.Seen)
-	o := older.Noted()
-	return p.WithNotes(func(n *pinset.Notes) {
-		n.Locked = cmp.Or(o.Locked, n.Locked)
-		n.Damaged = n.Damaged && o.Damaged
-		if n.Ends != 0 && (o.Ends == 0 || o.Ends > n.Ends) {
-			n.Ends = o.Ends
-		}
-	}).NotReplaced(), nil
+	next, err := draft.Commit(ctx, stored)
+	return item.Lacking(next, paths), err
 }

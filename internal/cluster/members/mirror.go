@@ -59,11 +59,6 @@ func (ms *Members) AsAdder() pinset.Adders {
 	return pinset.AddersOf(ms.self, self.Replaces)
 }
 
-// IsOwnComputer reports whether a peer is this one, or an earlier computer of its user.
-func (ms *Members) IsOwnComputer(id peer.ID) bool {
-	return id == ms.self || slices.Contains(membership.EarlierComputers(ms.state.Authority(), ms.self), id)
-}
-
 // MakerOf returns the name of the member that has made a version. A first version knows only who has added or renamed it.
 func (ms *Members) MakerOf(v pinset.Pin) string {
 	var names []string

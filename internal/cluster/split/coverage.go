@@ -164,7 +164,7 @@ func (l level) enter(nd ipld.Node, path string) (level, error) {
 var errStopped = errors.New("the caller needs no more files")
 
 const (
-	maxWalkDepth = 10_000
+	MaxDepth     = 10_000
 	leafOverhead = 32 // a block of a file with links is larger than its content by more than this, in bytes
 )
 
@@ -206,8 +206,8 @@ func filesAtRisk(ctx context.Context, a *pinset.SplitStatus, root cid.Cid, dag i
 // read returns a block and the risk for it. The block is nil if it is a leaf or cannot be read.
 func (w *riskWalk) read(ctx context.Context, k cid.Cid, isLeaf bool, above risk, at level) (ipld.Node, risk, error) {
 	r := above.or(w.risks[string(k.Hash())])
-	if at.depth > maxWalkDepth {
-		return nil, r, pinset.Invalid("the DAG has more than %d levels", maxWalkDepth)
+	if at.depth > MaxDepth {
+		return nil, r, pinset.Invalid("the DAG has more than %d levels", MaxDepth)
 	}
 
 	isUnreachable := r.exists && r.online == 0

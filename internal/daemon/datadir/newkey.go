@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/pinfold/pinfold/identity"
@@ -17,8 +18,9 @@ const (
 	// NewKeyFile is in the directory of a cluster that has admitted NextKey.
 	NewKeyFile = "new-key"
 
-	nextKeyFile = "next.key"
-	nextSuffix  = ".next" // of a cluster's directory that waits
+	nextKeyFile   = "next.key"
+	formerKeysDir = "former-keys"
+	nextSuffix    = ".next" // of a cluster's directory that waits
 )
 
 // NextKey returns the key that follows an evicted one; see identity.Key.Succeeding.
@@ -30,8 +32,26 @@ func (d Dir) NextKey(old identity.Key, readingKey string) (identity.Key, error) 
 	if err != nil {
 		return key, err
 	}
+
+	if err := os.MkdirAll(d.Path(formerKeysDir), 0o700); err != nil {
+		return key, err
+	}
+	if err := old.Save(d.Path(formerKeysDir, old.ID().String())); err != nil {
+		return key, err
+	}
 	key = key.Succeeding(old, readingKey)
 	return key, key.Save(d.Path(nextKeyFile))
+}
+
+// FormerKeys returns the evicted keys before one, as far as this directory has them. No cluster accepts them any more,
+// but they show which items have come from the folders of this computer.
+func (d Dir) FormerKeys(key identity.Key) (former []identity.Key) {
+	for _, id := range slices.Backward(key.FormerPeers()) {
+		if old, err := identity.LoadKey(d.Path(formerKeysDir, id.String())); err == nil {
+			former = append(former, old)
+		}
+	}
+	return former
 }
 
 // TakeNextKey completes a join with NextKey. No cluster may be open. After a crash, it can be repeated.

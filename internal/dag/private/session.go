@@ -29,6 +29,9 @@ func NewKeyring(keys ...Key) *Keyring {
 	return &Keyring{keys: keys, secret: secret[:]}
 }
 
+// Keys returns the arguments of NewKeyring.
+func (k *Keyring) Keys() []Key { return k.keys }
+
 // opened has what the views of some sessions have shown. The trees of one walk must share it, because a walk reads
 // a folder that they share only once. It loses nothing while a session uses it.
 type opened struct {

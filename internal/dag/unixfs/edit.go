@@ -37,9 +37,6 @@ type Editor struct {
 	dag *overlay
 }
 
-// EmptyFolder is the CID of a folder without entries.
-var EmptyFolder = ft.EmptyDirNode().Cid()
-
 // NewEditor returns an Editor that reads from a DAG service, and never writes to it.
 func NewEditor(dag ipld.DAGService) *Editor { return &Editor{dag: &overlay{DAGService: dag}} }
 

@@ -52,8 +52,8 @@ type Walk struct {
 	folders folderBlocks
 }
 
-// maxWalkDepth is the number of nested directories that a Walk enters.
-const maxWalkDepth = 2048
+// MaxDepth is the number of nested directories that a Walk enters.
+const MaxDepth = 2048
 
 // Run walks the trees. It goes on after an entry that it cannot read, unless Visit returns an error.
 func (w *Walk) Run(ctx context.Context) error {
@@ -129,8 +129,8 @@ func (w *Walk) read(ctx context.Context, entries []*Entry) {
 
 // open adds the entries of a directory to a union. After an error, it can have added some.
 func (w *Walk) open(ctx context.Context, dir *Entry, depth int, to *folderUnion) error {
-	if depth >= maxWalkDepth {
-		return pinset.Invalid("more than %d directories are nested", maxWalkDepth)
+	if depth >= MaxDepth {
+		return pinset.Invalid("more than %d directories are nested", MaxDepth)
 	}
 	dag := w.dagOf(dir)
 	nd, err := dag.Get(ctx, dir.CID)

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/storage/disk"
@@ -189,7 +189,7 @@ func (in *inbox) saveAs(ctx context.Context, files []InboxFile, number int) (sav
 		}
 	}
 
-	ctx, cancel := context.WithCancel(folders.FromMembers(ctx))
+	ctx, cancel := context.WithCancel(item.FromMembers.Context(ctx))
 	defer cancel()
 	source := newFolders{save.FromDAG(in.cfg.Reader(ctx, files[0].drop.CID))}
 	result, err := save.Files(ctx, source, wanted, in.at.Path, save.Options{OnlyLacking: true, IsForeign: true})

@@ -62,6 +62,7 @@ func sourceOn(t *testing.T, dag ipld.DAGService, has func(cid.Cid) bool) (source
 			return s, nil
 		},
 	}))
+	f.useRig(p)
 	return f.source("x", Definition{Source: "/ipns/example.org", Keep: 1}), p
 }
 

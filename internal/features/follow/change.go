@@ -136,7 +136,7 @@ func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added S
 		}
 	}
 	if s.def.kind() == KindFolder {
-		if s, err = s.withAddedItem(ctx); err != nil {
+		if s, err = s.withAddedItem(ctx, r.NewVersion); err != nil {
 			return s, added, err
 		}
 	}

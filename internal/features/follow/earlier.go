@@ -87,6 +87,13 @@ func (s source) isEarlier() (is bool, waits error) {
 	return true, waits
 }
 
+// isOfFormerKey reports whether this user has followed a folder before she joined again with a new key.
+func (s source) isOfFormerKey() bool {
+	isHers := s.def.kind() == KindFolder && s.cfg.Items.Self().Is(s.def.Peer)
+	isEarlier, _ := s.isEarlier()
+	return isHers && !isEarlier && s.def.Peer != s.cfg.Self
+}
+
 // mayContinue reports whether this peer may take the source over from an earlier computer now.
 func (s source) mayContinue() bool {
 	is, waits := s.isEarlier()
@@ -112,9 +119,8 @@ func (s source) waitsFor() peer.ID {
 
 // isByUser reports whether this computer or an earlier one has written the value of a key.
 func (f *Follower) isByUser(ctx context.Context, key string) bool {
-	old, _ := f.cfg.Predecessors() // isEarlier returns the error
 	author, _, err := f.cfg.State.Origin(ctx, key)
-	return err == nil && (author == f.cfg.Self || slices.Contains(old, author))
+	return err == nil && f.cfg.Items.Self().Is(author)
 }
 
 // folderName undoes ownName, unless this peer has another source with the plain name.

@@ -217,7 +217,7 @@ func TestRemovedNewerVersionNeedsAChoice(t *testing.T) {
 	d := newDeadLaptop(t)
 	d.write(d.oldDir, "b", "a newer photo")
 	newest := d.old.sync("Photos").Versions[0]
-	removed, _, err := d.rig.Peers[2].Cluster.Unpin(d.ctx, pinset.Removal{CID: newest.CID, Owner: d.version.Owner, Force: true})
+	removed, _, err := d.rig.Peers[0].Unpin(d.ctx, pinset.Removal{CID: newest.CID, Owner: d.version.Owner, Force: true})
 	memberstest.Must(t, 0, err)
 	d.cfg.Removed = func(context.Context, history.RemovedFilter) iter.Seq2[history.Removed, error] { // the rig has no log
 		return func(yield func(history.Removed, error) bool) { yield(history.Removed{Pin: removed}, nil) }

@@ -52,6 +52,8 @@ type SourceRequest struct {
 	Secrets    *bool `json:"secrets,omitempty"`     // the answer to a refusal with the cause secrets: whether the folder takes those that are new
 	NewVersion bool  `json:"new_version,omitempty"` // the yes to a refusal with the cause other-folder
 
+	WithoutWithdrawals bool `json:"without_withdrawals,omitempty"` // the yes to a refusal with the cause closed-withdrawals
+
 	From cid.Cid `json:"from,omitzero"` // for a folder of an earlier computer: the version to bring back, instead of the newest
 
 	Private *bool     `json:"private,omitempty"` // for a folder: whether it is encrypted; false is needed where it may be meant to be

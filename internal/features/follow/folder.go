@@ -20,7 +20,7 @@ import (
 	"github.com/ipfs/go-cid"
 	ipld "github.com/ipfs/go-ipld-format"
 
-	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -115,14 +115,14 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 	}
 
 	next, isUnchanged := p.last, p.isUnchanged()
-	if !isUnchanged {
-		if next, err = p.storeWithRetries(ctx); err != nil {
-			if isForWantOfSpace(err) { // half a folder must not keep the disk full
-				p.last.close()
-				s.endImport(ctx)
-			}
-			return content{}, err
+	if isUnchanged {
+		p.setOthersAside(ctx, next.Root)
+	} else if next, err = p.storeWithRetries(ctx); err != nil {
+		if isForWantOfSpace(err) { // half a folder must not keep the disk full
+			p.last.close()
+			s.endImport(ctx)
 		}
+		return content{}, err
 	}
 	if hasReread || !isUnchanged {
 		s.saveIndex(next)
@@ -273,9 +273,9 @@ func (p *folderPass) keptDates(ctx context.Context) func(string) time.Time {
 		return nil
 	}
 	root := p.newest().CID
-	dag := p.reader(folders.FromMembers(ctx), root)
+	dag := p.reader(item.FromMembers.Context(ctx), root)
 	return func(at string) time.Time {
-		stored, _ := unixfs.Stat(folders.FromMembers(ctx), dag, path.Join("/ipfs", root.String(), at)) // after an error, the date is zero
+		stored, _ := unixfs.Stat(item.FromMembers.Context(ctx), dag, path.Join("/ipfs", root.String(), at)) // after an error, the date is zero
 		return stored.ModTime
 	}
 }
@@ -318,6 +318,7 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 	progress.Step(ctx, stepReading, uint64(count), uint64(size))
 	p.checkIndexHelps(template.Split)
 	if template.Split {
+		p.setOthersAside(ctx, cid.Undef)
 		return p.storeSplit(ctx, template)
 	}
 
@@ -328,6 +329,7 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 	if err == nil {
 		progress.Step(ctx, stepPinning, 0, 0)
 		job.Complete()
+		p.setOthersAside(ctx, next.Root)
 		err = p.adopt(ctx, content{root: next.Root, changed: p.changedFiles(), readingKeys: p.readingKeys()}, p.versions)
 	}
 	if err == nil && p.encryption != nil {
@@ -403,7 +405,7 @@ func (p *folderPass) storeSplit(ctx context.Context, template pinset.Pin) (index
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	const name = "folder"
-	template, err := p.asNextVersion(ctx, template, p.versions)
+	template, err := p.numbered(ctx, template, p.versions)
 	if err != nil {
 		return index{}, err
 	}

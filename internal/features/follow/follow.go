@@ -38,6 +38,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
@@ -64,6 +65,7 @@ type Config struct {
 
 	State   State
 	Feed    members.Feed
+	Items   *item.Store
 	Pins    Pins
 	Folders Folders
 	Node    ipfsclient.Node
@@ -134,9 +136,9 @@ type Pins interface {
 	CheckMassRemoval(all []cluster.ItemRemoval) error
 	UnpinAll(ctx context.Context, pins []pinset.Pin, force bool) error
 	Rename(ctx context.Context, versions []pinset.Pin, name string) ([]pinset.Pin, error)
-	WithRemoved(ctx context.Context, key pinset.ItemKey, versions []pinset.Pin) []pinset.Pin
 	Allocate(p pinset.Pin) []peer.ID
 	AddedFrom(ctx context.Context, name, path string) (from string, newest pinset.Pin, err error)
+	NameConflicts(ctx context.Context, owner string, names []cluster.NewName) ([]pinset.Pin, error)
 	Disks() []pinset.Peer
 	Replication() pinset.Replication
 	Stat(ctx context.Context, path string) (pinset.Link, error)
@@ -151,9 +153,6 @@ type Follower struct {
 	asked   *wait.Tasks // the work that requests have begun, and that outlasts them
 
 	defining sync.Mutex // locked while the definitions and the local file are changed or compared
-
-	copying sync.Mutex
-	copies  map[string][]byte // see changeCopies
 
 	mu       sync.Mutex
 	watchers map[string]*watcher // by the name of the source
@@ -200,6 +199,8 @@ type watcher struct {
 
 	isToDefine bool // whether the running pass must store the definition; also belongs to the holder of turn
 	reread     bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
+
+	setAside []pinset.Pin // see folderPass.setOthersAside; also belongs to the holder of turn
 
 	scans    nodeScans                    // also belongs to the holder of turn
 	files    nodeFiles                    // also belongs to the holder of turn

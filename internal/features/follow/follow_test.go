@@ -65,7 +65,7 @@ func TestOlderAndForgedRecordsAreRefused(t *testing.T) {
 
 func TestOnlyTheLocalUserChoosesPaths(t *testing.T) {
 	p := clustertest.New(t, 2).Peers[0]
-	f := memberstest.Value(New(p.Members, Config{Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), Predecessors: p.Rights.NewComputers.Predecessors, Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {}, Dir: t.TempDir(), State: p.State}))
+	f := memberstest.Value(New(p.Members, Config{Self: p.ID(), Clock: p.Monotonic, Log: slog.New(slog.DiscardHandler), Items: p.ItemStore, Predecessors: p.Rights.NewComputers.Predecessors, Batches: batch.NewRegistry("peer", p.Node, noAccount{}), Work: new(progress.Board), PublishSize: func(cid.Cid, uint64, int) {}, Dir: t.TempDir(), State: p.State}))
 	for _, text := range []string{KindFolder, KindMFS, KindNode, "/etc", "node:http://localhost:5001"} {
 		if s := f.source("x", Definition{Source: text, Peer: p.ID()}); s.isWatchedHere() || s.abandoned() == "" {
 			t.Errorf("another member's definition of %q is active", text)

@@ -15,7 +15,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/health"
@@ -100,10 +100,40 @@ type inbox struct {
 	unread   error // why the files of a drop are missing
 }
 
+func (s source) hasInbox() bool { return s.def.kind() == KindFolder && !s.isPrivate() }
+
+// setOthersAside moves to the inbox what has come into the item in other ways than from the folder. root is the version
+// of this pass, or undefined if that is not known yet. The backup goes on after an error; see source.intent.
+func (p *folderPass) setOthersAside(ctx context.Context, root cid.Cid) {
+	p.setAside = nil
+	if !p.hasInbox() {
+		return
+	}
+	it, err := p.cfg.Items.Open(ctx, pinset.ItemKey{ID: p.itemID(p.versions)}, item.Access{})
+	if err != nil || len(it.Versions) == 0 {
+		return
+	}
+
+	folder := item.ParseFolder(p.at.From)
+	for _, side := range it.Sides() {
+		if side.Owner == p.owner() {
+			continue
+		}
+		if isUnchanged := isRoot(p.newest(), root); isUnchanged && it.OwnIn(side, folder).IsAll { // what she has added by hand stays on top
+			continue
+		}
+		if err := p.cfg.Folders.SetAside(ctx, it.Item, side, folder, root); err != nil {
+			p.cfg.Log.Warn("cannot move the files of others to the inbox, so they stay in their version", "source", p.name, "err", err)
+			continue
+		}
+		p.setAside = append(p.setAside, side)
+	}
+}
+
 // findInbox finds the drops and the receipts, and reads no data.
 func (s source) findInbox(ctx context.Context) (*inbox, error) {
 	in := &inbox{source: s, receipts: receipts{}}
-	if s.def.kind() != KindFolder || s.isPrivate() || !pinset.HasAny(ctx, s.cfg.State, pinset.DropPins) {
+	if !s.hasInbox() || !pinset.HasAny(ctx, s.cfg.State, pinset.DropPins) {
 		return in, nil
 	}
 	versions, err := s.pins(ctx)
@@ -128,7 +158,7 @@ func (s source) readInbox(ctx context.Context) (*inbox, error) {
 		return in, err
 	}
 
-	ctx, cancel := context.WithTimeout(folders.FromMembers(ctx), resolveTimeout)
+	ctx, cancel := context.WithTimeout(item.FromMembers.Context(ctx), resolveTimeout)
 	defer cancel()
 	in.drops = slices.DeleteFunc(in.drops, func(drop pinset.Pin) bool {
 		all, err := dagwalk.FilesIn(ctx, dagwalk.Tree{DAG: s.cfg.Reader(ctx, drop.CID), Root: drop.CID})
@@ -339,7 +369,7 @@ func (r receipt) after(version cid.Cid, isFound bool) receipt {
 
 // hasFile reports whether a version has the content of a file at a path. The two can be cut into blocks differently.
 func (in *inbox) hasFile(ctx context.Context, version cid.Cid, at string, f InboxFile) (bool, error) {
-	ctx, cancel := context.WithCancel(folders.FromMembers(ctx))
+	ctx, cancel := context.WithCancel(item.FromMembers.Context(ctx))
 	defer cancel()
 	found, unread, err := dagwalk.FindPath(ctx, []dagwalk.Tree{{DAG: in.cfg.Reader(ctx, version), Root: version}}, at)
 	if err := cmp.Or(err, cmp.Or(unread...)); err != nil || found[0] == nil || found[0].Dir || found[0].Size != f.Size {

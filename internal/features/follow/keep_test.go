@@ -303,6 +303,7 @@ func newMember(t *testing.T, p *clustertest.Peer) member {
 			return pinset.Summary{State: pinset.StateSafe, Copies: 1}, nil
 		},
 	}))
+	f.useRig(p)
 	return member{f, t, api.WithCaller(t.Context(), api.Caller{Local: true}), p}
 }
 

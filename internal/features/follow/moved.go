@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
-	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,11 +30,12 @@ func (f *Follower) hasMostOf(ctx context.Context, dir string, version pinset.Pin
 	ctx, cancel := context.WithTimeout(ctx, sampleTime)
 	defer cancel()
 
+	var access item.Access
 	if version.IsPrivate() {
-		ctx = f.cfg.Privacy.DecryptingOwn(ctx)
+		access.Who = item.Owner
 	}
 	all, same := 0, 0
-	w := unixfs.Walk{Trees: []dagwalk.Tree{{DAG: private.Reader(ctx, f.cfg.Reader(ctx, version.CID), version.CID), Root: version.CID}}}
+	w := unixfs.Walk{Trees: []dagwalk.Tree{{DAG: f.cfg.Items.Show(ctx, version.CID, access), Root: version.CID}}}
 	w.Want = func(entries []*unixfs.Entry) bool { return !pinset.IsHiddenPath(entries[0].Name) }
 	w.Visit = func(entries []*unixfs.Entry) error {
 		if e := entries[0]; !e.Dir && e.Target == "" {
@@ -65,6 +66,10 @@ func (s source) checkContinues(ctx context.Context) error {
 		if known.Kind == s.at.Kind && pathKey(known.Path) == pathKey(s.at.Path) {
 			return nil
 		}
+	}
+
+	if err := s.checkTakesWithdrawals(ctx, last); err != nil {
+		return err
 	}
 
 	hasLink := false

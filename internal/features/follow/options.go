@@ -225,6 +225,10 @@ func (s source) withKnownOptions(ctx context.Context, r SourceRequest) (_ source
 			return s, nil, err
 		}
 		r.Name = s.name
+		if known.isOfFormerKey() {
+			old, _ := known.oldOptions(ctx)
+			r = r.Over(old, FolderOptions{})
+		}
 		if known.def.kind() == KindFolder && !known.def.Format.RawContent { // a folder that is taken over keeps its CIDs
 			r.Folder.LikeIPFS = true
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
@@ -116,11 +118,11 @@ func (s source) checkMayStop() error {
 		WithHint("ask one of them to run: %s", pinset.DoFollowRm.With(shell.Quote(s.name)).Elsewhere())
 }
 
-// Keeper says who looks after the versions of a source; see cluster.Cluster.SetSources.
+// Keeper says who follows a source; see item.Config.
 func (f *Follower) Keeper(ctx context.Context, name string) (pinset.Keeper, error) {
 	entries, err := f.cfg.State.Records(ctx, Records.Key(name))
 	s := source{Follower: f, name: name, def: Records.Decode(entries)[name], at: f.local.get(name)}
-	return pinset.Keeper{Name: name, Follower: cmp.Or(s.waitsFor(), s.def.Peer), IsRunning: s.abandoned() == "", MayChange: s.checkMayStop() == nil}, err
+	return pinset.Keeper{Name: name, Follower: cmp.Or(s.waitsFor(), s.def.Peer), IsRunning: s.abandoned() == ""}, err
 }
 
 // stop ends a source. That of another member keeps its record, so that its owner learns of it.
@@ -177,14 +179,9 @@ func (s source) withFreeName(ctx context.Context) (source, error) {
 		return s, err
 	}
 
-	def, exists := defs[s.name]
-	isTaken := exists && def.Peer != s.cfg.Self
-	if !exists {
-		versions, err := s.pins(ctx)
-		if err != nil {
-			return s, err
-		}
-		isTaken = len(versions) > 0 && !s.wasSavedHere(ctx, versions[len(versions)-1])
+	isTaken, err := s.isNameOfOthers(ctx, defs)
+	if err != nil {
+		return s, err
 	}
 	if isTaken || s.resolveName(defs, s.name) != s.name {
 		s.name = s.ownName(s.name)
@@ -193,29 +190,76 @@ func (s source) withFreeName(ctx context.Context) (source, error) {
 	return s, nil
 }
 
-func (s source) wasSavedHere(ctx context.Context, v pinset.Pin) bool {
-	author, _, _ := s.cfg.State.Origin(ctx, v.Key()) // after an error, the named members decide
-	return author == s.cfg.Self || slices.Contains(v.Include, s.cfg.Self)
+func (s source) isNameOfOthers(ctx context.Context, defs map[string]Definition) (bool, error) {
+	versions, err := s.pins(ctx)
+	if err != nil {
+		return false, err
+	}
+	withdrawn, err := s.cfg.Items.Withdrawals(ctx, item.Owner)
+	if err != nil {
+		return false, err
+	}
+
+	def, exists := defs[s.name]
+	last := pinset.Item{Versions: versions}.Newest()
+	switch {
+	case s.members.IsMember(def.Peer) && !s.cfg.Items.Self().Is(def.Peer):
+		return true, nil
+	case len(versions) > 0 && slices.ContainsFunc(withdrawn.For(last), s.cfg.Items.MayBeOwn): // a new item would have these files
+		return false, nil
+	case exists:
+		return !s.cfg.Items.Self().Is(def.Peer), nil
+	}
+	return len(versions) > 0 && !s.wasSavedHere(ctx, last), nil
 }
 
-// withAddedItem returns a folder whose versions form one item with those that `pinfold add` makes
-// of the same path, earlier or later.
-func (s source) withAddedItem(ctx context.Context) (source, error) {
+func (s source) wasSavedHere(ctx context.Context, v pinset.Pin) bool {
+	author, _, _ := s.cfg.State.Origin(ctx, v.Key()) // after an error, the named members decide
+	self := s.cfg.Items.Self()
+	return self.Is(author) || slices.ContainsFunc(v.Include, self.Is)
+}
+
+// withAddedItem returns a folder whose versions form one item with those that `pinfold add` makes of the same
+// path, earlier or later. With continues, a new source also takes an added item of its name from elsewhere.
+func (s source) withAddedItem(ctx context.Context, continues bool) (source, error) {
 	from, last, err := s.cfg.Pins.AddedFrom(ctx, s.name, s.at.Path)
 	if err != nil {
 		return s, err
 	}
+	s.at.From = from
 
 	versions, err := s.pins(ctx)
-	s.at.From = from
-	switch {
-	case len(versions) > 0:
+	if len(versions) > 0 {
 		s.at.PlacementKey = versions[len(versions)-1].PlacementKey
-	case last.CID.Defined():
+		return s, err
+	}
+	if err == nil && !last.CID.Defined() {
+		last, err = s.addedElsewhere(ctx, continues)
+	}
+	if last.CID.Defined() {
 		s.at.PlacementKey = allocation.PlacementKeyOf(last)
 		s.at.Item = last.ID()
 	}
 	return s, err
+}
+
+// addedElsewhere returns the newest version of the added item with the source's name if the user continues that,
+// and otherwise zero. She must decide if she may have withdrawn from it, because a new item would have these files.
+func (s source) addedElsewhere(ctx context.Context, continues bool) (pinset.Pin, error) {
+	namesakes, err := s.cfg.Pins.NameConflicts(ctx, "", []cluster.NewName{cluster.NameAt(s.name, s.at.Path)})
+	if err != nil || len(namesakes) == 0 || namesakes[0].IsFollowedFolder() {
+		return pinset.Pin{}, err
+	}
+	if continues {
+		return namesakes[0], nil
+	}
+
+	all, err := s.cfg.Items.Withdrawals(ctx, item.Owner)
+	if !slices.ContainsFunc(all.For(namesakes[0]), s.cfg.Items.MayBeOwn) {
+		return pinset.Pin{}, err
+	}
+	return pinset.Pin{}, pinset.Errorf(pinset.KindConflict, "files were withdrawn from the item %q, and a new item with this name would not leave them out", s.name).
+		WithCause(pinset.ErrOtherFolder).WithHint("to continue that item with this folder, add --new-version. For a new item, choose another name with --name")
 }
 
 // saves contains the time of the last good pass of each source that belongs to a member, in Unix

@@ -17,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/features/privacy"
@@ -70,16 +71,16 @@ func (s source) decrypting(ctx context.Context) context.Context {
 	if !s.isPrivate() {
 		return ctx
 	}
-	return s.cfg.Privacy.DecryptingOwn(ctx)
+	return s.cfg.Items.As(ctx, item.Owner)
 }
 
 // reader reads the files of a version. For a private folder, these are only those that this user has signed.
 func (s source) reader(ctx context.Context, root cid.Cid) ipld.DAGService {
 	if s.isPrivate() {
-		return private.PrivateReader(s.decrypting(ctx), s.cfg.Reader(ctx, root), root)
+		return s.cfg.Items.PrivateFiles(ctx, root, item.Download)
 	}
 	if s.def.kind() == KindFolder { // so that no encrypted folder is taken for its files
-		return private.FilesReader(context.Background(), s.cfg.Reader(ctx, root), root)
+		return s.cfg.Items.PlainFiles(ctx, root, item.Download)
 	}
 	return s.cfg.Reader(ctx, root)
 }
@@ -115,7 +116,11 @@ func (s source) planPrivacy(ctx context.Context, r SourceRequest, isKnown bool) 
 			return nil, pinset.Errorf(pinset.KindConflict, "%q is not private, and its files have reached the members already", s.name).
 				WithHint("stop following it: %s\nThen follow the folder with --private, and another name", pinset.DoFollowRm.With(pinset.Name(s.name)))
 		}
-		plan, err := s.cfg.Privacy.Plan(cluster.PrivateAdd{Name: s.itemName(item.Versions), Item: item, Readers: r.Readers})
+		in := cluster.PrivateAdd{Name: s.itemName(item.Versions), Item: item, Readers: r.Readers, WithoutWithdrawals: r.WithoutWithdrawals}
+		plan, err := s.cfg.Privacy.Plan(in)
+		if err == nil {
+			err = s.cfg.Privacy.CheckWithdrawals(ctx, in)
+		}
 		return &plan, err
 	case s.isPrivate() || hasPins && s.cfg.Privacy.IsPrivate(item):
 		return nil, pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", s.name).WithCause(pinset.ErrMayBePrivate).

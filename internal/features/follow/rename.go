@@ -87,6 +87,12 @@ func (s source) title(ctx context.Context) string {
 	return s.itemName(versions)
 }
 
+// SourceNamed returns the name of the source that this member means by a name.
+func (f *Follower) SourceNamed(ctx context.Context, name string) string {
+	defs, _ := f.definitions(ctx) // after an error, the name stays
+	return f.sourceNamed(ctx, defs, name)
+}
+
 // sourceNamed is like resolveName, and also takes the name of a source's item, unless several have it.
 func (f *Follower) sourceNamed(ctx context.Context, defs map[string]Definition, name string) string {
 	name = f.resolveName(defs, name)

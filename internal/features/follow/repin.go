@@ -11,7 +11,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/internal/work/progress"
@@ -131,7 +131,7 @@ func (s source) checkNodeHasRoom(ctx context.Context, node ipfsclient.Node, byte
 
 // pinAgain sends the blocks itself, because the members serve no Kubo of a private cluster.
 func (s source) pinAgain(ctx context.Context, node ipfsclient.Node, p pinset.Pin) error {
-	ctx, cancel := context.WithCancel(folders.FromMembers(ctx))
+	ctx, cancel := context.WithCancel(item.FromMembers.Context(ctx))
 	defer cancel()
 	uploads := new(pinset.PendingUploads)
 	defer uploads.Done(0) // the data is the owner's

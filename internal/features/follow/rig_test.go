@@ -17,6 +17,7 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/clustertest"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members/memberstest"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/features/history"
@@ -96,7 +97,21 @@ func (f *followed) restart() {
 		Reader:        func(context.Context, cid.Cid) ipld.DAGService { return f.dag },
 		EndStaleLinks: func(context.Context, pinset.ItemKey) error { return nil },
 	}))
+	follower.useRig(f.peer)
 	f.s = source{Follower: follower, watcher: follower.watcherOf("x"), name: "x", def: f.def, at: location{Kind: f.def.kind()}}
+}
+
+// useRig completes a Follower with what depends on its reader, which a test can replace later.
+func (f *Follower) useRig(p *clustertest.Peer) {
+	f.cfg.Items = p.ItemStoreOn(func(ctx context.Context, root cid.Cid) ipld.DAGService { return f.cfg.Reader(ctx, root) })
+	f.cfg.Folders = uneditedFolders{}
+}
+
+// uneditedFolders stands for items to which nobody else has added files.
+type uneditedFolders struct{ Folders }
+
+func (uneditedFolders) SetAside(context.Context, pinset.Item, pinset.Pin, item.Folder, cid.Cid) error {
+	return nil
 }
 
 func (f *followed) status(_ context.Context, k cid.Cid) (s pinset.Summary, _ error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -31,6 +32,7 @@ type content struct {
 // passVersions makes a pass of a source with versions. The function read receives the versions.
 func (s source) passVersions(ctx context.Context, read func(context.Context, []pinset.Pin) (content, error)) error {
 	s.current = Scan{}
+	s.setAside = nil
 	versions, err := s.pins(ctx)
 	if err != nil {
 		return err
@@ -61,6 +63,9 @@ func (s source) passVersions(ctx context.Context, read func(context.Context, []p
 	}
 
 	p, changed := planVersion(versions, found, template)
+	if slices.ContainsFunc(s.setAside, func(side pinset.Pin) bool { return !p.Includes(side) }) { // its name must give her folder again
+		p, changed = asNewest(withEarlier(p), template), true
+	}
 	if changed {
 		if err := s.commit(ctx, versions, []pinset.Pin{p}); err != nil {
 			return err
@@ -89,24 +94,40 @@ func (s source) versionTemplate(ctx context.Context, versions []pinset.Pin) (pin
 	if err != nil {
 		return p, err
 	}
-	return s.asNextVersion(ctx, p, versions)
+	return s.numbered(ctx, p, versions)
 }
 
-// asNextVersion returns a pin that comes after the versions of the source, and after those that
-// `pinfold add` has made of the same item.
-func (s source) asNextVersion(ctx context.Context, p pinset.Pin, versions []pinset.Pin) (pinset.Pin, error) {
+// numbered returns a pin that comes after the versions of the source, and after those that `pinfold add` has made
+// of the same item.
+func (s source) numbered(ctx context.Context, p pinset.Pin, versions []pinset.Pin) (pinset.Pin, error) {
 	p.Name = s.itemName(versions)
 	p.PlacementKey = s.placementKey()
-	p.Item = s.itemID(versions)
+	key := pinset.ItemKey{ID: s.itemID(versions)}
 
 	// Every version begins here, so none can appear behind a link to an earlier item with this name.
-	if err := s.cfg.EndStaleLinks(ctx, p.ItemKey()); err != nil {
+	if err := s.cfg.EndStaleLinks(ctx, key); err != nil {
 		return p, err
 	}
 
-	// All writers watch a name, and see the same changes. It has no Peer, so it never conflicts.
-	item, err := pinset.FindItem(ctx, s.cfg.State, p.ItemKey())
-	return p.After(s.cfg.Pins.WithRemoved(ctx, item.Key, s.versionsToReplace(item, versions)), s.def.Peer, s.cfg.Clock.Now()), err
+	it, err := s.cfg.Items.Open(ctx, key, item.Access{})
+	if err != nil {
+		return p, err
+	}
+	draft, err := it.Begin(ctx, s.intent(it.Item, versions))
+	if err != nil {
+		return p, err
+	}
+	return draft.Commit(ctx, p)
+}
+
+// intent says which versions the next one of the source counts as including. Nobody watches a pass, so it replaces
+// no side whose files would be lost with that. Such a side stays in conflict until a person has dealt with it.
+func (s source) intent(it pinset.Item, versions []pinset.Pin) item.Intent {
+	hasOthersFiles := s.hasInbox() && it.Newest().Owner != s.owner()
+	return item.Intent{
+		Way: item.Source, IsShared: s.def.Peer == "",
+		IsPartial: len(it.Conflicts) > 0 || hasOthersFiles, Heads: append(slices.Clip(s.setAside), s.lastOwnVersion(versions)),
+	}
 }
 
 // itemID returns the ID of the item that a source with these versions continues.
@@ -115,22 +136,6 @@ func (s source) itemID(versions []pinset.Pin) pinset.ItemID {
 		return versions[len(versions)-1].ID()
 	}
 	return cmp.Or(s.at.Item, pinset.ItemIDFor(s.owner()))
-}
-
-// versionsToReplace returns the versions of an item that the next one of the source counts as
-// including. Nobody watches a pass, so it does not end a conflict: the other side stays in conflict
-// until a person has dealt with it.
-func (s source) versionsToReplace(item pinset.Item, versions []pinset.Pin) []pinset.Pin {
-	if len(item.Conflicts) == 0 {
-		return item.Versions
-	}
-
-	own := s.lastOwnVersion(versions)
-	known := slices.DeleteFunc(slices.Clone(item.Versions), func(v pinset.Pin) bool {
-		isOwn := isRoot(v, own.CID) && v.Owner == own.Owner
-		return !isOwn && !own.Includes(v)
-	})
-	return append(known, pinset.Pin{Item: item.Key.ID, Number: item.Newest().Number}) // the next version still is the newest
 }
 
 // lastOwnVersion returns the newest version that names this member as a holder, or else the newest
@@ -188,7 +193,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 		}
 	}
 	if r := found.record; r != nil {
-		p.Number = max(p.Number, r.Seq)
+		p = item.AtLeast(p, r.Seq)
 		if len(r.Data) <= maxStoredRecord {
 			p = p.WithNotes(func(n *pinset.Notes) { n.IPNS, n.Record = r.Name.String(), r.Data })
 		}
@@ -199,11 +204,7 @@ func planVersion(versions []pinset.Pin, found content, template pinset.Pin) (p p
 // asNewest returns an older version in the position of the next one.
 func asNewest(p, next pinset.Pin) pinset.Pin {
 	p = withRetentionLock(p, "").WithNotes(func(n *pinset.Notes) { n.Compared, n.Loss = false, false })
-	p.Item = next.Item
-	p.Number = next.Number
-	p.Seen = next.Seen
-	p.Created = next.Created
-	return p
+	return item.Again(p, next)
 }
 
 // adopt pins a DAG on this peer's IPFS node as a version, unless it is one already. The error is

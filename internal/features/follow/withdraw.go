@@ -1,110 +1,72 @@
 package follow
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
-	"maps"
-	"os"
-	"path/filepath"
+	"slices"
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
 // A withdrawn path is no loss. So the versions are compared, and the high-water marks move, only after all
 // versions have been replaced. Each settlement begins with that, also after a crash.
-//
-// Any writer can change a record. So a follower obeys only the withdrawals of which it has a local copy. It takes one
-// of its own, of those of its earlier computers, and of those that an item has when its source begins.
 
 // Folders changes the history of items; see package folders.
 type Folders interface {
 	Clear(ctx context.Context, all pinset.Withdrawals, isAsked bool) (map[cid.Cid]pinset.Pin, error)
+	SetAside(ctx context.Context, it pinset.Item, side pinset.Pin, folder item.Folder, disk cid.Cid) error
 	SearchWithdrawn(ctx context.Context, drop pinset.Pin) (pinset.Withdrawals, error)
 }
 
-// withdrawalsFile is in Config.Dir, and has records by their keys.
-const withdrawalsFile = "withdrawals"
-
-// changeCopies lets a function change the local copies of records, and stores the result if it returns true.
-func (f *Follower) changeCopies(change func(copies map[string][]byte) (bool, error)) error {
-	f.copying.Lock()
-	defer f.copying.Unlock()
-	file := filepath.Join(f.cfg.Dir, withdrawalsFile)
-	if f.copies == nil {
-		f.copies = map[string][]byte{}
-		raw, _ := os.ReadFile(file) // after an error, the records of this peer's user are copied again
-		_ = json.Unmarshal(raw, &f.copies)
-	}
-
-	hasChanged, err := change(f.copies)
-	if hasChanged {
-		raw, _ := json.Marshal(f.copies) // cannot fail for bytes
-		err = cmp.Or(writeLocal(file, raw), err)
-	}
-	return err
-}
-
-// withdrawals returns those that the source obeys, and writes their records again if others have changed them.
-func (s source) withdrawals(ctx context.Context, versions []pinset.Pin) (obeyed pinset.Withdrawals, err error) {
-	ctx = s.decrypting(ctx)
-	item := pinset.ItemKey{ID: s.itemID(versions)}
+// withdrawals returns those that the source obeys.
+func (s source) withdrawals(ctx context.Context, versions []pinset.Pin) (pinset.Withdrawals, error) {
+	key := pinset.ItemKey{ID: s.itemID(versions)}
 	if s.def.kind() == KindName { // all writers watch it
-		all, err := pinset.ReadWithdrawals(ctx, s.cfg.State)
-		return all.Of(item), err
+		all, err := s.cfg.Items.Withdrawals(ctx, item.Caller)
+		return all.Of(key), err
 	}
 
-	err = s.changeCopies(func(copies map[string][]byte) (hasChanged bool, _ error) {
-		records, err := s.cfg.State.Records(ctx, pinset.WithdrawalPrefix)
-		if err != nil {
-			return false, err
-		}
-		for _, w := range pinset.DecodeWithdrawals(records).Of(item) {
-			if w.IsPrivate() != s.isPrivate() {
-				continue
-			}
-			for key, value := range records {
-				if !bytes.Equal(copies[key], value) && pinset.WithdrawalOfKey(key) == w.ID && s.mayObey(ctx, key) {
-					copies[key], hasChanged = value, true
-				}
-			}
-		}
-
-		obeyed = pinset.DecodeWithdrawals(copies).Of(item)
-		for _, w := range obeyed {
-			var ops []pinset.Op
-			for key, value := range copies {
-				if !bytes.Equal(records[key], value) && pinset.WithdrawalOfKey(key) == w.ID {
-					ops = append(ops, pinset.Op{Key: key, Value: value})
-				}
-			}
-			if len(ops) > 0 {
-				_, _ = s.cfg.State.Commit(ctx, ops...) // the copy counts, and the next call tries again
-			}
-		}
-		return hasChanged, nil
-	})
-	return obeyed, err
+	isBeginning, err := s.isBeginning(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.cfg.Items.ObeyedByFollower(ctx, item.Following{Item: key, IsPrivate: s.isPrivate(), IsBeginning: isBeginning})
 }
 
-func (s source) mayObey(ctx context.Context, key string) bool {
-	author, _, err := s.cfg.State.Origin(ctx, key)
-	_, _, noSource := s.cfg.State.Origin(ctx, Records.Key(s.name))
-	isBeginning := pinset.KindOf(noSource) == pinset.KindNotFound && s.local.get(s.name).Kind == ""
-	return err == nil && (isBeginning || s.members.IsOwnComputer(author))
+// isBeginning reports whether this user has not followed the source so far, on this computer or on an earlier one.
+func (s source) isBeginning(ctx context.Context) (bool, error) {
+	if known := s.local.get(s.name); known.Kind != "" && !known.Unpinned.Defined() {
+		return false, nil
+	}
+	defs, err := s.definitions(ctx)
+	return !s.cfg.Items.Self().Is(defs[s.name].Peer), err
 }
 
-// EndWithdrawal forgets the local copy of a withdrawal, and then calls commit, which must remove its records.
-func (f *Follower) EndWithdrawal(id string, commit func() error) error {
-	return f.changeCopies(func(copies map[string][]byte) (bool, error) {
-		before := len(copies)
-		maps.DeleteFunc(copies, func(key string, _ []byte) bool { return pinset.WithdrawalOfKey(key) == id })
-		return len(copies) < before, commit()
-	})
+// checkTakesWithdrawals returns an error that wraps pinset.ErrOtherFolder if the source would continue the backup of
+// another member, and so leave out what that one has withdrawn. last is its newest version.
+func (s source) checkTakesWithdrawals(ctx context.Context, last pinset.Pin) error {
+	self := s.cfg.Items.Self()
+	if slices.ContainsFunc(item.BackupMakers(s.members.Authority(), last), self.Is) {
+		return nil
+	}
+	all, err := s.cfg.Items.Withdrawals(ctx, item.Caller)
+	var paths []string
+	for _, w := range all.Of(last.ItemKey()) {
+		if !self.Is(w.By) {
+			paths = append(paths, w.Path)
+		}
+	}
+	if len(paths) == 0 {
+		return err
+	}
+
+	return pinset.Errorf(pinset.KindConflict, "another member has made the backup %q, and has withdrawn %s from it, so your versions would leave that out, too",
+		last.Name, pinset.NamePaths(paths, len(paths))).WithCause(pinset.ErrOtherFolder).
+		WithHint("to continue it that way, add --new-version. You can then end a withdrawal: %s", pinset.DoWithdraw.With("--undo", "NAME/PATH"))
 }
 
 // ClearSource is folders.Folders.Clear for a person's request, in the source's turn. It reports false, and does

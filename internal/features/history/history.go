@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/stored"
@@ -39,6 +40,7 @@ type Config struct {
 	State  State
 	Feed   Feed
 	Store  ds.Datastore
+	Items  *item.Store
 	Pins   Pins
 	Events Events
 	Trash  Trash
@@ -86,7 +88,6 @@ type Feed interface {
 // Pins adds removed pins again; see package cluster.
 type Pins interface {
 	Repin(ctx context.Context, removed []pinset.Pin) ([]pinset.Pin, error)
-	SourceOf(ctx context.Context, versions ...pinset.Pin) (pinset.Keeper, pinset.Pin, error)
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 }
 

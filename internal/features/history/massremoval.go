@@ -476,7 +476,7 @@ func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map
 			}
 			items[p.ItemKey()] = item
 		}
-		source, _, err := h.pins.SourceOf(ctx, append(slices.Clip(item.Versions), p)...)
+		source, _, err := h.cfg.Items.KeeperOf(ctx, append(slices.Clip(item.Versions), p)...)
 		size, sizeErr := h.state.Size(ctx, p.CID)
 		if err := cmp.Or(err, sizeErr); err != nil {
 			return nil, err
@@ -486,11 +486,12 @@ func (h *History) takenPins(ctx context.Context, rec removalRecord, bySource map
 			Pin: p, setBy: peer.ID(r.SetBy), bytes: cmp.Or(size, p.Size), bySource: bySource[r.Key], endsItem: isWhole || len(item.Versions) == 0,
 			isConfirmed: by == h.self && h.members.Confirmations().Take(r.Key),
 		}
-		isByOther := source.Follower != "" && !t.bySource && !h.members.AreOneMember(pinset.AddersOf(by, source.Follower))
+		maker := cmp.Or(source.Maker, source.Follower)
+		isByOther := maker != "" && !t.bySource && !h.members.AreOneMember(pinset.AddersOf(by, maker))
 		isOlder := item.Newest().Number > p.Number && p.Noted().Locked == ""
 		t.isReplaced = p.ReplacedBy() != "" || isOlder && !t.endsItem && !isByOther
 		t.mayEndItem = t.isReplaced && p.ReplacedBy() == "" && !rec.IsAct && rec.Kind == "" && !t.bySource
-		t.isOwnBackup = isByOther && source.Follower == h.self && rec.Kind != OneCopy
+		t.isOwnBackup = isByOther && maker == h.self && rec.Kind != OneCopy
 		taken = append(taken, t)
 	}
 	return taken, nil
@@ -502,7 +503,7 @@ func (h *History) isDoneWith(ctx context.Context, p pinset.Pin, by peer.ID) bool
 		return false
 	}
 	folder, _ := pinset.FindItem(ctx, h.state, pinset.ItemKey{ID: p.Drop().For}) // after an error, the removal counts
-	source, _, _ := h.pins.SourceOf(ctx, folder.Versions...)
+	source, _, _ := h.cfg.Items.KeeperOf(ctx, folder.Versions...)
 	return source.Follower == by
 }
 

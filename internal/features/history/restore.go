@@ -9,6 +9,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/ask"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -64,18 +65,18 @@ func (h *History) WasWithdrawn(ctx context.Context, p pinset.Pin) bool {
 	if p.ReplacedBy() == "" {
 		return false
 	}
-	all, _ := pinset.ReadWithdrawals(ctx, h.state) // after an error, restoring fails too
+	all, _ := h.cfg.Items.Withdrawals(ctx, item.Caller) // after an error, restoring fails too
 	if id := p.Withdrawal(); id != "" {
 		return slices.ContainsFunc(all, func(w pinset.Withdrawal) bool { return w.ID == id })
 	}
-	item, _ := pinset.FindItem(ctx, h.state, p.ItemKey())
-	return slices.ContainsFunc(all.Of(item.Key).Unrecorded(item.Versions), func(v pinset.Pin) bool { return len(v.Withdrawn()) > 0 })
+	it, _ := pinset.FindItem(ctx, h.state, p.ItemKey())
+	return slices.ContainsFunc(all.Of(it.Key).Unrecorded(it.Versions), func(v pinset.Pin) bool { return len(v.Withdrawn()) > 0 })
 }
 
 // restoreGroup restores some pins together, and says for each one whether its data is there.
 func (h *History) restoreGroup(ctx context.Context, group []Removed) (out []Restored, err error) {
 	h.findAllData(ctx, group) // afterwards, the members would no longer say what is in their trash
-	withdrawn, err := pinset.ReadWithdrawals(ctx, h.state)
+	withdrawn, err := h.cfg.Items.Withdrawals(ctx, item.Caller)
 	if err != nil {
 		return nil, err
 	}

@@ -11,22 +11,48 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster/ask"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// AskAbout returns the members that have the data of one of some CIDs in any way, and those that answer that they
-// have none. Without CIDs, there is nothing to ask, and nobody is named.
-func (h *History) AskAbout(ctx context.Context, cids []cid.Cid) (holders, erased []peer.ID) {
-	holders, erased = []peer.ID{}, []peer.ID{}
-	denials := map[peer.ID]int{}
+// Leftovers says for each CID which of the members that have answered have its data in any way.
+type Leftovers map[cid.Cid]map[peer.ID]bool
+
+// AskAbout asks the members once about some CIDs.
+func (h *History) AskAbout(ctx context.Context, cids []cid.Cid) Leftovers {
+	found := Leftovers{}
+	cids = slices.DeleteFunc(slices.Clone(cids), func(k cid.Cid) bool {
+		isRepeated := found[k] != nil
+		found[k] = map[peer.ID]bool{}
+		return isRepeated
+	})
+
 	for part := range slices.Chunk(cids, ask.BatchStatuses) {
 		answers := h.members.AskAnswering(ctx, trashRequest, ask.Items{CIDs: part})
 		answers[h.self], _ = h.answerTrash(ctx, h.self, ask.Items{CIDs: part}) // after an error, this peer counts as not asked
 		for id, answer := range answers {
-			if !slices.ContainsFunc(answer, func(t pinset.Trashed) bool { return t.Until > 0 || t.Garbage }) {
-				denials[id] += len(answer)
-			} else if !slices.Contains(holders, id) {
+			if len(answer) != len(part) {
+				continue
+			}
+			for i, t := range answer {
+				found[part[i]][id] = t.Until > 0 || t.Garbage
+			}
+		}
+	}
+	return found
+}
+
+// Of returns the members that have the data of one of some CIDs, and those that have answered that they have none.
+// Without CIDs, nobody is named.
+func (l Leftovers) Of(cids []cid.Cid) (holders, erased []peer.ID) {
+	holders, erased = []peer.ID{}, []peer.ID{}
+	denials := map[peer.ID]int{}
+	for _, k := range cids {
+		for id, has := range l[k] {
+			if has {
 				holders = append(holders, id)
+			} else {
+				denials[id]++
 			}
 		}
 	}
@@ -38,12 +64,12 @@ func (h *History) AskAbout(ctx context.Context, cids []cid.Cid) (holders, erased
 	}
 	slices.Sort(holders)
 	slices.Sort(erased)
-	return holders, erased
+	return slices.Compact(holders), erased
 }
 
 // makersOfWithdrawals maps their IDs to their makers.
 func (h *History) makersOfWithdrawals(ctx context.Context) map[string]peer.ID {
-	all, _ := pinset.ReadWithdrawals(ctx, h.state) // after an error, nobody is named
+	all, _ := h.cfg.Items.Withdrawals(ctx, item.Caller) // after an error, nobody is named
 	makers := map[string]peer.ID{}
 	for _, w := range all {
 		makers[w.ID] = w.By
@@ -56,7 +82,7 @@ var requestKey = ds.NewKey("/history/request")
 
 // noteRequest remembers what a request is about if it names only versions that withdrawals have replaced.
 func (h *History) noteRequest(ctx context.Context, cids []cid.Cid, copies uint64) {
-	all, err := pinset.ReadWithdrawals(ctx, h.state)
+	all, err := h.cfg.Items.Withdrawals(ctx, item.Caller)
 	var named []string
 	var bytes uint64
 	replaced := cid.NewSet()

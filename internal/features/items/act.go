@@ -261,5 +261,8 @@ func (p *planner) planRename(ctx context.Context) error {
 		}
 		return done, nil
 	}
-	return cmp.Or(err, renamed.Validate(), p.checkMayChange(append(slices.Clip(versions), renamed)))
+	if err := cmp.Or(err, renamed.Validate(), p.checkMayChange(append(slices.Clip(versions), renamed))); err != nil {
+		return err
+	}
+	return p.cluster.CheckRename(ctx, item)
 }

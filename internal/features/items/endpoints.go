@@ -19,6 +19,8 @@ var (
 		Doc: "List the pins that a removal, a restore, a new name or a withdrawal would change, and the questions that it raises. This changes nothing, and fails as the act would."}
 	DoAct = api.Stream[api.Body[Act], Done]{Method: "POST", Path: "/acts", Scope: pinset.ScopePin, ForOwners: true,
 		Doc: "Carry out a plan, and list the pins that have changed. The error is 409 if an item has gained a version since the plan, or a question is open."}
+	PlanOwnerRemoval = api.Endpoint[OwnerQuery, []pinset.Question]{Method: "GET", Path: "/acts/questions", Scope: pinset.ScopePin,
+		Doc: "List the questions that a person should answer before a list, or a source with its items, is removed. This changes nothing."}
 	ListVersions = api.Endpoint[VersionQuery, []Version]{Method: "GET", Path: "/versions/{cid}", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "List all versions of the item that an item belongs to, the oldest first."}
 	ListFileVersions = api.Endpoint[FileQuery, []FileVersion]{Method: "GET", Path: "/versions/{cid}/file", Scope: pinset.ScopeRead, ForOwners: true,
@@ -68,6 +70,11 @@ type WithdrawalQuery struct {
 	Search time.Duration `query:"search"` // maximum time for searching other items for the content, such as 30s; by default, they count as unsearched
 }
 
+// OwnerQuery contains the parameters of PlanOwnerRemoval.
+type OwnerQuery struct {
+	Owner string `query:"owner" required:"true"` // list:NAME or follow:NAME
+}
+
 // UndoQuery contains the parameters of UndoWithdrawal.
 type UndoQuery struct {
 	ID string `path:"id"` // of the withdrawal
@@ -79,7 +86,7 @@ func (s *Service) Routes() []api.Route {
 		api.Handle(ListVersions, s.Versions), api.Handle(ListFileVersions, s.FileVersions), api.Handle(ListDeleted, s.DeletedFiles),
 		api.Handle(ListOnlyFiles, s.OnlyFiles), api.HandleStream(FindFiles, s.FindFiles), api.Handle(DiffVersions, s.DiffVersions),
 		api.Answer(PlanOpening, s.PlanOpening), api.Handle(Resolve, s.Resolve), api.Handle(ListWithdrawals, s.Withdrawals), api.Handle(UndoWithdrawal, s.UndoWithdrawal),
-		api.Handle(GetWithdrawal, s.LeftAt), api.Handle(WithdrawPath, s.WithdrawPath),
+		api.Handle(GetWithdrawal, s.LeftAt), api.Handle(WithdrawPath, s.WithdrawPath), api.Handle(PlanOwnerRemoval, s.PlanOwnerRemoval),
 		api.Handle(PlanAct, func(ctx context.Context, in api.Body[Act]) (Plan, error) { return s.Plan(ctx, in.Value) }),
 		api.HandleStream(DoAct, func(ctx context.Context, in api.Body[Act]) iter.Seq2[Done, error] { return s.Do(ctx, in.Value) }),
 	}

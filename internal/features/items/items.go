@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/fetch"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/internal/features/history"
@@ -28,6 +29,8 @@ type Config struct {
 	Clock wait.Clock
 
 	State   cluster.State
+	Items   *item.Store
+	Privacy cluster.Privacy
 	Cluster *cluster.Cluster
 	Folders *folders.Folders
 	Fetcher *fetch.Fetcher
@@ -36,6 +39,8 @@ type Config struct {
 
 	// Status asks the members for their copies of a CID; see package status.
 	Status func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
+	// Answer is like Status, with the state that people see.
+	Answer func(ctx context.Context, k cid.Cid, local bool) (pinset.Summary, error)
 	// CheckPinset returns an error while this peer lacks a part of the pinset.
 	CheckPinset func() error
 	// MembersOnly reports whether no stranger can fetch the files.

@@ -58,3 +58,17 @@ func (s *Service) onlyIn(ctx context.Context, v pinset.Pin, others []pinset.Pin)
 	}
 	return dagwalk.OnlyIn(ctx, s.cluster.TreeOf(ctx, v.CID), trees...)
 }
+
+// onlyWantedIn is onlyIn without what some withdrawals take out.
+func (s *Service) onlyWantedIn(ctx context.Context, v pinset.Pin, others []pinset.Pin, withdrawn pinset.Withdrawals) (added, edited []string, err error) {
+	added, edited, err = s.onlyIn(ctx, v, others)
+	if len(added)+len(edited) == 0 {
+		return nil, nil, err
+	}
+
+	var goes pinset.Withdrawals
+	for _, path := range s.cfg.Folders.Search(ctx, withdrawn, []pinset.Pin{v})[0].Paths() {
+		goes = append(goes, pinset.Withdrawal{Path: path})
+	}
+	return slices.DeleteFunc(added, goes.Covers), slices.DeleteFunc(edited, goes.Covers), err
+}

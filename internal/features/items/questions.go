@@ -24,13 +24,14 @@ const (
 	Withdraws       pinset.QuestionCode = "withdraws"
 	CopiesStay      pinset.QuestionCode = "copies-stay"
 	DropsStay       pinset.QuestionCode = "drops-stay"
+	KeysLost        pinset.QuestionCode = "keys-lost"
 	PathOnly        pinset.QuestionCode = "path-only"
 )
 
 // allQuestions has them in the order in which people are asked.
 var allQuestions = []pinset.Question{
 	{Code: CopiesStay, ScriptMayPass: true}, {Code: PathOnly, ScriptMayPass: true},
-	{Code: SeveralVersions}, {Code: OwnFiles}, {Code: Withdraws},
+	{Code: SeveralVersions}, {Code: OwnFiles}, {Code: Withdraws}, {Code: KeysLost},
 	{Code: OwnEdits, ScriptMayPass: true}, {Code: OthersItem, ScriptMayPass: true}, {Code: NewRescue, ScriptMayPass: true},
 	{Code: LinkEnds, ScriptMayPass: true}, {Code: LinkOpens, ScriptMayPass: true}, {Code: WithdrawnFile, ScriptMayPass: true},
 	{Code: DropsStay, ScriptMayPass: true},

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/status/overview"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -41,7 +43,7 @@ func (p *planner) planRemoval(ctx context.Context) error {
 	for _, r := range removals {
 		p.note(r.Item, r.Gone)
 		p.askAboutContent(ctx, r)
-		p.askAboutAdders(r)
+		p.askAboutAdders(nameOf(r.Item.Newest()), r.Gone)
 	}
 	p.askAboutRescues(ctx)
 	p.commit = func() (done []Done, err error) {
@@ -53,6 +55,36 @@ func (p *planner) planRemoval(ctx context.Context) error {
 		return done, err
 	}
 	return p.askAboutLinks(ctx, LinkEnds, "ends")
+}
+
+// PlanOwnerRemoval returns the questions that the removal of all pins of a source or a list raises.
+func (s *Service) PlanOwnerRemoval(ctx context.Context, q OwnerQuery) ([]pinset.Question, error) {
+	p := &planner{Service: s, by: api.CallerOf(ctx), findings: map[pinset.QuestionCode][]string{}}
+	if _, err := p.by.OnlyOwner(&q.Owner); err != nil {
+		return nil, err
+	}
+
+	name, isList := pinset.PurposeList.NameOf(q.Owner)
+	if source, isSource := pinset.PurposeSource.NameOf(q.Owner); isSource {
+		name = source
+		q.Owner = pinset.FollowOwner + s.cfg.Sources.SourceNamed(ctx, source)
+	} else if !isList {
+		return nil, pinset.Invalid("owner %q: want that of a source or a list", q.Owner)
+	}
+	for v, err := range s.cfg.State.QueryPins(ctx, pinset.PinQuery{Owner: q.Owner, Owned: true}) {
+		if err != nil {
+			return nil, err
+		}
+		p.changed = append(p.changed, v)
+	}
+
+	if err := s.cluster.CheckBackup(ctx, cluster.ItemRemoval{Item: pinset.Item{Name: name, Versions: p.changed}}); err != nil {
+		return nil, err
+	}
+	p.askAboutAdders(strconv.Quote(name), p.changed)
+	p.askAboutRescues(ctx)
+	err := p.askAboutLinks(ctx, LinkEnds, "ends")
+	return p.questions(), err
 }
 
 // removalsOf also deals with the drops that wait for an item which goes.
@@ -124,9 +156,10 @@ func (p *planner) askAboutContent(ctx context.Context, r cluster.ItemRemoval) {
 		return
 	}
 	staying := slices.DeleteFunc(slices.Clone(r.Item.Versions), r.Removes)
+	withdrawn, _ := p.cfg.Items.Of(r.Item, item.Access{}).Withdrawals(ctx) // after an error, the question names these files, too
 	for _, v := range r.Gone {
 		limited, cancel := context.WithTimeout(ctx, onlyFilesTime)
-		added, edited, err := p.onlyIn(limited, v, staying)
+		added, edited, err := p.onlyWantedIn(limited, v, staying, withdrawn)
 		cancel()
 
 		version := pinset.NameVersions(nameOf(v), v.VersionNumber())
@@ -145,11 +178,11 @@ func (p *planner) askAboutContent(ctx context.Context, r cluster.ItemRemoval) {
 }
 
 // askAboutAdders asks if other members have added or changed what goes.
-func (p *planner) askAboutAdders(r cluster.ItemRemoval) {
-	self := p.members.AsAdder()
+func (p *planner) askAboutAdders(name string, gone []pinset.Pin) {
+	self := p.cfg.Items.Self()
 	var adders pinset.Adders
-	for _, v := range r.Gone {
-		if !v.IsMadeBy(p.cfg.Self, self) && !self.Includes(v.By) && !p.members.AreOneMember(v.By.With(self)) {
+	for _, v := range gone {
+		if isOwn := self.HasMade(v) || len(self.Others(v.By)) == 0; !isOwn && !p.members.AreOneMember(v.By.With(p.members.AsAdder())) {
 			adders = adders.With(v.By)
 		}
 	}
@@ -159,12 +192,12 @@ func (p *planner) askAboutAdders(r cluster.ItemRemoval) {
 
 	var names []string
 	for _, id := range p.members.IDs() {
-		if id != p.cfg.Self && adders.Overlaps(pinset.AddersOf(id)) {
+		if !self.Is(id) && adders.Overlaps(pinset.AddersOf(id)) {
 			names = append(names, p.members.NameOf(id))
 		}
 	}
 	slices.Sort(names)
-	p.ask(OthersItem, "%s was added or changed by %s", nameOf(r.Item.Newest()), cmp.Or(english.WordSeries(names, "and"), "a former member"))
+	p.ask(OthersItem, "%s was added or changed by %s", name, cmp.Or(english.WordSeries(names, "and"), "a former member"))
 }
 
 // askAboutRescues asks if a removed rescue would be deleted in an hour, because pins wait for space.

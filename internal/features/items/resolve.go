@@ -132,6 +132,9 @@ func severalItems(pins []pinset.Pin) error {
 		WithHint("run the command again with the --owner of the one you mean, or with its name if that differs")
 }
 
+// maxTypedName is the size in bytes above which a text is no name, even if all of it is escaped.
+const maxTypedName = 8 * pinset.MaxName
+
 // resolveName resolves NAME[/PATH].
 func (s *Service) resolveName(ctx context.Context, ref Ref) (found Resolved, err error) {
 	matching := func(pattern string) ([]pinset.Pin, error) { return s.pinsMatching(ctx, pinset.PinQuery{Name: pattern}) }
@@ -141,6 +144,9 @@ func (s *Service) resolveName(ctx context.Context, ref Ref) (found Resolved, err
 	var named []pinset.Pin
 	for _, respell := range []bool{false, true} {
 		for name := typed; name != "" && len(named) == 0; name = name[:max(strings.LastIndexByte(name, '/'), 0)] {
+			if len(name) > maxTypedName {
+				continue
+			}
 			if named, err = itemNamed(name, respell, ref.Owner, matching); err != nil {
 				return found, err
 			}

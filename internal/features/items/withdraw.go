@@ -10,19 +10,22 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// Sources withdraws from the sources that this peer watches; see package follow.
+// Sources knows the followed sources, and withdraws from those that this peer watches; see package follow.
 type Sources interface {
+	SourceNamed(ctx context.Context, name string) string
 	ClearSource(ctx context.Context, name string) (isWatched bool, err error)
-	EndWithdrawal(id string, commit func() error) error
 }
 
 // withdrawing is the plan of a withdrawal.
@@ -33,7 +36,6 @@ type withdrawing struct {
 	source   pinset.Keeper
 	recorded pinset.Withdrawals // the item's other ones
 	next     pinset.Withdrawal
-	files    []string // the paths at or below the withdrawn one
 }
 
 func (p *planner) planWithdrawal(ctx context.Context) error {
@@ -56,7 +58,7 @@ func (p *planner) planWithdrawal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.next, w.files = read.Withdrawal, read.Paths
+	w.next = read.Withdrawal
 	if read.Unread {
 		p.ask(PathOnly, "some of %q cannot be read now, so it would not be recognised under another name", w.next.Path)
 	}
@@ -69,7 +71,7 @@ func (p *planner) planWithdrawal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(having)+len(w.files) == 0 && !read.Unread && before.At.IsZero() {
+	if len(having)+len(read.Paths) == 0 && !read.Unread && before.At.IsZero() {
 		return pinset.NotFound("no version of %q has %q, and neither has the trash", w.item.Name, w.next.Path).WithHint("%s", pinset.DoPinVersions.With(pinset.Name(w.item.Name)))
 	}
 
@@ -104,28 +106,38 @@ func (p *planner) beginWithdrawal(ctx context.Context) (*withdrawing, error) {
 	}
 
 	newest := w.item.Newest()
-	isPrivate := p.cluster.Privacy().IsPrivate(w.item)
+	isPrivate := p.cfg.Privacy.IsPrivate(w.item)
 	switch {
 	case isPrivate:
 		err = p.checkMayOpen(ctx, w.item)
 	case newest.Type().Purpose != pinset.PurposeSource:
-		err = folders.CheckChangeable(newest, p.by.Owner)
+		whole := newest
+		whole.Split = false // its versions stay as they are, but the next one lacks the file
+		err = folders.CheckChangeable(whole, p.by.Owner)
 	}
-	all, readErr := pinset.ReadWithdrawals(ctx, p.cfg.State)
-	var sourceErr error
-	w.source, sourceErr = p.checkFollower(ctx, w.item)
-	if err := cmp.Or(err, readErr, sourceErr, p.checkMayChange(w.item.Versions)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if w.source, err = p.checkFollower(ctx, w.item); err != nil {
+		return nil, err
+	}
+	if err := p.cluster.CheckBackup(ctx, cluster.ItemRemoval{Item: w.item}); err != nil { // its versions go, too
+		return nil, err
+	}
+	if err := p.checkMayChange(w.item.Versions); err != nil {
+		return nil, err
+	}
+	if w.recorded, err = p.cfg.Items.Of(w.item, item.Access{}).Withdrawals(ctx); err != nil {
 		return nil, err
 	}
 
 	// A member who withdraws a path again adds to its record.
-	w.recorded = all.Of(w.item.Key)
 	w.next = pinset.Withdrawal{ID: strings.ToLower(rand.Text()), Item: w.item.Key, Path: path}
 	if isPrivate {
 		w.recorded = slices.DeleteFunc(w.recorded, func(o pinset.Withdrawal) bool { return !o.IsPrivate() })
 		w.next.ID = pinset.PrivateWithdrawal + w.next.ID
 	}
-	if i := slices.IndexFunc(w.recorded, func(o pinset.Withdrawal) bool { return o.Path == path && p.members.IsOwnComputer(o.By) }); i >= 0 {
+	if i := slices.IndexFunc(w.recorded, func(o pinset.Withdrawal) bool { return o.Path == path && p.cfg.Items.Self().Is(o.By) }); i >= 0 {
 		w.next = w.recorded[i]
 		w.recorded = slices.Delete(w.recorded, i, i+1)
 	}
@@ -134,19 +146,19 @@ func (p *planner) beginWithdrawal(ctx context.Context) (*withdrawing, error) {
 }
 
 // checkMayOpen returns an error unless the caller can open a private item, and this user has added it.
-func (s *Service) checkMayOpen(ctx context.Context, item pinset.Item) error {
+func (s *Service) checkMayOpen(ctx context.Context, it pinset.Item) error {
 	if private.IsDecrypting(ctx) {
-		own := s.cluster.Privacy().DecryptingOwn(ctx)
-		if _, err := private.Open(own, s.cfg.Fetcher.Reader(own, item.Newest().CID), item.Newest().CID); err == nil || errors.Is(err, pinset.ErrMissing) {
+		if _, err := s.cfg.Items.Signed(ctx, it.Newest().CID, item.Access{Who: item.Owner}); err == nil || errors.Is(err, pinset.ErrMissing) {
 			return err
 		}
 	}
-	return pinset.Errorf(pinset.KindRefused, "%q is private, so only the computer that has added it withdraws from it", item.Name).WithHint("run this command on that computer")
+	return pinset.Errorf(pinset.KindRefused, "%q is private, so only the computer that has added it withdraws from it", it.Name).
+		WithHint("run this command on that computer. If this one has replaced it, give it your sheet: %s", pinset.DoKeyAdd.With("FILE"))
 }
 
 // checkFollower returns an error if another member follows an item's source.
 func (s *Service) checkFollower(ctx context.Context, item pinset.Item) (pinset.Keeper, error) {
-	source, _, err := s.cluster.SourceOf(ctx, item.Versions...)
+	source, _, err := s.cfg.Items.KeeperOf(ctx, item.Versions...)
 	if source.Follower != "" && source.Follower != s.cfg.Self {
 		err = pinset.Errorf(pinset.KindRefused, "only %s decides what is withdrawn from %q, because that computer follows its source", s.members.LastNameOf(source.Follower), item.Name).
 			WithHint("run this command on that computer")
@@ -189,25 +201,54 @@ func (w *withdrawing) askAboutVersions(ctx context.Context) (having []pinset.Pin
 		}
 	}
 
-	var numbers []int
+	var numbers, inParts []int
 	var others []string
 	for i, t := range w.cfg.Folders.Search(ctx, pinset.Withdrawals{w.next}, w.item.Versions) {
-		if v := w.item.Versions[i]; len(t.Found) > 0 && v.ReplacedBy() == "" {
+		v := w.item.Versions[i]
+		if len(t.Found) == 0 || v.ReplacedBy() != "" {
+			continue
+		}
+		if err := folders.CheckReplaceable(w.item, v); err != nil {
+			return nil, err
+		}
+
+		others = append(others, slices.DeleteFunc(t.Paths(), w.next.Covers)...)
+		if v.IsSplit() {
+			inParts = append(inParts, v.VersionNumber())
+		} else {
 			having, numbers = append(having, v), append(numbers, v.VersionNumber())
-			others = append(others, slices.DeleteFunc(t.Paths(), w.next.Covers)...)
-			err = cmp.Or(err, folders.CheckReplaceable(w.item, v))
 		}
 	}
-	if len(having) == 0 {
-		return nil, nil
-	}
 
-	w.ask(Withdraws, "%q leaves %s for good, but no file on your own disk is deleted", w.next.Path, pinset.NameVersions(nameOf(w.item.Newest()), numbers...))
+	name := nameOf(w.item.Newest())
+	if len(numbers) > 0 {
+		w.ask(Withdraws, "%q leaves %s for good, but no file on your own disk is deleted", w.next.Path, pinset.NameVersions(name, numbers...))
+	}
+	if len(inParts) > 0 {
+		w.ask(Withdraws, "%q stays out of new versions. What is kept in parts cannot be changed, so it stays in %s until you remove that", w.next.Path, pinset.NameVersions(name, inParts...))
+	}
 	slices.Sort(others)
 	if others = slices.Compact(others); len(others) > 0 {
 		w.ask(Withdraws, "the same content also goes as %s", pinset.NamePaths(others, len(others)))
 	}
-	return having, err
+	w.askAboutKeys(ctx, having)
+	return having, nil
+}
+
+// askAboutKeys asks if the replacements of private versions would not open for all who open these.
+func (w *withdrawing) askAboutKeys(ctx context.Context, versions []pinset.Pin) {
+	var names []string
+	for _, v := range versions {
+		if v.IsPrivate() {
+			lost, _ := w.cfg.Privacy.KeysLostIn(ctx, v) // after an error, it gets no replacement either
+			names = append(names, lost...)
+		}
+	}
+
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) > 0 {
+		w.ask(KeysLost, "this computer does not know the key of %s, which will then no longer open the other files of these versions", english.WordSeries(names, "and"))
+	}
 }
 
 // isShownBy reports whether a link to some data, which it has taken from a path, shows what is withdrawn.
@@ -228,11 +269,7 @@ func (w *withdrawing) isShownBy(ctx context.Context, data cid.Cid, path string) 
 // commit stores the fact first. If the rest is interrupted, the members finish it.
 func (w *withdrawing) commit(ctx context.Context, linkEnds []pinset.Op) (done []Done, err error) {
 	w.next.At = cmp.Or(w.next.At, w.cfg.Clock.Now().UTC().Truncate(time.Second))
-	ops, err := w.next.Records()
-	if err == nil {
-		_, err = w.cfg.State.Commit(ctx, append(ops, linkEnds...)...)
-	}
-	if err != nil {
+	if err := w.cfg.Items.Record(ctx, w.next, linkEnds...); err != nil {
 		return nil, err
 	}
 
@@ -251,66 +288,13 @@ func (w *withdrawing) commit(ctx context.Context, linkEnds []pinset.Op) (done []
 	if err != nil {
 		return nil, pinset.Wrap(pinset.KindOf(err), err, "%q is withdrawn, but not yet out of all versions", w.next.Path)
 	}
-	return done, w.changeWithdrawn(ctx, w.item.Key, func(v pinset.Pin, isNewest bool) pinset.Pin {
-		if !isNewest {
-			return v
-		}
-		return v.WithoutWithdrawn(w.next.Covers).WithWithdrawn(w.files[:min(len(w.files), maxPathsInField)]...)
-	})
-}
-
-// maxPathsInField is more than fits into pinset.Pin.Withdrawn.
-const maxPathsInField = 2048
-
-// changeWithdrawn changes what members without records know of an item's withdrawals; see pinset.Pin.Withdrawn.
-func (s *Service) changeWithdrawn(ctx context.Context, key pinset.ItemKey, change func(v pinset.Pin, isNewest bool) pinset.Pin) error {
-	item, err := pinset.FindItem(ctx, s.cfg.State, key)
-	return cmp.Or(err, s.cluster.ChangePins(ctx, item.Versions, func(i int, v pinset.Pin, exists bool) (pinset.Pin, bool) {
-		next := change(v, i == len(item.Versions)-1)
-		return next, exists && !slices.Equal(next.Withdrawn(), v.Withdrawn())
-	}))
-}
-
-// UndoWithdrawal ends a withdrawal. Its content can then be added and restored again.
-func (s *Service) UndoWithdrawal(ctx context.Context, q UndoQuery) (api.None, error) {
-	records, err := s.cfg.State.Records(ctx, pinset.WithdrawalPrefix)
-	all := pinset.DecodeWithdrawals(records)
-	i := slices.IndexFunc(all, func(w pinset.Withdrawal) bool { return w.ID == q.ID })
-	if err := cmp.Or(err, s.members.CheckWriter()); err != nil || i < 0 {
-		return api.None{}, cmp.Or[error](err, pinset.NotFound("there is no withdrawal %q", q.ID).WithHint("%s", pinset.DoWithdraw))
-	}
-
-	w := all[i]
-	defer s.cluster.LockItems(pinset.Pin{Item: w.Item.ID})()
-	item, err := pinset.FindItem(ctx, s.cfg.State, w.Item)
-	source, notFollower := s.checkFollower(ctx, item)
-	if source.Follower == "" && !s.members.IsOwnComputer(w.By) && s.members.CheckAdmin(s.cfg.Self) != nil {
-		notFollower = pinset.Forbidden("only %s or an admin can end this withdrawal", s.members.LastNameOf(w.By)).WithHint("ask one of them")
-	}
-	if err := cmp.Or(err, notFollower, api.CallerOf(ctx).CheckName(w.Name)); err != nil {
-		return api.None{}, err
-	}
-
-	var ops []pinset.Op
-	for key := range records {
-		if pinset.WithdrawalOfKey(key) == w.ID {
-			ops = append(ops, pinset.Op{Key: key})
-		}
-	}
-	err = s.changeWithdrawn(ctx, w.Item, func(v pinset.Pin, _ bool) pinset.Pin { return v.WithoutWithdrawn(w.Covers) })
-	if err != nil {
-		return api.None{}, err
-	}
-	return api.None{}, s.cfg.Sources.EndWithdrawal(w.ID, func() error {
-		_, err := s.cfg.State.Commit(ctx, ops...)
-		return err
-	})
+	return done, nil
 }
 
 // WithdrawPath is the act Withdraw in one request, with yes to all its questions.
 func (s *Service) WithdrawPath(ctx context.Context, at api.FolderChange) (Left, error) {
 	act := Act{Action: Withdraw, Items: []Ref{{Name: at.CID.String(), Owner: &at.Owner}}, RawPath: []byte(at.Path)}
-	act.Yes = []pinset.QuestionCode{Withdraws, CopiesStay, PathOnly, LinkEnds}
+	act.Yes = []pinset.QuestionCode{Withdraws, CopiesStay, PathOnly, LinkEnds, KeysLost}
 	p, err := s.prepare(ctx, act)
 	if err != nil {
 		return Left{}, err

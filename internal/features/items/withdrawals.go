@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-	"unicode/utf8"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/ipfs/go-cid"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,6 +27,11 @@ type Left struct {
 	Unread []int        `json:"unread,omitempty"` // numbers of the versions that could not be read
 
 	WaitsFor []peer.ID `json:"waits_for,omitempty"` // members whose copies of a replacement are missing
+
+	// A version in parts gets no replacement.
+	InParts   []int        `json:"in_parts,omitempty"`   // numbers of such versions among those that have it
+	Removable []pinset.Pin `json:"removable,omitempty"`  // the same versions, once a later one without it is safe
+	OnlyThere string       `json:"only_there,omitempty"` // names the other files that only the removable ones have
 }
 
 // Withdrawal says where withdrawn content remains.
@@ -70,7 +75,7 @@ const maxTraces = 20
 
 // Withdrawals lists the withdrawals, the oldest first.
 func (s *Service) Withdrawals(ctx context.Context, q WithdrawalQuery) ([]Withdrawal, error) {
-	all, err := pinset.ReadWithdrawals(ctx, s.cfg.State)
+	all, err := s.cfg.Items.Withdrawals(ctx, item.Caller)
 	all = slices.DeleteFunc(all, func(w pinset.Withdrawal) bool { return q.Item != "" && w.Item.ID.String() != q.Item })
 	if len(all) == 0 {
 		return []Withdrawal{}, err
@@ -81,106 +86,33 @@ func (s *Service) Withdrawals(ctx context.Context, q WithdrawalQuery) ([]Withdra
 	}
 
 	out := make([]Withdrawal, len(all))
+	suspects := make([][]cid.Cid, len(all))
+	surveys := map[pinset.ItemKey]*survey{}
 	for i, w := range all {
-		if out[i], err = s.describe(ctx, w, all.Of(w.Item), removed); err != nil {
-			return nil, err
+		if surveys[w.Item] == nil {
+			it, err := pinset.FindItem(ctx, s.cfg.State, w.Item)
+			if err != nil {
+				return nil, err
+			}
+			surveys[w.Item] = s.survey(ctx, it, all.Of(w.Item), removed)
 		}
+		out[i], suspects[i] = surveys[w.Item].describe(ctx, w)
+	}
+
+	leftovers := s.cfg.History.AskAbout(ctx, slices.Concat(suspects...))
+	for i := range out {
+		out[i].noteMembers(s.members.IDs(), leftovers, suspects[i])
 	}
 	return out, s.findInOthers(ctx, all, out, removed, q.Search)
 }
 
-// describe searches with all withdrawals of the item, because the results for these are known already.
-func (s *Service) describe(ctx context.Context, w pinset.Withdrawal, ofItem pinset.Withdrawals, removed []history.Removed) (Withdrawal, error) {
-	item, err := pinset.FindItem(ctx, s.cfg.State, w.Item)
-	d := Withdrawal{ID: w.ID, Item: cmp.Or(item.Name, w.Name), ItemID: w.Item.ID, Path: w.Path, By: w.By, At: w.At, Files: len(w.Files), OnlyPath: w.OnlyPath, Kept: w.Kept,
-		Left: s.left(ctx, item, ofItem, w.ID), Replaced: []pinset.Pin{}, Earlier: []pinset.Pin{}, Others: []Trace{}}
-	if !utf8.ValidString(w.Path) {
-		d.RawPath = []byte(w.Path)
-	}
-	switch {
-	case s.members.Authority().Policy().Public:
-		d.Strangers = "the cluster is public, so volunteers and strangers may have it. Volunteers let it go some time after the next published list"
-	case !s.cfg.MembersOnly():
-		d.Strangers = "strangers who knew its CID could fetch it, and may have it"
-	}
-
-	// A version whose data is gone here cannot be read, and a member that is offline can have it.
-	var suspects []cid.Cid
-	for _, v := range d.Left.Having {
-		suspects = append(suspects, v.CID)
-	}
-	removed = slices.DeleteFunc(slices.Clone(removed), func(r history.Removed) bool { return !r.Pin.BelongsTo(w.Item) })
-	stored := pinsOf(removed, (*history.Removed).IsStored)
-	found := s.cfg.Folders.Search(ctx, ofItem, stored)
-	for _, r := range removed {
-		i := pinset.Item{Versions: stored}.Index(r.Pin)
-		switch has := i >= 0 && hasTrace(found[i], w.ID); {
-		case len(r.Holders) == 0 && (has || r.Pin.Withdrawal() == w.ID): // it is at most garbage
-		case r.Pin.Withdrawal() == w.ID || has && r.Pin.Withdrawal() != "":
-			d.Replaced = append(d.Replaced, r.Pin)
-		case has:
-			d.Earlier = append(d.Earlier, r.Pin)
-		case i >= 0 && found[i].Err == nil:
-			continue
-		}
-		suspects = append(suspects, r.Pin.CID)
-	}
-
-	d.OnlyEarlier = s.nameOnlyFiles(ctx, d.Earlier, slices.Concat(item.Versions, d.Replaced), ofItem)
-	d.Holders, d.Erased = s.cfg.History.AskAbout(ctx, suspects)
+// noteMembers says who still has one of the versions that can have the content.
+func (d *Withdrawal) noteMembers(members []peer.ID, leftovers history.Leftovers, suspects []cid.Cid) {
+	d.Holders, d.Erased = leftovers.Of(suspects)
 	if len(d.Left.Having)+len(d.Left.Unread) > 0 {
 		d.Erased = []peer.ID{}
 	}
-	d.Unknown = slices.DeleteFunc(append([]peer.ID{}, s.members.IDs()...), func(id peer.ID) bool { return slices.Contains(d.Holders, id) || slices.Contains(d.Erased, id) })
-	return d, err
-}
-
-func hasTrace(t folders.Traces, withdrawal string) bool {
-	return slices.ContainsFunc(t.Found, func(trace folders.Trace) bool { return trace.Withdrawal == withdrawal })
-}
-
-// nameOnlyFiles names what some versions have, others lack, and nobody has withdrawn.
-func (s *Service) nameOnlyFiles(ctx context.Context, versions, others []pinset.Pin, withdrawn pinset.Withdrawals) string {
-	ctx, cancel := context.WithTimeout(ctx, onlyFilesTime)
-	defer cancel()
-	var paths []string
-	for i, t := range s.cfg.Folders.Search(ctx, withdrawn, versions) {
-		added, edited, err := s.onlyIn(ctx, versions[i], others)
-		if err != nil {
-			return "files that could not be compared with the other versions"
-		}
-		goes := t.Paths()
-		paths = append(paths, slices.DeleteFunc(append(added, edited...), func(path string) bool { return withdrawn.Covers(path) || slices.Contains(goes, path) })...)
-	}
-
-	slices.Sort(paths)
-	paths = slices.Compact(paths)
-	return pinset.NamePaths(paths, len(paths))
-}
-
-// left describes the versions from which one of some withdrawals takes something.
-func (s *Service) left(ctx context.Context, item pinset.Item, all pinset.Withdrawals, id string) Left {
-	left := Left{Newest: item.Newest(), Having: []pinset.Pin{}}
-	for i, t := range s.cfg.Folders.Search(ctx, all, item.Versions) {
-		v := item.Versions[i]
-		if t.Err != nil {
-			left.Unread = append(left.Unread, v.VersionNumber())
-		}
-		if !hasTrace(t, id) {
-			continue
-		}
-
-		left.Having = append(left.Having, v)
-		if next, err := cid.Decode(v.ReplacedBy()); err == nil {
-			status, _ := s.cfg.Status(ctx, next, false) // after an error, nobody is named
-			for _, h := range status.Holdings {
-				if h.Assigned && h.Status != pinset.StatusPinned && !slices.Contains(left.WaitsFor, h.Peer) {
-					left.WaitsFor = append(left.WaitsFor, h.Peer)
-				}
-			}
-		}
-	}
-	return left
+	d.Unknown = slices.DeleteFunc(append([]peer.ID{}, members...), func(id peer.ID) bool { return slices.Contains(d.Holders, id) || slices.Contains(d.Erased, id) })
 }
 
 // LeftAt describes the versions of an item that have a path.
@@ -189,7 +121,7 @@ func (s *Service) LeftAt(ctx context.Context, at api.FolderChange) (Left, error)
 	if err != nil {
 		return Left{}, err
 	}
-	if s.cluster.Privacy().IsPrivate(item) { // the results of earlier searches would tell which paths it has
+	if s.cfg.Privacy.IsPrivate(item) { // the results of earlier searches would tell which paths it has
 		if err := s.checkMayOpen(ctx, item); err != nil {
 			return Left{}, err
 		}
@@ -203,7 +135,7 @@ func (s *Service) leftAt(ctx context.Context, key pinset.ItemKey, path string) (
 	if err := cmp.Or(invalid, err); err != nil || path == "" {
 		return Left{}, cmp.Or[error](err, pinset.Invalid("path: missing"))
 	}
-	return s.left(ctx, item, pinset.Withdrawals{pinset.Withdrawal{Item: key, Path: path}.Knowing(item.Versions)}, ""), ctx.Err()
+	return s.survey(ctx, item, pinset.Withdrawals{pinset.Withdrawal{Item: key, Path: path}.Knowing(item.Versions)}, nil).left(ctx, ""), ctx.Err()
 }
 
 // findInOthers fills in the fields about other items, which it searches for at most some time.
@@ -213,7 +145,7 @@ func (s *Service) findInOthers(ctx context.Context, all pinset.Withdrawals, out 
 	search := func(item pinset.Item, isRemoved bool) {
 		versions := slices.DeleteFunc(item.Versions, func(v pinset.Pin) bool { return v.Withdrawal() != "" })
 		found := []folders.Traces{{Err: cmp.Or[error](limited.Err(), pinset.ErrPrivate)}}
-		if limited.Err() == nil && !s.cluster.Privacy().IsPrivate(item) {
+		if limited.Err() == nil && !s.cfg.Privacy.IsPrivate(item) {
 			found = s.cfg.Folders.Search(limited, all, versions)
 		}
 		for i, w := range all {
@@ -278,6 +210,9 @@ func (d Withdrawal) Remains(nameOf func(peer.ID) string) (lines []string) {
 	item, left := strconv.Quote(d.Item), d.Left
 	say(len(having)+len(left.Unread) == 0 && left.Newest.CID.Defined(), "no version of %s has %q now; the newest is version %d", item, d.Path, left.Newest.VersionNumber())
 	say(len(having) > 0, "it is still in %s", pinset.NameVersions(item, having...))
+	say(len(left.InParts) > len(left.Removable), "what is kept in parts cannot be changed, and can be removed when a version without it is safe")
+	say(len(left.Removable) > 0, "a later version without it is safe, so what is kept in parts can be removed")
+	say(left.OnlyThere != "", "no other version has %s", left.OnlyThere)
 	say(len(left.WaitsFor) > 0, "the old versions go when the new ones have reached %s", names(left.WaitsFor))
 	say(len(left.Unread) > 0, "%s could not be read", pinset.NameVersions(item, left.Unread...))
 	say(d.OnlyPath, "it had too many files, so only its path is remembered")

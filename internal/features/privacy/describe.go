@@ -14,9 +14,9 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/dag/private"
-	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -40,10 +40,10 @@ const (
 	dateLayout = "2 Jan 2006, 15:04"
 )
 
-func (s *Service) open(ctx context.Context, v pinset.Pin) (private.Signed, error) {
-	ctx, cancel := context.WithTimeout(pinset.MembersOnly(browse.Mark(ctx, browse.Items)), openTime)
+func (s *Service) open(ctx context.Context, v pinset.Pin, who item.Who) (private.Signed, error) {
+	ctx, cancel := context.WithTimeout(ctx, openTime)
 	defer cancel()
-	return private.Open(ctx, s.cfg.Reader(ctx, v.CID), v.CID)
+	return s.cfg.Items.Signed(ctx, v.CID, item.Access{Who: who, Wait: item.Briefly})
 }
 
 // DescribeCID is Describe for a version that may have no pin.
@@ -52,47 +52,47 @@ func (s *Service) DescribeCID(ctx context.Context, q VersionQuery) (Version, err
 	if err != nil || !s.members.Authority().HasPrivate() && len(s.keys.All()) == 1 {
 		return Version{}, err
 	}
-	item, v, err := s.cfg.Cluster.FindVersion(ctx, q.CID, owner)
+	it, v, err := s.cfg.Cluster.FindVersion(ctx, q.CID, owner)
 	if pinset.KindOf(err) == pinset.KindNotFound {
 		v, err = pinset.Pin{CID: q.CID}, nil
 	}
 
 	// An export and the trash lack the field, so the root decides if this computer has it.
-	if err == nil && !s.IsPrivate(item) && (len(item.Versions) == 0 || len(s.keys.All()) > 1) && s.cfg.Cluster.HasCopy(ctx, v.CID) {
-		if _, notOpened := s.open(ctx, v); notOpened == nil {
-			item.Versions = []pinset.Pin{v.AsPrivate(nil)}
+	if err == nil && !s.IsPrivate(it) && (len(it.Versions) == 0 || len(s.keys.All()) > 1) && s.cfg.Cluster.HasCopy(ctx, v.CID) {
+		if _, notOpened := s.open(ctx, v, item.Caller); notOpened == nil {
+			it.Versions = []pinset.Pin{v.AsPrivate(nil)}
 		}
 	}
-	return s.Describe(ctx, item, v), err
+	return s.Describe(ctx, it, v), err
 }
 
 // Describe opens the versions of an item if ctx decrypts, and compares them.
-func (s *Service) Describe(ctx context.Context, item pinset.Item, v pinset.Pin) Version {
-	if !s.IsPrivate(item) {
+func (s *Service) Describe(ctx context.Context, it pinset.Item, v pinset.Pin) Version {
+	if !s.IsPrivate(it) {
 		return Version{}
 	}
 	d := Version{IsPrivate: true, Readers: s.holdersOf(v.ReadingKeys())}
 	if private.IsDecrypting(ctx) {
-		ctx = s.keys.ring().Decrypting(ctx, nil) // this function names the signer itself
+		ctx = s.keys.Ring().Decrypting(ctx, nil) // this function names the signer itself
 	}
 
-	signed, err := s.open(ctx, v)
+	signed, err := s.open(ctx, v, item.Caller)
 	d.IsClosed = errors.Is(err, pinset.ErrPrivate)
 	switch {
 	case err == nil:
 		d.CanRead, d.Signer, d.Signed = true, s.members.LastNameOf(signed.Signer), signed.Time
 		d.Readers = s.holdersOf(slices.Collect(maps.Keys(signed.Readers)))
-		d.Doubt = s.doubt(ctx, item, v, signed)
+		d.Doubt = s.doubt(ctx, it, v, signed)
 	case pinset.KindOf(err) == pinset.KindInvalid:
 		d.Doubt = pinset.Message(err)
-	case d.IsClosed && private.IsDecrypting(ctx) && v.By.Overlaps(s.members.AsAdder()):
+	case d.IsClosed && private.IsDecrypting(ctx) && s.cfg.Items.Self().IsAmong(v.By):
 		d.Todo = pinset.Advise("give this computer the sheet or the saved key of your earlier one: %s", pinset.DoKeyAdd.With("FILE"))
 		if len(d.Readers) > 0 {
 			d.Todo = pinset.Advise("%s\nOr ask %s to get the files for you", d.Todo, english.WordSeries(d.Readers, "or"))
 		}
 	}
 	if v.IsPrivate() && v.ReadingKeys() == nil {
-		d.Doubt = "an older pinfold has changed the encrypted folder of this version" + lastReal(item)
+		d.Doubt = "an older pinfold has changed the encrypted folder of this version" + lastReal(it)
 	}
 
 	d.Text = "private: no member can open it"
@@ -105,8 +105,8 @@ func (s *Service) Describe(ctx context.Context, item pinset.Item, v pinset.Pin) 
 	return d
 }
 
-func lastReal(item pinset.Item) string {
-	for _, v := range slices.Backward(item.Versions) {
+func lastReal(it pinset.Item) string {
+	for _, v := range slices.Backward(it.Versions) {
 		if v.ReadingKeys() != nil {
 			return fmt.Sprint(". The last one from its owner is version ", v.VersionNumber())
 		}
@@ -115,20 +115,20 @@ func lastReal(item pinset.Item) string {
 }
 
 // doubt compares the signatures of an item. Any writer can pin a version of its own, an old one, or one of another item.
-func (s *Service) doubt(ctx context.Context, item pinset.Item, v pinset.Pin, signed private.Signed) string {
+func (s *Service) doubt(ctx context.Context, it pinset.Item, v pinset.Pin, signed private.Signed) string {
 	a := s.members.Authority()
 	name := s.members.LastNameOf(signed.Signer)
-	if s.store.has(item.Key.ID) && !s.isOwn(signed.Signer) {
+	if s.store.has(it.Key.ID) && !s.cfg.Items.Self().Is(signed.Signer) {
 		return name + " has signed this version, and not you"
 	}
 
-	isNewest := pinset.SameCID(item.Newest().CID, v.CID)
-	for _, other := range item.Versions {
-		earlier, err := s.open(ctx, other)
+	isNewest := pinset.SameCID(it.Newest().CID, v.CID)
+	for _, other := range it.Versions {
+		earlier, err := s.open(ctx, other, item.Caller)
 		isSamePerson := earlier.Signer == signed.Signer || slices.Contains(membership.Computers(a, earlier.Signer), signed.Signer)
 		switch {
 		case err != nil:
-		case !isSamePerson && !s.isOwn(signed.Signer):
+		case !isSamePerson && !s.cfg.Items.Self().Is(signed.Signer):
 			return fmt.Sprintf("%s has signed this version, but %s has signed version %d", name, s.members.LastNameOf(earlier.Signer), other.VersionNumber())
 		case isSamePerson && isNewest && earlier.Time.After(signed.Time):
 			return fmt.Sprintf("version %d was signed later than this one, on %s", other.VersionNumber(), earlier.Time.Local().Format(dateLayout))
@@ -139,7 +139,7 @@ func (s *Service) doubt(ctx context.Context, item pinset.Item, v pinset.Pin, sig
 
 // SignedName returns the name that the maker of a version has signed, or "".
 func (s *Service) SignedName(ctx context.Context, v pinset.Pin) string {
-	signed, _ := s.open(s.DecryptingOwn(ctx), v)
+	signed, _ := s.open(ctx, v, item.Owner)
 	return signed.Name
 }
 

@@ -11,7 +11,6 @@ import (
 	"sync"
 
 	"github.com/ipfs/boxo/files"
-	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/private"
@@ -38,7 +37,7 @@ func (s *Service) Begin(ctx context.Context, in cluster.PrivateAdd) (cluster.Enc
 	if in.Item.Key.ID == 0 { // an add in parts that was interrupted has sent plain blocks, too
 		namesakes, err := s.itemsNamed(ctx, in.Name)
 		for _, it := range namesakes {
-			if len(it.Versions) == 0 && !s.IsPrivate(it) && it.Unfinished[0].By.Overlaps(s.members.AsAdder()) {
+			if len(it.Versions) == 0 && !s.IsPrivate(it) && s.cfg.Items.Self().IsAmong(it.Unfinished[0].By) {
 				in.Item = it
 			}
 		}
@@ -48,6 +47,9 @@ func (s *Service) Begin(ctx context.Context, in cluster.PrivateAdd) (cluster.Enc
 	}
 
 	p, err := s.Plan(in)
+	if err == nil {
+		err = s.CheckWithdrawals(ctx, in)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +116,7 @@ func (e *Encryption) loadPieces(ctx context.Context) {
 		return
 	}
 	var all []private.Piece
-	_ = private.Pieces(s.DecryptingOwn(ctx), s.cfg.Reader(ctx, last.CID), signed, func(p private.Piece) { e.known[p.Sum], all = p, append(all, p) })
+	_ = s.cfg.Items.Pieces(ctx, last.CID, signed, func(p private.Piece) { e.known[p.Sum], all = p, append(all, p) })
 	_ = writePieces(e.pieces, all) // an interrupted add would otherwise find only its own lines there
 }
 
@@ -164,39 +166,4 @@ func (e *Encryption) Finish(item pinset.ItemID) error {
 		_ = os.Remove(e.pieces) // there is none if no piece was new
 	}
 	return errors.Join(err, writePieces(path, e.folder.Pieces()))
-}
-
-// Without implements cluster.Privacy. The result has the signed date of the old version, and those of its readers that
-// still read.
-func (s *Service) Without(ctx context.Context, old pinset.Pin, paths []string) (dir files.Directory, keys []string, end func(), err error) {
-	ctx = s.DecryptingOwn(ctx)
-	signed, err := s.open(ctx, old)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	plan, err := s.Plan(cluster.PrivateAdd{Name: old.Name, Item: pinset.Item{Key: old.ItemKey(), Versions: []pinset.Pin{old}}})
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	plan.Others = slices.DeleteFunc(plan.Others, func(r private.Recipient) bool { return signed.Readers[private.KeyID(r.Key)] == "" })
-	readers := s.NewEncryption(plan).readers
-
-	dag := s.cfg.Reader(ctx, old.CID)
-	known := map[private.Sum]private.Piece{}
-	if err := private.Pieces(ctx, dag, signed, func(p private.Piece) { known[p.Sum] = p }); err != nil {
-		return nil, nil, nil, err
-	}
-	name, tree, err := private.Without(ctx, dag, old.CID, signed, paths)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-
-	folder := private.Encrypt(ctx, name, tree, private.Options{
-		Find: func(sum private.Sum) (private.Piece, bool) { return known[sum], known[sum].Object != cid.Undef },
-		Made: func(private.Piece) {},
-		Index: func(lines []byte) ([]byte, error) {
-			return private.SealIndex(s.keys.member, signed.Name, signed.Time, readers, lines)
-		},
-	})
-	return folder, keyIDs(readers), folder.End, nil
 }

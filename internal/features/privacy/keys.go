@@ -70,7 +70,8 @@ func (k *Keys) All() []private.Key {
 	return append([]private.Key{k.own}, k.more...)
 }
 
-func (k *Keys) ring() *private.Keyring {
+// Ring returns all keys for decrypting.
+func (k *Keys) Ring() *private.Keyring {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.keyring

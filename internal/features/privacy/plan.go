@@ -75,6 +75,26 @@ func (s *Service) Plan(in cluster.PrivateAdd) (Plan, error) {
 	return p, nil
 }
 
+// CheckWithdrawals returns an error with the cause pinset.ErrClosedWithdrawals if this computer goes on with a private
+// item of an earlier one, and cannot read what this user has withdrawn.
+func (s *Service) CheckWithdrawals(ctx context.Context, in cluster.PrivateAdd) error {
+	if in.WithoutWithdrawals || s.store.has(in.Item.Key.ID) {
+		return nil
+	}
+	namesakes, err := s.itemsNamed(ctx, in.Name)
+	isEarlier := func(it pinset.Item) bool { return s.isOwnPrivate(it) && !s.store.has(it.Key.ID) }
+	if err != nil || !slices.ContainsFunc(namesakes, isEarlier) {
+		return err
+	}
+
+	if hasClosed, err := s.cfg.Items.HasClosedWithdrawals(ctx); err != nil || !hasClosed {
+		return err
+	}
+	return pinset.Errorf(pinset.KindConflict, "you have withdrawn private files with a key that this computer lacks, so %q could get them again", in.Name).
+		WithCause(pinset.ErrClosedWithdrawals).
+		WithHint("give it the sheet or the saved key of your earlier computer: %s\nWithout these, run the command in a terminal, or choose another name with --name", pinset.DoKeyAdd.With("FILE"))
+}
+
 // findReaders resolves what a person has typed. It leaves out this computer, which always reads.
 func (s *Service) findReaders(names []string) (readers []private.Recipient, _ error) {
 	for _, name := range names {
@@ -134,7 +154,7 @@ func (s *Service) Commit(ctx context.Context, p Plan) error {
 		}
 	}
 	if id := p.Item.Key.ID; id != 0 {
-		if err := s.store.change(id, func(r *record) { r.Readers = p.Others }); err != nil {
+		if err := s.store.change(id, func(r *record) { r.choose(p.Others, s.members.IsMember) }); err != nil {
 			return err
 		}
 	}
@@ -249,10 +269,7 @@ func (s *Service) CheckPlain(ctx context.Context, name string) error {
 
 // isOwnPrivate reports whether an item is private, and this computer or an earlier one has added it.
 func (s *Service) isOwnPrivate(item pinset.Item) bool {
-	isAddedHere := func(v pinset.Pin) bool {
-		isAdder := func(id peer.ID) bool { return v.By.Overlaps(pinset.AddersOf(id)) }
-		return v.By.Overlaps(s.members.AsAdder()) || slices.ContainsFunc(s.cfg.FormerPeers, isAdder)
-	}
+	isAddedHere := func(v pinset.Pin) bool { return s.cfg.Items.Self().IsAmong(v.By) }
 	return s.store.has(item.Key.ID) || s.IsPrivate(item) && slices.ContainsFunc(slices.Concat(item.Versions, item.Unfinished), isAddedHere)
 }
 

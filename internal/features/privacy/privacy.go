@@ -6,7 +6,7 @@
 //   - The readers come from a person at this computer, and never from the replicated state; see store.go.
 //   - A first version is made only if its key exists twice. A later one is never refused for that.
 //   - Work without a person reads only the versions that this user's computers have signed.
-//   - The record of a withdrawal is encrypted; see sealed.go.
+//   - A rewritten version opens with every key that opened it, unless a person has removed its reader; see rewrite.go.
 package privacy
 
 import (
@@ -15,11 +15,11 @@ import (
 	"sync/atomic"
 
 	"github.com/ipfs/go-cid"
-	ipld "github.com/ipfs/go-ipld-format"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/work/wait"
@@ -31,15 +31,12 @@ type Config struct {
 	Clock       wait.Clock
 	ClusterName string
 
-	FormerPeers []peer.ID // the IDs that this computer had before an eviction
-
 	Keys    *Keys
 	Paths   Paths
 	State   cluster.State
 	Cluster *cluster.Cluster
+	Items   *item.Store
 
-	// Reader reads a DAG from the members; see package fetch.
-	Reader func(ctx context.Context, root cid.Cid) ipld.DAGService
 	// ChangeRecord changes this peer's member record; see package members.
 	ChangeRecord func(context.Context, func(*identity.Record) error) error
 	// Predecessors returns the earlier computers of this peer's user; see rights.NewComputers.Predecessors.
@@ -63,46 +60,23 @@ func New(ms *members.Members, cfg Config) *Service {
 // Decrypting returns a context in which reads open the private items for which this computer has a key. Use it only
 // for a person who may act as this member.
 func (s *Service) Decrypting(ctx context.Context) context.Context {
-	return s.keys.ring().Decrypting(ctx, func(ctx context.Context, root cid.Cid, signed private.Signed) error {
-		if s.isOwn(signed.Signer) {
+	return s.keys.Ring().Decrypting(ctx, func(ctx context.Context, root cid.Cid, signed private.Signed) error {
+		foreign := s.cfg.Items.CheckSigner(ctx, root, signed)
+		if foreign == nil {
 			return nil
 		}
 		pins, err := s.cfg.State.PinsOf(ctx, root)
 		if slices.ContainsFunc(pins, func(p pinset.Pin) bool { return s.store.has(p.ID()) }) {
-			return s.errForeign(root, signed)
+			return foreign
 		}
 		return err
 	})
 }
 
-// DecryptingOwn is like Decrypting, for work that nobody watches. Any writer can encrypt files for this computer's
-// key, so it opens only what this user has signed.
-func (s *Service) DecryptingOwn(ctx context.Context) context.Context {
-	return s.keys.ring().Decrypting(ctx, func(_ context.Context, root cid.Cid, signed private.Signed) error {
-		if !s.isOwn(signed.Signer) {
-			return s.errForeign(root, signed)
-		}
-		return nil
-	})
-}
-
-func (s *Service) errForeign(root cid.Cid, signed private.Signed) error {
-	return pinset.Errorf(pinset.KindConflict, "%s has signed this version of your private item, so its files are not yours", s.members.LastNameOf(signed.Signer)).
-		WithHint("remove it: %s", pinset.DoPinRm.With(root))
-}
-
-func (s *Service) isOwn(signer peer.ID) bool {
-	if s.members.IsOwnComputer(signer) || slices.Contains(s.cfg.FormerPeers, signer) {
-		return true
-	}
-	old, waits := s.cfg.Predecessors()
-	return waits == nil && slices.Contains(old, signer)
-}
-
 // NewestOwn returns the newest of some versions that this user has signed, or zero if none can be opened now.
 func (s *Service) NewestOwn(ctx context.Context, versions []pinset.Pin) (pinset.Pin, private.Signed) {
 	for _, v := range slices.Backward(versions) {
-		if signed, err := s.open(s.DecryptingOwn(ctx), v); err == nil {
+		if signed, err := s.open(ctx, v, item.Owner); err == nil {
 			return v, signed
 		}
 	}

@@ -10,7 +10,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/storage/disk"
@@ -26,10 +29,24 @@ type store struct {
 // record is what must not be lost of an item.
 type record struct {
 	Readers []private.Recipient `json:"readers,omitempty"` // without this computer
+	Removed []peer.ID           `json:"removed,omitempty"` // the earlier readers whom a person at this computer has left out
 
 	// Index is the latest index.age. It is used again while Digest is the same, so that the CID is, too.
 	Index  []byte `json:"index,omitempty"`
 	Digest []byte `json:"digest,omitempty"`
+}
+
+// choose replaces the readers by those whom a person has named. isPresent reports whether the person could have named one.
+func (r *record) choose(readers []private.Recipient, isPresent func(peer.ID) bool) {
+	for _, old := range r.Readers {
+		if isPresent(old.Peer) && !slices.Contains(r.Removed, old.Peer) {
+			r.Removed = append(r.Removed, old.Peer)
+		}
+	}
+	r.Removed = slices.DeleteFunc(r.Removed, func(id peer.ID) bool {
+		return slices.ContainsFunc(readers, func(named private.Recipient) bool { return named.Peer == id })
+	})
+	r.Readers = readers
 }
 
 func (st *store) recordPath(item pinset.ItemID) string {

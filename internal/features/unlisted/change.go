@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -30,7 +31,7 @@ func (fd *Finder) ListUnlisted(ctx context.Context) ([]Item, error) {
 // PinUnlisted adds pins for the selected items to the cluster. A split pin gets its old
 // options, and other items get those of the policy. A version that can have a withdrawn file must be named.
 func (fd *Finder) PinUnlisted(ctx context.Context, s Selection) (Result, error) {
-	withdrawn, err := pinset.ReadWithdrawals(ctx, fd.cfg.State)
+	withdrawn, err := fd.cfg.Items.Withdrawals(ctx, item.Caller)
 	if err != nil {
 		return Result{}, err
 	}

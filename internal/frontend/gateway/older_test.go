@@ -6,7 +6,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/allocation"
+	"github.com/pinfold/pinfold/pinset"
 )
 
 func TestLinkSaysThatItShowsAnOlderVersion(t *testing.T) {
@@ -20,7 +20,7 @@ func TestLinkSaysThatItShowsAnOlderVersion(t *testing.T) {
 	}
 
 	next := s.folder(map[string]cid.Cid{"beach.txt": s.beach, "diary.txt": s.private})
-	s.pins[next] = allocation.NextVersion(s.pins[s.holiday], next, nil, "", s.now)
+	s.pins[next] = s.pins[s.holiday].ForCID(next).After([]pinset.Pin{s.pins[s.holiday]}, "", s.now)
 	s.expect(visitor, whole.Path, 200, note)
 
 	list, err := s.ListShares(t.Context())

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -24,7 +23,7 @@ func (s *site) QueryPins(_ context.Context, q pinset.PinQuery) iter.Seq2[pinset.
 // replace pins a folder as the next version of an item, and removes the older version.
 func (s *site) replace(old cid.Cid, entries map[string]cid.Cid) cid.Cid {
 	next := s.folder(entries)
-	s.pins[next] = allocation.NextVersion(s.pins[old], next, nil, "", s.now)
+	s.pins[next] = s.pins[old].ForCID(next).After([]pinset.Pin{s.pins[old]}, "", s.now)
 	delete(s.pins, old)
 	return next
 }

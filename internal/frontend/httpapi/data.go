@@ -56,6 +56,10 @@ func (p params) addOptions() pinset.AddOptions {
 	o.From = p.Get("from")
 	o.NoVersion = p.flag("no-version")
 	o.Exact = p.flag("exact")
+	if p.Has("unknown-files") {
+		o.UnknownFiles = pinset.UnknownFiles(p.oneOf("unknown-files", "ask", "keep", "omit"))
+	}
+	o.WithoutWithdrawals = p.flag("without-withdrawals")
 	if p.Get("private") != "" {
 		o.Private = new(p.flag("private"))
 	}
@@ -226,7 +230,7 @@ func (s *Server) addToFolder(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller().ForItem(at.Owner), at, dir))
+	return c.json(c.daemon.AddToFolder(c.ctx(), c.caller(), at, dir))
 }
 
 // data responds with the bytes of a file, a tar archive, or the entries of a directory.

@@ -98,6 +98,8 @@ var parameterDocs = map[string]string{
 	"sizes":               "boolean: fill in the sizes that members have measured, unless the request asks for a status",
 	"from":                "where the files come from, such as the path of their folder; a file that this peer has added before with the same name and from gets a new version. Other members see only a keyed hash",
 	"version-of":          "CID of an item with the given name; the new pin becomes the newest version of that item, whoever has added it; needs from and name",
+	"unknown-files":       "string: with from, decides about the files that the folder lacks, if pinfold cannot tell whether they have come from it: keep, omit, or ask for an error with the cause unknown-files. By default, they stay, and the warning names them",
+	"without-withdrawals": "boolean: the yes to a refusal with the cause closed-withdrawals",
 	"exact":               "boolean: with from, make a version without the files that have come into the item in other ways",
 	"private":             "boolean: encrypt the upload, which needs name, from and scope admin; false makes a plain item beside a private one",
 	"readers":             "string: like private, with the other members that can open it, separated by commas; by default, they stay",

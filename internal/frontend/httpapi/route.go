@@ -33,7 +33,7 @@ var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
 	unpinQuery = []string{"owner", "batch", "force", "all-versions", "own"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
-		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "raw-content", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "exact", "size", "node-defaults", "merge", "own", "private", "readers"}
+		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "raw-content", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "exact", "unknown-files", "without-withdrawals", "size", "node-defaults", "merge", "own", "private", "readers"}
 )
 
 func changes() []string {

@@ -12,6 +12,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/items"
+	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/pinset"
@@ -42,7 +43,8 @@ func ask(r *http.Request, button string, texts ...string) *question {
 }
 
 // answered returns an act with the answer to its plan, or a *question. The field "yes" has codes that the form has asked about.
-func (s *Server) answered(r *http.Request, act items.Act) (items.Act, error) {
+// The question also covers some lists that go with the act.
+func (s *Server) answered(r *http.Request, act items.Act, removed ...lists.ByName) (items.Act, error) {
 	if agreed := r.PostForm.Get("agreed"); agreed != "" {
 		err := json.Unmarshal([]byte(agreed), &act.Answer)
 		return act, pinset.Wrap(pinset.KindInvalid, err, "read the form")
@@ -53,8 +55,18 @@ func (s *Server) answered(r *http.Request, act items.Act) (items.Act, error) {
 	}
 	plan, err := s.API.Call(r.Context(), items.PlanAct, api.BodyOf(act))
 	act.Answer = plan.Answer
-	if err != nil || len(plan.Questions) == 0 {
+	if err != nil {
 		return act, err
+	}
+	for _, list := range removed {
+		more, err := s.API.Call(r.Context(), items.PlanOwnerRemoval, items.OwnerQuery{Owner: pinset.ListOwner + list.Name})
+		if err != nil {
+			return act, err
+		}
+		plan.Questions = append(plan.Questions, more...)
+	}
+	if len(plan.Questions) == 0 {
+		return act, nil
 	}
 
 	q := &question{Button: strings.TrimSuffix(sentence(string(act.Action)), ".") + " anyway", Action: r.URL.RequestURI(), Back: formPath(r), Fields: maps.Clone(r.PostForm)}
@@ -135,7 +147,13 @@ func (s *Server) undoChange(r *http.Request) (*notice, error) {
 
 // remove carries out a removal, and removes the lists in the field "cid".
 func (s *Server) remove(r *http.Request, act items.Act) (*notice, error) {
-	act, err := s.answered(r, act)
+	var chosen []lists.ByName
+	for _, ref := range r.PostForm["cid"] {
+		if list, isList := listfolder.ListOf(ref); isList {
+			chosen = append(chosen, list)
+		}
+	}
+	act, err := s.answered(r, act, chosen...)
 	if err != nil {
 		return nil, err
 	}

@@ -460,9 +460,11 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, struct{}{})
 	case "GET /withdrawals":
 		p := a.items[0].Pin
-		lines = append(lines, []items.Withdrawal{{ID: "abc", Item: p.Name, Path: "private/tax.pdf", By: a.members[0].ID, At: time.Now(), Left: items.Left{Newest: p},
+		lines = append(lines, []items.Withdrawal{{ID: "abc", Item: p.Name, Path: "private/tax.pdf", By: a.members[0].ID, At: time.Now(), Left: items.Left{Newest: p, Removable: []pinset.Pin{p}},
 			Replaced: []pinset.Pin{p}, Holders: []peer.ID{a.members[0].ID}, Unknown: []peer.ID{a.members[1].ID}}})
 	case "DELETE /withdrawals/abc":
+	case "GET /acts/questions":
+		lines = append(lines, []pinset.Question{})
 	case "GET /new-computers":
 		lines = append(lines, []rights.NewComputer{{ID: testPeer("attic"), Ref: "attic", Old: testPeer("dead"), Name: "attic", InvitedBy: "bilal-nas", MayAnswer: true}})
 	case "GET /replacement":

@@ -194,6 +194,8 @@ func (s *Server) startFollowing(request follow.SourceRequest, earlier, done stri
 			return pinset.Errorf(pinset.KindRefused, "%s", pinset.Message(err)).WithHint("%s", pinset.DoKeyPrint)
 		case errors.Is(err, pinset.ErrMayBePrivate):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose who can read it")
+		case errors.Is(err, pinset.ErrClosedWithdrawals):
+			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("give this computer your sheet: %s", pinset.DoKeyAdd.With("FILE"))
 		case errors.Is(err, pinset.ErrOtherFolder):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose another name, or tick “Continue the item of this name”")
 		}

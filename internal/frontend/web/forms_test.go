@@ -96,6 +96,7 @@ var formUses = map[string]formUse{
 	"file-withdraw":     {Given: withCopies, Page: "/web/items/ITEM?file=2019/July/diary.txt", Sends: "POST /acts/plan .*withdraw.*ITEM", Status: 422},
 	"withdraw-copies":   {After: "file-withdraw", Sends: `POST /acts/plan .*"copies":true`, Status: 422},
 	"withdrawal-undo":   {Page: "/web/withdrawals", Sends: "DELETE /withdrawals/abc"},
+	"withdrawal-remove": {Page: "/web/withdrawals", Sends: "POST /acts .*remove.*own-files"},
 	"withdrawal-delete": {Page: "/web/withdrawals", Sends: "POST /trash/empty.*keys="},
 	"file-restore":      {Page: "/web/items/OLD?file=2019/July/diary.txt", Sends: "POST /versions/OLD/restore-file.*diary"},
 	"file-close":        {Page: "/web/items/ITEM?file=2019/July/diary.txt"},

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/features/history"
+	"github.com/pinfold/pinfold/internal/features/items"
 	"github.com/pinfold/pinfold/internal/features/lists"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -89,6 +90,9 @@ func (s *Server) changeLists(r *http.Request) (*notice, error) {
 	case "links":
 		return s.addLinks(r, list)
 	case "remove", "force":
+		if _, err := s.answered(r, items.Act{Action: items.Remove}, list); err != nil {
+			return nil, err
+		}
 		removed, err := s.API.Call(ctx, lists.Remove, lists.RemoveQuery{ByName: list, Force: form.Get("do") == "force"})
 		undo := map[string]string{"do": "restore", "form": "list", "list": list.Name, "since": fmt.Sprint(removed.Since.Unix())}
 		return &notice{Text: "Removed the list " + list.Name + ". " + pinset.UndoNote, Undo: "/web/lists", With: undo}, err

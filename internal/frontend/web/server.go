@@ -124,6 +124,7 @@ func New(c Config) *Server {
 	s.action("POST /web/shares/reach", s.sharesPage, s.switchSharePort)
 	s.page("GET /web/withdrawals", s.withdrawalsPage)
 	s.action("POST /web/withdrawals/undo", s.withdrawalsPage, s.undoWithdrawal)
+	s.action("POST /web/withdrawals/remove", s.withdrawalsPage, s.removeItems)
 	s.action("POST /web/withdrawals/empty", s.withdrawalsPage, s.emptyTrash)
 	s.routes.HandleFunc("GET /web/thumbnail", s.private(s.thumbnail))
 	s.routes.HandleFunc("GET /web/cover", s.private(s.cover))

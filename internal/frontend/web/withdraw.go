@@ -19,6 +19,7 @@ type withdrawalRow struct {
 	Remains     []string
 	Replaced    []string // see removedRef
 	Earlier     []string
+	Removable   []string // see refOf
 }
 
 func (s *Server) withdrawalsPage(r *http.Request, v *view) (string, error) {
@@ -31,6 +32,9 @@ func (s *Server) withdrawalsPage(r *http.Request, v *view) (string, error) {
 		}
 		for _, p := range w.Earlier {
 			row.Earlier = append(row.Earlier, removedRef(&p))
+		}
+		for _, p := range w.Left.Removable {
+			row.Removable = append(row.Removable, refOf(&p))
 		}
 		rows = append(rows, row)
 	}
