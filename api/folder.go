@@ -27,6 +27,9 @@ type FolderChange struct {
 type FolderAdd struct {
 	FolderChange
 	Replace bool // whether they take the place of files with the same paths
+
+	IsPlain   bool // whether all members may read files that are private, or withdrawn elsewhere
+	IsChecked bool // whether the client has shown the files to the guard itself
 }
 
 // NewVersion is the result of a change to a folder.

@@ -190,6 +190,7 @@ func (c *call) addFiles(opts pinset.AddOptions) error {
 		return err
 	}
 
+	opts.IsGuarded = c.grant.Has(pinset.ScopeAdmin)
 	uploaded := httpserver.NewUpload(c.request, dir, &opts)
 	out := c.newStream()
 	silent := c.flag("silent", false)

@@ -139,7 +139,7 @@ var actionFlags = map[ActionKind]map[string]bool{
 	DoPinDeleted:      {"--restore": true},
 	DoPinLs:           {"--removed": false},
 	DoPinRestore:      {"--all": false, "--by": true, "--owner": true, "--since": true},
-	DoPinRm:           {"--force": false, "--owner": true, "--version": true},
+	DoPinRm:           {"--all-versions": false, "--force": false, "--owner": true, "--version": true},
 	DoPlan:            {"--if": true},
 	DoRelay:           {"--help": false},
 	DoShare:           {"--latest": false},

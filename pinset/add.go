@@ -51,6 +51,8 @@ type AddOptions struct {
 	// meant to be. Readers replaces the other members that can open them, unless it is nil.
 	Private *bool
 	Readers *[]string
+	// IsGuarded says that the files come from this peer's user, and that nobody has judged them yet; see package guard.
+	IsGuarded bool
 	// ReadingKeys is set if the files are a private folder already; see Pin.ReadingKeys. It must never come from a request.
 	ReadingKeys []string
 
@@ -72,6 +74,9 @@ type AddOptions struct {
 	// options above.
 	Kubo map[string][]string
 }
+
+// FromProgram is the value of AddOptions.From for data that a program adds as an item of its own.
+const FromProgram = "program"
 
 // UnknownFiles is a value of AddOptions.UnknownFiles. Without one, the files are kept, and named in a warning.
 type UnknownFiles string

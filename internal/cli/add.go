@@ -6,7 +6,6 @@ import (
 	"iter"
 	"maps"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -20,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -59,7 +59,7 @@ func importFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "raw-leaves", Usage: "use raw blocks for file data (default with CID version 1)"},
 		&cli.StringFlag{Name: "chunker", Usage: "cut files into blocks with `CHUNKER`, as in size-1048576, rabin or buzhash", DefaultText: "size-262144"},
 		&cli.BoolFlag{Name: "preserve-mtime", Usage: "store when files and directories were last changed", DefaultText: "only for directories"},
-		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories", DefaultText: "only for directories"},
+		&cli.BoolFlag{Name: "preserve-mode", Usage: "store the permissions of files and directories", DefaultText: "only for directories, and with -w"},
 		&cli.BoolFlag{Name: "only-hash", Aliases: []string{"n"}, Usage: "print the CIDs without adding anything"},
 	}
 }
@@ -71,6 +71,7 @@ func readFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "no-secrets", Usage: "store hidden files, but no secrets, without asking"},
 		&cli.BoolFlag{Name: "like-ipfs", Usage: "store the same files as ipfs add, with the same CIDs"},
 		&cli.BoolFlag{Name: "dereference-symlinks", Usage: "also follow symbolic links inside directories"},
+		&cli.GenericFlag{Name: "mount", Value: &patterns{}, Usage: "also store the other file system at `PATH`, from now on; can be repeated"},
 		&cli.GenericFlag{Name: "ignore", Value: &patterns{}, Usage: "leave out what matches `PATTERN`, as in .gitignore, from now on; can be repeated"},
 		&cli.GenericFlag{Name: "unignore", Value: &patterns{}, Usage: "remove a `PATTERN` of --ignore; can be repeated"},
 		&cli.BoolFlag{Name: "unignore-all", Usage: "remove all earlier patterns of the folder"},
@@ -126,9 +127,7 @@ func add(c *cli.Context) error {
 	}
 
 	maps.Copy(options, givenFlags(c, importFlags()))
-	if isPrivate, readers := privateChoice(c); readers != nil {
-		options.Set("readers", strings.Join(*readers, ","))
-	} else if isPrivate != nil {
+	if isPrivate, _ := privateChoice(c); isPrivate != nil {
 		options.Set("private", strconv.FormatBool(*isPrivate))
 	}
 	if showsProgress(c) {
@@ -152,9 +151,15 @@ func add(c *cli.Context) error {
 		return err
 	}
 
-	err = cmp.Or(ins.printSummary(c), uploads.rememberPatterns(c))
+	err = cmp.Or(ins.printSummary(c), uploads.rememberPatterns(c), uploads.storeChoices(c, running))
 	splitPins.print(c, running)
-	return cmp.Or(copies.await(c, running), err)
+	if err := cmp.Or(copies.await(c, running), err); err != nil {
+		return err
+	}
+	if addsPrivate(c) && c.String("wait") != "" {
+		return offerPlainCopies(c, running)
+	}
+	return nil
 }
 
 func printAdded(c *cli.Context, added iter.Seq2[api.Added, error], bar *progressBar) error {
@@ -239,6 +244,8 @@ type settled struct {
 	patterns []string
 	declined []string          // paths of the secrets that the user has chosen to leave out
 	private  *privacy.Prepared // nil for a plain item
+	recalled *privacy.Recalled // nil unless it continues an item of an earlier computer
+	rules    *guard.Rules
 }
 
 func (in input) isStdin() bool { return in.tree == nil }
@@ -263,10 +270,9 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 	}
 
 	names := map[string]bool{}
-	for _, arg := range args {
-		in := input{path: arg, settled: new(settled)}
-		if arg != "-" {
-			if in, err = scanInput(c, arg, opts, prepared); err != nil {
+	for i, in := range prepared {
+		if args[i] != "-" {
+			if in, err = in.scan(c, args[i], opts); err != nil {
 				return nil, err
 			}
 		}
@@ -283,7 +289,7 @@ func scanInputs(c *cli.Context) (ins inputs, err error) {
 	return ins, nil
 }
 
-func scanInput(c *cli.Context, arg string, opts folder.Options, prepared map[string]*privacy.Prepared) (in input, err error) {
+func (in input) scan(c *cli.Context, arg string, opts folder.Options) (input, error) {
 	info, err := os.Stat(arg)
 	if err != nil {
 		return in, pinset.Wrap(pinset.KindNotFound, err, "add %s", arg)
@@ -291,18 +297,14 @@ func scanInput(c *cli.Context, arg string, opts folder.Options, prepared map[str
 	if info.IsDir() && !c.Bool("recursive") {
 		return in, pinset.Invalid("%s is a directory", arg).WithHint("%s", pinset.DoAdd.With("-r", pinset.Name(arg)))
 	}
-	if in.path, err = filepath.Abs(arg); err != nil {
-		return in, err
-	}
 
 	if info.IsDir() {
-		if opts.Ignore, err = folderPatterns(c, in.path, nil); err != nil {
+		if opts.Ignore, err = in.folderPatterns(c, nil); err != nil {
 			return in, err
 		}
 	}
 
-	in.name = folder.Name(in.path)
-	in.settled = &settled{patterns: opts.Ignore, private: prepared[in.path]}
+	in.patterns = opts.Ignore
 	if in.hasOneReader() && hiddenFlag(c) == nil && !c.Bool("no-secrets") {
 		opts.Hidden = folder.AllHidden
 	}
@@ -312,12 +314,12 @@ func scanInput(c *cli.Context, arg string, opts folder.Options, prepared map[str
 
 // folderPatterns returns the patterns of this and of earlier commands for a folder. The peer on this computer
 // remembers them. A peer elsewhere must not learn them. In a later call, again has the item that the folder continues.
-func folderPatterns(c *cli.Context, path string, again *api.VersionRef) ([]string, error) {
+func (in input) folderPatterns(c *cli.Context, again *api.VersionRef) ([]string, error) {
 	running, err := connect(c)
 	if err != nil || c.String("api") != "" {
 		return ignorePatterns(c), err
 	}
-	name := cmp.Or(c.String("name"), save.Shorten(folder.Name(path), pinset.MaxName))
+	path, name := in.path, in.itemName(c)
 	if c.Bool("only-hash") { // changes nothing
 		known, err := running.Call(c.Context, follow.Patterns, api.BodyOf(follow.PatternChange{Path: path, Name: name, DryRun: true}))
 		return append(known, ignorePatterns(c)...), err
@@ -328,6 +330,14 @@ func folderPatterns(c *cli.Context, path string, again *api.VersionRef) ([]strin
 		change.Continues, change.Unignore = *again, nil
 	}
 	return running.Call(c.Context, follow.Patterns, api.BodyOf(change))
+}
+
+// itemName returns the name of the input's item, unless the inputs are wrapped.
+func (in input) itemName(c *cli.Context) string {
+	if in.recalled != nil {
+		return in.recalled.Version.Name
+	}
+	return cmp.Or(c.String("name"), save.Shorten(in.name, pinset.MaxName))
 }
 
 // readable leaves out the inputs of which nothing can be stored.

@@ -101,7 +101,7 @@ func unreadableError(omitted []folder.Omission) error {
 func printOmissions(c *cli.Context, omitted []folder.Omission) {
 	for _, o := range omitted {
 		kind := "warning"
-		if o.Reason == folder.Ignored || o.Reason == folder.Withdrawn {
+		if o.Reason.IsChosen() {
 			kind = "note"
 		}
 		printProblem(c.App.ErrWriter, kind, o.Text)

@@ -114,6 +114,7 @@ func listDeleted(c *cli.Context, running *restclient.Client) error {
 		}
 		var result save.Result
 		result, err = save.Files(c.Context, running, files, to, options)
+		err = cmp.Or(err, rememberDecrypted(c, result, decryptedBy(c, running)))
 		err = cmp.Or(printSaved(c, c.Args().First(), to, result, err), checkSteady(c, running, paths...))
 	} else {
 		err = show(c, found.Files, printDeleted)

@@ -58,7 +58,7 @@ func followCommand() *cli.Command {
 				&cli.BoolFlag{Name: "once", Usage: "scan only now, and do not remember the source"},
 				&cli.StringFlag{Name: "from", Usage: "on a new computer, bring back the version with this `CID`", DefaultText: "the newest"},
 				&cli.BoolFlag{Name: "new-version", Usage: "continue a stopped item without asking, even from another folder"},
-				&cli.BoolFlag{Name: "yes", Usage: "do not ask before files are brought back"},
+				&cli.BoolFlag{Name: "yes", Usage: "do not ask before files and readers are brought back"},
 				&cli.BoolFlag{Name: "accept", Usage: "save the visible files that confirmed members send for the folder, without asking"},
 				&cli.BoolFlag{Name: "files", Usage: "for a node: also follow what it has under Files (its MFS)", DefaultText: "ask"},
 				&cli.BoolFlag{Name: "repin", Usage: "for a new Kubo: first pin again what the cluster has saved of the earlier one", DefaultText: "ask"},
@@ -275,6 +275,12 @@ func followAdd(c *cli.Context, running *restclient.Client) (err error) {
 	if s.OmitsFiles {
 		printProblem(c.App.ErrWriter, "warning", "only the pins are kept, and not the ipfs files of this Kubo; to follow them too, add --files")
 	}
+	if s.IsFirst && len(s.Mounts) > 0 {
+		printMounts(c, s.Name, s.Mounts)
+	}
+	if s.Copies != "" {
+		printProblem(c.App.ErrWriter, "warning", s.Copies)
+	}
 	printOmissions(c, s.Omitted)
 	if err := printResult(c, s, text); err != nil || !r.Once {
 		return err
@@ -301,6 +307,9 @@ func askAboutEarlier(c *cli.Context, running *restclient.Client, r *follow.Sourc
 
 	out := c.App.ErrWriter
 	fmt.Fprintf(out, "your earlier computer has followed %q\n%s\n", sources[i].Name, earlierOptions(e))
+	if e.Choices != "" {
+		fmt.Fprintln(out, "your choices for it: "+oneLine(e.Choices))
+	}
 	fmt.Fprintf(out, "%s gets the files that it lacks, and no file is overwritten\n", oneLine(r.Source))
 	if e.Doubt != "" {
 		printProblem(c.App.ErrWriter, "warning", e.Doubt)
@@ -308,6 +317,7 @@ func askAboutEarlier(c *cli.Context, running *restclient.Client, r *follow.Sourc
 	for _, v := range e.Versions {
 		if asker(c)(fmt.Sprintf("Bring back %s (%s)?", v.Label(), pinset.FormatSize(v.Size))) {
 			r.From = v.CID
+			r.Confirm = true
 			return earlierOptions(e), nil
 		}
 	}
@@ -344,6 +354,11 @@ func sourceRequest(c *cli.Context) (r follow.SourceRequest, err error) {
 		return r, err
 	}
 	r.Private, r.Readers = privateChoice(c)
+	r.CanAsk = asker(c) != nil
+	r.Confirm = c.Bool("yes")
+	if r.Mounts, err = mountFlag(c); err != nil {
+		return r, err
+	}
 	if c.IsSet("files") {
 		r.Files = new(c.Bool("files"))
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/lists/listfolder"
 	"github.com/pinfold/pinfold/internal/restclient"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -81,6 +82,7 @@ func get(c *cli.Context) (err error) {
 				o.IsForeign = isForeign(c, running, path)
 				return save.One(c.Context, sourceToSave(c, running), path, to, o)
 			})
+			err = cmp.Or(err, rememberDecrypted(c, result, decryptedBy(c, running)))
 			return cmp.Or(printSaved(c, from, cmp.Or(result.Path, to), result, err), checkSteady(c, running, path))
 		})
 	}
@@ -100,7 +102,11 @@ func get(c *cli.Context) (err error) {
 	defer awaitHolders(c, running)(&err)
 	var conflict error
 	var saved []string
+	privates := map[string]guard.Item{}
 	pins := api.Filter(pinsToSave(c, running, &conflict), func(p *pinset.Pin) bool {
+		if p.IsPrivate() {
+			privates[p.CID.String()] = guard.Item{ID: p.ID(), Name: p.Name}
+		}
 		if !p.Rescued {
 			saved = append(saved, p.CID.String())
 		}
@@ -109,6 +115,12 @@ func get(c *cli.Context) (err error) {
 	result, err := saveOrBag(c, running, "", to, func(to string, o save.Options) (save.Result, error) {
 		return save.All(c.Context, sourceToSave(c, running), pins, to, o)
 	})
+	err = cmp.Or(err, rememberDecrypted(c, result, func(root string) guard.Item {
+		if privates[root].ID == 0 || !describeVersion(c, running, root, nil).CanRead {
+			return guard.Item{}
+		}
+		return privates[root]
+	}))
 	return cmp.Or(printSaved(c, "", to, result, err), checkSteady(c, running, saved...), conflict)
 }
 

@@ -32,6 +32,7 @@ func checkHiddenFlags(c *cli.Context) error {
 var folderQuestions = map[pinset.Cause]string{
 	pinset.ErrHiddenFiles:       "Store them, except for secrets?",
 	pinset.ErrSecrets:           "Store that all the same?",
+	pinset.ErrMayBePrivate:      "Store them all the same? With no, they stay out.",
 	pinset.ErrOtherFolder:       "Continue that item with this folder?",
 	pinset.ErrOthersFiles:       "Make it without them? The older versions keep them.",
 	pinset.ErrUnknownFiles:      "Leave them out of the new version? The older ones keep them.",
@@ -63,6 +64,10 @@ func answerFor(c *cli.Context, r *follow.SourceRequest, refusal error) error {
 		return err
 	case errors.Is(refusal, pinset.ErrLacksPins):
 		r.Repin = &yes
+	case errors.Is(refusal, pinset.ErrMayBePrivate) && r.KeptBack != nil: // an answer does not help
+		return refusal
+	case errors.Is(refusal, pinset.ErrMayBePrivate):
+		r.KeptBack = &yes
 	case errors.Is(refusal, pinset.ErrSecrets):
 		r.Secrets = &yes
 	case errors.Is(refusal, pinset.ErrHiddenFiles) && yes:
@@ -142,6 +147,10 @@ func (ins inputs) unchosenError(c *cli.Context, omitted []folder.Omission) error
 	}
 
 	for _, o := range omitted {
+		if c.String("wait") != "" && o.Reason.IsKeptBack() {
+			return pinset.Errorf(pinset.KindConflict, "keep the original, because pinfold has %s", o.Text).WithHint("%s", o.Todo)
+		}
+
 		isChosen := o.Reason == folder.Secret && (c.Bool("no-secrets") || o.Count == declined)
 		if c.String("wait") == "" || isChosen || o.Reason != folder.Secret && o.Reason != folder.Own {
 			continue

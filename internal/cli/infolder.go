@@ -15,6 +15,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/folders"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/frontend/gateway"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -100,12 +101,23 @@ func addToFolder(c *cli.Context, running *restclient.Client, ins inputs, copies 
 		return err
 	}
 
-	isNew := &folder.Version{Root: func() (cid.Cid, error) { return cid.Undef, nil }}
-	if err := ins.settleHidden(c, running, func(input) *folder.Version { return isNew }); err != nil {
+	if err := ins.settleHidden(c, running, func(input) *folder.Version { return folder.NoVersion() }); err != nil {
 		return err
 	}
 
-	made, err := sendToFolder(c, running, at, ins)
+	request := api.FolderAdd{FolderChange: at, Replace: c.Bool("replace"), IsPlain: saysPlain(c)}
+	last := newItem{versionOf: at.CID}.lastVersion(c, running)
+	var jobs []guardJob
+	for _, in := range ins {
+		newest := last(in)
+		newest.Dir = path.Join(at.Path, in.name)
+		jobs = append(jobs, guardJob{input: in, item: privacy.JobItem{Into: api.VersionRef{CID: at.CID.String(), Owner: at.Owner}}, newest: newest})
+	}
+	if request.IsChecked, err = keepBack(c, running, jobs); err != nil {
+		return err
+	}
+
+	made, err := sendToFolder(c, running, request, ins)
 	if err != nil {
 		return err
 	}
@@ -193,7 +205,7 @@ func checkAddToFolder(c *cli.Context, ins inputs) error {
 }
 
 // sendToFolder uploads the inputs. If a file fails in the middle, it tries again without that file.
-func sendToFolder(c *cli.Context, running *restclient.Client, at api.FolderChange, ins inputs) (api.NewVersion, error) {
+func sendToFolder(c *cli.Context, running *restclient.Client, at api.FolderAdd, ins inputs) (api.NewVersion, error) {
 	bar := ins.progressBar(c)
 	defer bar.Clear()
 	counting := folder.Import{MayRetry: true, Wrap: func(_ string, f files.File) files.Node {
@@ -201,7 +213,7 @@ func sendToFolder(c *cli.Context, running *restclient.Client, at api.FolderChang
 		return countedFile{f, bar}
 	}}
 	for {
-		made, err := running.AddToFolder(c.Context, api.FolderAdd{FolderChange: at, Replace: c.Bool("replace")}, folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
+		made, err := running.AddToFolder(c.Context, at, folder.Lazy(len(ins), func(i int) (string, files.Node, error) {
 			node, err := ins[i].tree.Open(c.Context, counting)
 			return ins[i].name, node, err
 		}))

@@ -17,6 +17,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -45,25 +46,26 @@ func privateChoice(c *cli.Context) (isPrivate *bool, readers *[]string) {
 
 func addsPrivate(c *cli.Context) bool { return c.Bool("private") || c.IsSet("readers") }
 
-// prepareAdd asks the peer whether the arguments of `add` may be added. For private ones, the result has each path.
-func prepareAdd(c *cli.Context, args []string) (map[string]*privacy.Prepared, error) {
-	var ins inputs
+// prepareAdd returns the arguments of `add` before their scan. It asks the peer whether they may be private.
+func prepareAdd(c *cli.Context, args []string) (ins inputs, err error) {
 	for _, arg := range args {
-		in := input{path: arg}
+		in := input{path: arg, settled: &settled{rules: new(guard.Rules)}}
 		if arg != "-" {
-			in.path, _ = filepath.Abs(arg) // the scan reports the error
+			if in.path, err = filepath.Abs(arg); err != nil {
+				return nil, err
+			}
 			in.name = folder.Name(in.path)
+			if err := in.recall(c); err != nil {
+				return nil, err
+			}
 		}
 		ins = append(ins, in)
 	}
 
-	switch {
-	case addsPrivate(c):
-		return preparePrivate(c, ins)
-	case c.IsSet("private") || c.Bool("only-hash"):
-		return nil, nil
+	if !addsPrivate(c) {
+		return ins, nil
 	}
-	return nil, checkPaths(c, privacy.AddPlain, ins.paths()...)
+	return ins, preparePrivate(c, ins)
 }
 
 func (ins inputs) paths() (paths []string) {
@@ -75,35 +77,33 @@ func (ins inputs) paths() (paths []string) {
 	return paths
 }
 
-func preparePrivate(c *cli.Context, ins inputs) (map[string]*privacy.Prepared, error) {
+func preparePrivate(c *cli.Context, ins inputs) error {
 	if err := checkPrivateFlags(c, ins); err != nil {
-		return nil, err
+		return err
 	}
 	running, err := connect(c)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	all := map[string]*privacy.Prepared{}
 	for _, item := range newItems(c, ins) {
-		use := privacy.Use{Purpose: privacy.AddPrivate, Item: item.NewName}
-		_, use.Readers = privateChoice(c)
-		if c.String("api") == "" { // a peer elsewhere must not learn the paths
+		use := privacy.Use{Item: item.NewName, Readers: item.inputs[0].readers(c)}
+		if hasPeerHere(c) { // a peer elsewhere must not learn the paths
 			use.Paths = asBytes(item.inputs.paths())
 		}
 		prepared, err := running.Call(c.Context, privacy.Prepare, api.BodyOf(use))
 		if err != nil {
-			return nil, err
+			return err
 		}
 
 		if prepared.Text != "" && explainsAdd(c) {
 			fmt.Fprintln(c.App.ErrWriter, wrap(oneLine(prepared.Text)+".", 2))
 		}
 		for _, in := range item.inputs {
-			all[in.path] = &prepared
+			in.private = &prepared
 		}
 	}
-	return all, nil
+	return nil
 }
 
 func checkPrivateFlags(c *cli.Context, ins inputs) error {
@@ -134,27 +134,6 @@ func asBytes(paths []string) (all [][]byte) {
 		all = append(all, []byte(path))
 	}
 	return all
-}
-
-// checkPaths returns an error if some paths may not be used for privacy.AddPlain or privacy.SaveFiles.
-func checkPaths(c *cli.Context, purpose string, paths ...string) error {
-	if c.String("api") != "" || c.IsSet("disk") { // no peer on this computer takes part
-		dir, err := givenDirectory(c)
-		if err != nil {
-			return nil //nolint:nilerr // a computer without a data directory has no such paths
-		}
-		return daemon.PrivatePaths(dir).Check(purpose, paths...)
-	}
-
-	running, err := connect(c)
-	if err != nil {
-		return nil //nolint:nilerr // the command fails later, when it has checked its arguments
-	}
-	_, err = running.Call(c.Context, privacy.Prepare, api.BodyOf(privacy.Use{Purpose: purpose, Paths: asBytes(paths)}))
-	if pinset.KindOf(err) == pinset.KindNotFound { // the peer still runs the program from before an upgrade
-		return nil
-	}
-	return err
 }
 
 // describeVersion returns zero unless a path is in a private item. The read that follows reports any error.
@@ -212,9 +191,17 @@ func clientToSave(c *cli.Context, running *restclient.Client, to string, paths i
 	return running.WithDecryption(false), nil
 }
 
+// checkTarget returns an error if decrypted files may not be saved at a path.
 func checkTarget(c *cli.Context, to string) error {
 	full, err := filepath.Abs(to)
-	return cmp.Or(err, checkPaths(c, privacy.SaveFiles, full))
+	if err != nil {
+		return err
+	}
+	dir, err := givenDirectory(c)
+	if err != nil {
+		return nil //nolint:nilerr // a computer without a data directory follows nothing
+	}
+	return daemon.PrivatePaths(dir).CheckTarget(full)
 }
 
 // privateRoots yields the versions of all private items.

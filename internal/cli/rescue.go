@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -45,22 +46,24 @@ func saveFromDisks(c *cli.Context, to string) (save.Result, error) {
 		return save.Result{}, pinset.NotFound("there are no files on these disks").WithHint("name the disks of other members too, each with --disk")
 	}
 
-	ctx, dag, err := openPrivateItems(c, disks, items, to)
+	opened := map[string]guard.Item{}
+	ctx, dag, err := openPrivateItems(c, disks, items, to, opened)
 	if err != nil {
 		return save.Result{}, err
 	}
-	return save.All(ctx, save.FromDAG(dag), func(yield func(pinset.Pin, error) bool) {
+	result, err := save.All(ctx, save.FromDAG(dag), func(yield func(pinset.Pin, error) bool) {
 		for _, p := range items {
 			if !yield(p, nil) {
 				return
 			}
 		}
 	}, to, saveOptionsOf(c, nil))
+	return result, cmp.Or(err, rememberDecrypted(c, result, func(root string) guard.Item { return opened[root] }))
 }
 
 // openPrivateItems returns what reads the disks, and shows the files of those private items for which there is a key.
-// These get their signed names, and come newest first, because the first one keeps its name as it is.
-func openPrivateItems(c *cli.Context, disks *rescue.Disks, items []pinset.Pin, to string) (context.Context, ipld.DAGService, error) {
+// These get their signed names, and come newest first, because the first one keeps its name as it is. byRoot gets each of them.
+func openPrivateItems(c *cli.Context, disks *rescue.Disks, items []pinset.Pin, to string, byRoot map[string]guard.Item) (context.Context, ipld.DAGService, error) {
 	keys, err := keysForDisks(c)
 	if err != nil {
 		return nil, nil, err
@@ -85,6 +88,7 @@ func openPrivateItems(c *cli.Context, disks *rescue.Disks, items []pinset.Pin, t
 			continue
 		}
 		items[i].Name, signedAt[p.CID], opened = signed.Name, signed.Time, append(opened, p.CID)
+		byRoot[p.CID.String()] = guard.Item{ID: pinset.ItemIDFor(signed.Name), Name: signed.Name}
 		printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q (%s) is private; %s has signed it on %s", signed.Name, p.CID, signed.Signer, listedDate(signed.Time))))
 	}
 	if len(opened) == 0 {

@@ -12,6 +12,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/ipfs/boxo/files"
@@ -21,7 +22,7 @@ import (
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/private"
-	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/restclient"
 	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
@@ -63,34 +64,75 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 		return nil, err
 	}
 
-	wantsWhole := c.IsSet("split") && !c.Bool("split")
-	var uploads uploads
-	for _, item := range items {
-		options := maps.Clone(options)
-		options.Set("from", item.From)
-		if addsPrivate(c) {
-			options.Set("name", item.Name)
-		}
-		if other, taken := conflicts[item.Name]; taken && wantsVersion(c, other) {
+	var jobs []guardJob
+	for i := range items {
+		item := &items[i]
+		if other, isChosen := item.chosenVersion(c, conflicts); isChosen {
 			item.versionOf = other.CID
-			options.Set("name", item.Name)
-			options.Set("version-of", other.CID.String())
 			continued[item.Name] = other
 			if err := item.inputs.inheritPatterns(c, other); err != nil {
 				return nil, err
 			}
 		}
 		warnOfReplacedConflicts(c, running, itemOfPin(c, running, continued[item.Name]))
-		if err := item.inputs.settleHidden(c, running, item.lastVersion(c, running)); err != nil {
+
+		last := item.lastVersion(c, running)
+		if err := item.inputs.settleHidden(c, running, last); err != nil {
 			return nil, err
+		}
+		for _, in := range item.inputs {
+			jobs = append(jobs, guardJob{input: in, item: privacy.JobItem{NewName: item.NewName, VersionOf: item.versionOf, Readers: in.readers(c)}, newest: last(in)})
+		}
+	}
+
+	isChecked, err := keepBack(c, running, jobs)
+	if err != nil {
+		return nil, err
+	}
+	if isChecked {
+		options.Set("checked", "true")
+	}
+	return groupUploads(c, items, options), nil
+}
+
+// chosenVersion returns the item of another computer, member or folder that the user continues, if any.
+func (item newItem) chosenVersion(c *cli.Context, conflicts map[string]pinset.Pin) (_ pinset.Pin, isChosen bool) {
+	if recalled := item.inputs[0].recalled; recalled != nil {
+		return recalled.Version, true
+	}
+	other, isTaken := conflicts[item.Name]
+	return other, isTaken && wantsVersion(c, other)
+}
+
+// groupUploads puts the items with the same options into one request.
+func groupUploads(c *cli.Context, items []newItem, options url.Values) (uploads uploads) {
+	wantsWhole := c.IsSet("split") && !c.Bool("split")
+	for _, item := range items {
+		if len(item.inputs.readable()) == 0 {
+			continue
+		}
+
+		options := maps.Clone(options)
+		options.Set("from", item.From)
+		if addsPrivate(c) || item.versionOf.Defined() {
+			options.Set("name", item.Name)
+		}
+		if item.versionOf.Defined() {
+			options.Set("version-of", item.versionOf.String())
+		}
+		if readers := item.inputs[0].readers(c); readers != nil {
+			options.Set("readers", strings.Join(*readers, ","))
 		}
 
 		if size := item.size(); size >= folder.LargeFile && !wantsWhole {
 			options.Set("size", strconv.FormatUint(size, 10))
 		}
 
-		if slices.ContainsFunc(item.inputs.trees(), (*folder.Tree).IsDir) && !c.Bool("like-ipfs") {
+		hasFolder := slices.ContainsFunc(item.inputs.trees(), (*folder.Tree).IsDir)
+		if hasFolder && !c.Bool("like-ipfs") {
 			options.Set("preserve-mtime", cmp.Or(options.Get("preserve-mtime"), "true"))
+		}
+		if (hasFolder || item.wrapsFiles(c)) && !c.Bool("like-ipfs") {
 			options.Set("preserve-mode", cmp.Or(options.Get("preserve-mode"), "true"))
 			options.Set("raw-content", "true")
 		}
@@ -101,7 +143,13 @@ func planUploads(c *cli.Context, running *restclient.Client, ins inputs, options
 			uploads = append(uploads, upload{[]newItem{item}, options})
 		}
 	}
-	return uploads, nil
+	return uploads
+}
+
+// wrapsFiles reports whether the item is a new directory whose files keep their permissions. Its pin has only those of the root.
+func (item newItem) wrapsFiles(c *cli.Context) bool {
+	keepsModes := !c.IsSet("preserve-mode") || c.Bool("preserve-mode")
+	return c.Bool("wrap-with-directory") && keepsModes && len(item.inputs.trees()) > 0
 }
 
 // inheritPatterns gives a folder the patterns with which an item was added from another path.
@@ -110,7 +158,7 @@ func (ins inputs) inheritPatterns(c *cli.Context, item pinset.Pin) (err error) {
 	if in.isStdin() || !in.tree.IsDir() || c.Bool("wrap-with-directory") {
 		return nil
 	}
-	if in.patterns, err = folderPatterns(c, in.path, new(api.RefOf(item))); err != nil {
+	if in.patterns, err = in.folderPatterns(c, new(api.RefOf(item))); err != nil {
 		return err
 	}
 	return in.tree.Ignore(in.patterns)
@@ -121,7 +169,7 @@ func (all uploads) rememberPatterns(c *cli.Context) error {
 	for _, u := range all {
 		for _, item := range u.items {
 			if in := item.inputs[0]; len(in.patterns) > 0 && in.tree.IsDir() && !c.Bool("only-hash") {
-				if _, err := folderPatterns(c, in.path, new(api.VersionRef)); err != nil {
+				if _, err := in.folderPatterns(c, new(api.VersionRef)); err != nil {
 					return err
 				}
 			}
@@ -150,8 +198,7 @@ func newItems(c *cli.Context, ins inputs) (items []newItem) {
 		return []newItem{{NewName: cluster.NewName{Name: c.String("name"), From: cluster.HashPaths("wrap", paths...)}, inputs: ins}}
 	}
 	for _, in := range ins.readable() {
-		name := cmp.Or(c.String("name"), save.Shorten(in.name, pinset.MaxName))
-		items = append(items, newItem{NewName: cluster.NameAt(name, in.path), inputs: inputs{in}})
+		items = append(items, newItem{NewName: cluster.NameAt(in.itemName(c), in.path), inputs: inputs{in}})
 	}
 	return items
 }
@@ -226,7 +273,7 @@ func (ins inputs) changed(c *cli.Context) (paths []string) {
 
 func storedLink(l api.Link) pinset.Link {
 	k, _ := cid.Decode(l.CID) // the peer has written it
-	return pinset.Link{Name: cmp.Or(string(l.RawName), l.Name), CID: k, Dir: l.Dir, Target: string(l.Target),
+	return pinset.Link{Name: cmp.Or(string(l.RawName), l.Name), CID: k, Size: l.Size, Dir: l.Dir, Target: string(l.Target),
 		Mode: fs.FileMode(l.Mode), ModTime: l.ModTime, Missing: l.Missing}
 }
 
@@ -321,6 +368,9 @@ func (u upload) reportChanged(c *cli.Context, running *restclient.Client, a api.
 
 // answer asks the question in the peer's refusal of a request, and changes the request. It reports whether that is to be sent again.
 func (u upload) answer(c *cli.Context, refusal error) bool {
+	if errors.Is(refusal, pinset.ErrMayBePrivate) { // the standard input cannot be sent again, and the peer cannot take a no
+		return false
+	}
 	yes, err := askAboutFolder(c, refusal)
 	switch {
 	case err != nil:

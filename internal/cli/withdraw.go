@@ -50,7 +50,10 @@ func withdrawCommand() *cli.Command {
 			case c.Args().Present():
 				return withdraw(c, running, o, c.Args().First())
 			}
-			return listWithdrawals(c, running)
+			if err := listWithdrawals(c, running); err != nil {
+				return err
+			}
+			return offerPlainCopies(c, running)
 		}),
 	}
 }

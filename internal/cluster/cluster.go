@@ -20,6 +20,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/remnant"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -27,7 +28,8 @@ import (
 
 // Config contains the components that a Cluster uses.
 type Config struct {
-	TempDir string // for files that no restart needs
+	TempDir string      // for files that no restart needs
+	Known   guard.Known // the private files of this computer
 
 	Clock wait.Clock
 	Log   *slog.Logger

@@ -9,7 +9,9 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -20,6 +22,9 @@ type Privacy interface {
 	IsPrivate(pinset.Item) bool
 	// CheckPlain returns an error if files with this name may be meant for a private item.
 	CheckPlain(ctx context.Context, name string) error
+	// Rules returns what a job must keep back, without the part that Shared returns.
+	Rules(ctx context.Context, job Job) (guard.Rules, error)
+	Shared(context.Context) (guard.Shared, error)
 	// NoteImport must be called before a private pin is imported.
 	NoteImport(context.Context) error
 	// Without returns a version without some paths, in which the objects that exist already are only linked.
@@ -45,7 +50,7 @@ type Encryption interface {
 	// Keys returns the value for pinset.Pin.AsPrivate.
 	Keys() []string
 	// Finish must be called when the version is pinned.
-	Finish(item pinset.ItemID) error
+	Finish(ctx context.Context, item pinset.ItemID, root cid.Cid) error
 }
 
 // privateEntry is the name under which the IPFS node gets a private folder.
@@ -161,7 +166,7 @@ func (a *adder) withEncryption(ctx context.Context, folder files.Directory, encr
 func (c *Cluster) finishEncryption(ctx context.Context, root cid.Cid, encryption Encryption) error {
 	pins, err := c.state.PinsOf(context.WithoutCancel(ctx), root)
 	if i := slices.IndexFunc(pins, func(p pinset.Pin) bool { return p.IsPrivate() && c.items.Self().IsAmong(p.By) }); i >= 0 {
-		return encryption.Finish(pins[i].ID())
+		return encryption.Finish(context.WithoutCancel(ctx), pins[i].ID(), root)
 	}
 	return err
 }
@@ -171,23 +176,28 @@ func (a *adder) withoutPrivate(ctx context.Context, dir files.Directory) (files.
 	if a.opts.From == "" {
 		return dir, nil
 	}
-	isChosen, privacy := a.opts.Private != nil, a.c.cfg.Privacy
 	check := func(path string) error {
-		name := a.drafts.nameOf(pinset.Added{Path: path})
-		draft, err := a.drafts.of(ctx, name)
-		switch {
-		case err != nil || isChosen:
+		draft, err := a.drafts.of(ctx, a.drafts.nameOf(pinset.Added{Path: path}))
+		if err != nil {
 			return err
-		case draft.Continues() && privacy.IsPrivate(draft.Item.Item):
-			return errPrivateForLife(name)
 		}
-		return privacy.CheckPlain(ctx, name)
+		return a.c.checkMayBePlain(ctx, a.opts, draft)
 	}
 
 	if a.opts.Wrap || a.template.Name != "" {
 		return dir, check("")
 	}
 	return mappedDir{dir, func(name string, n files.Node) (files.Node, error) { return n, check(name) }}, nil
+}
+
+func (c *Cluster) checkMayBePlain(ctx context.Context, opts pinset.AddOptions, draft *item.Draft) error {
+	switch {
+	case opts.Private != nil:
+		return nil
+	case draft.Continues() && c.cfg.Privacy.IsPrivate(draft.Item.Item):
+		return errPrivateForLife(draft.Intent.Name)
+	}
+	return c.cfg.Privacy.CheckPlain(ctx, draft.Intent.Name)
 }
 
 func errPrivateForLife(name string) error {

@@ -114,7 +114,7 @@ func (c *Cluster) MeasuredSize(ctx context.Context, k cid.Cid) (uint64, error) {
 const rowLinks = pinset.RecordPrefix + "rowlink/"
 
 // exportedPrefixes contains the prefixes of the records that an export carries.
-var exportedPrefixes = slices.Concat(countedPrefixes, []string{rowLinks}, item.RecordPrefixes)
+var exportedPrefixes = slices.Concat(countedPrefixes, []string{rowLinks, item.ChoiceRecords.Prefix()}, item.RecordPrefixes)
 
 // countedPrefixes contains those of the sources and the rules; see pinset.Import.Records.
 var countedPrefixes = []string{pinset.RecordPrefix + "follow/", pinset.RecordPrefix + "rule/"}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
@@ -203,7 +204,7 @@ func openCore(ctx context.Context, below *networkLayer) (_ *coreLayer, err error
 
 	announce, announcer := l.openAnnouncer()
 	core := cluster.Config{
-		Clock: l.clock, Log: l.clusterLog, TempDir: l.clusterDir.Path(),
+		Clock: l.clock, Log: l.clusterLog, TempDir: l.clusterDir.Path(), Known: PrivatePaths(l.opts.Dir).Known,
 		Items: l.items, Splitter: &l.late.splitter, Paths: &l.late.paths, Carrier: &l.late.carrier, Privacy: &l.late.privacy,
 		Key: l.key, Version: l.opts.Version, State: l.timedState, Node: l.repair, Network: l.network, Tracker: l.tracker, Fetcher: l.fetcher, Exchange: l.node.exchanged, Readers: l.readers, MembersOnly: l.membersOnly,
 		Status: l.reporter.Status, Settings: l.node.Node, HasUpload: l.node.hasUpload, Announce: announce, OldPeer: takeover.Taker{OnKubo: l.onKubo}.OldPeer,
@@ -453,11 +454,19 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		Key:   l.key, Store: l.store, Feed: l.state.SubscribeRecords(), Cluster: l.cluster, Node: l.node, Names: ipfsclient.NamerOf(l.node.Node), Reader: l.fetcher.Reader,
 		Contact: l.network.Contact, Volunteers: registry,
 	})
-	l.privacy = privacy.New(ms, privacy.Config{
-		Clock: l.clock, ClusterName: l.founding.Name(),
+	l.privacy, err = privacy.New(ms, privacy.Config{
+		Clock: l.clock, Log: l.clusterLog, ClusterName: l.founding.Name(), Feed: l.state.SubscribeRecords(),
 		Keys: l.readingKeys, Paths: PrivatePaths(l.opts.Dir), State: l.timedState, Cluster: l.cluster, Items: l.items,
 		ChangeRecord: l.record.Change, Predecessors: l.rights.NewComputers.Predecessors,
+		IsSafe: func(ctx context.Context, k cid.Cid) bool {
+			s, err := status.Answers{Reporter: l.reporter}.Status(ctx, k, false)
+			return err == nil && s.State == pinset.StateSafe
+		},
+		Overruled: func(c privacy.Choices) error { return l.follower.Overruled(c) },
 	})
+	if err != nil {
+		return nil, err
+	}
 	l.late.privacy.Privacy = l.privacy
 	l.follower, err = follow.New(ms, follow.Config{
 		Privacy: l.privacy,
@@ -508,7 +517,8 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		{name: "events", run: log.Run, routes: events.Routes(log), health: log.Health},
 		{name: "history", run: l.history.Run, routes: history.Routes(l.history), health: l.history.Health},
 		{name: "items", routes: l.late.items.Routes()},
-		{name: "privacy", routes: l.privacy.Routes()},
+		{name: "privacy", run: l.privacy.RunChoices, routes: l.privacy.Routes(), health: l.privacy.Health},
+		{name: "plain copies", run: l.privacy.RunCopies},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), l.timedState, l.cluster, l.rights.Roles))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},

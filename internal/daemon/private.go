@@ -7,6 +7,7 @@ import (
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/storage/guard/guarddb"
 )
 
 const (
@@ -15,7 +16,7 @@ const (
 
 // PrivatePaths returns what all clusters of a computer know of its private and its followed folders.
 func PrivatePaths(dir datadir.Dir) privacy.Paths {
-	return privacy.Paths{File: dir.Home().Path("private-paths"), Followed: func() (all []string, _ error) {
+	return privacy.Paths{Known: guarddb.In(string(dir.Home())), Followed: func() (all []string, _ error) {
 		for _, c := range dir.LocalClusters() {
 			folders, err := follow.PlainFolders(c.Path(followsDir))
 			if err != nil {

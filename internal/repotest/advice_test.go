@@ -18,7 +18,6 @@ var notAdvice = map[string][]string{
 	"internal/daemon/config/file.go":                   {"# pinfold's configuration"},
 	"internal/daemon/node.go":                          {"what to do: "},
 	"internal/features/privacy/keys.go":                {"Whoever has it can open"},
-	"internal/storage/folder/own.go":                   {"# pinfold key sheet"},
 	"identity/invite.go":                               {"<>*_|"},
 	"internal/storage/zipfile/zipfile.go":              {"keeps them where it can"},
 	"internal/ipfsnode/gc.go":                          {"needed by a pin"},

@@ -88,6 +88,12 @@ func (c *Client) AddToFolder(ctx context.Context, at api.FolderAdd, dir files.Di
 	if at.Replace {
 		query.Set("replace", "true")
 	}
+	if at.IsPlain {
+		query.Set("private", "false")
+	}
+	if at.IsChecked {
+		query.Set("checked", "true")
+	}
 	err = c.doJSON(ctx, request{method: http.MethodPost, path: "/folders/" + at.CID.String(), query: query,
 		body: upload{tree, cancel}, kind: "multipart/form-data; boundary=" + tree.Boundary()}, &v)
 	if err != nil && ctx.Err() != nil {

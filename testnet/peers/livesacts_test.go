@@ -5,6 +5,7 @@ package peers_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,6 +56,12 @@ var lifeActs = []lifeAct{
 	{name: "rename-item", weight: 1, do: (*folderLife).renameItem},
 	{name: "name-reader", weight: 3, do: func(l *folderLife, _ []string) { l.setReader(true) }},
 	{name: "remove-reader", weight: 1, do: func(l *folderLife, _ []string) { l.setReader(false) }},
+
+	{name: "copy-out", weight: 3, arguments: onePath, do: (*folderLife).copyOut},
+	{name: "move-out", weight: 2, arguments: onePath, do: (*folderLife).moveOut},
+	{name: "link-out", weight: 1, do: (*folderLife).linkOut},
+	{name: "restore-out", weight: 1, do: (*folderLife).restoreOut},
+	{name: "save-key", weight: 1, arguments: [][]string{slices.Sorted(maps.Keys(keyForms))}, do: (*folderLife).saveKey},
 
 	{name: "off", weight: 1, arguments: [][]string{{"bob", "cleo"}}, do: (*folderLife).switchOff},
 	{name: "cut-off", weight: 1, arguments: lifeMembers, do: (*folderLife).cutOff},
@@ -239,6 +246,7 @@ func (l *folderLife) undo([]string) {
 		}
 		if _, ok := l.types(l.ann, fmt.Sprintf("withdraw --undo %s/%s", l.name, at)); ok {
 			delete(l.model.withdrawn, at)
+			delete(l.model.edited, at)
 		}
 	}
 }
@@ -331,8 +339,16 @@ func (l *folderLife) newComputerWithKey([]string) {
 
 func (l *folderLife) newComputer([]string) {
 	old := l.ann.ID(l.t)
+	l.loseKey()
 	l.replaceComputer()
 	l.join(daemontest.Must(l.bob.Call(l.t.Context(), rights.InviteReplacement, rights.ReplacementInvite{ID: old})).Text)
+}
+
+// loseKey notes that only a sheet opens what her earlier computer has remembered.
+func (l *folderLife) loseKey() {
+	if !l.story.isPrivate {
+		clear(l.model.edited)
+	}
 }
 
 // replaceComputer gives Ann an empty computer. Her folder is on a disk that survives.
@@ -365,6 +381,7 @@ func (l *folderLife) newCluster([]string) {
 	if l.model.cleoReads {
 		return // she would need her own sheet
 	}
+	l.loseKey()
 	l.export(nil)
 	old := []*daemontest.Peer{l.bob.Peer, l.ann.Peer, l.cleo.Peer}
 
@@ -380,27 +397,34 @@ func (l *folderLife) newCluster([]string) {
 	}
 }
 
-// backUp copies Ann's data directory.
-func (l *folderLife) backUp([]string) {
-	l.backup = filepath.Join(l.t.TempDir(), "backup")
-	l.rig.End(l.ann.Peer)
-	daemontest.NoError(l.t, os.CopyFS(l.backup, os.DirFS(string(l.ann.Dir))))
-	l.rig.Run(l.ann.Peer)
-}
+func (l *folderLife) backUp([]string) { l.backup = l.ann.backUp(l.rig) }
 
 func (l *folderLife) rollBack([]string) {
-	if l.backup == "" {
-		return
+	if l.backup != "" {
+		l.ann.rollBack(l.rig, l.backup)
 	}
-	l.rig.End(l.ann.Peer)
-	daemontest.NoError(l.t, os.RemoveAll(string(l.ann.Dir)))
-	daemontest.NoError(l.t, os.CopyFS(string(l.ann.Dir), os.DirFS(l.backup)))
-	daemontest.NoError(l.t, filepath.WalkDir(string(l.ann.Dir), func(path string, _ os.DirEntry, err error) error {
+}
+
+// backUp returns a copy of the person's data directory.
+func (p friend) backUp(r *daemontest.Rig) string {
+	backup := filepath.Join(p.TempDir(), "backup")
+	r.End(p.Peer)
+	daemontest.NoError(p.T, os.CopyFS(backup, os.DirFS(string(p.Dir))))
+	r.Run(p.Peer)
+	return backup
+}
+
+func (p friend) rollBack(r *daemontest.Rig, backup string) {
+	r.End(p.Peer)
+	daemontest.NoError(p.T, os.RemoveAll(string(p.Dir)))
+	daemontest.NoError(p.T, os.CopyFS(string(p.Dir), os.DirFS(backup)))
+	daemontest.NoError(p.T, filepath.WalkDir(string(p.Dir), func(path string, _ os.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		return os.Chmod(path, 0o700) // CopyFS lets others read
 	}))
-	l.rig.Run(l.ann.Peer)
+
+	r.Run(p.Peer)
 	time.Sleep(5 * time.Minute)
 }

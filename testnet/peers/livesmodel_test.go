@@ -42,6 +42,7 @@ type lifeModel struct {
 	sent      map[string]bool     // content from Bob that is not among her files, and that nobody has removed
 	ignored   []string            // names in her patterns
 	withdrawn map[string][]string // the contents that each withdrawn path has had
+	edited    map[string][]string // the further ones that she had there when she saved the folder
 
 	isInParts bool // whether older versions keep a withdrawn file
 
@@ -50,7 +51,7 @@ type lifeModel struct {
 }
 
 func newLifeModel(isInParts bool) *lifeModel {
-	return &lifeModel{isInParts: isInParts, deleted: map[string]bool{}, sent: map[string]bool{}, withdrawn: map[string][]string{}, shown: map[string]bool{}}
+	return &lifeModel{isInParts: isInParts, deleted: map[string]bool{}, sent: map[string]bool{}, withdrawn: map[string][]string{}, edited: map[string][]string{}, shown: map[string]bool{}}
 }
 
 func (tree fileTree) has(content string) bool {
@@ -66,7 +67,9 @@ func (m *lifeModel) isWithdrawn(content string) bool {
 func (m *lifeModel) isIgnored(at string) bool { return slices.Contains(m.ignored, path.Base(at)) }
 
 func (m *lifeModel) isKeptBack(at, content string) bool {
-	return m.isIgnored(at) || m.withdrawn[at] != nil || m.isWithdrawn(content)
+	isEdit := slices.Contains(slices.Concat(slices.Collect(maps.Values(m.edited))...), content)
+	isInItem := m.saved.has(content) || m.sent[content]
+	return m.isIgnored(at) || m.withdrawn[at] != nil || m.isWithdrawn(content) || isEdit && !isInItem
 }
 
 // save notes that Ann has made a version from her disk.
@@ -74,9 +77,15 @@ func (m *lifeModel) save(disk fileTree) {
 	for _, content := range m.saved {
 		m.deleted[content] = true
 	}
+	for at := range m.withdrawn {
+		if content, exists := disk[at]; exists {
+			m.edited[at] = append(m.edited[at], content)
+		}
+	}
 
-	m.saved = maps.Clone(disk)
-	maps.DeleteFunc(m.saved, m.isKeptBack)
+	next := maps.Clone(disk)
+	maps.DeleteFunc(next, m.isKeptBack)
+	m.saved = next
 	for _, content := range m.saved {
 		delete(m.deleted, content)
 		delete(m.sent, content) // it is hers now, and she may delete it

@@ -154,7 +154,7 @@ func (l *folderLife) get(p friend, what string) fileTree {
 	line := "get " + what + " -o " + filepath.Join(dir, "files")
 	said, code := p.run(line)
 	if strings.Contains(said, "may not be its owner's") { // a reader cannot know that a new key is Ann's, and does as the hint says
-		newest := slices.MaxFunc(l.pinsAt(p), pinset.CompareVersions)
+		newest := slices.MaxFunc(slices.DeleteFunc(l.pinsAt(p), func(v pinset.Pin) bool { return v.Name != l.name }), pinset.CompareVersions)
 		said, code = p.run(fmt.Sprint(line, " --version ", newest.VersionNumber()))
 	}
 	if code != 0 {

@@ -11,11 +11,12 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cli"
+	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/privacy"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 )
 
 // These are the parts of TestReleasedDataOpensWhole for what privateRelease has added.
@@ -103,12 +104,19 @@ func checkReleasedPrivateItems(t *testing.T, p *daemontest.Peer, top string) {
 		t.Errorf("status of the next letters: %s, want bob as a reader", status)
 	}
 
-	// Only its recorded path is known to be private, so the test asks as add would there.
+	// The recorded paths are still known, and so is the content of the items.
 	if runtime.GOOS != "windows" {
-		_, err := p.Call(t.Context(), privacy.Prepare, api.BodyOf(privacy.Use{Purpose: privacy.AddPlain, Paths: [][]byte{[]byte(recordedTop + "/tapes/two")}}))
-		if err == nil || !strings.Contains(err.Error(), recordedTop+"/tapes as private") {
-			t.Errorf("a plain add inside a private folder: %v, want a refusal", err)
-		}
+		daemontest.NoError(t, daemon.PrivatePaths(p.Dir).Known.Read(func(v guard.View) {
+			if len(v.ItemsAbove(guard.Resolved(recordedTop+"/tapes/two"))) == 0 {
+				t.Error("a path inside a private folder is not known as private")
+			}
+		}))
+	}
+	fileTree{"copy": "all to the cat"}.writeTo(t, filepath.Join(top, "copies"))
+	var said strings.Builder
+	args := []string{"pinfold", "--dir", string(p.Dir), "add", filepath.Join(top, "copies", "copy")}
+	if cli.Run(cli.WithClient(t.Context(), p.Client), args, cli.Streams{Out: &said, Err: &said}) == 0 || !strings.Contains(said.String(), `"Will"`) {
+		t.Errorf("a plain add of a private file: %s, want a refusal that names its item", &said)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/item"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -41,9 +42,15 @@ func (noCarrier) Carry(context.Context, *item.Draft, pinset.Pin, pinset.UnknownF
 
 type noPrivacy struct{ cluster.Privacy }
 
-func (noPrivacy) IsPrivate(pinset.Item) bool               { return false }
-func (noPrivacy) CheckPlain(context.Context, string) error { return nil }
-func (noPrivacy) NoteImport(context.Context) error         { return nil }
+func (noPrivacy) IsPrivate(pinset.Item) bool                   { return false }
+func (noPrivacy) CheckPlain(context.Context, string) error     { return nil }
+func (noPrivacy) Shared(context.Context) (guard.Shared, error) { return guard.Shared{}, nil }
+
+func (noPrivacy) Rules(_ context.Context, job cluster.Job) (guard.Rules, error) {
+	return job.Rules(), nil
+}
+
+func (noPrivacy) NoteImport(context.Context) error { return nil }
 
 // ItemStoreOn is like the field ItemStore, but reads the blocks with another function.
 func (p *Peer) ItemStoreOn(reader func(context.Context, cid.Cid) ipld.DAGService) *item.Store {

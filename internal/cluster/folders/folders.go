@@ -120,6 +120,14 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderA
 		return api.NewVersion{}, err
 	}
 
+	if by.Admin && !at.IsChecked {
+		var end func()
+		if dir, end, err = f.screened(ctx, by, at, dir); err != nil {
+			return api.NewVersion{}, err
+		}
+		defer end()
+	}
+
 	switch item, follower, err := f.inboxOf(ctx, by, at.FolderChange); {
 	case err != nil:
 		return api.NewVersion{}, err
@@ -151,6 +159,18 @@ func (f *Folders) AddToFolder(ctx context.Context, by api.Caller, at api.FolderA
 		}
 		return e.Add(ctx, item.Newest().CID, path, added, cid.Undef)
 	})
+}
+
+func (f *Folders) screened(ctx context.Context, by api.Caller, at api.FolderAdd, dir files.Directory) (_ files.Directory, end func(), _ error) {
+	p, err := f.pinToChange(ctx, by, version{at.CID, at.Owner})
+	if err != nil {
+		return nil, nil, err
+	}
+	it, err := f.cluster.ItemWith(ctx, p)
+	if err != nil {
+		return nil, nil, err
+	}
+	return f.cluster.Screened(ctx, it, at.IsPlain, dir)
 }
 
 // RemoveFromFolder makes a new version without one file or folder, as AddToFolder does. The error

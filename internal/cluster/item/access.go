@@ -2,6 +2,8 @@ package item
 
 import (
 	"context"
+	"io"
+	"iter"
 	"time"
 
 	"github.com/ipfs/boxo/files"
@@ -10,6 +12,8 @@ import (
 
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/internal/dag/unixfs"
+	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/internal/work/browse"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -113,7 +117,35 @@ func (s *Store) Signed(ctx context.Context, root cid.Cid, access Access) (privat
 
 // Pieces calls a function with each piece of a private version that Self has signed.
 func (s *Store) Pieces(ctx context.Context, root cid.Cid, signed private.Signed, found func(private.Piece)) error {
-	return private.Pieces(s.As(ctx, Owner), s.Blocks(ctx, root, Download), signed, found)
+	return private.Entries(s.As(ctx, Owner), s.Blocks(ctx, root, Download), signed, func(pieces []private.Piece, _ bool) {
+		for _, p := range pieces {
+			found(p)
+		}
+	})
+}
+
+// PiecesOfFiles calls a function for each file of such a version, as far as the members that are online have its listings.
+func (s *Store) PiecesOfFiles(ctx context.Context, root cid.Cid, signed private.Signed, found func([]private.Piece)) error {
+	return private.Entries(s.As(ctx, Owner), s.Blocks(ctx, root, FromMembers), signed, func(pieces []private.Piece, isFile bool) {
+		if isFile {
+			found(pieces)
+		}
+	})
+}
+
+// VersionIn returns a version as a scan compares it. dag reads its files, and is not needed if root is undefined.
+func VersionIn(ctx context.Context, dag ipld.DAGService, root cid.Cid) *folder.Version {
+	return &folder.Version{
+		Root: func() (cid.Cid, error) { return root, nil },
+		List: func(dir cid.Cid) iter.Seq2[pinset.Link, error] { return unixfs.List(ctx, dag, "/ipfs/"+dir.String()) },
+		Read: func(file cid.Cid) (io.ReadCloser, error) {
+			node, err := unixfs.Open(ctx, dag, "/ipfs/"+file.String())
+			if f := files.ToFile(node); f != nil || err != nil {
+				return f, err
+			}
+			return nil, pinset.Invalid("%s is not a file", file)
+		},
+	}
 }
 
 // PrivateWithout is private.Without for a version that Self has signed.

@@ -128,6 +128,19 @@ func (s *Store) MayBeOwn(w pinset.Withdrawal) bool {
 	return s.Self().Is(w.By) || !s.cfg.State.Authority().EverMember(w.By)
 }
 
+// OwnWithdrawals returns those that this user has made, from all items. Any writer can put her name into a record, so its author decides.
+func (s *Store) OwnWithdrawals(ctx context.Context) (pinset.Withdrawals, error) {
+	all, err := s.Withdrawals(ctx, Owner)
+	return slices.DeleteFunc(all, func(w pinset.Withdrawal) bool {
+		if w.IsPrivate() { // it has her signature
+			return false
+		}
+		author, _, err := s.cfg.State.Origin(ctx, w.FirstKey())
+		isTrusted := err == nil && (s.Self().Is(author) || s.cfg.State.Authority().IsAdmin(author)) // an admin can have imported it
+		return !isTrusted || !s.MayBeOwn(w)
+	}), err
+}
+
 // HasClosedWithdrawals reports whether Self has withdrawn from private items with a key that this computer lacks.
 // Nothing shows from which items.
 func (s *Store) HasClosedWithdrawals(ctx context.Context) (bool, error) {

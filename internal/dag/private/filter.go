@@ -33,6 +33,8 @@ type Options struct {
 	// Done is called, by the importer's goroutine, when that has all objects of a file that was read. It can be nil.
 	Done func(path string, objects []Object)
 
+	// File is called with the pieces of each file, by the goroutine that reads the tree. It can be nil.
+	File func([]Piece)
 	// Check is called when the tree was read. Its error ends the import. It can be nil.
 	Check func() error
 
@@ -42,7 +44,7 @@ type Options struct {
 
 const (
 	maxWaiting      = 256          // objects that the importer has not taken yet
-	maxWaitingBytes = 4 * maxPiece // the same for their size
+	maxWaitingBytes = 4 * MaxPiece // the same for their size
 )
 
 // Folder is the encrypted form of a tree. It can be read once. One goroutine reads the tree, others encrypt its
@@ -329,15 +331,15 @@ func (f *Folder) readDir(at string, dir *pending, node files.Directory) error {
 	return cmp.Or(entries.Err(), f.ctx.Err())
 }
 
-var pieceBuffers = sync.Pool{New: func() any { return new([maxPiece]byte) }}
+var pieceBuffers = sync.Pool{New: func() any { return new([MaxPiece]byte) }}
 
 func (f *Folder) readFile(file io.Reader) (tasks []*task, _ error) {
 	for {
 		// io.ReadFull cannot tell the end of a file from that of a broken upload.
-		buffer := pieceBuffers.Get().(*[maxPiece]byte)
+		buffer := pieceBuffers.Get().(*[MaxPiece]byte)
 		size := 0
 		var end error
-		for size < maxPiece && end == nil {
+		for size < MaxPiece && end == nil {
 			var n int
 			n, end = file.Read(buffer[size:])
 			size += n
@@ -347,7 +349,7 @@ func (f *Folder) readFile(file io.Reader) (tasks []*task, _ error) {
 		}
 
 		plain, free := buffer[:size], func() { pieceBuffers.Put(buffer) }
-		if size < maxPiece/4 { // many of these can wait
+		if size < MaxPiece/4 { // many of these can wait
 			plain = append(make([]byte, 0, padded(size)), plain...)
 			free()
 			free = nil
@@ -380,6 +382,9 @@ func (f *Folder) linesOf(e *pending) (lines entry, err error) {
 			l.total = e.totals[i]
 		}
 		lines = append(lines, l)
+	}
+	if e.kind == kindFile && f.opts.File != nil {
+		f.opts.File(lines.pieces())
 	}
 	return lines, nil
 }

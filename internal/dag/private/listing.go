@@ -63,7 +63,7 @@ func parsePiece(fields []string) (p Piece, err error) {
 	if sizeErr != nil || objectErr != nil || sumErr != nil || headErr != nil {
 		return p, errListing
 	}
-	if size > maxPiece || len(sum) != len(p.Sum) || IsMadeUp(object) {
+	if size > MaxPiece || len(sum) != len(p.Sum) || IsMadeUp(object) {
 		return p, errListing
 	}
 	return Piece{Size: int(size), Object: object, Key: strings.Clone(fields[2]), Sum: Sum(sum), Head: head}, nil
@@ -173,4 +173,12 @@ func parseListing(text string, isIndex bool) (entries []entry, err error) {
 		return nil, errListing
 	}
 	return entries, nil
+}
+
+func (e entry) pieces() []Piece {
+	all := make([]Piece, len(e))
+	for i, l := range e {
+		all[i] = l.Piece
+	}
+	return all
 }

@@ -21,8 +21,10 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
+// MaxPiece is the size at which a file is cut, in bytes.
+const MaxPiece = 8 << 20
+
 const (
-	maxPiece  = 8 << 20
 	minPadded = 256
 	blockSize = 256 << 10
 

@@ -148,7 +148,7 @@ func readAs(ctx context.Context, reader identity.Key, dag ipld.DAGService, root 
 func oddTree() tree {
 	all := tree{
 		"empty": "", "hollow/": "", "a/b/c/deep.txt": "deep", "a/same": "deep", "link": "-> a/b", "-n": "dash",
-		"space and\nbreak \\0101 %s \xff\n": "odd", "film": noise(1, maxPiece+blockSize+1), "chunk": noise(2, chunkSize),
+		"space and\nbreak \\0101 %s \xff\n": "odd", "film": noise(1, MaxPiece+blockSize+1), "chunk": noise(2, chunkSize),
 	}
 	for i := range 300 { // enough for several pieces of a listing
 		all[fmt.Sprint("many/", i)] = fmt.Sprint(i % 7)

@@ -12,22 +12,23 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 )
 
-// Pieces calls a function with each piece of a version. ctx must come from Keyring.Decrypting.
-func Pieces(ctx context.Context, dag ipld.DAGService, s Signed, found func(Piece)) error {
+// Entries calls a function with the pieces of each file, folder and link of a version. ctx must come from Keyring.Decrypting.
+func Entries(ctx context.Context, dag ipld.DAGService, s Signed, found func(pieces []Piece, isFile bool)) error {
 	v := newView(ctx, dag, nil, onlyDecrypted)
-	for todo := []entry{s.top}; len(todo) > 0; todo = todo[1:] {
-		for _, l := range todo[0] {
-			found(l.Piece)
+	var visit func(e entry) error
+	visit = func(e entry) error {
+		found(e.pieces(), e[0].kind == kindFile)
+		if e[0].kind != kindDir {
+			return nil
 		}
-		if todo[0][0].kind == kindDir {
-			inside, err := v.list(ctx, todo[0])
-			if err != nil {
-				return err
-			}
-			todo = append(todo, inside...)
+
+		inside, err := v.list(ctx, e)
+		for i := 0; err == nil && i < len(inside); i++ {
+			err = visit(inside[i])
 		}
+		return err
 	}
-	return nil
+	return visit(s.top)
 }
 
 // Without returns the tree of a version without some paths, for Encrypt. It reads no file, and only stands for the

@@ -48,6 +48,9 @@ func (s *saver) saveFile(e *entry) error {
 		_ = e.dir.Remove(e.incompleteCAR()) // there is usually none
 	}
 	s.setName(e, name)
+	if !isRight {
+		s.noteCreated(*e)
+	}
 	s.restoreAttributes(*e)
 	if s.bag != nil {
 		s.bag.noteFile(*e)

@@ -22,6 +22,7 @@ import (
 // otherName if that fails, or if the name leads to an entry that is not listed under it.
 type targetDir struct {
 	*os.Root
+	isNew bool // whether it is in Result.Created, or below such a directory
 
 	spellings spelling.Names  // the names from before the run; never changes
 	stored    map[string]bool // the names of all entries that are saved here; nil until they are known

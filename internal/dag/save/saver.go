@@ -76,6 +76,14 @@ type Result struct {
 	Links    int // number of symbolic links that a bag only lists
 
 	Differing []string // paths of the files with other content that Options.OnlyLacking has kept
+
+	Created []Created // the topmost entries that are new, or have got new content
+}
+
+// Created is an entry that was written to the disk.
+type Created struct {
+	Path string
+	From string // its IPFS path
 }
 
 // Problem is a file or directory that could not be saved.
@@ -318,9 +326,10 @@ func (s *saver) checkReplace(e entry, old fs.FileInfo) error {
 // count as a directory.
 func (s *saver) openDir(e *entry, isReplaced bool) (*targetDir, error) {
 	name, st := e.claim()
+	isNew := st == nil
 	var err error
 	switch {
-	case st == nil:
+	case isNew:
 		if err = e.repeats.admit(*e); err == nil {
 			name, err = e.dir.create(e.name, func(name string) error { return e.dir.Mkdir(name, e.perm(0o755)|0o700) })
 		}
@@ -343,7 +352,22 @@ func (s *saver) openDir(e *entry, isReplaced bool) (*targetDir, error) {
 	if st != nil && e.Mode != 0 {
 		s.prepareDir(e, st)
 	}
-	return newTargetDir(e.dir.OpenRoot(name))
+
+	dir, err := newTargetDir(e.dir.OpenRoot(name))
+	if err == nil && isNew {
+		dir.isNew = e.from != ""
+		s.noteCreated(*e)
+	}
+	return dir, err
+}
+
+func (s *saver) noteCreated(e entry) {
+	if e.dir.isNew || e.from == "" {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Created = append(s.Created, Created{e.path(), e.from})
 }
 
 func (s *saver) saveDir(e *entry) error {

@@ -26,6 +26,11 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 		}
 	}
 
+	if !isPublished {
+		if err := f.catchUp(ctx); err != nil {
+			return Source{}, err
+		}
+	}
 	r, err := r.withPrivateOption()
 	if err != nil {
 		return Source{}, err
@@ -38,6 +43,9 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 		return Source{}, err
 	}
 	s.watcher = f.watcherOf(s.name)
+	if r, err = s.withRecalledReaders(ctx, r); err != nil {
+		return Source{}, err
+	}
 
 	known := f.local.get(s.name)
 	next, _, err := s.withKnownOptions(ctx, r) // prepare reports the error
@@ -94,6 +102,7 @@ func (f *Follower) AddSource(ctx context.Context, r SourceRequest) (Source, erro
 	described.Earlier = added.Earlier
 	described.Changes = added.Changes
 	described.Privacy = added.Privacy
+	s.describeGuard(ctx, &described)
 	return described, err
 }
 
@@ -102,6 +111,12 @@ func (s source) chooseName(ctx context.Context, r SourceRequest) (string, error)
 	known, isRenamed, err := s.knownName(ctx)
 	if err != nil || known != "" && r.Name == "" {
 		return known, err
+	}
+
+	if r.Name == "" {
+		if chosen, err := s.chosenName(ctx); chosen != "" || err != nil {
+			return chosen, err
+		}
 	}
 
 	old, err := s.findEarlier(ctx, r)
@@ -141,7 +156,16 @@ func (s source) prepare(ctx context.Context, r SourceRequest) (_ source, added S
 		}
 	}
 
-	plan, err := s.planPrivacy(ctx, r, added.Earlier != nil) // bringBack has checked that case
+	if s.reply, err = replyOf(r, s.at.Path); err != nil {
+		return s, added, err
+	}
+	if added.Earlier == nil {
+		if s.isFirst, err = s.isFirstRun(ctx); err != nil {
+			return s, added, err
+		}
+	}
+
+	plan, err := s.planPrivacy(ctx, r)
 	if err != nil {
 		return s, added, err
 	}
@@ -269,7 +293,7 @@ func (f *Follower) newSource(ctx context.Context, r SourceRequest) (source, erro
 	if isOn(r.Folder.Accept) && def.Options[privateOption] != "" {
 		return source{}, pinset.Invalid("a private folder has no inbox, so --accept does not work for it")
 	}
-	if def.kind() != KindFolder && !reflect.ValueOf(r.Folder).IsZero() {
+	if def.kind() != KindFolder && (len(r.Mounts) > 0 || !reflect.ValueOf(r.Folder).IsZero()) {
 		return source{}, pinset.Invalid("options such as --hidden, --ignore and --chunker work only for a folder")
 	}
 	if def.kind() != KindNode && (r.Files != nil || r.Repin != nil) {
@@ -402,6 +426,9 @@ func (s source) checkWatchedHere(verb string) error {
 
 // SyncSource makes a pass now.
 func (f *Follower) SyncSource(ctx context.Context, q SyncQuery) (Source, error) {
+	if err := f.catchUp(ctx); err != nil {
+		return Source{}, err
+	}
 	s, err := f.named(ctx, q.Name)
 	if err != nil {
 		return Source{}, err

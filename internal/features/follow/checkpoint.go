@@ -144,11 +144,14 @@ func (c *checkpointer) save(ctx context.Context) {
 // snapshot returns the files that are safe so far, and those of the last index that the import has not reached.
 func (c *checkpointer) snapshot() index {
 	last, next := c.pass.last, c.next
-	x := index{Folder: next.Folder, Format: next.Format, Split: next.Split, Recorded: next.Recorded, Files: map[string]*indexedFile{}, Batches: c.batches}
+	x := index{Folder: next.Folder, Format: next.Format, Split: next.Split, Recorded: next.Recorded, Guarded: next.Guarded, Files: map[string]*indexedFile{}, Batches: c.batches}
 	if last.Split == x.Split {
 		x.Root = last.Root
 		x.Batches = slices.Concat(last.Batches, c.batches)
 		maps.Copy(x.Files, last.Files)
+		if len(last.Files) > 0 && last.Guarded != next.Guarded {
+			x.Guarded = ""
+		}
 	}
 
 	next.mu.Lock()

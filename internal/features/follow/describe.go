@@ -83,7 +83,7 @@ func (s source) describe(ctx context.Context) (Source, error) {
 	d.Inbox = in.describe()
 	d.OmitsFiles = s.omitsFiles()
 	d.WaitsFor = s.waitsFor()
-	d.Omitted = s.omitted()
+	d.Omitted = s.omittedFor(api.CallerOf(ctx))
 	if private.IsDecrypting(ctx) && s.isWatchedHere() {
 		d.Omitted = s.observed().omitted
 	}
@@ -391,11 +391,13 @@ func describeLocked(p pinset.Pin, versions []pinset.Pin) (detail string, advice 
 }
 
 // omitted returns what the last good pass has left out, if this peer has made it since its start.
-func (s source) omitted() []folder.Omission {
+func (s source) omitted() []folder.Omission { return s.omittedFor(api.Caller{}) }
+
+func (s source) omittedFor(caller api.Caller) []folder.Omission {
 	if s.def.kind() != KindFolder || !s.isWatchedHere() {
 		return nil
 	}
-	return s.withoutNames(slices.Clone(s.observed().omitted))
+	return s.withoutNames(slices.Clone(s.observed().omitted), caller.Admin)
 }
 
 // leftOut returns a note for each kind of entry that a folder's rules leave out, unless the user
@@ -409,6 +411,9 @@ func (s source) leftOut() (out []health.Finding) {
 		out = append(out, s.omittedFilesNote())
 	}
 	for _, o := range s.omitted() {
+		if o.Reason.IsKeptBack() {
+			o.Todo = pinset.Advise("%s\nTo see which: %s", o.Todo, pinset.DoFollowLs)
+		}
 		if kind := kindsOmitted[o.Reason]; kind != nil {
 			out = append(out, kind.Found(health.Args{"source": s.name}).About(s.name).Because(o.Text).WithCure(o.Todo))
 		}

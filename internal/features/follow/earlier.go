@@ -39,6 +39,8 @@ type Earlier struct {
 	Options string `json:"options,omitempty"` // the options with which it goes on, as on the command line
 	Warning string `json:"warning,omitempty"` // why these are not the old options
 	Ignored int    `json:"ignored,omitempty"` // number of its patterns for files to leave out, which a request must repeat or waive
+	Choices string `json:"choices,omitempty"` // her name, patterns and readers for it, if this computer opens their record; only for the scope admin
+	Path    string `json:"path,omitempty"`    // of the folder on the earlier computer; likewise
 
 	Versions []SourceVersion `json:"versions,omitempty"` // those to fetch from, the best first
 	Doubt    string          `json:"doubt,omitempty"`    // why a person must choose the version
@@ -52,7 +54,11 @@ type Earlier struct {
 
 // Continues reports whether a request for a folder goes on with a source of an earlier computer.
 func (r SourceRequest) Continues(s Source) bool {
-	return s.Earlier != nil && (r.names(s.Name, s.Earlier.Folder) || r.names(s.Item, ""))
+	if s.Earlier == nil {
+		return false
+	}
+	hasItsPath := r.Name == "" && r.Source == s.Earlier.Path
+	return hasItsPath || r.names(s.Name, s.Earlier.Folder) || r.names(s.Item, "")
 }
 
 // LikelyName returns the beginning of the name that the source gets.
@@ -165,6 +171,11 @@ func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Ear
 	if len(versions) == 0 {
 		return e
 	}
+	if recalled, _ := s.recall(ctx); recalled != nil && api.CallerOf(ctx).Admin { // without it, she repeats her choices
+		e.Choices = recalled.Text
+		e.Path = string(s.cfg.Privacy.ChoicesOf(s.itemID(versions)).Path)
+		e.Ignored = max(0, e.Ignored-len(recalled.Ignore))
+	}
 
 	offered := versions[len(versions)-1:]
 	if !s.isByUser(ctx, offered[0].Key()) { // any writer could otherwise put files on this disk unasked
@@ -247,11 +258,13 @@ func (s source) bringBack(ctx context.Context, r SourceRequest) (next source, e 
 	e = s.describeEarlier(ctx, versions)
 
 	old, isKnown := s.oldOptions(ctx)
-	if next, err = s.newSource(ctx, r.Over(old, FolderOptions{Ignore: s.patternsOf(r.Source)})); err != nil {
+	if next, err = s.newSource(ctx, r.Over(old, FolderOptions{Ignore: s.patternsAt(r.Source, s.itemID(versions))})); err != nil {
 		return next, nil, err
 	}
 	e.showOptions(next.def, next.at.FolderOptions)
-	plan, err := next.planPrivacy(ctx, r, isKnown)
+	next.isFirst = !isKnown // otherwise, her own record says what the folder is
+
+	plan, err := next.planPrivacy(ctx, r)
 	switch {
 	case err != nil || len(versions) == 0:
 		return next, e, err

@@ -54,6 +54,11 @@ type SourceRequest struct {
 
 	WithoutWithdrawals bool `json:"without_withdrawals,omitempty"` // the yes to a refusal with the cause closed-withdrawals
 
+	Mounts   []string `json:"mounts,omitempty"`    // for a folder: full paths of other file systems below it, which it takes from now on
+	CanAsk   bool     `json:"can_ask,omitempty"`   // whether a folder that is followed already may be refused with the cause may-be-private, too
+	KeptBack *bool    `json:"kept_back,omitempty"` // the answer to such a refusal: whether the folder takes all that it has named
+	Confirm  bool     `json:"confirm,omitempty"`   // whether a private folder of an earlier computer keeps the readers in earlier.choices
+
 	From cid.Cid `json:"from,omitzero"` // for a folder of an earlier computer: the version to bring back, instead of the newest
 
 	Private *bool     `json:"private,omitempty"` // for a folder: whether it is encrypted; false is needed where it may be meant to be
@@ -112,6 +117,9 @@ type Source struct {
 	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
 
 	Privacy string `json:"privacy,omitempty"` // who can open a private folder, for people; only in the answer to adding it
+
+	Copies string   `json:"copies,omitempty"` // which plain items have the files of a new private folder, for people; likewise
+	Mounts []string `json:"mounts,omitempty"` // the other file systems that a folder takes; likewise
 
 	IsFirst bool `json:"is_first,omitempty"` // whether this request has made the first pass; only in the answer to adding a source
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"iter"
 	"path"
@@ -24,6 +23,7 @@ import (
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/storage/folder"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/ipfsclient"
 	"github.com/pinfold/pinfold/pinset"
@@ -84,6 +84,7 @@ type folderPass struct {
 	stale    staleFiles
 	base     cid.Cid // the version from which unreadable entries keep their content; can be undefined
 
+	rules      guard.Rules
 	encryption *privacy.Encryption // nil unless the folder is private
 
 	hasSpared atomic.Bool // whether the index has saved reading a file
@@ -124,7 +125,8 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 		}
 		return content{}, err
 	}
-	if hasReread || !isUnchanged {
+	if hasReread || !isUnchanged || next.Guarded != p.rules.Digest() {
+		next.Guarded = p.rules.Digest()
 		s.saveIndex(next)
 	}
 	s.endImport(ctx)
@@ -188,12 +190,7 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 		return nil, err
 	}
 
-	withdrawn, err := s.withdrawals(ctx, versions)
-	if err != nil {
-		return nil, err
-	}
-
-	p.tree, err = p.list(ctx, withdrawn)
+	p.tree, err = p.list(ctx)
 	if err == nil {
 		if err := p.dropUnseen(ctx); err != nil {
 			return nil, err
@@ -210,21 +207,29 @@ func (s source) scanFolder(ctx context.Context, versions []pinset.Pin) (p *folde
 		return nil, pinset.Invalid("%s is not a folder", s.at.Path).WithHint("follow the folder that contains it")
 	}
 
-	if files, _ := p.tree.Count(); files == 0 {
-		return nil, p.emptyError()
-	}
-	if err := s.checkStillPlain(); err != nil {
+	p.loadIndex(ctx)
+	if err := p.choose(ctx); err != nil {
+		p.last.close()
 		return nil, err
 	}
-
-	p.loadIndex(ctx)
 	return p, nil
 }
 
-func (s source) list(ctx context.Context, withdrawn pinset.Withdrawals) (*folder.Tree, error) {
+// choose decides what the version gets, and stores the user's choices unless that is nothing.
+func (p *folderPass) choose(ctx context.Context) error {
+	if err := p.keepBack(ctx); err != nil {
+		return err
+	}
+	if files, _ := p.tree.Count(); files == 0 {
+		return p.emptyError()
+	}
+	return p.storeChoices(ctx)
+}
+
+func (s source) list(ctx context.Context) (*folder.Tree, error) {
 	return folder.Scan(ctx, s.at.Path, folder.Options{
 		Hidden: s.hidden(), Dereference: isOn(s.at.Dereference), Ignore: s.at.Ignore, DataDir: s.cfg.DataDir,
-		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode), Withdrawn: withdrawn, Hashes: &s.hashes,
+		IgnoreCtime: isOn(s.at.IgnoreCtime), IgnoreInode: isOn(s.at.IgnoreInode),
 	})
 }
 
@@ -249,6 +254,9 @@ func (p *folderPass) emptyError() error {
 	text := ""
 	hint := pinset.Advise(mountHint)
 	for _, o := range p.report() {
+		if o.NamesSecrets() { // a finding can have this error
+			o = o.WithoutNames()
+		}
 		text += "; " + o.Text
 		if o.Advice != "" {
 			hint = pinset.Advise("%s, or %s", hint, o.Todo)
@@ -333,7 +341,7 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 		err = p.adopt(ctx, content{root: next.Root, changed: p.changedFiles(), readingKeys: p.readingKeys()}, p.versions)
 	}
 	if err == nil && p.encryption != nil {
-		err = p.encryption.Finish(p.itemID(p.versions))
+		err = p.encryption.Finish(ctx, p.itemID(p.versions), next.Root)
 	}
 	if err != nil {
 		job.Pause()
@@ -380,23 +388,11 @@ func (p *folderPass) newest() pinset.Pin {
 
 // lastVersion opens p.base.
 func (p *folderPass) lastVersion(ctx context.Context) (*folder.Version, ipld.DAGService) {
-	root := p.base
-	if !root.Defined() {
-		return &folder.Version{Root: func() (cid.Cid, error) { return root, nil }}, nil
+	if !p.base.Defined() {
+		return folder.NoVersion(), nil
 	}
-
-	dag := p.reader(ctx, root)
-	return &folder.Version{
-		Root: func() (cid.Cid, error) { return root, nil },
-		List: func(dir cid.Cid) iter.Seq2[pinset.Link, error] { return unixfs.List(ctx, dag, "/ipfs/"+dir.String()) },
-		Read: func(file cid.Cid) (io.ReadCloser, error) {
-			node, err := unixfs.Open(ctx, dag, "/ipfs/"+file.String())
-			if f := files.ToFile(node); f != nil || err != nil {
-				return f, err
-			}
-			return nil, pinset.Invalid("%s is not a file", file)
-		},
-	}, dag
+	dag := p.reader(ctx, p.base)
+	return item.VersionIn(ctx, dag, p.base), dag
 }
 
 // storeSplit hands the folder to the members in parts, as a version. Of an unchanged file, it

@@ -195,7 +195,7 @@ type watcher struct {
 	repoSize    uint64    // size of a followed node before its pins were last listed
 	nextListing time.Time // when its pins may be listed again
 
-	hashes folder.Hashes // also belongs to the holder of turn
+	keptBack folder.Findings // also belongs to the holder of turn
 
 	isToDefine bool // whether the running pass must store the definition; also belongs to the holder of turn
 	reread     bool // whether the running pass reads all files of a folder; also belongs to the holder of turn
@@ -280,6 +280,10 @@ func (f *Follower) Run(ctx context.Context) error {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if err := f.recordPatterns(ctx); err != nil {
+		f.cfg.Log.Debug("cannot store the patterns of added folders in the cluster, will retry at the next start", "err", err)
+	}
+
 	workers := map[string]worker{}
 	note := logs.Retrying(f.cfg.Log, "read the followed sources")
 	for {
@@ -355,6 +359,8 @@ func (f *Follower) reload(ctx context.Context) (map[string]Definition, error) {
 	return defs, nil
 }
 
+const catchUpPause = 5 * time.Second
+
 // watch looks after one source until ctx ends. It begins after a random time, so that the members
 // do not all scan a name at once.
 func (f *Follower) watch(ctx context.Context, name string, def Definition) {
@@ -366,6 +372,9 @@ func (f *Follower) watch(ctx context.Context, name string, def Definition) {
 			return 0, err
 		}
 		defer unlock()
+		if def.Peer == f.cfg.Self && def.kind() == KindFolder && f.catchUp(ctx) != nil { // the list of problems says why
+			return catchUpPause, nil
+		}
 		return f.source(name, def).step(ctx), nil
 	})
 }

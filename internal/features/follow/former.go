@@ -64,6 +64,7 @@ func (f *Follower) PatternRoute() api.Route {
 }
 
 func (f *Follower) changePatterns(ctx context.Context, c PatternChange) ([]string, error) {
+	_ = f.catchUp(ctx) // the add fails in the same way
 	old, item, err := f.patternsFor(ctx, c)
 	if err := cmp.Or(err, c.check(old)); err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func (f *Follower) patternsFor(ctx context.Context, c PatternChange) (patterns [
 	}
 	if added.CID.Defined() {
 		err := f.adoptPatterns(added.ID(), c.Path)
-		return f.patternsOf(c.Path), added.ID(), err
+		return f.patternsAt(c.Path, added.ID()), added.ID(), err
 	}
 
 	var continues pinset.Pin
@@ -135,12 +136,21 @@ func (f *Follower) patternsOf(path string) (patterns []string) {
 	if at := f.former.get(key); at.Kind != "" {
 		return at.Ignore
 	}
+	patterns = f.chosenFolders()[key].Ignore
 	for _, at := range f.local.all() {
 		if at.Kind == KindFolder && len(at.Ignore) > 0 && pathKey(at.Path) == key {
 			patterns = PatternChange{Ignore: at.Ignore}.over(patterns)
 		}
 	}
 	return patterns
+}
+
+// patternsAt is patternsOf for a folder that continues an item, which can have had another path on another computer.
+func (f *Follower) patternsAt(path string, item pinset.ItemID) []string {
+	if f.former.get(pathKey(path)).Kind != "" {
+		return f.patternsOf(path)
+	}
+	return PatternChange{Ignore: f.patternsOf(path)}.over(f.chosenPatterns(item))
 }
 
 func (f *Follower) rememberPatterns(path string, patterns []string) error {

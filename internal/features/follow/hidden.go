@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ipfs/go-cid"
-
 	"github.com/pinfold/pinfold/internal/storage/folder"
 )
 
@@ -35,7 +33,7 @@ func (s source) settleHidden(ctx context.Context, r SourceRequest) (source, erro
 	if p.base, err = s.baseVersion(ctx, versions); err != nil {
 		return s, err
 	}
-	if p.tree, err = s.list(ctx, nil); err != nil {
+	if p.tree, err = s.list(ctx); err != nil {
 		return s, ctx.Err() // the pass explains any other error
 	}
 	last := p.lastWithSecrets(ctx)
@@ -124,7 +122,7 @@ func (p *folderPass) dropUnseen(ctx context.Context) error {
 // lastWithSecrets returns the version whose secrets need no question. That of a private folder can have had fewer readers.
 func (p *folderPass) lastWithSecrets(ctx context.Context) *folder.Version {
 	if p.isPrivate() {
-		return &folder.Version{Root: func() (cid.Cid, error) { return cid.Undef, nil }}
+		return folder.NoVersion()
 	}
 	last, _ := p.lastVersion(ctx)
 	return last

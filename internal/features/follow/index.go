@@ -36,6 +36,7 @@ type index struct {
 	Unreadable  map[string]bool         // see folder.Tree.Unreadable
 	Batches     []cid.Cid               // only in a checkpoint: the batches with the files that Root lacks
 	ReadingKeys []string                // of a private folder
+	Guarded     string                  // the guard.Rules.Digest under which the files have passed
 	Records     int                     // only in the file; see indexfile.go
 
 	file *os.File // contains inner blocks; can be nil
@@ -175,7 +176,7 @@ type indexer struct {
 
 func (p *folderPass) newIndexer() *indexer {
 	return &indexer{
-		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, ReadingKeys: p.readingKeys(), file: p.last.file},
+		index:   index{Folder: p.at.Path, Format: p.format(), Files: map[string]*indexedFile{}, ReadingKeys: p.readingKeys(), Guarded: p.rules.Digest(), file: p.last.file},
 		now:     p.cfg.Clock.Now().Unix(),
 		scratch: disk.Scratch{Dir: p.local.dir, Reserve: p.cfg.Reserve},
 	}

@@ -92,8 +92,8 @@ func (s source) checkContinues(ctx context.Context) error {
 // inheritedPatterns returns the patterns that a folder takes from another path of its item. continues is a version
 // of that item if the user has said which one it is, and otherwise zero.
 func (f *Follower) inheritedPatterns(ctx context.Context, name, path string, continues pinset.Pin) (patterns []string, err error) {
-	for _, file := range []*localFile{f.former, f.local} {
-		for key, at := range file.all() {
+	for _, locations := range []map[string]location{f.chosenFolders(), f.former.all(), f.local.all()} {
+		for key, at := range locations {
 			from, isPath := strings.CutPrefix(key, "\t")
 			if !isPath {
 				from = at.Path

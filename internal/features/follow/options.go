@@ -220,6 +220,13 @@ func (s source) withKnownOptions(ctx context.Context, r SourceRequest) (_ source
 		if err != nil {
 			return s, nil, err
 		}
+		versions, err := s.pins(ctx)
+		if err != nil {
+			return s, nil, err
+		}
+		if len(versions) > 0 { // its item goes on
+			patterns = PatternChange{Ignore: patterns}.over(s.patternsAt(s.at.Path, s.itemID(versions)))
+		}
 		r.Folder.Ignore = r.patternChange().over(patterns)
 		if err := cmp.Or(r.patternChange().check(patterns), known.checkHasPatterns(r)); err != nil {
 			return s, nil, err

@@ -3,7 +3,6 @@ package follow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -97,8 +96,8 @@ func (s source) item(ctx context.Context) (pinset.Item, error) {
 }
 
 // planPrivacy returns an error unless a request keeps the folder as private or as plain as it was. The plan is nil
-// for a plain one. isKnown says that this user's own record of the source has told which.
-func (s source) planPrivacy(ctx context.Context, r SourceRequest, isKnown bool) (*privacy.Plan, error) {
+// for a plain one.
+func (s source) planPrivacy(ctx context.Context, r SourceRequest) (*privacy.Plan, error) {
 	if s.def.kind() != KindFolder || s.cfg.Privacy == nil {
 		return nil, nil
 	}
@@ -117,7 +116,7 @@ func (s source) planPrivacy(ctx context.Context, r SourceRequest, isKnown bool) 
 				WithHint("stop following it: %s\nThen follow the folder with --private, and another name", pinset.DoFollowRm.With(pinset.Name(s.name)))
 		}
 		in := cluster.PrivateAdd{Name: s.itemName(item.Versions), Item: item, Readers: r.Readers, WithoutWithdrawals: r.WithoutWithdrawals}
-		plan, err := s.cfg.Privacy.Plan(in)
+		plan, err := s.cfg.Privacy.Plan(ctx, in)
 		if err == nil {
 			err = s.cfg.Privacy.CheckWithdrawals(ctx, in)
 		}
@@ -125,25 +124,8 @@ func (s source) planPrivacy(ctx context.Context, r SourceRequest, isKnown bool) 
 	case s.isPrivate() || hasPins && s.cfg.Privacy.IsPrivate(item):
 		return nil, pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", s.name).WithCause(pinset.ErrMayBePrivate).
 			WithHint("add --private. For a plain item, stop following it, and choose another name with --name")
-	case isPlain:
-		return nil, s.cfg.Privacy.ForgetMoved(s.at.Path)
-	case isFollowedHere:
-		return nil, nil
 	}
-	return nil, s.cfg.Privacy.CheckFollow(s.at.Path, isKnown)
-}
-
-// checkStillPlain returns an error if something private has moved into a folder that is followed in plain.
-func (s source) checkStillPlain() error {
-	if s.isPrivate() || s.cfg.Privacy == nil {
-		return nil
-	}
-	err := s.cfg.Privacy.CheckMoved(s.at.Path)
-	if errors.Is(err, pinset.ErrMayBePrivate) { // a finding reaches other members, so it names nothing
-		return pinset.Errorf(pinset.KindConflict, "something that you have added as private has moved into this folder, and all members could read it").
-			WithHint("move it out again. If they may read it: %s", pinset.DoFollowAdd.With("FOLDER", "--private=false"))
-	}
-	return err
+	return nil, nil
 }
 
 // askedAgain returns a source without its choices about secrets if they were made before somebody became a reader.
@@ -176,7 +158,7 @@ func (p *folderPass) beginEncryption(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	plan, err := p.cfg.Privacy.Plan(cluster.PrivateAdd{Name: p.itemName(p.versions), Item: item})
+	plan, err := p.cfg.Privacy.Plan(ctx, cluster.PrivateAdd{Name: p.itemName(p.versions), Item: item})
 	if err != nil {
 		return err
 	}
@@ -230,13 +212,13 @@ func (x *indexer) encrypted(path string, objects []private.Object) {
 	}
 }
 
-// withoutNames returns omissions that have only their numbers, if the folder is private.
-func (s source) withoutNames(all []folder.Omission) []folder.Omission {
-	if !s.isPrivate() {
-		return all
-	}
+// withoutNames returns omissions that have only their numbers where the names are for the user alone. isUser says that
+// she gets the result.
+func (s source) withoutNames(all []folder.Omission, isUser bool) []folder.Omission {
 	for i, o := range all {
-		all[i] = o.WithoutNames()
+		if o.NamesSecrets() && !isUser || !o.NamesSecrets() && s.isPrivate() {
+			all[i] = o.WithoutNames()
+		}
 	}
 	return all
 }
@@ -274,5 +256,8 @@ func (s source) addPrivacy(ctx context.Context, e *Earlier, versions []pinset.Pi
 		e.Doubt = fmt.Sprintf("its newest version was signed under the name %q", name)
 	}
 	e.Doubt = cmp.Or(d.Doubt, e.Doubt)
-	e.Warning = strings.TrimSpace(e.Warning + "\n" + d.Text + ". Other readers stay only if you name them again with --readers")
+	e.Warning = strings.TrimSpace(e.Warning + "\n" + d.Text)
+	if e.Choices == "" {
+		e.Warning += ". Other readers stay only if you name them again with --readers"
+	}
 }

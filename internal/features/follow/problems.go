@@ -175,12 +175,20 @@ var (
 		Meaning: "a file from an inbox was saved in its folder, but is in no version",
 	})
 
+	kindKeptBack = health.Declare(health.Kind{
+		Code: "source-kept-back", Severity: health.Warning,
+		Title:   `source "{source}" is saved without files that others must not get`,
+		Cure:    pinset.Advise("to see which, and what to do: %s", pinset.DoFollowLs),
+		Meaning: "a followed folder has a key, a private or withdrawn file, or a new mount, and nobody has decided about that",
+	})
 	kindsOmitted = map[folder.Reason]*health.Kind{
 		folder.Hidden:  omits(folder.Hidden, "hidden files"),
 		folder.Secret:  omits(folder.Secret, "secrets, such as .ssh and other private hidden files"),
 		folder.Link:    omits(folder.Link, "the targets of symbolic links"),
 		folder.Special: omits(folder.Special, "sockets, pipes and devices"),
 		folder.Own:     omits(folder.Own, "the files of pinfold or of an IPFS node"),
+
+		folder.Key: kindKeptBack, folder.Private: kindKeptBack, folder.WithdrawnElsewhere: kindKeptBack, folder.Mount: kindKeptBack,
 	}
 
 	kindOldVersions = health.Declare(health.Kind{

@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/health"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/internal/work/progress"
 	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/ipfsclient"
@@ -29,6 +30,10 @@ type source struct {
 
 	// See askedAgain.
 	isOnlyReader, hasNewReader bool
+
+	// For the pass of a request to add the source; see guard.go.
+	isFirst bool
+	reply   guard.Reply
 }
 
 func (f *Follower) source(name string, def Definition) source {
@@ -169,6 +174,9 @@ func (s source) pass(ctx context.Context, force bool) error {
 	}
 
 	err := s.passByKind(ctx, force)
+	if s.isQuestion(err) {
+		return err
+	}
 	if len(before) > 0 && (err == nil || isForWantOfSpace(err)) { // the retention locks may be what takes the space
 		err = cmp.Or(s.acceptLosses(ctx, before), err)
 	} else if force && errors.Is(err, errOlderRecord) {

@@ -11,9 +11,11 @@ import (
 	"sync"
 
 	"github.com/ipfs/boxo/files"
+	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -30,10 +32,15 @@ type Encryption struct {
 	log    *os.File                      // gets the new pieces
 	folder *private.Folder
 	index  record
+
+	lesson guard.Lesson // has the files of the last attempt
 }
 
 // Begin implements cluster.Privacy.
 func (s *Service) Begin(ctx context.Context, in cluster.PrivateAdd) (cluster.Encryption, error) {
+	if err := s.CatchUp(ctx); err != nil {
+		return nil, err
+	}
 	if in.Item.Key.ID == 0 { // an add in parts that was interrupted has sent plain blocks, too
 		namesakes, err := s.itemsNamed(ctx, in.Name)
 		for _, it := range namesakes {
@@ -46,7 +53,7 @@ func (s *Service) Begin(ctx context.Context, in cluster.PrivateAdd) (cluster.Enc
 		}
 	}
 
-	p, err := s.Plan(in)
+	p, err := s.Plan(ctx, in)
 	if err == nil {
 		err = s.CheckWithdrawals(ctx, in)
 	}
@@ -76,6 +83,8 @@ func keyIDs(readers []private.Recipient) (ids []string) {
 func (e *Encryption) Encrypt(ctx context.Context, name string, root files.Node, opts private.Options) (dir files.Directory, end func()) {
 	opts.Find = func(sum private.Sum) (private.Piece, bool) { return e.find(ctx, sum) }
 	opts.Made = e.note
+	e.lesson = guard.Lesson{}
+	opts.File = func(pieces []private.Piece) { addFile(&e.lesson, pieces) }
 	opts.Index = e.sealIndex
 	folder := private.Encrypt(ctx, name, root, opts)
 	e.folder = folder
@@ -148,10 +157,24 @@ func (e *Encryption) sealIndex(lines []byte) ([]byte, error) {
 }
 
 // Finish implements cluster.Encryption.
-func (e *Encryption) Finish(item pinset.ItemID) error {
+func (e *Encryption) Finish(ctx context.Context, item pinset.ItemID, root cid.Cid) error {
+	s := e.service
+	e.lesson.Item = guard.Item{ID: item, Name: e.Name, Version: root.String()}
+	if err := errors.Join(s.Known().Learn(e.lesson), e.store(item)); err != nil {
+		return err
+	}
+	if len(e.Item.Versions) > 0 {
+		return nil
+	}
+	return errors.Join(s.noteReaders(ctx, item, e.Plan), s.searchLater(item))
+}
+
+// store keeps what the item's next version needs.
+func (e *Encryption) store(item pinset.ItemID) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	st := e.service.store
+
 	isNew := !st.has(item)
 	err := st.change(item, func(r *record) {
 		r.Index, r.Digest = e.index.Index, e.index.Digest

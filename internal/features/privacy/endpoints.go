@@ -1,7 +1,6 @@
 package privacy
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -18,7 +17,7 @@ var (
 	Describe = api.Endpoint[VersionQuery, Version]{Method: "GET", Path: "/versions/{cid}/readers", Scope: pinset.ScopeRead, ForOwners: true,
 		Doc: "Say whether a version is private, who can open it, and for a reader, who has signed it."}
 	Prepare = api.Endpoint[api.Body[Use], Prepared]{Method: "POST", Path: "/private/uses", Scope: pinset.ScopeAdmin, BeforePinset: true,
-		Doc: "Check that paths on this computer may be added as private or as plain, or may get decrypted files. Private paths are remembered. Paths need the unix socket."}
+		Doc: "Check that paths on this computer may be added as private, and remember them. Paths need the unix socket."}
 	GetSheet = api.Endpoint[api.None, Sheet]{Method: "GET", Path: "/private/sheet", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Return the keys for private items, as a text to print. This needs the unix socket."}
 	ConfirmSheet = api.Endpoint[api.Body[Typed], api.None]{Method: "POST", Path: "/private/sheet", Scope: pinset.ScopeAdmin, BeforePinset: true,
@@ -33,20 +32,12 @@ type VersionQuery struct {
 	Owner *string `query:"owner"` // owner of the pin; by default, the first one who has pinned the CID
 }
 
-// The purposes of a Use.
-const (
-	AddPrivate = "private"
-	AddPlain   = "plain"
-	SaveFiles  = "get"
-)
-
-// Use is what a command is about to do with some paths.
+// Use describes a private add that a command is about to make.
 type Use struct {
-	Purpose string   `json:"purpose"`         // private or plain for an add, or get
-	Paths   [][]byte `json:"paths,omitempty"` // full paths, in base64
+	Paths [][]byte `json:"paths,omitempty"` // full paths, in base64
 
-	Item    cluster.NewName `json:"item,omitzero"`     // for private: as in POST /name-conflicts
-	Readers *[]string       `json:"readers,omitempty"` // for private: as in POST /add
+	Item    cluster.NewName `json:"item,omitzero"`     // as in POST /name-conflicts
+	Readers *[]string       `json:"readers,omitempty"` // as in POST /add
 }
 
 // Prepared describes a private add.
@@ -76,6 +67,13 @@ type AddedKeys struct {
 func (s *Service) Routes() []api.Route {
 	return []api.Route{
 		api.Handle(Describe, s.DescribeCID),
+		api.Handle(RecallFolder, local(s.recallFolder)),
+		api.Handle(GetRules, local(s.rulesOfJobs)),
+		api.Handle(EndJob, local(s.endJob)),
+		api.Answer(ListOffers, func(ctx context.Context) ([]Copies, error) {
+			all, _, err := s.offers(ctx)
+			return append([]Copies{}, all...), err
+		}),
 		api.Handle(Prepare, func(ctx context.Context, in api.Body[Use]) (Prepared, error) { return s.prepare(ctx, in.Value) }),
 		api.Answer(GetSheet, func(ctx context.Context) (Sheet, error) {
 			if !api.CallerOf(ctx).Local {
@@ -94,6 +92,7 @@ func (s *Service) Routes() []api.Route {
 			keys, err := private.ParseKeys(in.Value.Text)
 			if err == nil {
 				out.New, err = s.keys.add(keys)
+				s.earlier.forget()
 			}
 			_ = s.Publish(ctx) // likewise
 			return out, err
@@ -102,44 +101,22 @@ func (s *Service) Routes() []api.Route {
 }
 
 func (s *Service) prepare(ctx context.Context, u Use) (out Prepared, err error) {
-	if len(u.Paths) > 0 && !api.CallerOf(ctx).Local {
-		return out, pinset.Forbidden("only the commands on this computer may ask about its paths")
+	if err := checkLocal(ctx); err != nil && len(u.Paths) > 0 {
+		return out, err
 	}
 	var paths []string
 	for _, path := range u.Paths {
 		paths = append(paths, string(path))
 	}
 
-	if u.Purpose == AddPlain && len(paths) > 0 {
-		return out, cmp.Or(s.cfg.Paths.CheckPlain(paths...), s.checkUnplaced(ctx))
+	if out, err = s.prepareAdd(ctx, u); err != nil {
+		return out, err
 	}
-	if u.Purpose != AddPrivate {
-		return out, s.cfg.Paths.Check(u.Purpose, paths...)
-	}
-	if out, err = s.prepareAdd(ctx, u); err == nil {
-		err = s.UsePaths(paths...)
-	}
-	return out, err
-}
-
-// UsePaths remembers private paths, unless one of them may not be private.
-func (s *Service) UsePaths(paths ...string) error {
-	if err := eachPath(paths, s.cfg.Paths.CheckPrivate); err != nil {
-		return err
-	}
-	return eachPath(paths, s.cfg.Paths.Remember)
-}
-
-func eachPath(paths []string, f func(string) error) error {
-	for _, path := range paths {
-		if err := f(path); err != nil {
-			return err
-		}
-	}
-	return nil
+	return out, s.UsePaths(paths...)
 }
 
 func (s *Service) prepareAdd(ctx context.Context, u Use) (out Prepared, err error) {
+	_ = s.CatchUp(ctx) // the add fails in the same way
 	in := cluster.PrivateAdd{Name: u.Item.Name, Readers: u.Readers}
 	u.Item.Own = true
 	continued, err := s.cfg.Cluster.NameConflicts(ctx, "", []cluster.NewName{u.Item})
@@ -160,7 +137,7 @@ func (s *Service) prepareAdd(ctx context.Context, u Use) (out Prepared, err erro
 		in.Item = namesakes[mayContinue]
 	}
 
-	plan, err := s.Plan(in)
+	plan, err := s.Plan(ctx, in)
 	out = Prepared{HasOthers: len(plan.Others) > 0, HasNew: plan.HasNew}
 	if mayContinue < 0 || len(continued) > 0 || u.Readers != nil || !out.HasOthers { // otherwise, that choice decides
 		out.Text = s.Explain(plan)

@@ -13,7 +13,6 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/storage/disk"
-	"github.com/pinfold/pinfold/internal/storage/folder"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -22,9 +21,6 @@ const (
 	confirmFile = "confirmed" // exists once a person has typed the end of the sheet; it has the ID of that key
 	addedFile   = "added"     // exists from the first private item of this directory on
 )
-
-// wasRestored is in addedFile if the member had private items before, whose paths this directory does not know.
-const wasRestored = "restored"
 
 // Keys has a member's reading key, and the further keys from its earlier computers. It is safe for concurrent use.
 type Keys struct {
@@ -133,7 +129,7 @@ func (k *Keys) Describe(r identity.Record) identity.Record {
 // confirmLength is the length of a key's checksum.
 const confirmLength = 6
 
-// sheet returns a text for paper, which age also reads as a file of keys. folder.SheetBeginning and its size keep it out of backups.
+// sheet returns a text for paper, which age also reads as a file of keys.
 func (k *Keys) sheet(cluster, member string) string {
 	var secrets []string
 	for _, key := range slices.Backward(k.All()) { // the own one ends the sheet
@@ -141,7 +137,7 @@ func (k *Keys) sheet(cluster, member string) string {
 	}
 	_, script, _ := strings.Cut(private.Readme, "\n> ")
 
-	return fmt.Sprintf(`%s. Whoever has it can open your private items.
+	return fmt.Sprintf(`# pinfold key sheet. Whoever has it can open your private items.
 # Cluster: %.60q
 # Member:  %.60q, %s
 #
@@ -155,7 +151,7 @@ func (k *Keys) sheet(cluster, member string) string {
 # FILE needs only what follows. After its 1, a key has no B, I and O.
 
 %s
-`, folder.SheetBeginning, cluster, member, k.member.ID(), strings.ReplaceAll(strings.TrimSpace(script), "\n> ", "\n#   "), strings.Join(secrets, "\n"))
+`, cluster, member, k.member.ID(), strings.ReplaceAll(strings.TrimSpace(script), "\n> ", "\n#   "), strings.Join(secrets, "\n"))
 }
 
 // confirm notes that a person has the sheet, if they have typed its end.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -23,6 +22,8 @@ type Plan struct {
 	cluster.PrivateAdd
 	Others []private.Recipient // the readers besides this computer
 	HasNew bool                // whether one of them could not open the last version
+
+	isOverruled bool // whether her newest version lacks a reader whom this computer has
 }
 
 // OtherIDs returns the readers besides this computer.
@@ -39,7 +40,7 @@ func (s *Service) IsPrivate(item pinset.Item) bool {
 }
 
 // Plan checks that a private version may be made, and finds its readers. It changes nothing.
-func (s *Service) Plan(in cluster.PrivateAdd) (Plan, error) {
+func (s *Service) Plan(ctx context.Context, in cluster.PrivateAdd) (Plan, error) {
 	p := Plan{PrivateAdd: in}
 	pins := slices.Concat(in.Item.Versions, in.Item.Unfinished)
 	isKnown := s.store.has(in.Item.Key.ID)
@@ -54,11 +55,13 @@ func (s *Service) Plan(in cluster.PrivateAdd) (Plan, error) {
 	}
 
 	before, err := s.store.load(in.Item.Key.ID)
-	p.Others = before.Readers
-	if err == nil && in.Readers != nil {
-		p.Others, err = s.findReaders(*in.Readers)
-	}
 	if err != nil {
+		return p, err
+	}
+	if in.Readers == nil {
+		p.Others = s.withoutRemoved(ctx, in.Item, before)
+		p.isOverruled = len(p.Others) < len(before.Readers)
+	} else if p.Others, err = s.findReaders(*in.Readers); err != nil {
 		return p, err
 	}
 
@@ -144,111 +147,42 @@ func (s *Service) Explain(p Plan) string {
 // Commit stores the readers of a plan, and tells the members that this one has private items. It comes before any
 // data leaves, so that no crash can bring back a reader, or let a new computer go on in plain.
 func (s *Service) Commit(ctx context.Context, p Plan) error {
-	if path := s.keys.path(addedFile); !disk.Exists(path) {
-		var note []byte
-		if s.mayLackPaths() {
-			note = []byte(wasRestored)
-		}
-		if err := writeFile(path, note); err != nil {
-			return err
-		}
+	if err := s.noteHasPrivate(); err != nil {
+		return err
 	}
+
 	if id := p.Item.Key.ID; id != 0 {
-		if err := s.store.change(id, func(r *record) { r.choose(p.Others, s.members.IsMember) }); err != nil {
-			return err
+		err := s.store.change(id, func(r *record) {
+			r.choose(p.Others, s.members.IsMember)
+			if p.Readers != nil {
+				r.Named = s.cfg.Clock.Now()
+			}
+		})
+		if err == nil {
+			err = s.noteReaders(ctx, id, p)
 		}
-	}
-	return s.Publish(ctx)
-}
-
-// NoteImport implements cluster.Privacy. The importer can be the owner, whose folders this computer does not know.
-func (s *Service) NoteImport(ctx context.Context) error {
-	s.earlier.Store(nil)
-	if disk.Exists(s.keys.path(addedFile)) {
-		return nil
-	}
-	if err := writeFile(s.keys.path(addedFile), []byte(wasRestored)); err != nil {
-		return err
-	}
-	return s.Publish(ctx)
-}
-
-// checkUnplaced returns an error while this user has a private item whose files can be anywhere on this computer.
-func (s *Service) checkUnplaced(ctx context.Context) error {
-	if !s.mayLackPaths() {
-		return nil
-	}
-	keys, err := s.earlierItems(ctx)
-	if err != nil {
-		return err
-	}
-
-	for _, key := range keys {
-		if s.store.has(key.ID) {
-			continue
-		}
-		item, err := pinset.FindItem(ctx, s.cfg.State, key)
 		if err != nil {
 			return err
 		}
-		if s.isOwnPrivate(item) {
-			return errMayBePrivate("this computer does not know where the files of your private item %q are, so these can be some", item.Name)
-		}
+	}
+	return s.Publish(ctx)
+}
+
+func (s *Service) noteHasPrivate() error {
+	if path := s.keys.path(addedFile); !disk.Exists(path) {
+		return writeFile(path, nil)
 	}
 	return nil
 }
 
-// earlierItems returns this user's private items. Those that this computer has not added come only with the pinset
-// or with an import, so it reads all pins once after each of these.
-func (s *Service) earlierItems(ctx context.Context) (keys []pinset.ItemKey, _ error) {
-	if known := s.earlier.Load(); known != nil {
-		return *known, nil
+// NoteImport implements cluster.Privacy. The importer can be the owner, whose files this computer does not know.
+func (s *Service) NoteImport(ctx context.Context) error {
+	s.earlier.forget()
+	if disk.Exists(s.keys.path(addedFile)) {
+		return nil
 	}
-
-	isWhole := s.cfg.State.CheckPinset() == nil
-	for item, err := range pinset.Items(s.cfg.State.QueryPins(ctx, pinset.PinQuery{})) {
-		if err != nil {
-			return nil, err
-		}
-		if s.isOwnPrivate(item) {
-			keys = append(keys, item.Key)
-		}
-	}
-	if isWhole {
-		s.earlier.Store(&keys)
-	}
-	return keys, nil
+	return cmp.Or(s.noteHasPrivate(), s.Publish(ctx))
 }
-
-// mayLackPaths reports whether this user has had private folders that this computer does not know.
-func (s *Service) mayLackPaths() bool {
-	note, err := os.ReadFile(s.keys.path(addedFile))
-	if err == nil {
-		return string(note) == wasRestored
-	}
-
-	a := s.members.Authority()
-	old, _ := s.cfg.Predecessors() // also while the replacement waits
-	return slices.ContainsFunc(append(old, s.keys.member.ID()), func(id peer.ID) bool {
-		r, _ := a.LastRecord(id)
-		return r.Reading().HasPrivate
-	})
-}
-
-// CheckFollow returns an error unless a folder may be followed in plain without --private=false. isKnown says that
-// the user's own record of an earlier source has it as plain.
-func (s *Service) CheckFollow(path string, isKnown bool) error {
-	if !isKnown && s.mayLackPaths() {
-		return errMayBePrivate("your earlier computer had private items, and this one cannot tell whether %s is one of them", path)
-	}
-	return s.cfg.Paths.CheckPlain(path)
-}
-
-// CheckMoved is Paths.CheckMoved.
-func (s *Service) CheckMoved(path string) error { return s.cfg.Paths.CheckMoved(path) }
-
-// ForgetMoved is Paths.ForgetMoved.
-func (s *Service) ForgetMoved(path string) error { return s.cfg.Paths.ForgetMoved(path) }
 
 func errMayBePrivate(format string, args ...any) error {
 	return pinset.Errorf(pinset.KindConflict, format, args...).WithCause(pinset.ErrMayBePrivate).

@@ -2,8 +2,8 @@
 //
 // The package guarantees:
 //
-//   - An item is private or plain for life; see plan.go. A path that was added as private is added in plain only on request; see paths.go.
-//   - The readers come from a person at this computer, and never from the replicated state; see store.go.
+//   - An item is private or plain for life; see plan.go. Package guard knows its files, and keeps them out of plain ones; see earlier.go and rules.go.
+//   - The readers come from a person at this computer, or from a record that she has signed; see store.go and choices.go.
 //   - A first version is made only if its key exists twice. A later one is never refused for that.
 //   - Work without a person reads only the versions that this user's computers have signed.
 //   - A rewritten version opens with every key that opened it, unless a person has removed its reader; see rewrite.go.
@@ -11,8 +11,8 @@ package privacy
 
 import (
 	"context"
+	"log/slog"
 	"slices"
-	"sync/atomic"
 
 	"github.com/ipfs/go-cid"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -29,11 +29,13 @@ import (
 // Config contains the components that a Service uses.
 type Config struct {
 	Clock       wait.Clock
+	Log         *slog.Logger
 	ClusterName string
 
 	Keys    *Keys
 	Paths   Paths
 	State   cluster.State
+	Feed    members.Feed
 	Cluster *cluster.Cluster
 	Items   *item.Store
 
@@ -41,6 +43,10 @@ type Config struct {
 	ChangeRecord func(context.Context, func(*identity.Record) error) error
 	// Predecessors returns the earlier computers of this peer's user; see rights.NewComputers.Predecessors.
 	Predecessors func() ([]peer.ID, error)
+	// IsSafe reports whether people see a version in the state "safe".
+	IsSafe func(context.Context, cid.Cid) bool
+	// Overruled gives the patterns of a newer record to package follow, which has their working copy.
+	Overruled func(Choices) error
 }
 
 // Service is safe for concurrent use.
@@ -49,12 +55,19 @@ type Service struct {
 	members *members.Members
 	keys    *Keys
 	store   *store
-	earlier atomic.Pointer[[]pinset.ItemKey] // see earlierItems
+	choices *choiceStore
+	copies  *copyList
+	earlier earlierItems
 }
 
-// New returns a Service.
-func New(ms *members.Members, cfg Config) *Service {
-	return &Service{cfg: cfg, members: ms, keys: cfg.Keys, store: &store{dir: cfg.Keys.dir}}
+// New returns a Service. Call RunChoices and RunCopies.
+func New(ms *members.Members, cfg Config) (*Service, error) {
+	s := &Service{cfg: cfg, members: ms, keys: cfg.Keys, store: &store{dir: cfg.Keys.dir}, copies: openCopies(cfg.Keys.path(copyFile))}
+	s.earlier.turn = make(chan struct{}, 1)
+
+	var err error
+	s.choices, err = openChoices(cfg.Keys.dir)
+	return s, err
 }
 
 // Decrypting returns a context in which reads open the private items for which this computer has a key. Use it only

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -30,6 +31,7 @@ type store struct {
 type record struct {
 	Readers []private.Recipient `json:"readers,omitempty"` // without this computer
 	Removed []peer.ID           `json:"removed,omitempty"` // the earlier readers whom a person at this computer has left out
+	Named   time.Time           `json:"named,omitzero"`    // when a person has last named the readers
 
 	// Index is the latest index.age. It is used again while Digest is the same, so that the CID is, too.
 	Index  []byte `json:"index,omitempty"`

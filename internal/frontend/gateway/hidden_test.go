@@ -27,7 +27,7 @@ type hiddenTree struct {
 	hidden []cid.Cid
 }
 
-var hiddenNames = []string{".MARK", "$RECYCLE.BIN", "System Volume Information", "thumbs.db", "desktop.ini"}
+var hiddenNames = []string{".MARK", "$RECYCLE.BIN", "System Volume Information", "thumbs.db", "desktop.ini", "#recycle", "@Recycle", "@eaDir", "RECYCLER", "lost+found"}
 
 func (h *hiddenTree) grow(path string, isHidden bool) cid.Cid {
 	h.paths = append(h.paths, path)

@@ -144,8 +144,9 @@ func (s *Server) add(c *call) error {
 	template.Name = opts.Name
 	template.Owner = c.requestOwner()
 	opts.NamePrefix = c.grant.NamePrefix
+	opts.IsGuarded = c.caller().Admin && !c.params.flag("checked")
 	if c.params.flag("own") && template.Owner == "" { // another owner has only one pin of a CID, and nobody else changes it
-		opts.From = "program"
+		opts.From = pinset.FromProgram
 		opts.NoVersion = true
 	}
 	opts.Named = slices.Collect(maps.Keys(c.params.Values))
@@ -226,6 +227,11 @@ func (c *call) thenWait(added iter.Seq2[pinset.Added, error], opts pinset.AddOpt
 // addToFolder adds the uploaded files to a folder, as a new version of its item.
 func (s *Server) addToFolder(c *call) error {
 	at := api.FolderAdd{CID: c.cid(), Path: c.params.Get("path"), Owner: c.params.Get("owner"), Replace: c.params.flag("replace")}
+	at.IsChecked = c.params.flag("checked")
+	at.IsPlain = !c.params.flagOr("private", true)
+	if c.params.flag("private") {
+		c.params.bad("private", "false, because the files of a private item cannot be changed one by one")
+	}
 	dir, err := httpserver.Form(c.upload(), c.r.Header.Get("Content-Type"))
 	if err != nil {
 		return err

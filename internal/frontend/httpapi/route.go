@@ -33,7 +33,7 @@ var (
 	pinQuery   = append(api.PinParameters(), "expire-in", "shard-size", "owner", "wait", "wait-timeout")
 	unpinQuery = []string{"owner", "batch", "force", "all-versions", "own"}
 	addQuery   = []string{"layout", "chunker", "raw-leaves", "progress", "cid-version", "hash", "nocopy", "local", "recursive", "hidden",
-		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "raw-content", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "exact", "unknown-files", "without-withdrawals", "size", "node-defaults", "merge", "own", "private", "readers"}
+		"wrap-with-directory", "shard", "stream-channels", "format", "no-pin", "pin", "pin-name", "only-hash", "preserve-mtime", "preserve-mode", "raw-content", "report-waits", "unnamed", "quiet", "quieter", "silent", "encoding", "from", "version-of", "no-version", "exact", "unknown-files", "without-withdrawals", "checked", "size", "node-defaults", "merge", "own", "private", "readers"}
 )
 
 func changes() []string {
@@ -72,7 +72,7 @@ func (s *Server) routes() []route {
 		{"GET", "/allocations/{cid}", read, []string{"owner", "own", "sizes"}, s.allocation, needsPinset},
 		{"POST", "/add", pinset.ScopeAdd, slices.Concat(addQuery, pinQuery), s.add, beforePinset},
 		{"GET", "/data/{path...}", read, []string{"format", "type", "offset", "preview", "entry", "browse", "decrypt"}, s.data, beforePinset},
-		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner", "replace"}, s.addToFolder, needsPinset},
+		{"POST", "/folders/{cid}", pinset.ScopeAdd, []string{"path", "owner", "replace", "private", "checked"}, s.addToFolder, needsPinset},
 		{"POST", "/ipfs/gc", pinset.ScopeGC, []string{"local"}, s.gc, beforePinset},
 		{"POST", "/ipfs/verify", pinset.ScopeGC, nil, s.verify, beforePinset},
 	}

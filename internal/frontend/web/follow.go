@@ -165,6 +165,9 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 
 	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name")), NewVersion: r.PostForm.Has("continue")}
 	request.Private = chosenPrivacy(r)
+	if request.Private != nil { // the form has no field for a mount, so such a one stays out, and the source names it
+		request.KeptBack = new(false)
+	}
 	if r.PostForm.Has("accept") {
 		request.Folder.Accept = new(true)
 	}

@@ -151,6 +151,7 @@ func (s *Server) bringBack(r *http.Request) (*notice, error) {
 
 	request := follow.SourceRequest{Source: path, Name: r.PostForm.Get("source")}
 	request.Private = chosenPrivacy(r)
+	request.Confirm = request.Private == nil // "As before", which the form shows
 	request.UnignoreAll = r.PostForm.Has("unignore-all")
 	request.Folder.Ignore = strings.FieldsFunc(r.PostForm.Get("ignore"), func(r rune) bool { return r == '\r' || r == '\n' })
 	sources, _ := s.API.Get(r.Context(), follow.List) // the peer checks the patterns, too

@@ -194,6 +194,11 @@ func (t *Tree) open(ctx context.Context, e *entry, im Import) (files.Node, error
 		if im.MayRetry && stampOf(r.info) != stampOf(e.info) {
 			r.awaitStill()
 		}
+		if why, err := t.inspection.judgeAgain(ctx, r); why != "" || err != nil {
+			_ = r.Close() // it was only read
+			t.update(func() { e.leftOut, e.err = why, err })
+			return t.open(ctx, e, im)
+		}
 		if im.Read != nil {
 			r.flushIfWritten()
 		}

@@ -1,7 +1,6 @@
 package folder
 
 import (
-	"bytes"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -50,40 +49,13 @@ func (own ownData) is(path string, info fs.FileInfo) bool {
 		return true
 	}
 	if !info.IsDir() {
-		return isSavedKey(path, info)
+		return false
 	}
 	has := func(name string) bool {
 		_, err := os.Lstat(filepath.Join(path, name))
 		return err == nil
 	}
 	return info.Name() == blocksDir || slices.ContainsFunc(marks, func(m [2]string) bool { return has(m[0]) && has(m[1]) })
-}
-
-// A saved key is one line, and one for each further key; see identity.Key.Text. An editor can change its end.
-const (
-	keyBeginning = "pinfold-key-1 "
-	minKeySize   = 106 // in bytes
-	maxKeySize   = 110
-	furtherSize  = 78
-)
-
-// A sheet has the keys for private items; see package privacy. Only files of about its size are read.
-const (
-	SheetBeginning = "# pinfold key sheet"
-	minSheetSize   = 950 // in bytes
-	maxSheetSize   = 1600
-)
-
-// isSavedKey reports whether a file is a sheet or a copy of a peer's key, under any name. A browser saves it
-// among the downloads, which people follow, and every member could then act as that peer.
-func isSavedKey(path string, info fs.FileInfo) bool {
-	size := info.Size()
-	fits := size >= minKeySize && size <= maxSheetSize && (size >= minSheetSize || (size-minKeySize)%furtherSize <= maxKeySize-minKeySize)
-	if !ModeOf(info).IsRegular() || !fits {
-		return false
-	}
-	text, _ := readFile(path) // a file that cannot be read is not stored either
-	return bytes.HasPrefix(text, []byte(keyBeginning)) || bytes.Contains(text, []byte(SheetBeginning+". "))
 }
 
 // contains reports whether a path leads to such a file, or into such a directory.

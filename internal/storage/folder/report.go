@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -21,9 +23,30 @@ const (
 	Link       Reason = "link"       // it is stored as a symbolic link, and leads to nothing that is stored with it
 	Special    Reason = "special"    // it is a socket, a pipe or a device
 	Own        Reason = "own"        // it belongs to pinfold or to an IPFS node
-	Withdrawn  Reason = "withdrawn"  // its path or its content was withdrawn from the item
 	Ignored    Reason = "ignored"    // the user has asked to leave it out
+
+	Key                = Reason(guard.Key)
+	Private            = Reason(guard.Private)
+	WithdrawnElsewhere = Reason(guard.WithdrawnElsewhere)
+	Mount              = Reason(guard.Mount)
+	Withdrawn          = Reason(guard.Withdrawn) // by its path or by its content
+
+	Declined Reason = "declined" // the user has said no to the guard's question about it
+
+	emptied Reason = "emptied" // it is a folder that has had only private files; a Report has these
 )
+
+// IsKeptBack reports whether the guard leaves entries out for this reason, although the user has not chosen that.
+func (r Reason) IsKeptBack() bool {
+	return slices.Contains([]Reason{Key, Private, WithdrawnElsewhere, Mount}, r)
+}
+
+// IsChosen reports whether the user has asked to leave entries out for this reason.
+func (r Reason) IsChosen() bool { return slices.Contains([]Reason{Ignored, Withdrawn, Declined}, r) }
+
+func (r Reason) isOfGuard() bool { return r.IsKeptBack() || r == Withdrawn || r == Declined }
+
+const askAgain = "add or follow the folder again in a terminal, which asks about them. A script can name them with --ignore"
 
 // reasons contains the words for each reason, the most urgent reason first.
 var reasons = []struct {
@@ -32,18 +55,23 @@ var reasons = []struct {
 }{
 	{Unreadable, "could not read %s", "entry", "entries", "earlier content of these entries is kept, if there is any. Make them readable, or leave them out with --ignore or " + IgnoreFile},
 	{Changed, "%s changed while being read", "file", "files", "what was stored can be a mix of old and new, until the files are read again"},
+	{Key, "left out %s with a sheet or a saved key", "file", "files", "keep keys outside the folders that others can read, or name them with --ignore"},
+	{Private, "left out %s of your private items", "file", "files", askAgain},
+	{WithdrawnElsewhere, "left out %s that you have withdrawn from another item", "file", "files", askAgain},
+	{Mount, "left out %s on another file system", "folder", "folders", "to store one, add or follow the folder again with --mount PATH. To do without it, name it with --ignore"},
 	{Hidden, "left out %s", "hidden entry", "hidden entries", "to include hidden files and folders, add again with --hidden"},
 	{Secret, "left out %s that may contain secrets", "hidden entry", "hidden entries", "to include secrets, which everybody who can read the item then has, add or follow the folder again with --hidden. A new item with --private keeps them for you alone"},
 	{Link, "left out the data behind %s", "symbolic link", "symbolic links", "to include that data, add again with --dereference-symlinks"},
 	{Special, "left out %s (socket, pipe or device)", "special file", "special files", ""},
 	{Own, "left out %s with the data or keys of pinfold or IPFS", "entry", "entries", ""},
 	{Withdrawn, "left out %s whose path or content was withdrawn", "entry", "entries", ""},
+	{Declined, "left out %s, as you have chosen", "entry", "entries", ""},
 	{Ignored, "ignored %s", "entry", "entries", ""},
 }
 
 // Omission describes the entries that were left out, or not read properly, for one reason.
 type Omission struct {
-	Reason Reason   `json:"reason"` // unreadable, changed, hidden, secret, link, special, own, withdrawn or ignored
+	Reason Reason   `json:"reason"` // unreadable, changed, key, private, withdrawn-elsewhere, mount, hidden, secret, link, special, own, withdrawn, declined or ignored
 	Count  int      `json:"count"`
 	Paths  []string `json:"paths"` // the first 1000, each beginning with the name of the folder
 	Text   string   `json:"text"`  // all of this, for people
@@ -57,6 +85,9 @@ func (o Omission) WithoutNames() Omission {
 	o.Paths, o.Text = nil, o.summary
 	return o
 }
+
+// NamesSecrets reports whether the paths of an omission are only for the user, even if the item is plain.
+func (o Omission) NamesSecrets() bool { return o.Reason.isOfGuard() && o.Reason != Withdrawn }
 
 // IsFault reports whether the user has to expect that the entries were stored.
 func (o Omission) IsFault() bool { return o.Reason == Unreadable || o.Reason == Changed }

@@ -1,6 +1,6 @@
 // Package folder reads a folder on this computer, for `pinfold add` and `pinfold follow`.
 //
-// Scan lists a folder, and Tree.Open turns the list into files for an importer. The package
+// Scan lists a folder, Tree.Inspect shows it to package guard, and Tree.Open turns the list into files for an importer. The package
 // guarantees:
 //
 //   - Everything that is left out, or that could not be read properly, is in the result of Report.
@@ -36,9 +36,6 @@ type Options struct {
 	Ignore      []string // patterns with the syntax of .gitignore
 	DataDir     string   // the peer's data directory, or ""
 
-	Withdrawn pinset.Withdrawals // their paths and their content are left out
-	Hashes    *Hashes            // for Withdrawn
-
 	// As in restic, these say what is no sign of new content; see Tree.HasSameContent.
 	IgnoreCtime bool // a new ctime, or new permissions
 	IgnoreInode bool // also a new inode
@@ -57,6 +54,8 @@ type Tree struct {
 	hidden    []*entry          // the hidden entries that are included
 	firstLink map[string]string // see FirstLink
 	inodes    map[inode]string  // during the scan, the first path of each file with several hard links
+
+	inspection *inspection // nil until Inspect is called
 
 	openFile func(path string) (diskFile, error)
 
@@ -78,6 +77,7 @@ type entry struct {
 	rereads uint8  // how often that has happened
 
 	isHidden      bool
+	isFollowed    bool // whether it is a symbolic link, and stands for its target
 	leadsToHidden bool // whether it is a symbolic link that was followed to a hidden entry, or into one
 	leadsInside   bool // whether a symbolic link leads to an entry that is stored, too
 	ignoresCase   bool // whether the disk does so in this folder, or else in the one above
@@ -114,7 +114,6 @@ func Scan(ctx context.Context, at string, opts Options) (*Tree, error) {
 	t.inodes = map[inode]string{}
 	t.visit(ctx, t.root, nil, nil)
 	t.inodes = nil
-	t.dropWithdrawn(ctx)
 	t.resolveLinks()
 	if t.root.isFile() {
 		t.probe(ctx, t.root, false)
@@ -140,6 +139,12 @@ func (t *Tree) Err() error {
 		return fmt.Errorf("%s belongs to pinfold or to an IPFS node, whose data and keys are never stored", t.path)
 	case Secret:
 		return fmt.Errorf("%s can be a secret, and is stored only with --hidden", t.path)
+	case Key:
+		return fmt.Errorf("%s has a sheet or a saved key, with which others could open private items", t.path)
+	case Withdrawn:
+		return fmt.Errorf("%s has content that was withdrawn from its item", t.path)
+	case Private, WithdrawnElsewhere, Declined:
+		return fmt.Errorf("%s is private or was withdrawn. If all members may read it, add --private=false", t.path)
 	case Special:
 		return fmt.Errorf("%s is neither a file nor a folder", t.path)
 	}
@@ -208,7 +213,7 @@ func (t *Tree) resolve(from *entry, at string, hops *int) *entry {
 
 // resolveName is like resolve for one name in a folder.
 func (t *Tree) resolveName(dir *entry, name string, hops *int) *entry {
-	i, found := slices.BinarySearchFunc(dir.entries, name, func(e *entry, name string) int { return strings.Compare(path.Base(e.path), name) })
+	i, found := dir.search(name)
 	if !found || dir.entries[i].leftOut != "" {
 		return nil
 	}
@@ -288,6 +293,7 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 	follows := t.opts.Dereference && e.err == nil && ModeOf(e.info)&fs.ModeSymlink != 0
 	var way []string
 	if follows {
+		e.isFollowed = true
 		way = t.targetNames(e)
 		e.leadsToHidden = slices.ContainsFunc(way, pinset.IsHiddenName)
 		e.info, e.err = os.Stat(t.onDisk(e.path))
@@ -298,8 +304,6 @@ func (t *Tree) describe(e *entry, d fs.DirEntry, ignored rules) {
 	switch {
 	case t.flags.ignores(e, isDir, ignored.ignores(e, isDir, false)), hides && e.isIgnoreFile(d):
 		e.leftOut = Ignored
-	case slices.ContainsFunc(t.opts.Withdrawn, func(w pinset.Withdrawal) bool { return w.Path == e.path }):
-		e.leftOut = Withdrawn
 	case hides:
 		e.leftOut = Hidden
 	case t.opts.Hidden == NoSecrets && d.Name()[0] == '.' && IsSecret(d.Name()),

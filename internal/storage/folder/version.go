@@ -12,6 +12,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	"github.com/ipfs/go-cid"
 
+	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,6 +24,16 @@ type Version struct {
 	Dir  string // path of the folder in the version, if the version wraps it
 
 	lists map[cid.Cid][]pinset.Link
+
+	// See HasFile.
+	bySize    map[uint64][]pinset.Link
+	sums      map[cid.Cid]guard.Sum
+	hasFailed bool
+}
+
+// NoVersion stands for the last version of a new item.
+func NoVersion() *Version {
+	return &Version{Root: func() (cid.Cid, error) { return cid.Undef, nil }}
 }
 
 // Find returns the entry at a path. Its CID is undefined if the version has no such entry.
@@ -35,8 +46,8 @@ func (v *Version) Find(path string) (pinset.Link, error) {
 		}
 		var links []pinset.Link
 		links, err = v.list(at.CID)
-		i := slices.IndexFunc(links, func(l pinset.Link) bool { return l.Name == name })
-		if i < 0 {
+		i, found := slices.BinarySearchFunc(links, name, func(l pinset.Link, name string) int { return strings.Compare(l.Name, name) })
+		if !found {
 			return pinset.Link{}, keepError(path, err)
 		}
 		at = links[i]
@@ -73,6 +84,7 @@ func (v *Version) list(dir cid.Cid) (links []pinset.Link, err error) {
 		links = append(links, l)
 	}
 
+	slices.SortFunc(links, func(a, b pinset.Link) int { return strings.Compare(a.Name, b.Name) })
 	if v.lists == nil {
 		v.lists = map[cid.Cid][]pinset.Link{}
 	}

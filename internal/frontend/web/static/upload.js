@@ -22,6 +22,7 @@ async function addUpload(target, read) {
 		row.remove()
 	}
 	row.querySelector('.again').onclick = () => { upload.waits = true; upload.isCancelled = false; show(upload, 'Waits for the other uploads'); uploadNext() }
+	row.querySelector('.plain').onclick = () => { upload.isPlain = true; row.querySelector('.again').onclick() }
 	for (const choice of ['version', 'both']) {
 		row.querySelector('.' + choice).onclick = async () => {
 			upload.choice = choice
@@ -128,14 +129,14 @@ function send(upload) {
 	if (dates) for (const name of ['preserve-mtime', 'raw-content']) query.set(name, true)
 	if (split) query.set('split', true)
 	if (raid) query.set('raid', raid)
-	if (isPrivate) query.set('private', true)
+	if (isPrivate || upload.isPlain) query.set('private', Boolean(isPrivate))
 	if (isPrivate || upload.choice === 'version') query.set('name', upload.name)
 	if (upload.choice === 'version') {
 		query.set('version-of', upload.other.cid)
 	} else {
 		query.set('no-version', true)
 	}
-	request.open('POST', upload.into ? folderAddress(upload.into, upload.path) : prefix + '/add?' + query)
+	request.open('POST', upload.into ? folderAddress(upload.into, upload.path) + (upload.isPlain ? '&private=false' : '') : prefix + '/add?' + query)
 	request.send(body)
 	show(upload, 'Uploading', 0)
 	showWaits(upload, request)
@@ -198,11 +199,19 @@ function explain(upload, response) {
 	let problem = {}
 	try { problem = JSON.parse(response) } catch {}
 	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First choose “Print your key first” on the page Add.')
-	if (problem.cause === 'may-be-private') return fail(upload, 'You have a private item with this name. Tick “Private” on the page Add, or use another name.')
+	if (problem.cause === 'may-be-private') return askAboutPrivate(upload, problem.message)
 	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
 	const message = problem.message?.replace(/^query parameter \S+ ".*?": /, '') // the user has filled in a field
 	const why = [message, !isForTerminal && problem.hint].filter(Boolean).map((text) => text[0].toUpperCase() + text.slice(1) + '.')
 	fail(upload, why.join(' ') || 'pinfold did not accept it.', problem.type === 'refused' && problem.cause !== 'private')
+}
+
+// askAboutPrivate shows why an upload may be meant to stay private.
+function askAboutPrivate(upload, message) {
+	const advice = upload.options.isPrivate ? 'Add it without these files.' : 'To keep it for you alone, tick “Private” on the page Add, and add it again.'
+	fail(upload, `${message[0].toUpperCase() + message.slice(1)}. ${advice}`)
+	upload.row.querySelector('.again').hidden = true
+	upload.row.querySelector('.plain').hidden = upload.options.isPrivate
 }
 
 function cancel(upload) {
@@ -223,7 +232,7 @@ function fail(upload, why, isFull = false) {
 function show(upload, text, part) {
 	const progress = upload.row.querySelector('progress')
 	upload.row.classList.remove('failed')
-	upload.row.querySelectorAll('.again, .lend, .version, .both').forEach((e) => { e.hidden = true })
+	upload.row.querySelectorAll('.again, .lend, .version, .both, .plain').forEach((e) => { e.hidden = true })
 	upload.row.querySelector('small').textContent = text
 	upload.row.querySelector('.cancel').textContent = 'Cancel'
 	progress.hidden = part === undefined
