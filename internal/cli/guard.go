@@ -138,6 +138,11 @@ func loadRules(c *cli.Context, running *restclient.Client, jobs []guardJob) (has
 		return false, err
 	}
 
+	for _, i := range all.Closed {
+		if err := jobs[i].confirmWithoutChoices(c); err != nil {
+			return false, err
+		}
+	}
 	for i, j := range jobs {
 		*j.rules = all.Each[i]
 		j.rules.Shared = all.Shared

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -10,7 +11,7 @@ import (
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// maxOffered is the number of paths that are named for one plain item.
+// maxOffered is the number of commands that are shown for one plain item.
 const maxOffered = 20
 
 // offerPlainCopies names the plain items with files of a private one that is safe. On a terminal, it offers to withdraw these.
@@ -21,27 +22,37 @@ func offerPlainCopies(c *cli.Context, running *restclient.Client) error {
 	}
 
 	for _, copies := range all {
-		plain := copies.Version
-		text := fmt.Sprintf("all members can read %s of your private %q in %q", count(copies.Files, "file"), copies.PrivateName, plain.Name)
-		printProblem(c.App.ErrWriter, "warning", text)
-
-		if len(copies.Paths[0]) == 0 {
-			printProblem(c.App.ErrWriter, "hint", advise(c, "it has nothing else. To remove it: %s", pinset.DoPinRm.With("--all-versions", plain.CID)))
-			continue
-		}
-		if asker(c) == nil || !agrees(c, "Withdraw them there?") {
-			for _, path := range copies.Paths[:min(len(copies.Paths), maxOffered)] {
-				printProblem(c.App.ErrWriter, "hint", advise(c, "to take them out: %s", pinset.DoWithdraw.With(pinset.Name(plain.Name+"/"+string(path)))))
-			}
-			continue
-		}
-
-		for _, path := range copies.Paths {
-			o := withdrawOptions{selection: selection{owner: &plain.Owner}, copies: true, yes: true}
-			if err := withdraw(c, running, o, plain.CID.String()+"/"+string(path)); err != nil {
+		printProblem(c.App.ErrWriter, "warning", copies.Text)
+		switch paths := copies.Paths; {
+		case len(paths[0]) == 0:
+			printProblem(c.App.ErrWriter, "hint", advise(c, "to remove it: %s", pinset.DoPinRm.With("--all-versions", copies.Version.CID)))
+		case agrees(c, fmt.Sprintf("Withdraw that from all versions of %q?", copies.Version.Name)):
+			if err := withdrawCopies(c, running, copies); err != nil {
 				return err
+			}
+		default:
+			for _, path := range paths[:min(len(paths), maxOffered)] {
+				printProblem(c.App.ErrWriter, "hint", advise(c, "to take it out: %s", pinset.DoWithdraw.With(pinset.Name(copies.Version.Name+"/"+string(path)))))
 			}
 		}
 	}
 	return err
+}
+
+func withdrawCopies(c *cli.Context, running *restclient.Client, copies privacy.Copies) error {
+	isSame := func(other privacy.Copies) bool { return other.Private == copies.Private && other.Plain == copies.Plain }
+	for range copies.Paths {
+		all, err := running.Get(c.Context, privacy.ListOffers) // each withdrawal replaces the newest version
+		i := slices.IndexFunc(all, isSame)
+		if i < 0 {
+			return err
+		}
+
+		newest := all[i].Version
+		o := withdrawOptions{selection: selection{owner: &newest.Owner}, copies: true, yes: true}
+		if err := withdraw(c, running, o, newest.CID.String()+"/"+string(all[i].Paths[0])); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -55,6 +55,21 @@ func confirmChoices(c *cli.Context, r privacy.Recalled) error {
 	return nil
 }
 
+// confirmWithoutChoices asks before a folder continues an item whose patterns this computer cannot know.
+func (in input) confirmWithoutChoices(c *cli.Context) error {
+	if len(in.patterns) > 0 || c.Bool("unignore-all") || !in.tree.IsDir() {
+		return nil
+	}
+
+	refusal := pinset.Errorf(pinset.KindConflict, "your earlier computer may have left files out of %q, and only its key opens those patterns", in.itemName(c)).
+		WithCause(pinset.ErrClosedWithdrawals).
+		WithHint("give this computer your sheet: %s\nOr give each pattern again with --ignore, or do without them: --unignore-all", pinset.DoKeyAdd.With("FILE"))
+	if yes, err := askAboutFolder(c, refusal); yes || err != nil {
+		return err
+	}
+	return refusal
+}
+
 // readers returns the value for the parameter of that name, or nil if they stay as they are.
 func (in input) readers(c *cli.Context) *[]string {
 	if _, named := privateChoice(c); named != nil || in.recalled == nil || len(in.recalled.Readers) == 0 {

@@ -462,6 +462,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 			s, err := status.Answers{Reporter: l.reporter}.Status(ctx, k, false)
 			return err == nil && s.State == pinset.StateSafe
 		},
+		Follows:   func(c privacy.Choices) bool { return l.follower.Follows(c) },
 		Overruled: func(c privacy.Choices) error { return l.follower.Overruled(c) },
 	})
 	if err != nil {

@@ -130,6 +130,9 @@ func (l *folderLife) saveCommand() string {
 	for _, name := range l.model.ignored {
 		line += " --ignore " + name
 	}
+	if l.hasMoved && len(l.model.ignored) == 0 {
+		line += " --unignore-all"
+	}
 	if l.story.isInParts {
 		line += " --split"
 	}

@@ -52,6 +52,12 @@ func (f *Follower) chosenFolders() map[string]location {
 	return all
 }
 
+// Follows reports whether this computer follows the folder of some choices.
+func (f *Follower) Follows(c privacy.Choices) bool {
+	at := f.local.get(c.Source)
+	return at.Kind == KindFolder && at.Path == string(c.Path) && !at.Unpinned.Defined()
+}
+
 // Overruled replaces the patterns of a folder by those of a newer record; see privacy.Config.
 func (f *Follower) Overruled(c privacy.Choices) error {
 	if len(c.Path) == 0 {

@@ -412,7 +412,8 @@ func (s source) leftOut() (out []health.Finding) {
 	}
 	for _, o := range s.omitted() {
 		if o.Reason.IsKeptBack() {
-			o.Todo = pinset.Advise("%s\nTo see which: %s", o.Todo, pinset.DoFollowLs)
+			cure := pinset.Advise("to see which: %s\n%s", pinset.DoFollowLs, o.Todo)
+			out = append(out, kindKeptBack.Found(health.Args{"source": s.name, "what": o.Text}).About(s.name).WithCure(cure))
 		}
 		if kind := kindsOmitted[o.Reason]; kind != nil {
 			out = append(out, kind.Found(health.Args{"source": s.name}).About(s.name).Because(o.Text).WithCure(o.Todo))

@@ -177,7 +177,7 @@ var (
 
 	kindKeptBack = health.Declare(health.Kind{
 		Code: "source-kept-back", Severity: health.Warning,
-		Title:   `source "{source}" is saved without files that others must not get`,
+		Title:   `source "{source}" is not saved completely: pinfold has {what}`,
 		Cure:    pinset.Advise("to see which, and what to do: %s", pinset.DoFollowLs),
 		Meaning: "a followed folder has a key, a private or withdrawn file, or a new mount, and nobody has decided about that",
 	})
@@ -187,8 +187,6 @@ var (
 		folder.Link:    omits(folder.Link, "the targets of symbolic links"),
 		folder.Special: omits(folder.Special, "sockets, pipes and devices"),
 		folder.Own:     omits(folder.Own, "the files of pinfold or of an IPFS node"),
-
-		folder.Key: kindKeptBack, folder.Private: kindKeptBack, folder.WithdrawnElsewhere: kindKeptBack, folder.Mount: kindKeptBack,
 	}
 
 	kindOldVersions = health.Declare(health.Kind{

@@ -3,6 +3,7 @@ package items
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -169,7 +170,8 @@ func (s *Service) findInOthers(ctx context.Context, all pinset.Withdrawals, out 
 
 // noteOthers names the newest version that has each path.
 func (d *Withdrawal) noteOthers(versions []pinset.Pin, found []folders.Traces, isRemoved bool) {
-	if slices.ContainsFunc(found, func(t folders.Traces) bool { return t.Err != nil }) {
+	isUnread := func(t folders.Traces) bool { return t.Err != nil && !errors.Is(t.Err, pinset.ErrPrivate) } // a private item reveals nothing
+	if slices.ContainsFunc(found, isUnread) {
 		d.Unsearched++
 	}
 	isNamed := map[string]bool{}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/storage/guard"
@@ -26,10 +28,10 @@ type openedRecord struct {
 }
 
 // recordID has a part for her key, because several members can have choices for one item.
-func (s *Service) recordID(id pinset.ItemID) string { return id.String() + " " + s.keys.own.ID }
+func recordID(id pinset.ItemID, key string) string { return id.String() + " " + key }
 
 func (s *Service) publishChoices(ctx context.Context, c Choices) {
-	op, err := s.cfg.Items.SealChoices(s.recordID(c.Item), c.encode())
+	op, err := s.cfg.Items.SealChoices(recordID(c.Item, s.keys.own.ID), c.encode())
 	if err == nil {
 		_, err = s.cfg.State.Commit(ctx, op)
 	}
@@ -121,9 +123,13 @@ func (s *Service) lessonOf(ctx context.Context, c Choices) guard.Lesson {
 // reconcile lets the later of an item's working copy and its record replace the other.
 func (s *Service) reconcile(ctx context.Context, id pinset.ItemID, mayWrite bool) error {
 	local, isLocal := s.choices.of(id)
+	if !isLocal && s.cfg.Follows(local.Choices) { // the backup is older than her first choice for that folder
+		return s.overrule(workingCopy{}, local.Choices)
+	}
 	if !isLocal {
 		return nil
 	}
+
 	s.choices.mu.Lock()
 	recorded := s.choices.recorded[id]
 	s.choices.mu.Unlock()
@@ -132,7 +138,7 @@ func (s *Service) reconcile(ctx context.Context, id pinset.ItemID, mayWrite bool
 	if recorded.Number >= local.Number && !bytes.Equal(recorded.encode(), value) {
 		return s.overrule(local, recorded)
 	}
-	if mayWrite && !bytes.Equal(s.choices.opened[s.recordID(id)].value, value) {
+	if mayWrite && !bytes.Equal(s.choices.opened[recordID(id, s.keys.own.ID)].value, value) {
 		s.publishChoices(ctx, local.Choices)
 	}
 	return nil
@@ -236,4 +242,17 @@ func (s *Service) Recall(ctx context.Context, id pinset.ItemID) (*Recalled, erro
 	}
 	r.Text = describeChoices(it.Name, c.Ignore, names)
 	return r, nil
+}
+
+// hasClosedChoices reports whether an earlier computer has made choices for an item, whose record this one cannot open.
+func (s *Service) hasClosedChoices(ctx context.Context, id pinset.ItemID) bool {
+	if s.ChoicesOf(id).Number > 0 {
+		return false
+	}
+	a := s.members.Authority()
+	return slices.ContainsFunc(s.cfg.Items.Self().Peers(), func(earlier peer.ID) bool {
+		r, _ := a.LastRecord(earlier)
+		author, _, err := s.cfg.State.Origin(ctx, item.ChoiceRecords.Key(recordID(id, r.Reading().Key)))
+		return err == nil && s.cfg.Items.Self().Is(author)
+	})
 }

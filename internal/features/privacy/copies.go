@@ -32,8 +32,10 @@ type Copies struct {
 
 	PrivateName string     `json:"private"`
 	Version     pinset.Pin `json:"version,omitzero"` // the newest one of the plain item
-	Files       int        `json:"files"`
-	Paths       [][]byte   `json:"paths"` // the topmost ones with only such files, in base64; an empty one is the whole item
+	Files       int        `json:"files"`            // how many there were at first
+	Paths       [][]byte   `json:"paths"`            // the topmost ones with only such files, in base64; an empty one is the whole item
+
+	Text string `json:"text,omitempty"` // all of this, for people
 
 	IsInside bool      `json:"inside,omitempty"` // whether the plain item's folder lies in the private one, and so is meant to be read
 	Found    time.Time `json:"found"`
@@ -207,7 +209,19 @@ func (s *Service) remaining(ctx context.Context, c Copies) (Copies, error) {
 	withdrawn, err := plain.Withdrawals(ctx)
 	c.Version = plain.Newest()
 	c.Paths = slices.DeleteFunc(slices.Clone(c.Paths), func(path []byte) bool { return withdrawn.Covers(string(path)) })
+	c.Text = c.describe()
 	return c, err
+}
+
+func (c Copies) describe() string {
+	var paths []string
+	for _, path := range c.Paths {
+		paths = append(paths, string(path))
+	}
+	if slices.Contains(paths, "") {
+		return fmt.Sprintf("all members can read %q, which has only files of your private %q", c.Version.Name, c.PrivateName)
+	}
+	return fmt.Sprintf("all members can read files of your private %q in %q: %s", c.PrivateName, c.Version.Name, pinset.NamePaths(paths, len(paths)))
 }
 
 // topmost returns the fewest paths that cover some files, and none of the others.

@@ -67,6 +67,8 @@ func (e Encoded) Decode[T JobRules | guard.Answers]() (value T, err error) {
 type JobRules struct {
 	Each   []guard.Rules // for Jobs.Items
 	Shared guard.Shared
+
+	Closed []int // positions of the jobs whose items have had choices that only the key of an earlier computer opens
 }
 
 // EndedJob is the body of EndJob.
@@ -125,6 +127,9 @@ func (s *Service) rulesOfJobs(ctx context.Context, in Jobs) (Encoded, error) {
 		rules, err := s.Rules(ctx, job)
 		if err != nil {
 			return Encoded{}, err
+		}
+		if it.VersionOf.Defined() && job.IsFirst && s.hasClosedChoices(ctx, job.Item.Key.ID) {
+			out.Closed = append(out.Closed, len(out.Each))
 		}
 		out.Each = append(out.Each, rules)
 	}

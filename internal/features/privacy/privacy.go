@@ -45,6 +45,8 @@ type Config struct {
 	Predecessors func() ([]peer.ID, error)
 	// IsSafe reports whether people see a version in the state "safe".
 	IsSafe func(context.Context, cid.Cid) bool
+	// Follows reports whether this computer follows the folder of some choices.
+	Follows func(Choices) bool
 	// Overruled gives the patterns of a newer record to package follow, which has their working copy.
 	Overruled func(Choices) error
 }

@@ -458,6 +458,8 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		lines = append(lines, privacy.Sheet{Text: "# pinfold key sheet\n\nAGE-SECRET-KEY-PQ-1" + strings.Repeat("Q", 52) + "ABC123\n"})
 	case "POST /private/sheet", "POST /private/keys":
 		lines = append(lines, struct{}{})
+	case "GET /private/copies":
+		lines = append(lines, []privacy.Copies{{Version: a.items[0].Pin, Paths: [][]byte{[]byte("2019/July/diary.txt")}, Text: `all members can read files of your private "Diary"`}})
 	case "GET /withdrawals":
 		p := a.items[0].Pin
 		lines = append(lines, []items.Withdrawal{{ID: "abc", Item: p.Name, Path: "private/tax.pdf", By: a.members[0].ID, At: time.Now(), Left: items.Left{Newest: p, Removable: []pinset.Pin{p}},

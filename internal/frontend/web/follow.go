@@ -165,7 +165,7 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 
 	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name")), NewVersion: r.PostForm.Has("continue")}
 	request.Private = chosenPrivacy(r)
-	if request.Private != nil { // the form has no field for a mount, so such a one stays out, and the source names it
+	if r.PostForm.Get("readers") == withoutKeptBack {
 		request.KeptBack = new(false)
 	}
 	if r.PostForm.Has("accept") {
@@ -196,7 +196,7 @@ func (s *Server) startFollowing(request follow.SourceRequest, earlier, done stri
 		case errors.Is(err, pinset.ErrOneKey):
 			return pinset.Errorf(pinset.KindRefused, "%s", pinset.Message(err)).WithHint("%s", pinset.DoKeyPrint)
 		case errors.Is(err, pinset.ErrMayBePrivate):
-			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("choose who can read it")
+			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("under “Who can read it”, choose what becomes of that. To store another file system in a plain item, use the command line")
 		case errors.Is(err, pinset.ErrClosedWithdrawals):
 			return pinset.Errorf(pinset.KindConflict, "%s", pinset.Message(err)).WithHint("give this computer your sheet: %s", pinset.DoKeyAdd.With("FILE"))
 		case errors.Is(err, pinset.ErrOtherFolder):

@@ -36,9 +36,12 @@ func (s *Server) privacyOf(r *http.Request, p *pinset.Pin) privacy.Version {
 	return v
 }
 
+// withoutKeptBack is the value of the field "readers" for a plain item, and the no to the guard's question.
+const withoutKeptBack = "rest"
+
 // chosenPrivacy returns the value of the field "readers" for a follow.SourceRequest.
 func chosenPrivacy(r *http.Request) *bool {
-	if choice := r.PostForm.Get("readers"); choice != "" {
+	if choice := r.PostForm.Get("readers"); choice != "" && choice != withoutKeptBack {
 		return new(choice == "private")
 	}
 	return nil

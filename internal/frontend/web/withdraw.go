@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pinfold/pinfold/internal/features/items"
+	"github.com/pinfold/pinfold/internal/features/privacy"
 )
 
 // withdrawalSearch is how long the page lets the peer search other items. The next visit goes on from there.
@@ -40,8 +41,32 @@ func (s *Server) withdrawalsPage(r *http.Request, v *view) (string, error) {
 	}
 
 	v.Title = "Withdrawn files"
-	v.Data = rows
+	v.Data = withdrawalsData{rows, s.offers(r)}
 	return "withdrawals", err
+}
+
+type withdrawalsData struct {
+	Rows   []withdrawalRow
+	Offers []offerRow
+}
+
+// offerRow describes the files of a private item in a plain one.
+type offerRow struct {
+	Text, Ref string
+	Paths     []string
+}
+
+func (s *Server) offers(r *http.Request) (rows []offerRow) {
+	const maxPaths = 20
+	all, _ := s.API.Get(r.Context(), privacy.ListOffers) // only the scope admin gets them
+	for _, c := range all {
+		row := offerRow{Text: c.Text, Ref: refOf(&c.Version)}
+		for _, path := range c.Paths[:min(len(c.Paths), maxPaths)] {
+			row.Paths = append(row.Paths, string(path))
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // withdrawFile takes the file or folder in the parameter "file" out of all versions.

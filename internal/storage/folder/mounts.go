@@ -31,15 +31,28 @@ func (in *inspection) mountAt(e, dir *entry) (_ guard.Finding, isMount bool, _ e
 		return guard.Finding{}, false, err
 	}
 
-	hasFiles := !in.Rules.HasNewReader && in.Newest.hasFileAt(e.path)
+	hasFiles := !in.Rules.HasNewReader && in.sharesFiles(e)
 	return guard.Finding{Reason: guard.Mount, Path: e.path, IsDisk: isDisk, HasFiles: hasFiles}, true, nil
 }
 
-var errNotMounted = errors.New("its file system is not mounted")
+// sharesFiles reports whether the newest version has one of the files that are at or below an entry now. The version
+// can have a mount point's placeholder, and a mount point can get a stray file.
+func (in *inspection) sharesFiles(top *entry) bool {
+	return !top.walk(func(e *entry) bool {
+		if !e.isFile() || e.info.Size() == 0 {
+			return true
+		}
+		l, _ := in.Newest.Find(e.path) // after an error, it lacks the file
+		return !isStoredFile(l)
+	})
+}
 
-// markAbsentMounts lets each mount that the item takes keep its files while it is away, as an unreadable folder does.
+var errNotMounted = errors.New("its file system is not mounted; if that is gone for good, --mount takes what is there now")
+
+// markAbsentMounts lets each mount that the item has had keep its files while it is away, as an unreadable folder does.
 func (in *inspection) markAbsentMounts() error {
-	for _, at := range in.Rules.TakenMounts() {
+	for _, m := range in.Rules.Answers.Mounts {
+		at := string(m.Path)
 		mounts, err := in.mounts()
 		if err != nil {
 			return err
@@ -48,34 +61,43 @@ func (in *inspection) markAbsentMounts() error {
 			continue
 		}
 
-		dir := in.tree.find(path.Dir(at))
-		if dir == nil || dir.leftOut != "" {
+		if slices.Contains(in.Reply.Mounts, at) && !m.IsUnasked {
+			in.Rules.ForgetMount(at)
 			continue
 		}
-		if l, err := in.Newest.Find(at); err == nil && !l.CID.Defined() { // there is nothing to keep
-			continue
+		if in.markAbsent(at) && m.IsUnasked { // its files must not reach a new reader that way
+			in.findings = append(in.findings, guard.Finding{Reason: guard.Mount, Path: at})
 		}
-		in.tree.markAbsent(dir, at)
 	}
 	return nil
 }
 
-// markAbsent leaves a folder alone that has visible entries, because the files can have moved onto this disk.
-func (t *Tree) markAbsent(dir *entry, at string) {
+// markAbsent reports whether the path of a mount now stands for its files in the newest version.
+func (in *inspection) markAbsent(at string) bool {
+	dir := in.tree.find(path.Dir(at))
+	if dir == nil || dir.leftOut != "" {
+		return false
+	}
+	if l, err := in.Newest.Find(at); err == nil && !l.CID.Defined() { // there is nothing to keep
+		return false
+	}
+
 	i, exists := dir.search(path.Base(at))
 	if !exists { // a desktop removes the mount point, too
 		missing := &entry{path: at, ignoresCase: dir.ignoresCase}
-		if t.flags.ignores(missing, true, false) {
-			return
+		if in.tree.flags.ignores(missing, true, false) {
+			return false
 		}
 		dir.entries = slices.Insert(dir.entries, i, missing)
 	}
 
 	e := dir.entries[i]
-	if e.leftOut == "" && !slices.ContainsFunc(e.entries, func(below *entry) bool { return !below.isHidden }) {
-		e.err = errNotMounted
-		e.entries = nil
+	if e.leftOut != "" || in.sharesFiles(e) { // the files can have moved onto this disk
+		return false
 	}
+	e.err = errNotMounted
+	e.entries = nil
+	return true
 }
 
 // search returns the position of a name among the entries of a folder.

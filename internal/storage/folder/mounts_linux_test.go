@@ -63,16 +63,24 @@ func TestMountStaysOutUntilItIsChosenAndThenKeepsItsFiles(t *testing.T) {
 	want("from then on", NoVersion(), guard.Reply{}, "")
 
 	rules.Answers = guard.Answers{}
+	want("over a placeholder", versionWith("vault", ".keep"), guard.Reply{}, Mount)
 	want("if the item has its files", versionWith("vault", "diary"), guard.Reply{}, "")
 
 	if err := syscall.Unmount(vault, 0); err != nil {
 		t.Fatal(err)
 	}
 	want("while it is away", versionWith("vault", "diary"), guard.Reply{}, Unreadable)
-	if err := os.Remove(vault); err != nil {
+	if err := os.WriteFile(filepath.Join(vault, "stray"), []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want("with a stray file", versionWith("vault", "diary"), guard.Reply{}, Unreadable)
+	if err := os.RemoveAll(vault); err != nil {
 		t.Fatal(err)
 	}
 	want("without its mount point", versionWith("vault", "diary"), guard.Reply{}, Unreadable)
+
+	rules.Answers.Mounts[0].IsUnasked = true
+	want("for a new reader", versionWith("vault", "diary"), guard.Reply{}, Mount)
 }
 
 // versionWith returns a version with one file in one folder.

@@ -46,7 +46,7 @@ func (r Reason) IsChosen() bool { return slices.Contains([]Reason{Ignored, Withd
 
 func (r Reason) isOfGuard() bool { return r.IsKeptBack() || r == Withdrawn || r == Declined }
 
-const askAgain = "add or follow the folder again in a terminal, which asks about them. A script can name them with --ignore"
+const askAgain = "add or follow the folder again in a terminal, which asks about them. Or give --ignore their paths inside the folder"
 
 // reasons contains the words for each reason, the most urgent reason first.
 var reasons = []struct {
@@ -55,17 +55,17 @@ var reasons = []struct {
 }{
 	{Unreadable, "could not read %s", "entry", "entries", "earlier content of these entries is kept, if there is any. Make them readable, or leave them out with --ignore or " + IgnoreFile},
 	{Changed, "%s changed while being read", "file", "files", "what was stored can be a mix of old and new, until the files are read again"},
-	{Key, "left out %s with a sheet or a saved key", "file", "files", "keep keys outside the folders that others can read, or name them with --ignore"},
+	{Key, "left out %s with a sheet or a saved key", "file", "files", "keep keys outside the folders that others can read, or give --ignore their paths inside the folder"},
 	{Private, "left out %s of your private items", "file", "files", askAgain},
 	{WithdrawnElsewhere, "left out %s that you have withdrawn from another item", "file", "files", askAgain},
-	{Mount, "left out %s on another file system", "folder", "folders", "to store one, add or follow the folder again with --mount PATH. To do without it, name it with --ignore"},
+	{Mount, "left out %s on another file system", "folder", "folders", "to store another file system, add or follow the folder again with --mount PATH. Or give --ignore its path inside the folder"},
 	{Hidden, "left out %s", "hidden entry", "hidden entries", "to include hidden files and folders, add again with --hidden"},
 	{Secret, "left out %s that may contain secrets", "hidden entry", "hidden entries", "to include secrets, which everybody who can read the item then has, add or follow the folder again with --hidden. A new item with --private keeps them for you alone"},
 	{Link, "left out the data behind %s", "symbolic link", "symbolic links", "to include that data, add again with --dereference-symlinks"},
 	{Special, "left out %s (socket, pipe or device)", "special file", "special files", ""},
 	{Own, "left out %s with the data or keys of pinfold or IPFS", "entry", "entries", ""},
 	{Withdrawn, "left out %s whose path or content was withdrawn", "entry", "entries", ""},
-	{Declined, "left out %s, as you have chosen", "entry", "entries", ""},
+	{Declined, "left out %s, as you have chosen", "entry", "entries", "to be asked again, add or follow the folder in a terminal with --private=false"},
 	{Ignored, "ignored %s", "entry", "entries", ""},
 }
 

@@ -44,32 +44,25 @@ func (v *Version) filesBySize() map[uint64][]pinset.Link {
 	root, err := v.Root()
 	v.hasFailed = v.hasFailed || err != nil
 	if root.Defined() {
-		v.walkFiles(pinset.Link{CID: root, Dir: true}, cid.NewSet(), func(l pinset.Link) bool {
-			v.bySize[l.Size] = append(v.bySize[l.Size], l)
-			return true
-		})
+		v.noteFiles(pinset.Link{CID: root, Dir: true}, cid.NewSet())
 	}
 	return v.bySize
 }
 
-// walkFiles calls a function with the files at or below an entry, as long as it returns true.
-func (v *Version) walkFiles(l pinset.Link, seen *cid.Set, visit func(pinset.Link) bool) (goesOn bool) {
-	switch {
-	case isStoredFile(l):
-		return visit(l)
-	case !l.Dir, !seen.Visit(l.CID):
-		return true
+// noteFiles adds the files at or below an entry to v.bySize.
+func (v *Version) noteFiles(l pinset.Link, seen *cid.Set) {
+	if isStoredFile(l) {
+		v.bySize[l.Size] = append(v.bySize[l.Size], l)
+	}
+	if !l.Dir || !seen.Visit(l.CID) {
+		return
 	}
 
 	links, err := v.list(l.CID)
 	v.hasFailed = v.hasFailed || err != nil
-	return !slices.ContainsFunc(links, func(below pinset.Link) bool { return !v.walkFiles(below, seen, visit) })
-}
-
-// hasFileAt reports whether the version is known to have a file at or below a path.
-func (v *Version) hasFileAt(at string) bool {
-	l, _ := v.Find(at) // after an error, it has none
-	return !v.walkFiles(l, cid.NewSet(), func(pinset.Link) bool { return false })
+	for _, below := range links {
+		v.noteFiles(below, seen)
+	}
 }
 
 func (v *Version) sumOf(file cid.Cid) (_ guard.Sum, isRead bool) {

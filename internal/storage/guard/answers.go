@@ -106,6 +106,11 @@ func (r *Rules) NoteEdit(path string, c pinset.Content) {
 	}
 }
 
+// ForgetMount lets the path of a mount be an ordinary folder again.
+func (r *Rules) ForgetMount(path string) {
+	r.Answers.Mounts = slices.DeleteFunc(slices.Clone(r.Answers.Mounts), func(m TakenMount) bool { return string(m.Path) == path })
+}
+
 func (a *Answers) takeMount(m TakenMount) {
 	a.Mounts = slices.DeleteFunc(slices.Clone(a.Mounts), func(old TakenMount) bool { return bytes.Equal(old.Path, m.Path) })
 	a.Mounts = append(a.Mounts, m)

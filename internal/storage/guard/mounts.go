@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -58,7 +59,7 @@ func isContainer(m *mountinfo.Info) bool {
 func MountsBelow(root string, paths []string) (below []string, _ error) {
 	for _, path := range paths {
 		if _, err := os.Stat(path); err != nil {
-			return nil, pinset.Wrap(pinset.KindNotFound, err, "--mount %s", path)
+			return nil, pinset.NotFound("--mount %s: %w", path, errors.Unwrap(err)).WithHint("give its path as you would to cd")
 		}
 		// The path can be a symbolic link that the scan follows.
 		at, err := filepath.Rel(Resolved(root), filepath.Join(Resolved(filepath.Dir(path)), filepath.Base(path)))

@@ -37,6 +37,7 @@ func (r *Rules) Question(reply Reply, findings []Finding) Question {
 // Add includes the question of another job, whose root has a name.
 func (q *Question) Add(root string, other Question) {
 	for _, f := range other.Findings {
+		f.IsInside = f.IsInside && f.Path != "" // nothing is put into a file later
 		f.Path = path.Join(root, f.Path)
 		q.Findings = append(q.Findings, f)
 	}
@@ -49,16 +50,19 @@ func (q *Question) Add(root string, other Question) {
 // Err returns the question as an error with the cause pinset.ErrMayBePrivate, or nil if there is none.
 func (q Question) Err() error {
 	sentences := Describe(q.Findings)
+	if slices.ContainsFunc(q.Findings, func(f Finding) bool { return f.IsInside }) {
+		sentences = append(sentences, "the folder lies inside that item, so a yes also holds for all of its files that you put there later")
+	}
 	if len(q.Unknown) > 0 {
-		sentences = append(sentences, fmt.Sprintf("this computer cannot recognise the files of your private %s, so these can be some", pinset.NamePaths(q.Unknown, len(q.Unknown))))
+		sentences = append(sentences, fmt.Sprintf("without their key, this computer cannot tell whether these are files of your private items (%s)", pinset.NamePaths(q.Unknown, len(q.Unknown))))
 	}
 	if len(sentences) == 0 {
 		return nil
 	}
 
-	who := "All members could read them"
+	who := "All members could read that"
 	if q.IsPrivate {
-		who = "Each reader of this item could read them"
+		who = "Each reader of this item could read that"
 	}
 	return pinset.Errorf(pinset.KindConflict, "%s. %s", strings.Join(sentences, "; "), who).WithCause(pinset.ErrMayBePrivate).WithHint("%s", q.hint())
 }
@@ -70,15 +74,15 @@ func (q Question) hint() pinset.Todo {
 	var lines []string
 	switch {
 	case hasFiles && q.IsPrivate:
-		lines = append(lines, "if the readers may have them, run the command in a terminal")
+		lines = append(lines, "if the readers may have that, run the command in a terminal")
 	case hasFiles, len(q.Unknown) > 0:
-		lines = append(lines, "to keep them for you alone, add --private. If all members may read them, add --private=false")
+		lines = append(lines, "if all members may read that, add --private=false. For an item that only you can read, use --private")
 	}
 	if slices.ContainsFunc(q.Findings, isMount) {
 		lines = append(lines, "to store another file system, add --mount PATH")
 	}
 	if len(q.Findings) > 0 {
-		lines = append(lines, "to leave something out, add --ignore PATTERN")
+		lines = append(lines, "to leave something out, add --ignore with its path inside the folder")
 	}
 
 	hint := pinset.Advise("%s", strings.Join(lines, "\n"))

@@ -169,6 +169,19 @@ func TestAnswersHoldForTheNextRun(t *testing.T) {
 	}
 }
 
+func TestFlagDoesNotOverruleHerNo(t *testing.T) {
+	copied := guard.Finding{Reason: guard.Private, Path: "a"}
+	r := guard.Rules{IsFirst: true}
+	must(r.Settle([]guard.Finding{copied}, guard.Reply{Answer: new(false)}))
+
+	r.IsFirst = false
+	for canAsk, want := range map[bool]guard.Ruling{false: guard.Declined, true: guard.Asked} {
+		if got := r.Rule(copied, guard.Reply{IsPlain: true, CanAsk: canAsk}); got != want {
+			t.Errorf("with a terminal %t: got the ruling %d, want %d", canAsk, got, want)
+		}
+	}
+}
+
 func TestNewReaderDoesNotGetAVaultThatSheHadForHerself(t *testing.T) {
 	vault := guard.Finding{Reason: guard.Mount, Path: "m"}
 	r := guard.Rules{IsPrivate: true}

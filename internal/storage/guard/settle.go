@@ -61,7 +61,8 @@ func (r *Rules) isCovered(f Finding, reply Reply) bool {
 	case r.IsPrivate: // she has named the readers of an argument
 		return isArgument
 	case reply.IsPlain:
-		return isArgument || !r.Answers.HasSaidPlain
+		hasDeclined := has(r.Answers.Declined, f.declinedMark())
+		return isArgument || !r.Answers.HasSaidPlain && !hasDeclined
 	}
 	return false
 }

@@ -209,7 +209,8 @@ function explain(upload, response) {
 // askAboutPrivate shows why an upload may be meant to stay private.
 function askAboutPrivate(upload, message) {
 	const advice = upload.options.isPrivate ? 'Add it without these files.' : 'To keep it for you alone, tick “Private” on the page Add, and add it again.'
-	fail(upload, `${message[0].toUpperCase() + message.slice(1)}. ${advice}`)
+	const why = message.replace(/^add: /, '')
+	fail(upload, `${why[0].toUpperCase() + why.slice(1)}. ${advice}`)
 	upload.row.querySelector('.again').hidden = true
 	upload.row.querySelector('.plain').hidden = upload.options.isPrivate
 }
