@@ -108,7 +108,7 @@ func Encrypt(ctx context.Context, name string, root files.Node, opts Options) *F
 		for _, l := range lines {
 			text = l.appendTo(text)
 		}
-		return text, err
+		return text, cmp.Or(err, checkWritten(name, text, true))
 	}
 
 	index := sync.OnceValues(func() (io.Reader, error) {
@@ -396,7 +396,16 @@ func (f *Folder) closeDir(dir *pending) error {
 	}
 	var text []byte
 	var total uint64
+	size := 0 // as view.list counts it
 	endPiece := func() error {
+		size += len(text) + minPadded
+		if size > maxListing {
+			return pinset.Invalid("the folder %q has too many entries for a private item", dir.name).WithHint("divide it into folders with less than a million each")
+		}
+		if err := checkWritten(dir.name, text, false); err != nil {
+			return err
+		}
+
 		t, err := f.add(text, nil)
 		dir.tasks, dir.totals = append(dir.tasks, t), append(dir.totals, total)
 		text, total = nil, 0
@@ -419,6 +428,17 @@ func (f *Folder) closeDir(dir *pending) error {
 	dir.inside = nil
 	if len(text) > 0 || len(dir.tasks) == 0 {
 		return endPiece()
+	}
+	return nil
+}
+
+// checkWritten reads some lines as a reader will, so that no add succeeds with a folder that nobody can open.
+func checkWritten(name string, lines []byte, isIndex bool) error {
+	if isIndex && len(lines) > maxIndex*9/10 { // the rest is for the padding and the readers
+		return pinset.Invalid("%q is too large for a private item of its own", name).WithHint("put it into a folder")
+	}
+	if _, err := parseListing(string(lines), isIndex); err != nil {
+		return pinset.Invalid("%q has an entry that a private item cannot store, such as a very long symbolic link", name)
 	}
 	return nil
 }

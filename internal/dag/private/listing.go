@@ -69,9 +69,18 @@ func parsePiece(fields []string) (p Piece, err error) {
 	return Piece{Size: int(size), Object: object, Key: strings.Clone(fields[2]), Sum: Sum(sum), Head: head}, nil
 }
 
+// dateBits is the size of the signed number of seconds in a date.
+const dateBits = 48
+
+// isStorable reports whether a reader takes a date. Some programs write microseconds in place of seconds.
+func isStorable(date time.Time) bool {
+	const limit = 1 << (dateBits - 1)
+	return !date.IsZero() && date.Unix() >= -limit && date.Unix() < limit
+}
+
 func (l line) appendTo(text []byte) []byte {
 	date := "-"
-	if !l.modTime.IsZero() {
+	if isStorable(l.modTime) {
 		date = fmt.Sprintf("%d.%09d", l.modTime.Unix(), l.modTime.Nanosecond())
 	}
 	text = fmt.Appendf(text, "%s %s %o %s %d ", l.kind, l.Piece, l.mode.Perm(), date, l.total)
@@ -103,7 +112,7 @@ func parseLine(text string) (l line, err error) {
 	}
 	if fields[7] != "-" {
 		before, after, _ := strings.Cut(fields[7], ".")
-		seconds, secondsErr := strconv.ParseInt(before, 10, 48)
+		seconds, secondsErr := strconv.ParseInt(before, 10, dateBits)
 		nanos, nanosErr := strconv.ParseUint(after, 10, 30)
 		if secondsErr != nil || nanosErr != nil {
 			return l, errListing

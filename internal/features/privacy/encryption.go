@@ -85,7 +85,7 @@ func (e *Encryption) Encrypt(ctx context.Context, name string, root files.Node, 
 	opts.Made = e.note
 	e.lesson = guard.Lesson{}
 	opts.File = func(pieces []private.Piece) { addFile(&e.lesson, pieces) }
-	opts.Index = e.sealIndex
+	opts.Index = func(lines []byte) ([]byte, error) { return e.sealIndex(ctx, lines) }
 	folder := private.Encrypt(ctx, name, root, opts)
 	e.folder = folder
 
@@ -141,13 +141,16 @@ func (e *Encryption) note(p private.Piece) {
 	_, _ = e.log.WriteString(p.String() + "\n")
 }
 
-func (e *Encryption) sealIndex(lines []byte) ([]byte, error) {
+func (e *Encryption) sealIndex(ctx context.Context, lines []byte) ([]byte, error) {
 	s := e.service
 	digest := sha256.Sum256(fmt.Appendln(slices.Clip(lines), e.Keys()))
 	last, err := s.store.load(e.Item.Key.ID)
-	if err == nil && !bytes.Equal(last.Digest, digest[:]) {
+	before := s.latestSigned(ctx, e.Item)
+	isOvertaken := !last.Signed.IsZero() && before.After(last.Signed) // the record has come back from a backup
+	if err == nil && (isOvertaken || !bytes.Equal(last.Digest, digest[:])) {
 		last.Digest = digest[:]
-		last.Index, err = private.SealIndex(s.keys.member, e.Name, s.cfg.Clock.Now(), e.readers, lines)
+		last.Signed = s.nextTime(latest(before, last.Named))
+		last.Index, err = private.SealIndex(s.keys.member, e.Name, last.Signed, e.readers, lines)
 	}
 
 	e.mu.Lock()
@@ -178,6 +181,7 @@ func (e *Encryption) store(item pinset.ItemID) error {
 	isNew := !st.has(item)
 	err := st.change(item, func(r *record) {
 		r.Index, r.Digest = e.index.Index, e.index.Digest
+		r.Signed = e.index.Signed
 		if isNew { // otherwise, a later command can have changed them
 			r.Readers = e.Others
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -152,11 +153,13 @@ func (s *Service) Commit(ctx context.Context, p Plan) error {
 	}
 
 	if id := p.Item.Key.ID; id != 0 {
+		var named time.Time
+		if p.Readers != nil {
+			named = s.nextTime(s.latestSigned(ctx, p.Item))
+		}
 		err := s.store.change(id, func(r *record) {
 			r.choose(p.Others, s.members.IsMember)
-			if p.Readers != nil {
-				r.Named = s.cfg.Clock.Now()
-			}
+			r.Named = latest(r.Named, named)
 		})
 		if err == nil {
 			err = s.noteReaders(ctx, id, p)

@@ -5,9 +5,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/text/shell"
 	"github.com/pinfold/pinfold/pinset"
@@ -53,3 +55,26 @@ func describeChoices(name string, patterns, readers []string) string {
 	}
 	return strings.Join(options, " ")
 }
+
+// latestSigned returns the latest time that she has signed for an item, as far as its versions can be read.
+func (s *Service) latestSigned(ctx context.Context, it pinset.Item) (at time.Time) {
+	versions := it.Versions
+	if stored, _ := s.store.load(it.Key.ID); !stored.Signed.IsZero() { // the times have risen since then
+		at = stored.Signed
+		versions = versions[max(0, len(versions)-1):]
+	}
+
+	for _, v := range versions {
+		if signed, err := s.open(ctx, v, item.Owner); err == nil {
+			at = latest(at, signed.Time)
+		}
+	}
+	return at
+}
+
+// nextTime returns the present, unless the clock is behind an earlier time. Readers take the latest signature for her newest version.
+func (s *Service) nextTime(earlier time.Time) time.Time {
+	return latest(s.cfg.Clock.Now().Round(0), earlier.Add(time.Nanosecond))
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

@@ -31,7 +31,8 @@ type store struct {
 type record struct {
 	Readers []private.Recipient `json:"readers,omitempty"` // without this computer
 	Removed []peer.ID           `json:"removed,omitempty"` // the earlier readers whom a person at this computer has left out
-	Named   time.Time           `json:"named,omitzero"`    // when a person has last named the readers
+	Named   time.Time           `json:"named,omitzero"`    // when a person has last named the readers, and never before the versions that existed then
+	Signed  time.Time           `json:"signed,omitzero"`   // the time in Index
 
 	// Index is the latest index.age. It is used again while Digest is the same, so that the CID is, too.
 	Index  []byte `json:"index,omitempty"`
