@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/record"
 
 	"github.com/pinfold/pinfold/internal/storage/disk"
+	"github.com/pinfold/pinfold/internal/text/textfile"
 )
 
 // ErrExposed means that other users can read or change a file that contains a secret.
@@ -36,8 +37,7 @@ type Key struct {
 	further string
 }
 
-// Each line after the first one in a saved key has one of these beginnings. All such lines have the same length, by
-// which package folder finds the file. A key for private items comes first.
+// Each line after the first one in a saved key has one of these beginnings. A key for private items comes first.
 const (
 	furtherLine = "AGE-"
 	formerLine  = "EVICTED-PEER-OF-THIS-KEY-"
@@ -119,7 +119,7 @@ func ReadKeyCopy(path string) (Key, error) {
 func ParseKey(text []byte) (Key, error) { return parseKey("file", text) }
 
 func parseKey(path string, text []byte) (Key, error) {
-	body, ok := strings.CutPrefix(strings.TrimSpace(string(text)), keyLine)
+	body, ok := strings.CutPrefix(strings.TrimSpace(strings.ReplaceAll(textfile.Decode(text), "\r", "")), keyLine)
 	if !ok {
 		return Key{}, fmt.Errorf("load key %s: the file does not start with %q", path, keyLine)
 	}

@@ -51,28 +51,6 @@ func (r Record) WithReading(public string, reading Reading) Record {
 	return r
 }
 
-// KeyCopies counts in how many places each reading key exists, by its ID. It is nil unless a member has ever added a private item.
-func (a *Authority) KeyCopies(without func(Record) bool) map[string]int {
-	if !a.HasPrivate() {
-		return nil
-	}
-	copies := map[string]int{}
-	for _, m := range slices.Concat(a.Members(), a.Absentees()) {
-		if without != nil && without(m) {
-			continue
-		}
-		r := m.Reading()
-		copies[r.Key]++
-		if r.IsSaved {
-			copies[r.Key]++
-		}
-		for _, id := range r.MoreKeys {
-			copies[id] += 2 // with the sheet from which it has come
-		}
-	}
-	return copies
-}
-
 // HasPrivate reports whether a present or former member has ever added a private item.
 func (a *Authority) HasPrivate() bool {
 	return slices.ContainsFunc(a.EverMembers(), func(id peer.ID) bool {

@@ -2,6 +2,7 @@ package pinset
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	"github.com/pinfold/pinfold/internal/text/cbor"
@@ -34,12 +35,14 @@ func (p Pin) AsPrivate(keys []string) Pin {
 	return p.WithChanged(p.ChangedFiles())
 }
 
-// KeyCopies returns in how many places a key of this version exists; see identity.Authority.KeyCopies.
-func (p Pin) KeyCopies(byKey map[string]int) (n int) {
+// KeyCopies returns in how many places a key of this version exists; see identity.Authority.KeyPlaces.
+func (p Pin) KeyCopies(byKey map[string][]string) int {
+	var places []string
 	for _, id := range p.ReadingKeys() {
-		n += byKey[id]
+		places = append(places, byKey[id]...)
 	}
-	return n
+	slices.Sort(places)
+	return len(slices.Compact(places))
 }
 
 // PrivateWithdrawal begins the ID of a withdrawal from a private item.

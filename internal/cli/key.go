@@ -65,8 +65,12 @@ func saveKey(c *cli.Context) error {
 		return err
 	case config.HasOwnContainer():
 		printProblem(c.App.ErrWriter, "warning", "this copy can be lost together with the container. Print the key, and keep it on another disk:\n"+dir.Do(pinset.DoKeySave).String()+" -")
+	case !elsewhere && agrees(c, "pinfold cannot tell that this file is on another disk than its own data. Is it, as on a USB stick?"):
+		if err := dir.NoteKeyElsewhere(); err != nil {
+			return err
+		}
 	case !elsewhere:
-		printProblem(c.App.ErrWriter, "warning", "this copy would be lost together with this computer's disk. Save the key on another disk, such as a USB stick")
+		printProblem(c.App.ErrWriter, "warning", "this copy would be lost together with this computer's disk, as far as pinfold can tell. Save the key on another disk, such as a USB stick")
 	}
 
 	const done = "Your key is saved. Keep the file secret, and away from this computer.\nOn a new computer: %s"
@@ -137,11 +141,25 @@ func addKeys(c *cli.Context, running *restclient.Client) error {
 	if err != nil {
 		return err
 	}
+	printTypingErrors(c, added.Mended, added.Bad)
 
-	if added.New == 0 {
-		return printResult(c, added, "This computer has that key already.")
+	opens := "what that key opens. The cluster has no private item yet"
+	if len(added.Opens) > 0 {
+		opens = oneLine(pinset.NamePaths(added.Opens, len(added.Opens)))
 	}
-	return printResult(c, added, advise(c, "This computer now opens what that key opens.\nNew versions get this computer's own key, so print a new sheet: %s", pinset.DoKeyPrint))
+	if added.New == 0 {
+		return printResult(c, added, "This computer has that key already, and opens "+opens+".")
+	}
+	return printResult(c, added, advise(c, "This computer now opens %s.\nNew versions get this computer's own key, so print a new sheet: %s", opens, pinset.DoKeyPrint))
+}
+
+func printTypingErrors(c *cli.Context, mended, bad int) {
+	if mended > 0 {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("pinfold has mended one wrong character in %s. Compare the file with your paper", count(mended, "key")))
+	}
+	if bad > 0 {
+		printProblem(c.App.ErrWriter, "warning", fmt.Sprintf("left out %s with more typing errors", count(bad, "key")))
+	}
 }
 
 // maxKeyFile is far more than any sheet has.

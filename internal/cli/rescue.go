@@ -58,6 +58,9 @@ func saveFromDisks(c *cli.Context, to string) (save.Result, error) {
 			}
 		}
 	}, to, saveOptionsOf(c, nil))
+	if c.IsSet("key") && len(opened) == 0 {
+		err = cmp.Or[error](err, pinset.NotFound("the key opens nothing on these disks; all else is saved in %s", to).WithHint("each cluster has its own sheet, so look for another one"))
+	}
 	return result, cmp.Or(err, rememberDecrypted(c, result, func(root string) guard.Item { return opened[root] }))
 }
 
@@ -106,11 +109,12 @@ func keysForDisks(c *cli.Context) (all []private.Key, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		keys, err := private.ParseKeys(text)
+		typed, err := private.ParseKeys(text)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		all = append(all, keys...)
+		printTypingErrors(c, len(typed.Mended), typed.Bad)
+		all = append(all, typed.Keys...)
 	}
 	if dir, err := givenDirectory(c); err == nil {
 		all = append(all, daemon.ReadingKeys(dir)...)

@@ -1,6 +1,7 @@
 package pinner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -233,6 +234,7 @@ func (pn *Pinner) progress(ctx context.Context, of Result, goal Goal, s pinset.S
 		at.Done = true
 		if goal.Quorum == Safe { // the copies can rest on old reports, whose members may be gone for good
 			at.Status, at.Failure = pn.cfg.Status.WithAnswer(ctx, s)
+			at.Failure = cmp.Or(at.Failure, checkKeys(at.Status.State))
 			at.Done = at.Failure == nil && !at.isInDoubt()
 		}
 	case !pn.lacksSpace(ctx, s):
@@ -305,4 +307,18 @@ func (pn *Pinner) lacksSpace(ctx context.Context, s pinset.Summary) bool {
 		return s.Split.Complete // otherwise the parts that get holders are still being made
 	}
 	return !slices.ContainsFunc(s.Pins, func(p pinset.Pin) bool { return pn.cluster.WillSplit(ctx, p) })
+}
+
+// checkKeys returns an error if a private item has its copies, and is not safe all the same.
+func checkKeys(state pinset.State) error {
+	switch state {
+	case pinset.StateOneKey:
+		return pinset.Errorf(pinset.KindConflict, "the item has its copies, but its key exists only once").
+			WithHint("pinfold keeps the item. Keep your original until you have printed the key: %s", pinset.DoKeyPrint)
+	case pinset.StateNoKey:
+		return pinset.Errorf(pinset.KindConflict, "the item has its copies, but no member has its key").
+			WithHint("pinfold keeps the item. Give a member its sheet: %s", pinset.DoKeyAdd.With("FILE"))
+	default:
+		return nil
+	}
 }

@@ -28,7 +28,7 @@ func (rp *Reporter) CircumstancesNow() judge.Circumstances {
 	c := judge.Circumstances{
 		Now: rp.clock.Now(), CutOff: rp.IsCutOff(), CannotWrite: rp.members.CannotWrite(),
 		Silent: rp.members.LateReports(), DiskAway: map[peer.ID]bool{}, Busy: rp.KnownFetches().Busy(),
-		KeyCopies: a.KeyCopies(nil), Name: func(id peer.ID) string { return membership.Name(a, id) },
+		KeyPlaces: a.KeyPlaces(nil), Name: func(id peer.ID) string { return membership.Name(a, id) },
 	}
 	c.Offline, _ = rp.members.OfflineSince()
 	_, c.Uncounted, _ = rp.members.Away()

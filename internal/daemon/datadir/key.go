@@ -50,7 +50,8 @@ func (d Dir) KeySavedFile() string { return d.Path("key-saved") }
 // proves less, because any output or download makes it.
 func (d Dir) KeyElsewhereFile() string { return d.Path("key-elsewhere") }
 
-func (d Dir) noteKeyElsewhere() error {
+// NoteKeyElsewhere lets the key count as one that outlives this computer.
+func (d Dir) NoteKeyElsewhere() error {
 	return errors.Join(disk.WriteFile(d.KeySavedFile(), nil), disk.WriteFile(d.KeyElsewhereFile(), nil))
 }
 
@@ -80,7 +81,7 @@ func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
 	if config.HasOwnContainer() || !disk.Outlives(path, dir) { // a container's own files only seem to be on another disk
 		return key.ID(), false, nil
 	}
-	return key.ID(), true, d.noteKeyElsewhere()
+	return key.ID(), true, d.NoteKeyElsewhere()
 }
 
 // WriteKey writes what SaveKey saves to w, and then ends the reminder to save the key.
@@ -145,7 +146,7 @@ func (d Dir) RestoreKey(path string) (peer.ID, error) {
 	if err := key.Save(d.KeyFile()); err != nil {
 		return "", err
 	}
-	return key.ID(), d.noteKeyElsewhere()
+	return key.ID(), d.NoteKeyElsewhere()
 }
 
 func (d Dir) belongsToAnother() error {
@@ -223,5 +224,5 @@ func (d Dir) takeRestoredKey() error {
 	if err := os.Rename(current[0].Path(RestoredKeyFile), d.KeyFile()); err != nil {
 		return d.WriteError("restore the key", err)
 	}
-	return d.noteKeyElsewhere()
+	return d.NoteKeyElsewhere()
 }

@@ -3,13 +3,11 @@ package private
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"regexp"
 	"strings"
 
 	"filippo.io/age"
 
 	"github.com/pinfold/pinfold/identity"
-	"github.com/pinfold/pinfold/pinset"
 )
 
 // Key is a reading key: a hybrid identity of age.
@@ -42,28 +40,6 @@ func parseKey(text string) (Key, error) {
 
 // Secret returns the key as the stock age reads it.
 func (k Key) Secret() string { return k.secret.String() }
-
-// A key that was typed from paper can be in lower case, in groups, or on several lines.
-var typedKey = regexp.MustCompile(`AGE-SECRET-KEY-PQ-1[A-Z0-9]{0,58}`)
-
-// ParseKeys returns the keys on a sheet, or those of a saved key of a member.
-func ParseKeys(text string) (keys []Key, err error) {
-	if member, err := identity.ParseKey([]byte(text)); err == nil {
-		keys, text = []Key{KeyOf(member)}, member.Further()
-	}
-
-	for _, typed := range typedKey.FindAllString(strings.ToUpper(strings.Join(strings.Fields(text), "")), -1) {
-		key, err := parseKey(typed)
-		if err != nil {
-			return nil, pinset.Invalid("key %d has a typing error", len(keys)+1).WithHint("after AGE-SECRET-KEY-PQ-1, it has 58 characters, and none of them is B, I, O or 1")
-		}
-		keys = append(keys, key)
-	}
-	if len(keys) == 0 {
-		return nil, pinset.Invalid("this is neither a sheet nor a saved key").WithHint("a sheet has a line that begins with AGE-SECRET-KEY-PQ-1")
-	}
-	return keys, nil
-}
 
 // bech32 encodes data as BIP 173 says. age reads a key only in this form, and does not export its encoder.
 func bech32(prefix string, data []byte) string {
@@ -100,7 +76,7 @@ func bech32(prefix string, data []byte) string {
 
 	text := []byte(prefix + "1")
 	for _, group := range groups {
-		text = append(text, "qpzry9x8gf2tvdw0s3jn54khce6mua7l"[group])
+		text = append(text, alphabet[group])
 	}
 	return string(text)
 }

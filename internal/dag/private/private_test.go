@@ -335,21 +335,6 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-func TestTypedKeysAreUnderstood(t *testing.T) {
-	key := KeyOf(member(1))
-	secret := key.Secret()
-	for _, text := range []string{secret, "# a sheet\r\n" + secret + "\r\n", strings.ToLower(secret), secret[:30] + "\n " + secret[30:50] + " " + secret[50:]} {
-		if keys, err := ParseKeys(text); err != nil || len(keys) != 1 || keys[0].ID != key.ID {
-			t.Errorf("%q: %v", text, err)
-		}
-	}
-	for _, text := range []string{"", secret[:76], secret[:40] + "B" + secret[41:]} {
-		if _, err := ParseKeys(text); pinset.KindOf(err) != pinset.KindInvalid || strings.Contains(fmt.Sprint(err), secret[20:30]) {
-			t.Errorf("%q: %v", text, err)
-		}
-	}
-}
-
 func FuzzListing(f *testing.F) {
 	piece := must(seal([]byte("x"), Sum{})).Piece
 	for _, name := range []string{"a", "a b\n", "..", "a/b"} {

@@ -12,7 +12,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
-	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
@@ -161,8 +160,8 @@ func KeyLoss(ctx context.Context, state cluster.State, leavers []peer.ID) string
 	if len(leavers) == 0 || !a.HasPrivate() {
 		return ""
 	}
-	before := a.KeyCopies(nil)
-	after := a.KeyCopies(func(m identity.Record) bool { return slices.Contains(leavers, m.Peer) })
+	before := a.KeyPlaces(nil)
+	after := a.KeyPlaces(func(id peer.ID) bool { return slices.Contains(leavers, id) })
 
 	var names []string
 	onlyHere := false

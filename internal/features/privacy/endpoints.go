@@ -8,7 +8,6 @@ import (
 
 	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
-	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -23,7 +22,7 @@ var (
 	ConfirmSheet = api.Endpoint[api.Body[Typed], api.None]{Method: "POST", Path: "/private/sheet", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Confirm with its last six characters that the sheet exists."}
 	AddKeys = api.Endpoint[api.Body[Typed], AddedKeys]{Method: "POST", Path: "/private/keys", Scope: pinset.ScopeAdmin, BeforePinset: true,
-		Doc: "Take the keys on a sheet, or a saved key, to open the private items of an earlier computer."}
+		Doc: "Take the keys on a sheet, or a saved key, to open the private items of an earlier computer. If the cluster has private items and they open none, the request fails, and the keys stay."}
 )
 
 // VersionQuery contains the parameters of Describe.
@@ -61,6 +60,10 @@ type Typed struct {
 // AddedKeys is the answer of AddKeys.
 type AddedKeys struct {
 	New int `json:"new"` // number of keys that this computer did not have
+
+	Opens  []string `json:"opens,omitempty"`  // names of the items with a version that they open
+	Mended int      `json:"mended,omitempty"` // number of keys that had one wrong character
+	Bad    int      `json:"bad,omitempty"`    // number of keys that have more errors, and were left out
 }
 
 // Routes returns the endpoints of this package with their handlers.
@@ -88,15 +91,7 @@ func (s *Service) Routes() []api.Route {
 			_ = s.Publish(ctx) // the peer repeats this by itself
 			return nil
 		}),
-		api.Handle(AddKeys, func(ctx context.Context, in api.Body[Typed]) (out AddedKeys, err error) {
-			keys, err := private.ParseKeys(in.Value.Text)
-			if err == nil {
-				out.New, err = s.keys.add(keys)
-				s.earlier.forget()
-			}
-			_ = s.Publish(ctx) // likewise
-			return out, err
-		}),
+		api.Handle(AddKeys, func(ctx context.Context, in api.Body[Typed]) (AddedKeys, error) { return s.addKeys(ctx, in.Value.Text) }),
 	}
 }
 

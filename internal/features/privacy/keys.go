@@ -40,14 +40,15 @@ type Keys struct {
 func OpenKeys(file string, member identity.Key, isSaved func() bool) (*Keys, error) {
 	k := &Keys{file: file, dir: filepath.Dir(file), member: member, own: private.KeyOf(member), isSaved: isSaved}
 	if member.Further() != "" {
-		k.more, _ = private.ParseKeys(member.Further()) // a damaged line must not stop the peer; no-key then asks for the sheet
+		typed, _ := private.ParseKeys(member.Further()) // a damaged line must not stop the peer; no-key then asks for the sheet
+		k.more = typed.Keys
 	}
 
 	text, err := os.ReadFile(file)
 	if err == nil {
-		var added []private.Key
+		var added private.Typed
 		added, err = private.ParseKeys(string(text))
-		k.more = union(k.more, added)
+		k.more = union(k.more, added.Keys)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, pinset.Invalid("read %s: %v", file, pinset.Message(err)).

@@ -29,7 +29,7 @@ type Circumstances struct {
 	DiskAway    map[peer.ID]bool          // members whose disk is not mounted or has failed
 	CannotWrite map[peer.ID]pinset.Reason // members that keep their copies, but can make no new one
 	Busy        map[peer.ID]bool          // members that are fetching something
-	KeyCopies   map[string]int            // see identity.Authority.KeyCopies
+	KeyPlaces   map[string][]string       // see identity.Authority.KeyPlaces
 	Name        func(peer.ID) string
 }
 
@@ -73,7 +73,7 @@ func Item(f *Facts, c Circumstances, fetches Fetches) Answer {
 		a.IsStalled = true
 	}
 
-	a.addPins(f.Pins, c.KeyCopies)
+	a.addPins(f.Pins, c.KeyPlaces)
 	a.State = Proven(a.State, !c.CutOff)
 	return a
 }
@@ -82,7 +82,7 @@ func Item(f *Facts, c Circumstances, fetches Fetches) Answer {
 // if the CID has its minimum of copies, and one of them is online.
 func Complete(pins []pinset.Pin, c Circumstances) Answer {
 	a := Answer{State: pinset.StateSafe}
-	a.addPins(pins, c.KeyCopies)
+	a.addPins(pins, c.KeyPlaces)
 	return a
 }
 
@@ -99,7 +99,7 @@ func Proven(s pinset.State, isCurrent bool) pinset.State {
 func OfTheRest(isCurrent bool) pinset.State { return Proven(pinset.StateSafe, isCurrent) }
 
 // addPins adds what the pins themselves say: when the data goes, and whether it lacks files or keys.
-func (a *Answer) addPins(pins []pinset.Pin, keyCopies map[string]int) {
+func (a *Answer) addPins(pins []pinset.Pin, keyPlaces map[string][]string) {
 	keys := 2
 	stays := false
 	for i := range pins {
@@ -115,7 +115,7 @@ func (a *Answer) addPins(pins []pinset.Pin, keyCopies map[string]int) {
 		}
 		a.Omitted = max(a.Omitted, p.Omitted())
 		if p.IsPrivate() && !p.IsDerived() && !p.IsPlaceholder() { // a version that an older member has made names no keys
-			keys = min(keys, p.KeyCopies(keyCopies))
+			keys = min(keys, p.KeyCopies(keyPlaces))
 		}
 	}
 
