@@ -40,7 +40,6 @@ func rememberDecrypted(c *cli.Context, saved save.Result, itemOf privateVersions
 	if len(saved.Created) == 0 || known.DB == nil {
 		return nil
 	}
-	c = withoutCancel(c) // after Ctrl-C, the files are there all the same
 
 	paths := map[string][]string{} // by the root
 	for _, e := range saved.Created {
