@@ -22,6 +22,7 @@ type privateVersions func(root string) guard.Item
 
 // decryptedBy returns the privateVersions for what a peer sends.
 func decryptedBy(c *cli.Context, running *restclient.Client) privateVersions {
+	c = withoutCancel(c) // after Ctrl-C, the files are there all the same
 	return func(root string) guard.Item {
 		if !describeVersion(c, running, root, nil).CanRead {
 			return guard.Item{}
