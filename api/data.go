@@ -126,12 +126,13 @@ type Collected struct {
 
 // Join is the body of POST /cluster/join.
 type Join struct {
-	Invite   string            `json:"invite"`
-	Settings map[string]string `json:"settings"`           // settings of the peer to change, such as "name" and "give"; "ipfs.node" can only be "kubo"
-	Again    bool              `json:"again,omitempty"`    // forget the state of the present cluster, and take the steward and the state from the maker of the invite
-	Key      string            `json:"key,omitempty"`      // contents of a saved key file, to join as the member that has saved it
-	Replaces bool              `json:"replaces,omitempty"` // refuse unless the key or the invite gives this computer the place of a member
-	Embedded bool              `json:"embedded,omitempty"` // take no Kubo that no setting names, even if strangers can read the cluster already
+	Invite    string            `json:"invite"`
+	Settings  map[string]string `json:"settings"`           // settings of the peer to change, such as "name" and "give"; "ipfs.node" can only be "kubo"
+	Again     bool              `json:"again,omitempty"`    // forget the state of the present cluster, and take the steward and the state from the maker of the invite
+	Key       string            `json:"key,omitempty"`      // the text of a sheet or a saved key, to join as its member; a whole sheet needs no invite
+	KeyIsAway bool              `json:"key_away,omitempty"` // whether that text is on paper, or on another disk or computer
+	Replaces  bool              `json:"replaces,omitempty"` // refuse unless the key or the invite gives this computer the place of a member
+	Embedded  bool              `json:"embedded,omitempty"` // take no Kubo that no setting names, even if strangers can read the cluster already
 }
 
 // Joined is the response of POST /cluster/join.

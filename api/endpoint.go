@@ -237,3 +237,8 @@ func Filter[T any](seq iter.Seq2[T, error], want func(*T) bool) iter.Seq2[T, err
 		}
 	}
 }
+
+// ChangedTrailer is a trailer of a private POST /add. It has the paths in the item of the files that changed while they
+// were read, each with a leading slash, escaped as in a query, and separated by spaces.
+// They become part of what the version signs.
+const ChangedTrailer = "Pinfold-Changed"

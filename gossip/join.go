@@ -110,6 +110,7 @@ func (n *Network) joinResponse(ctx context.Context, p peer.ID, req *wire.JoinReq
 	resp.Founding = n.cfg.Founding.Marshal()
 	resp.Addresses = n.allSignedAddrs()
 	resp.RendezvousKeys = n.cfg.RendezvousKeys.Export(a)
+	resp.Stewards = n.cfg.Stewards.Succession()[1:]
 	return resp
 }
 
@@ -187,6 +188,7 @@ func requestJoin(ctx context.Context, h host.Host, p peer.ID, req wire.JoinReque
 type Welcome struct {
 	*identity.Founding
 	RendezvousKeys []identity.RendezvousKey // all rendezvous keys of the cluster, oldest first; never empty
+	Stewards       identity.Succession      // those after the founder, as far as the member says
 	Ticket         []byte                   // for Config.Ticket
 	From           peer.AddrInfo            // member that has answered; it may not be in the invite
 	Namesake       peer.ID                  // offline member with the same name as this peer, or ""
@@ -385,7 +387,7 @@ func fetchFoundingFrom(ctx context.Context, h host.Host, p peer.AddrInfo, invite
 		return nil, fmt.Errorf("founding record from %s: it belongs to cluster %s, but the invite is for cluster %s", p.ID, f.ID(), invite.Cluster)
 	}
 
-	w := &Welcome{Founding: f, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake), NameTaken: resp.NameTaken}
+	w := &Welcome{Founding: f, Stewards: resp.Stewards, Ticket: ticket, From: p, Namesake: peer.ID(resp.Namesake), NameTaken: resp.NameTaken}
 	if w.RendezvousKeys, err = identity.ImportRendezvousKeys(resp.RendezvousKeys); err != nil || f.CheckRendezvousKey(w.RendezvousKeys[0]) != nil {
 		return nil, fmt.Errorf("rendezvous key from %s: %w", p.ID, identity.ErrRendezvousKey)
 	}

@@ -94,13 +94,14 @@ type invitePeer struct {
 
 // String returns the text of the invite, or "" if it has no cluster or key, or is too large.
 func (i Invite) String() string {
-	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces, MembersOnly: i.MembersOnly, StrangersRead: i.StrangersRead, NoKubo: i.NoKubo, AllowsKubo: i.AllowsKubo}
+	body := inviteBody{Name: i.Name, RendezvousKey: i.RendezvousKey[:], Seed: i.Key.Seed(), Stewards: i.Stewards, Snapshot: i.Snapshot, Nodes: i.Nodes, Replaces: i.Replaces, MembersOnly: i.MembersOnly, StrangersRead: i.StrangersRead, NoKubo: i.NoKubo, AllowsKubo: i.AllowsKubo}
 	return encodeInvite(inviteWord, i.Cluster, i.Peers, body)
 }
 
 func encodeInvite(word string, cluster ClusterID, peers []peer.AddrInfo, body inviteBody) string {
 	id, err := cid.Decode(string(cluster))
-	if err != nil || body.Seed == nil {
+	lacksKey := body.Seed == nil && word != directionsWord
+	if err != nil || lacksKey {
 		return ""
 	}
 
@@ -139,7 +140,7 @@ func ParseInvite(text string) (Invite, error) {
 	if err != nil {
 		return Invite{}, err
 	}
-	if i.Key, err = keyFromSeed(body.Seed); err != nil {
+	if i.Key, err = KeyFromSeed(body.Seed); err != nil {
 		return Invite{}, fmt.Errorf("read invite: %w", err)
 	}
 	if err := body.Stewards.Validate(); err != nil {

@@ -45,7 +45,19 @@ const (
 
 // Succeeding returns a key that takes over from an evicted one. readingKey opens the private items of that.
 func (k Key) Succeeding(old Key, readingKey string) Key {
-	return k.WithFurther(old.further + readingKey + "\n" + formerLine + old.id.String())
+	return k.WithFurther(old.further).WithEarlier([]string{readingKey}, []peer.ID{old.id})
+}
+
+// WithEarlier returns a key that is saved together with some reading keys, and with the IDs of the keys that it has succeeded.
+func (k Key) WithEarlier(readingKeys []string, peers []peer.ID) Key {
+	k = k.WithFurther(strings.Join(readingKeys, "\n"))
+	if k.further == "" { // a key's file has no ID before its first reading key
+		return k
+	}
+	for _, id := range peers {
+		k = k.WithFurther(formerLine + id.String())
+	}
+	return k
 }
 
 // FormerPeers returns the IDs of the keys that this one has succeeded, the oldest first.

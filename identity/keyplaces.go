@@ -1,8 +1,6 @@
 package identity
 
 import (
-	"slices"
-
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
@@ -26,24 +24,20 @@ func (a *Authority) KeyPlaces(without func(peer.ID) bool) map[string][]string {
 	}
 
 	places := map[string][]string{}
-	add := func(r Record, kind string) {
-		reading := r.Reading()
-		for _, key := range append(slices.Clone(reading.MoreKeys), reading.Key) {
-			places[key] = append(places[key], kind+string(r.Peer))
+	add := func(keys []string, place string) {
+		for _, key := range keys {
+			places[key] = append(places[key], place)
 		}
 	}
 	for _, m := range members {
-		add(m, "computer ")
-		if m.Reading().IsSaved {
-			add(m, "sheet ")
-		}
+		add(m.Reading().Keys(), "computer "+string(m.Peer))
+		add(m.Reading().Saved(), "sheet "+string(m.Peer))
 	}
 
 	// The sheet of a former member can have left with it, unless that one may return, or a member has its key.
 	for _, m := range former {
-		isAtHand := a.MayReturn(m.Peer) || len(places[m.Reading().Key]) > 0
-		if m.Reading().IsSaved && isAtHand {
-			add(m, "sheet ")
+		if a.MayReturn(m.Peer) || len(places[m.Reading().Key]) > 0 {
+			add(m.Reading().Saved(), "sheet "+string(m.Peer))
 		}
 	}
 	return places

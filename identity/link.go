@@ -112,7 +112,7 @@ func (i LinkInvite) LogValue() slog.Value { return slog.StringValue("link to " +
 
 // String returns the text of the invite, or "" if it has no cluster or is too large.
 func (i LinkInvite) String() string {
-	return encodeInvite(linkWord, i.Cluster, i.Peers, inviteBody{Name: i.Name, Seed: i.Key.seed()})
+	return encodeInvite(linkWord, i.Cluster, i.Peers, inviteBody{Name: i.Name, Seed: i.Key.Seed()})
 }
 
 // ParseLinkInvite decodes the text of a LinkInvite.
@@ -121,16 +121,16 @@ func ParseLinkInvite(text string) (LinkInvite, error) {
 	if err != nil {
 		return LinkInvite{}, err
 	}
-	key, err := keyFromSeed(body.Seed)
+	key, err := KeyFromSeed(body.Seed)
 	return LinkInvite{Cluster: i.Cluster, Name: i.Name, Key: key, Peers: i.Peers}, err
 }
 
 // NodeKey derives a key from the cluster's first rendezvous key. All members use this key when they
 // act as an IPFS node for another cluster.
-func (s RendezvousKey) NodeKey() (Key, error) { return keyFromSeed(s.derive("pinfold/node/1")) }
+func (s RendezvousKey) NodeKey() (Key, error) { return KeyFromSeed(s.derive("pinfold/node/1")) }
 
-// seed returns the argument for keyFromSeed, or nil for the zero Key.
-func (k Key) seed() []byte {
+// Seed returns the argument for KeyFromSeed, or nil for the zero Key.
+func (k Key) Seed() []byte {
 	if k.private == nil {
 		return nil
 	}
@@ -138,7 +138,8 @@ func (k Key) seed() []byte {
 	return private[:ed25519.SeedSize]
 }
 
-func keyFromSeed(seed []byte) (Key, error) {
+// KeyFromSeed returns the key of an Ed25519 seed.
+func KeyFromSeed(seed []byte) (Key, error) {
 	if len(seed) != ed25519.SeedSize {
 		return Key{}, fmt.Errorf("the seed of the key has %d bytes, want %d", len(seed), ed25519.SeedSize)
 	}

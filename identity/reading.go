@@ -11,7 +11,7 @@ import (
 
 // ReadingSeed returns the secret of the member's key for private items. It follows from the seed, and not from the
 // scalar of Ed25519, which a quantum computer gets from the peer ID.
-func (k Key) ReadingSeed() []byte { return RendezvousKey(k.seed()).derive("pinfold/reading/1") }
+func (k Key) ReadingSeed() []byte { return RendezvousKey(k.Seed()).derive("pinfold/reading/1") }
 
 // These fields are newer than version 1 of the format, like shareKeysField.
 const (
@@ -25,6 +25,19 @@ type Reading struct {
 	MoreKeys   []string `cbor:"morekeys,omitempty"` // IDs of the keys that it has taken from sheets
 	IsSaved    bool     `cbor:"keysaved,omitempty"` // whether its own key also exists on a sheet or another disk
 	HasPrivate bool     `cbor:"private,omitempty"`  // whether it has ever added a private item
+
+	SavedKeys []string `cbor:"savedkeys,omitempty"` // IDs of all its keys that exist on a sheet or another disk
+}
+
+// Keys returns the IDs of all keys of the member.
+func (r Reading) Keys() []string { return append([]string{r.Key}, r.MoreKeys...) }
+
+// Saved returns the IDs of those keys that outlive the member's computer. A record without SavedKeys names them all or none.
+func (r Reading) Saved() []string {
+	if r.IsSaved && len(r.SavedKeys) == 0 {
+		return r.Keys()
+	}
+	return r.SavedKeys
 }
 
 // Reading returns zero for a member with an older program.

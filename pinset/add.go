@@ -73,6 +73,9 @@ type AddOptions struct {
 	// creates the blocks according to these parameters and its own configuration, and not the
 	// options above.
 	Kubo map[string][]string
+
+	// Changed returns Changed.Paths for a private upload, once its files were read. It can be nil.
+	Changed func() []string
 }
 
 // FromProgram is the value of AddOptions.From for data that a program adds as an item of its own.

@@ -35,11 +35,13 @@ type program struct {
 
 func (r *featureRun) program(words ...string) program { return program{r, words} }
 
-func (p program) run(out io.Writer, args ...string) {
+func (p program) run(out io.Writer, args ...string) { p.runWith(nil, out, args...) }
+
+func (p program) runWith(in io.Reader, out io.Writer, args ...string) {
 	var errs bytes.Buffer
 	cmd := exec.Command(p.words[0], slices.Concat(p.words[1:], args)...)
 	cmd.Env = append(os.Environ(), p.env...)
-	cmd.Stdout, cmd.Stderr = out, &errs
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, out, &errs
 	if err := cmd.Run(); err != nil {
 		p.b.Fatalf("%s: %v: %s", cmd, err, &errs)
 	}
@@ -133,7 +135,7 @@ func pinfoldJobs(r *featureRun) {
 
 	var sheet strings.Builder
 	pinfold.run(&sheet, "key", "print")
-	pinfold.run(nil, "key", "print", "--confirm", regexp.MustCompile(`AGE-SECRET-KEY-PQ-1\w{52}(\w{6})`).FindStringSubmatch(sheet.String())[1])
+	pinfold.runWith(strings.NewReader(sheet.String()), nil, "key", "print", "--confirm")
 	pinfold.first("`add --private`", "add", "-rQ", "--private", "--name", "private", r.in.folders[1])
 	pinfold.job("`get` of that", "get", "-o", r.newPath(), "private")
 }

@@ -44,8 +44,8 @@ func getCommand() *cli.Command {
 			&cli.BoolFlag{Name: "all", Usage: "save every item under its name, in the directory that -o names"},
 			&cli.BoolFlag{Name: "car", Usage: "save a CAR file, with all blocks as they are"},
 			&cli.BoolFlag{Name: "bag", Usage: "save a BagIt bag, with the checksums of all files"},
-			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks in `DIR`; can be repeated"},
-			&cli.StringSliceFlag{Name: "key", Usage: "with --disk, open private items with the sheet or saved key in `FILE`; can be repeated"},
+			&cli.StringSliceFlag{Name: "disk", Usage: "with --all, read the blocks or encrypted folders in `DIR`; can be repeated"},
+			&cli.StringSliceFlag{Name: "key", Usage: "with --disk, open private items with the sheet in `FILE`; can be repeated"},
 			timeoutFlag(), versionFlag(), allVersionsFlag("with --all, save older versions, too"),
 		},
 		Action: get,
@@ -74,12 +74,21 @@ func get(c *cli.Context) (err error) {
 	}
 	if !c.Bool("all") {
 		return download(c, func(running *restclient.Client, path string) (err error) {
+			name := ""
+			if !c.Bool("car") {
+				name = nameToSave(fileNameAt(c, running, path))
+			}
+			if c.String("output") == "" && !c.Bool("bag") {
+				to = cmp.Or(name, to)
+			}
+
 			if running, err = clientToSave(c, running, to, slices.Values([]string{path})); err != nil {
 				return err
 			}
 			defer awaitHolders(c, running)(&err)
 			result, err := saveOrBag(c, running, path, to, func(to string, o save.Options) (save.Result, error) {
 				o.IsForeign = isForeign(c, running, path)
+				o.Name = cmp.Or(name, o.Name)
 				return save.One(c.Context, sourceToSave(c, running), path, to, o)
 			})
 			err = cmp.Or(err, rememberDecrypted(c, result, decryptedBy(c, running)))
@@ -106,6 +115,9 @@ func get(c *cli.Context) (err error) {
 	pins := api.Filter(pinsToSave(c, running, &conflict), func(p *pinset.Pin) bool {
 		if p.IsPrivate() {
 			privates[p.CID.String()] = guard.Item{ID: p.ID(), Name: p.Name}
+		}
+		if p.IsPrivate() && !c.Bool("car") {
+			p.Name = cmp.Or(nameToSave(fileNameAt(c, running, p.CID.String())), p.Name)
 		}
 		if !p.Rescued {
 			saved = append(saved, p.CID.String())

@@ -28,6 +28,7 @@ func joinCommand() *cli.Command {
 		Description: "A member creates the invite with `pinfold invite`. Paste it when this command\n" +
 			"asks for it, or pass it on standard input. Other users of this computer can see\n" +
 			"an INVITE that is part of the command.\n\n" +
+			"After `pinfold key restore` with a whole sheet, you usually need no invite.\n\n" +
 			"If you are in a cluster already, you are then in both. Only a cluster without\n" +
 			"items and other members is replaced. --cluster gives the new one a name.\n\n" +
 			"With --again, a member forgets what it knows about its cluster, and takes the\n" +
@@ -47,7 +48,8 @@ func joinCommand() *cli.Command {
 				if err := checkJoin(c, options); err != nil {
 					return err
 				}
-				if invite, err = readInvite(c, identity.ParseInvite); err != nil {
+				var hasJoined bool
+				if invite, hasJoined, err = inviteOrSheet(c, options); hasJoined || err != nil {
 					return err
 				}
 			}
@@ -60,6 +62,30 @@ func joinCommand() *cli.Command {
 			return join(c, options, invite)
 		},
 	}
+}
+
+// inviteOrSheet reads an invite. A key that was restored from a whole sheet needs none: a person is asked only if that
+// cannot join, and a script can leave the input empty.
+func inviteOrSheet(c *cli.Context, options daemon.Options) (invite string, hasJoined bool, _ error) {
+	directions := ""
+	if c.String("api") == "" && !c.Bool("again") {
+		directions = options.Dir.RestoredDirections()
+	}
+
+	if directions != "" && onTerminal(c.App.Reader) {
+		err := join(c, options, directions)
+		if err == nil || c.Context.Err() != nil {
+			return "", true, err
+		}
+		printProblem(c.App.ErrWriter, "note", pinset.Message(err)+". Ask a member for any invite")
+		directions = ""
+	}
+
+	invite, err := readInvite(c, identity.ParseInvite)
+	if strings.TrimSpace(invite) == "" {
+		invite = directions
+	}
+	return invite, false, err
 }
 
 // joinOptions checks the flags, so that nobody pastes an invite in vain.

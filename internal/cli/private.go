@@ -147,6 +147,24 @@ func describeVersion(c *cli.Context, running *restclient.Client, path string, ow
 	return v
 }
 
+// fileNameAt returns the true name of a private item that is a single file, and otherwise "".
+func fileNameAt(c *cli.Context, running *restclient.Client, path string) string {
+	if strings.Contains(strings.Trim(strings.TrimPrefix(path, "/ipfs/"), "/"), "/") {
+		return ""
+	}
+	return describeVersion(c, running, path, nil).File
+}
+
+// nameToSave returns "" for a true name under which nothing may be saved unasked. Any writer can have chosen it, and a
+// hidden file can be one that a shell runs.
+func nameToSave(name string) string {
+	isHidden := strings.HasPrefix(name, ".")
+	if isHidden || name != filepath.Base(name) {
+		return ""
+	}
+	return name
+}
+
 // checkVersion says what a read of a private item gives. It returns an error if the user has named only the item,
 // and would not get its files. item is zero for a CID.
 func checkVersion(c *cli.Context, running *restclient.Client, path string, item pinset.Item) error {
@@ -170,8 +188,15 @@ func checkVersion(c *cli.Context, running *restclient.Client, path string, item 
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("%q is %s. You get its encrypted folder", cmp.Or(item.Name, path), v.Text))
 	case c.Command.Name == "get" && !c.Bool("json") && v.CanRead:
 		printProblem(c.App.ErrWriter, "note", fmt.Sprintf("%q is %s", cmp.Or(item.Name, path), v.Text))
+		printUnreadable(c, v)
 	}
 	return nil
+}
+
+func printUnreadable(c *cli.Context, v privacy.Version) {
+	if len(v.Unreadable) > 0 {
+		printProblem(c.App.ErrWriter, "warning", oneLine("this version lacks these files, or has them as they were before, because they could not be read: "+pinset.NamePaths(v.Unreadable, len(v.Unreadable))))
+	}
 }
 
 // clientToSave returns the client that saves some versions at a path. It never decrypts into a folder that is followed in plain.
@@ -223,6 +248,7 @@ func printPrivacy(c *cli.Context, running *restclient.Client, id cid.Cid, pins [
 	v := describeVersion(c, running, id.String(), nil)
 	if v.IsPrivate {
 		fmt.Fprintln(c.App.Writer, wrap(oneLine(v.Text), 2))
+		printUnreadable(c, v)
 	}
 	if v.Doubt != "" {
 		printProblem(c.App.ErrWriter, "warning", v.Doubt)

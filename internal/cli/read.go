@@ -85,11 +85,11 @@ func lsCommand() *cli.Command {
 				if err != nil || top.Dir {
 					return err
 				}
+				top.Name = cmp.Or(fileNameAt(c, running, path), c.Args().First())
 				if c.Bool("long") {
-					top.Name = c.Args().First()
 					return printLink(c, top)
 				}
-				_, err = fmt.Fprintf(c.App.Writer, "%9s  %s\n", pinset.FormatSize(top.Size), oneLine(c.Args().First()))
+				_, err = fmt.Fprintf(c.App.Writer, "%9s  %s\n", pinset.FormatSize(top.Size), oneLine(top.Name))
 				return err
 			})
 		},

@@ -19,6 +19,7 @@ import (
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/save"
+	"github.com/pinfold/pinfold/internal/features/privacy/sheet"
 	"github.com/pinfold/pinfold/internal/storage/guard"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -41,7 +42,7 @@ func saveFromDisks(c *cli.Context, to string) (save.Result, error) {
 		return save.Result{}, err
 	}
 
-	items := disks.Items()
+	items := append(disks.Items(), disks.SavedItems()...)
 	if len(items) == 0 {
 		return save.Result{}, pinset.NotFound("there are no files on these disks").WithHint("name the disks of other members too, each with --disk")
 	}
@@ -51,6 +52,14 @@ func saveFromDisks(c *cli.Context, to string) (save.Result, error) {
 	if err != nil {
 		return save.Result{}, err
 	}
+	items = slices.DeleteFunc(items, func(p pinset.Pin) bool { // a folder that stays encrypted is saved already
+		_, isOpened := opened[p.CID.String()]
+		return !isOpened && slices.ContainsFunc(disks.SavedItems(), func(saved pinset.Pin) bool { return saved.CID == p.CID })
+	})
+	if len(items) == 0 {
+		return save.Result{}, pinset.NotFound("no key opens these encrypted folders").WithHint("give the sheet of a reader with --key FILE. Each cluster has its own")
+	}
+
 	result, err := save.All(ctx, save.FromDAG(dag), func(yield func(pinset.Pin, error) bool) {
 		for _, p := range items {
 			if !yield(p, nil) {
@@ -90,7 +99,9 @@ func openPrivateItems(c *cli.Context, disks *rescue.Disks, items []pinset.Pin, t
 			printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q stays encrypted: %s", cmp.Or(p.Name, p.CID.String()), pinset.Message(err))))
 			continue
 		}
-		items[i].Name, signedAt[p.CID], opened = signed.Name, signed.Time, append(opened, p.CID)
+		items[i].Name = cmp.Or(nameToSave(signed.FileName()), signed.Name)
+		signedAt[p.CID] = signed.Time
+		opened = append(opened, p.CID)
 		byRoot[p.CID.String()] = guard.Item{ID: pinset.ItemIDFor(signed.Name), Name: signed.Name}
 		printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q (%s) is private; %s has signed it on %s", signed.Name, p.CID, signed.Signer, listedDate(signed.Time))))
 	}
@@ -109,12 +120,12 @@ func keysForDisks(c *cli.Context) (all []private.Key, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		typed, err := private.ParseKeys(text)
+		typed, err := sheet.Read(text)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
 		printTypingErrors(c, len(typed.Mended), typed.Bad)
-		all = append(all, typed.Keys...)
+		all = append(all, typed.Keys()...)
 	}
 	if dir, err := givenDirectory(c); err == nil {
 		all = append(all, daemon.ReadingKeys(dir)...)

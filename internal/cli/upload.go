@@ -389,12 +389,20 @@ func (u upload) answer(c *cli.Context, refusal error) bool {
 	return true
 }
 
+// changedIfPrivate returns nil for a plain upload, whose pins name its changed files. A private one has a single item.
+func (u upload) changedIfPrivate(c *cli.Context) func() []string {
+	if !addsPrivate(c) {
+		return nil
+	}
+	return func() []string { return u.items[0].inputs.changed(c) }
+}
+
 // uploadAll sends the requests one after the other.
 func uploadAll(c *cli.Context, running *restclient.Client, uploads []upload) iter.Seq2[api.Added, error] {
 	return func(yield func(api.Added, error) bool) {
 		for next := 0; next < len(uploads); next++ {
 			u := uploads[next]
-			for a, err := range running.Add(c.Context, u.open(c, running), u.options) {
+			for a, err := range running.AddChanging(c.Context, u.open(c, running), u.options, u.changedIfPrivate(c)) {
 				if err == nil && a.CID != nil {
 					err = u.reportChanged(c, running, a)
 				}

@@ -25,6 +25,8 @@ type Privacy interface {
 	// Rules returns what a job must keep back, without the part that Shared returns.
 	Rules(ctx context.Context, job Job) (guard.Rules, error)
 	Shared(context.Context) (guard.Shared, error)
+	// Mark makes the pins of a CID say that it is private, if it is, and reports that. A member must have the data.
+	Mark(context.Context, cid.Cid) (isPrivate bool, err error)
 	// NoteImport must be called before a private pin is imported.
 	NoteImport(context.Context) error
 	// Without returns a version without some paths, in which the objects that exist already are only linked.
@@ -46,7 +48,7 @@ type PrivateAdd struct {
 // Encryption makes that version.
 type Encryption interface {
 	// Encrypt is private.Encrypt with the item's pieces and readers. Call end after the import.
-	Encrypt(ctx context.Context, name string, root files.Node, opts private.Options) (_ files.Directory, end func())
+	Encrypt(ctx context.Context, name string, root files.Node, opts private.Options) (_ *private.Folder, end func())
 	// Keys returns the value for pinset.Pin.AsPrivate.
 	Keys() []string
 	// Finish must be called when the version is pinned.
@@ -91,6 +93,12 @@ func (a *adder) encrypted(ctx context.Context, dir files.Directory, yield result
 	isOff := func(isOn bool, option string) bool { return !isOn && slices.Contains(opts.Named, option) }
 	folder, endEncryption := encryption.Encrypt(ctx, name, root, private.Options{
 		NoMode: isOff(opts.Layout.KeepMode, "preserve-mode"), NoTime: isOff(opts.Layout.KeepMtime, "preserve-mtime"), AnyOrder: opts.AnyOrder, Check: checkEnd,
+		Marks: func() (m private.Marks) {
+			if opts.Changed != nil {
+				m.Changed = opts.Changed()
+			}
+			return m
+		},
 	})
 	end = func() {
 		_ = dir.Close() // ends a read that waits for the client
@@ -127,7 +135,7 @@ func onlyRoot(dir files.Directory, isWrapped bool) (name string, root files.Node
 }
 
 // AddEncrypted is Add for a result of Encryption.Encrypt, which it finishes.
-func (c *Cluster) AddEncrypted(ctx context.Context, folder files.Directory, opts pinset.AddOptions, template pinset.Pin, encryption Encryption) iter.Seq2[pinset.Added, error] {
+func (c *Cluster) AddEncrypted(ctx context.Context, folder *private.Folder, opts pinset.AddOptions, template pinset.Pin, encryption Encryption) iter.Seq2[pinset.Added, error] {
 	return func(yield func(pinset.Added, error) bool) {
 		a := c.newAdder(opts, template)
 		upload, finish := a.withEncryption(ctx, folder, encryption, yield)
@@ -142,7 +150,8 @@ func (c *Cluster) AddEncrypted(ctx context.Context, folder files.Directory, opts
 }
 
 // withEncryption prepares the adder for a private folder. It returns the arguments for adder.store.
-func (a *adder) withEncryption(ctx context.Context, folder files.Directory, encryption Encryption, yield results) (files.Directory, results) {
+func (a *adder) withEncryption(ctx context.Context, folder *private.Folder, encryption Encryption, yield results) (files.Directory, results) {
+	a.private = folder
 	a.opts = private.WithLayout(a.opts)
 	a.opts.Wrap = false
 	a.opts.UnnamedDir = false
@@ -203,6 +212,11 @@ func (c *Cluster) checkMayBePlain(ctx context.Context, opts pinset.AddOptions, d
 func errPrivateForLife(name string) error {
 	return pinset.Errorf(pinset.KindConflict, "%q is private, so it cannot get a version that all members can read", name).WithCause(pinset.ErrMayBePrivate).
 		WithHint("add --private. For another, plain item, add --private=false")
+}
+
+// MarkPrivate is Privacy.Mark.
+func (c *Cluster) MarkPrivate(ctx context.Context, k cid.Cid) (isPrivate bool, err error) {
+	return c.cfg.Privacy.Mark(ctx, k)
 }
 
 // checkPrivacy returns an error if a new pin would reveal something of a private item. All pins pass it.

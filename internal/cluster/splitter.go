@@ -6,6 +6,7 @@ import (
 	"github.com/ipfs/boxo/files"
 	ipld "github.com/ipfs/go-ipld-format"
 
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -30,6 +31,7 @@ type SplitAdd struct {
 	Options pinset.Pin // name, owner and options of the new pin
 	From    string     // keyed hash of pinset.AddOptions.From; an add with the same name and From continues an earlier one
 	Report  func(pinset.Handover)
+	Private *private.Folder // what is imported, if that is encrypted
 
 	// Import adds the blocks to a DAG service, children first.
 	Import func(context.Context, ipld.DAGService) error
@@ -197,7 +199,7 @@ func (a *adder) splitRoot(ctx context.Context, im *unixfs.Importer, name string,
 	}
 
 	err = a.c.cfg.Splitter.Add(ctx, SplitAdd{
-		Options: options, From: a.drafts.origin(), Report: report,
+		Options: options, From: a.drafts.origin(), Report: report, Private: a.private,
 		Import: func(ctx context.Context, dag ipld.DAGService) (err error) {
 			root, err = im.Import(ctx, dag, name, f)
 			return err

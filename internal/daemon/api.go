@@ -159,17 +159,18 @@ func (a apiDaemon) Join(ctx context.Context, in api.Join) (api.Joined, error) {
 	o.declinesKubo = in.Embedded
 	o.RenewsKey = true
 	o.isEvicted = d.members.IsOut()
+	if in.Key != "" {
+		var err error
+		if o, invite, err = o.withSavedKey(in); err != nil {
+			return api.Joined{}, err
+		}
+	}
+
 	parsed, unreadable := identity.ParseInvite(invite) // joinAs explains a bad invite
 	makesNewMember := unreadable == nil && parsed.Replaces == "" && in.Key == ""
 	if in.Replaces && makesNewMember {
 		return api.Joined{}, pinset.Invalid("this invite is for a new member, and you have given no saved key").
 			WithHint("ask a member for an invite that replaces your old computer")
-	}
-	if in.Key != "" {
-		if err := o.Dir.CheckSavedKey(in.Key, invite); err != nil {
-			return api.Joined{}, err
-		}
-		o.savedKey = []byte(in.Key)
 	}
 	if unreadable == nil && parsed.Cluster != d.clusterDir.ID && (checkReplaceable(d.state) != nil || o.Dir.BelongsElsewhere(invite)) {
 		return a.joinFurther(ctx, o, invite)

@@ -456,6 +456,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 	})
 	l.privacy, err = privacy.New(ms, privacy.Config{
 		Clock: l.clock, Log: l.clusterLog, ClusterName: l.founding.Name(), Feed: l.state.SubscribeRecords(),
+		PinFeed: l.state.SubscribeBatches(batchPause), Block: l.fetcher.Blocks().Get,
 		Keys: l.readingKeys, Paths: PrivatePaths(l.opts.Dir), State: l.timedState, Cluster: l.cluster, Items: l.items,
 		ChangeRecord: l.record.Change, Predecessors: l.rights.NewComputers.Predecessors,
 		IsSafe: func(ctx context.Context, k cid.Cid) bool {
@@ -520,6 +521,7 @@ func openFeatures(ctx context.Context, below *coreLayer) (_ *featureLayer, err e
 		{name: "items", routes: l.late.items.Routes()},
 		{name: "privacy", run: l.privacy.RunChoices, routes: l.privacy.Routes(), health: l.privacy.Health},
 		{name: "plain copies", run: l.privacy.RunCopies},
+		{name: "private pins", run: l.privacy.RunMarks},
 		{name: "audit", run: auditor.Run, routes: audit.Routes(auditor), health: auditor.Health},
 		{name: "plan", routes: plan.Routes(plan.New(ms.Reports(), l.timedState, l.cluster, l.rights.Roles))},
 		{name: "rules", run: copyRules.Run, routes: rules.Routes(copyRules), health: copyRules.Health},

@@ -50,10 +50,10 @@ type Options struct {
 
 	Autostart Autostart // nil if the program cannot install a service for itself
 
-	isEvicted     bool   // whether the running peer knows that it was evicted
-	savedKey      []byte // contents of the key file with which the peer joins; nil for its own key
-	joinsBySecret bool   // whether the peer tries to join again and again, and logs why by itself
-	takesOldName  bool   // whether the peer joins as a new computer, so that it need not ask for a name
+	isEvicted     bool      // whether the running peer knows that it was evicted
+	savedKey      *savedKey // with which the peer joins; nil for its own key
+	joinsBySecret bool      // whether the peer tries to join again and again, and logs why by itself
+	takesOldName  bool      // whether the peer joins as a new computer, so that it need not ask for a name
 
 	changesCluster bool // whether the peer is about to join or found a cluster, in place of any that it has
 	noKubo         bool // whether its invite forbids a node that serves strangers

@@ -134,6 +134,7 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	if err := o.keepIsolatedData(); err != nil {
 		return joined, err
 	}
+	o.KeepTrying = o.KeepTrying && !invite.IsDirections() // an invite can be quicker
 	o.takesOldName = invite.Replaces != ""
 	o.changesCluster = true
 	o.strangersRead = invite.StrangersRead && !o.declinesKubo
@@ -157,6 +158,12 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	}
 
 	f, err := o.fetchFounding(ctx, cfg, key, invite)
+	if invite.IsDirections() {
+		err = checkDirections(invite, f, err)
+	}
+	if invite.IsDirections() && err != nil {
+		return joined, cmp.Or(ctx.Err(), err)
+	}
 	isOld := slices.ContainsFunc(old, func(c datadir.Cluster) bool { return c.ID == invite.Cluster })
 	if err == nil && isOld { // the others have not evicted this peer after all
 		o.isEvicted = false
@@ -197,7 +204,9 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	files[datadir.TicketFile] = f.Ticket
 	files["replaces"] = replaced
 	if o.savedKey != nil {
-		files[datadir.RestoredKeyFile] = o.savedKey
+		if files[datadir.RestoredKeyFile], err = key.Text(); err != nil {
+			return joined, err
+		}
 	}
 	if joined.NewKey {
 		files[datadir.NewKeyFile] = nil
@@ -214,6 +223,9 @@ func (o Options) join(ctx context.Context, text string, old []datadir.Cluster, c
 	}
 
 	_, err = o.createClusterDir(f.Founding, identity.NewRendezvousKeys(f.RendezvousKeys[0], f.RendezvousKeys[1:]...), files)
+	if err == nil && o.savedKey != nil && o.savedKey.isAway {
+		_ = o.Dir.NoteCopy(o.savedKey.Typed) // she has joined all the same, and is asked to print a sheet
+	}
 	return joined, err
 }
 

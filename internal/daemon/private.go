@@ -1,12 +1,10 @@
 package daemon
 
 import (
-	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/privacy"
-	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/guard/guarddb"
 )
 
@@ -31,21 +29,19 @@ func PrivatePaths(dir datadir.Dir) privacy.Paths {
 // ReadingKeys returns the keys for private items of all peers of a computer. It skips those that cannot be read.
 func ReadingKeys(dir datadir.Dir) (all []private.Key) {
 	for _, d := range dir.PeerDirs() {
-		member, err := identity.ReadKeyCopy(d.KeyFile())
-		if err != nil {
-			continue
-		}
-		all = append(all, private.KeyOf(member))
-		if keys, err := privacy.OpenKeys(d.FurtherKeysFile(), member, nil); err == nil {
-			all = append(all, keys.All()[1:]...)
+		if s, err := d.Sheet(); err == nil {
+			all = append(all, s.Keys()...)
 		}
 	}
 	return all
 }
 
 func (b *base) openReadingKeys() (*privacy.Keys, error) {
-	return privacy.OpenKeys(b.opts.Dir.FurtherKeysFile(), b.key, func() bool {
+	if err := b.opts.Dir.MigrateCopies(); err != nil {
+		return nil, err
+	}
+	return privacy.OpenKeys(b.opts.Dir.FurtherKeysFile(), b.key, b.opts.Dir, func() bool {
 		seeded, _ := b.settings.config().KeyFromSeed()
-		return seeded.ID() == b.key.ID() || disk.Exists(b.opts.Dir.KeyElsewhereFile())
+		return seeded.ID() == b.key.ID()
 	})
 }

@@ -122,7 +122,7 @@ var (
 		Code: "key-not-saved", Severity: health.Info,
 		Title:  "only you can appoint admins, and your key has no copy",
 		Detail: "whoever has it can hand over your role. Without it, every member must say yes when you have a new computer",
-		Cure:   pinset.Advise("save your key on another disk: %s", pinset.DoKeySave.With("FILE")),
+		Cure:   pinset.Advise("print your sheet: %s\nOr save it on another disk: %s", pinset.DoKeyPrint, pinset.DoKeySave.With("FILE")),
 	})
 
 	kindOnlyAdmin = health.Declare(health.Kind{

@@ -2,17 +2,20 @@ package daemon
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
+	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/gossip"
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/daemon/config"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
+	"github.com/pinfold/pinfold/internal/features/privacy/sheet"
 	"github.com/pinfold/pinfold/internal/health"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
@@ -20,49 +23,45 @@ import (
 
 // RestoreFurtherKey is like RestoreKey, for a cluster called o.ClusterName that the computer is
 // not in yet. If the computer has other clusters, which may be running, the key goes to a further
-// peer, which joins the next new cluster. The error has KindConflict if another peer has this key,
-// or if another restored key still awaits its invite.
-func RestoreFurtherKey(o Options, path string) (peer.ID, error) {
-	key, err := datadir.ReadSavedKey(path)
-	if err != nil {
-		return "", err
+// peer, which joins the next new cluster. It returns the directory that has got the key. The error has KindConflict if
+// another peer has this key, or if another restored key still awaits its invite.
+func RestoreFurtherKey(o Options, s sheet.Sheet) (_ datadir.Dir, err error) {
+	if len(o.Dir.LocalClusters()) == 0 {
+		return o.Dir, o.Dir.RestoreKey(s)
 	}
 
-	clusters := o.Dir.LocalClusters()
-	if len(clusters) == 0 {
-		return o.Dir.RestoreKey(path)
-	}
-	if err := o.Dir.CheckKeyUnused(key); err != nil {
+	if err := o.Dir.CheckKeyUnused(s.Member); err != nil {
 		return "", err
 	}
 	if dir := o.Dir.RestoredPeer(); dir != "" {
-		if there, err := identity.ReadKeyCopy(dir.KeyFile()); err == nil && there.ID() != key.ID() {
+		if there, err := identity.ReadKeyCopy(dir.KeyFile()); err == nil && there.ID() != s.Member.ID() {
 			return "", pinset.Errorf(pinset.KindConflict, "the key that you restored before has not joined its cluster yet").
 				WithHint("first run: %s. If that was the wrong key, remove %s", pinset.DoJoin.With().At(o.Dir.Home().Command()), dir)
 		}
-		return dir.RestoreKey(path)
+		return dir, dir.RestoreKey(s)
 	}
+
 	if o, err = o.further(o.ClusterName, datadir.AwaitsInvite); err == nil {
 		err = o.Dir.ForgetIdentity()
 	}
 	if err == nil {
-		_, err = o.Dir.RestoreKey(path)
+		err = o.Dir.RestoreKey(s)
 	}
 	if err != nil && o.Dir != "" {
 		o.Dir.Discard()
 	}
-	return key.ID(), err
+	return o.Dir, err
 }
 
 // joinKey returns the key with which the peer joins a cluster.
 func (o Options) joinKey(cfg config.Config) (identity.Key, error) {
 	if o.savedKey != nil {
-		return identity.ParseKey(o.savedKey)
+		return o.savedKey.Member, nil
 	}
 	return o.loadKey(cfg)
 }
 
-// downloadKey returns the contents of the key file, and notes that the user has a copy.
+// downloadKey returns the text of the sheet, and notes that the user has a copy.
 func (l *stateLayer) downloadKey() ([]byte, error) {
 	var text bytes.Buffer
 	err := l.clusterDir.WriteKey(&text)
@@ -143,4 +142,44 @@ func (l *featureLayer) openReplacer(ctx context.Context) (*rights.Replacer, erro
 		PreviewLeave: l.tracker.PreviewLeave,
 		Links:        l.late.adoptLinks,
 	})
+}
+
+// savedKey is a sheet with which a running peer joins.
+type savedKey struct {
+	sheet.Typed
+	isAway bool // whether its file outlives this computer
+}
+
+// withSavedKey returns the options and the invite for a request that has a key.
+func (o Options) withSavedKey(in api.Join) (_ Options, invite string, _ error) {
+	typed, err := sheet.ReadMember(in.Key)
+	if err != nil {
+		return o, "", err
+	}
+
+	invite = cmp.Or(strings.TrimSpace(in.Invite), typed.Directions.String())
+	if invite == "" {
+		return o, "", pinset.Invalid("this key does not say where its cluster is").WithHint("ask a member for any invite")
+	}
+	o.savedKey = &savedKey{typed, in.KeyIsAway}
+	return o, invite, o.Dir.CheckSavedKey(typed.Member, invite)
+}
+
+// checkDirections returns an error unless a key may join without an invite. failure is that of asking the members.
+func checkDirections(directions identity.Invite, w *gossip.Welcome, failure error) error {
+	refusal := func(why string) error {
+		return pinset.Errorf(pinset.KindUnavailable, "your sheet alone cannot join cluster %q: %s", directions.Name, why).WithHint("ask a member for any invite, and join with that")
+	}
+
+	switch {
+	case errors.Is(failure, identity.ErrEvicted):
+		return refusal("its key was evicted")
+	case errors.Is(failure, gossip.ErrUnreachable):
+		return refusal("no member answers at the addresses that it has")
+	case failure != nil:
+		return refusal("the members do not know its key")
+	case !directions.Stewards.BeginsWith(w.Stewards): // only a person can tell her whom to obey
+		return refusal("the cluster has another steward now")
+	}
+	return nil
 }

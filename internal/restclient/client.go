@@ -108,6 +108,7 @@ type request struct {
 	query        url.Values
 	kind         string // Content-Type of the request's body
 	body         io.Reader
+	trailer      http.Header               // is sent after the body, whose last read fills it in
 	trailers     bool                      // ask the server to report errors in the trailer of its response
 	ended        func(trailer http.Header) // called with the trailer of the response after the last line; may be nil
 }
@@ -128,6 +129,7 @@ func (c *Client) send(ctx context.Context, q request) (*http.Response, error) {
 		r.Body = io.NopCloser(wait.Reader(ctx, r.Body))
 	}
 
+	r.Trailer = q.trailer
 	r.Header.Set("Accept", "application/json")
 	r.Header.Set("User-Agent", "pinfold")
 	if c.token != "" {

@@ -23,6 +23,14 @@ import (
 // Add adds the entries of a directory and pins them. The options are the query parameters of
 // POST /add in docs/openapi.json.
 func (c *Client) Add(ctx context.Context, dir files.Directory, options url.Values) iter.Seq2[api.Added, error] {
+	return c.AddChanging(ctx, dir, options, nil)
+}
+
+// maxTrailer is less than the 4 KiB that a Go server takes, in bytes.
+const maxTrailer = 3 << 10
+
+// AddChanging is like Add. Unless changed is nil, it sends its result as api.ChangedTrailer once all files were read.
+func (c *Client) AddChanging(ctx context.Context, dir files.Directory, options url.Values, changed func() []string) iter.Seq2[api.Added, error] {
 	return func(yield func(api.Added, error) bool) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
@@ -30,6 +38,10 @@ func (c *Client) Add(ctx context.Context, dir files.Directory, options url.Value
 		query := url.Values{"node-defaults": {"true"}}
 		maps.Copy(query, options)
 		q := request{method: http.MethodPost, path: "/add", query: query, body: upload{tree, cancel}, kind: "multipart/form-data; boundary=" + tree.Boundary()}
+		if changed != nil {
+			q.trailer = http.Header{api.ChangedTrailer: nil}
+			q.body = io.MultiReader(q.body, atEnd(func() { q.trailer.Set(api.ChangedTrailer, escapePaths(changed())) }))
+		}
 		for a, err := range eachLine(ctx, c, q, decodeJSON[api.Added]) {
 			if err != nil && ctx.Err() != nil {
 				err = context.Cause(ctx)
@@ -39,6 +51,24 @@ func (c *Client) Add(ctx context.Context, dir files.Directory, options url.Value
 			}
 		}
 	}
+}
+
+// atEnd is an empty reader that calls a function.
+type atEnd func()
+
+func (call atEnd) Read([]byte) (int, error) {
+	call()
+	return 0, io.EOF
+}
+
+// escapePaths leaves out those that do not fit. The version still counts them.
+func escapePaths(paths []string) (text string) {
+	for _, at := range paths {
+		if longer := text + " " + url.QueryEscape("/"+at); len(longer) <= maxTrailer { // the path of a single file is empty
+			text = longer
+		}
+	}
+	return text
 }
 
 // upload is the body of a request. If a file cannot be read, upload cancels the request

@@ -91,7 +91,7 @@ var scenes = map[string]func(*reader){
 		r.bob.run("pinfold join --give 100MB")
 		r.bob.up()
 		r.alice.run("pinfold key print > sheet.txt; echo mine > notes.txt")
-		r.let("XXXXXX", r.alice.run("tail -c 7 sheet.txt"))
+		r.let("key print --confirm", "key print --confirm < sheet.txt")
 		r.before("pinfold follow add ~/letters --readers")
 		r.alice.await("pinfold peers | grep 'bob.*online'")
 		r.through("pinfold follow add ~/letters --readers")
@@ -102,7 +102,7 @@ var scenes = map[string]func(*reader){
 		r.bob.stopPeer()
 		r.let("OLD-DISK", "../bob/.pinfold")
 		r.through("pinfold get --all")
-		r.alice.run("diff -r rescued/letters letters && cmp rescued/Notes notes.txt")
+		r.alice.run("diff -r rescued/letters letters && cmp rescued/notes.txt notes.txt")
 	},
 	"follow-a-name": func(r *reader) {
 		r.alice.startKubo(kubotest.Set("Routing.Type", "dht"))

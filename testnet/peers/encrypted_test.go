@@ -49,11 +49,12 @@ func withFriends(t *testing.T, life func(t *testing.T, r *daemontest.Rig, ann, b
 	})
 }
 
-// run types a line in which ~ stands for the person's folder.
+// run types a line in which ~ stands for the person's folder. What follows <<< is the standard input.
 func (p friend) run(line string) (said string, code int) {
+	line, input, _ := strings.Cut(line, " <<< ")
 	var out strings.Builder
 	args := append([]string{"pinfold", "--dir", string(p.Dir)}, strings.Fields(strings.ReplaceAll(line, "~", p.home))...)
-	code = cli.Run(cli.WithClient(p.Context(), p.Client), args, cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
+	code = cli.Run(cli.WithClient(p.Context(), p.Client), args, cli.Streams{In: strings.NewReader(input), Out: &out, Err: &out})
 	return strings.Join(strings.Fields(out.String()), " "), code
 }
 
@@ -79,8 +80,13 @@ func (p friend) write(path, content string) { writeOldFile(p.T, filepath.Join(p.
 func (p friend) printSheet() {
 	text := daemontest.Must(p.Client.Get(p.Context(), privacy.GetSheet)).Text
 	p.write("sheet", text)
-	text = strings.TrimSpace(text)
-	p.types("key print --confirm " + text[len(text)-6:])
+	byHand, _, _ := strings.Cut(text, "Whoever")
+	p.types("key print --confirm <<< " + byHand)
+}
+
+// lineOfSheet returns the row of ~/sheet that a person copies by hand.
+func (p friend) lineOfSheet() string {
+	return strings.TrimPrefix(strings.Split(string(daemontest.Must(os.ReadFile(filepath.Join(p.home, "sheet")))), "\n")[1], "# ")
 }
 
 func (p friend) newest(name string) pinset.Pin {
@@ -95,7 +101,7 @@ func TestPrivateItemStaysPrivateForLife(t *testing.T) {
 		}
 		ann.types("! add -r --private ~/docs/added", "only this computer")
 		ann.types("! follow add --private ~/docs/followed", "only this computer")
-		ann.types("! key print --confirm AAAAAA", "last 6 characters")
+		ann.types("! key print --confirm <<< AAAAAA", "of the line is wrong")
 		ann.printSheet()
 
 		for command, name := range map[string]string{"add -r": "added", "follow add": "followed"} {
@@ -285,7 +291,7 @@ func TestNewComputerNeedsTheSheet(t *testing.T) {
 		next.types("! follow add ~/Papers", "key add")
 		next.write("Other/letter", "dear Ann")
 		next.types("! follow add ~/Other", "--private=false")
-		next.types("! add -r ~/Other", "does not know where")
+		next.types("! add -r ~/Other", "cannot tell")
 
 		next.types("key add "+filepath.Join(bob.home, "sheet"), "now opens")
 		noKey.AwaitEnd(healthOf(t, ann.Client))

@@ -27,6 +27,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
+	"github.com/pinfold/pinfold/api"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
 	"github.com/pinfold/pinfold/internal/daemon/datadir"
@@ -237,7 +238,7 @@ func TestSheetAndOneDiskBringAPrivateItemBack(t *testing.T) {
 	for name, p := range map[string]*daemontest.Peer{"kubo": onKubo, "embedded": embedded} {
 		sheet := strings.TrimSpace(daemontest.Must(p.Get(t.Context(), privacy.GetSheet)).Text)
 		writeOldFile(t, filepath.Join(home, name+".sheet"), sheet)
-		must(p, "key", "print", "--confirm", sheet[len(sheet)-6:])
+		daemontest.NoError(t, p.Do(t.Context(), privacy.ConfirmSheet, api.BodyOf(privacy.Typed{Text: sheet})))
 		must(p, "add", "-r", "--private", "--wait", "pinned:2", "--name", name, filepath.Join(home, "Papers"))
 	}
 	r.End(onKubo)

@@ -52,7 +52,7 @@ func TestKeyIsNotSavedInTheDirectoryOfAnotherCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := datadir.Dir(second.Directory).SaveKey(filepath.Join(string(o.Dir), "copy.key")); pinset.KindOf(err) != pinset.KindInvalid {
+	if _, err := datadir.Dir(second.Directory).SaveKey(filepath.Join(string(o.Dir), "copy.key")); pinset.KindOf(err) != pinset.KindInvalid {
 		t.Errorf("got %v, although this copy would be lost with the key", err)
 	}
 }

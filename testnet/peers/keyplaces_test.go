@@ -4,9 +4,7 @@ package peers_test
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -42,7 +40,7 @@ func TestNewComputerTakesAMistypedSheetAndWaitsForItsOwn(t *testing.T) {
 		ann = ann.getsNewComputer(r, bob, "p2")
 		ann.types("! key add "+filepath.Join(bob.home, "sheet"), "opens none")
 
-		sheet := strings.TrimSpace(string(daemontest.Must(os.ReadFile(filepath.Join(ann.home, "sheet")))))
+		sheet := ann.lineOfSheet()
 		ann.write("typed", sheet[:len(sheet)-20]+"?"+sheet[len(sheet)-19:])
 		ann.types("key add ~/typed", `now opens "Papers"`, "one wrong character")
 

@@ -21,6 +21,7 @@ const deskNote = "a note"
 var keyForms = map[string]func(sheet, key string) string{
 	"sheet":    func(sheet, _ string) string { return sheet },
 	"line":     func(_, key string) string { return strings.ToLower(key) },
+	"heir":     func(sheet, _ string) string { return sheet[strings.LastIndex(sheet, "AGE-"):] },
 	"groups":   func(_, key string) string { return key[:30] + " " + key[30:50] + "\r" + key[50:] },
 	"mistyped": func(_, key string) string { return "\ufeff" + key[:40] + "O" + key[41:] + "\r\n" },
 	"utf-16": func(sheet, _ string) (text string) {
@@ -72,8 +73,8 @@ func (l *folderLife) restoreOut([]string) {
 
 func (l *folderLife) saveKey(args []string) {
 	sheet := daemontest.Must(l.ann.Client.Get(l.t.Context(), privacy.GetSheet)).Text
-	words := strings.Fields(sheet)
-	l.saveDesk(func(to string) { writeOldFile(l.t, to, keyForms[args[0]](sheet, words[len(words)-1])) })
+	key := strings.Split(sheet, "\n")[1][2:]
+	l.saveDesk(func(to string) { writeOldFile(l.t, to, keyForms[args[0]](sheet, key)) })
 }
 
 // saveDesk adds Desk with what a function has put at a path. If pinfold refuses, she adds it without that.

@@ -213,8 +213,9 @@ func (l *folderLife) loseComputer() {
 	want := l.get(l.ann, l.name)
 	l.rig.End(l.ann.Peer)
 	blockNodeOf(l.ann.Peer).Stop()
-	if l.story.isPrivate {
-		l.mustType(l.bob, "key add "+filepath.Join(l.ann.home, "sheet"))
+	if l.story.isPrivate { // she has kept only the rows that she has read back
+		byHand, _, _ := strings.Cut(string(daemontest.Must(os.ReadFile(filepath.Join(l.ann.home, "sheet")))), "Whoever")
+		l.mustType(l.bob, "key add - <<< "+byHand)
 	}
 	if got := l.get(l.bob, l.name); !maps.Equal(got, want) {
 		l.note(breaks(safeComesBack, "Bob gets %q, want %q", got, want))

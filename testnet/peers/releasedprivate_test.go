@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cli"
 	"github.com/pinfold/pinfold/internal/daemon"
 	"github.com/pinfold/pinfold/internal/daemon/daemontest"
+	"github.com/pinfold/pinfold/internal/daemon/datadir"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/storage/guard"
@@ -96,6 +97,9 @@ func checkReleasedPrivateItems(t *testing.T, p *daemontest.Peer, top string) {
 	wantSame(t, "Will", string(daemontest.Must(os.ReadFile(will))), "all to the cat")
 	wantSame(t, "date of Will", daemontest.Must(os.Stat(will)).ModTime().UTC(), time.Date(2020, 2, 3, 4, 5, 6, 0, time.UTC))
 	wantSame(t, "the sheet is confirmed", daemontest.Must(p.Get(t.Context(), privacy.GetSheet)).IsSaved, true)
+	_, findings, err := p.Health(t.Context())
+	daemontest.NoError(t, err)
+	wantSame(t, "health asks to check the sheet", strings.Contains(fmt.Sprint(findings), "six characters"), true)
 
 	// The next version has the readers of the last one.
 	fileTree{"january": "first letter", "february": "second letter"}.writeTo(t, filepath.Join(top, "letters"))
@@ -205,8 +209,10 @@ func checkReleasedKeys(t *testing.T, from release) {
 		if out, code := runStopped(t, next, "key", "restore", inFixture("carol.key")); code != 0 {
 			t.Fatalf("key restore: %s", out)
 		}
-		restored, _ := runStopped(t, next, "key", "save", "-")
-		wantSame(t, "the restored key", restored, runLocally(t, carol, "key", "save", "-"))
+		keyOf := func(dir datadir.Dir) string {
+			return string(daemontest.Must(daemontest.Must(dir.Sheet()).Member.Text()))
+		}
+		wantSame(t, "the restored key", keyOf(datadir.Dir(next)), keyOf(carol.Dir))
 	})
 
 	t.Run("disks and a sheet", func(t *testing.T) {

@@ -36,8 +36,7 @@ func deadLaptop(t *testing.T, admin *restclient.Client) (key string, was pinset.
 	defer func() { stop(); <-done }()
 
 	file := filepath.Join(t.TempDir(), "key")
-	id, _, err := o.Dir.SaveKey(file)
-	daemontest.NoError(t, err)
+	id := daemontest.Must(o.Dir.SaveKey(file)).Member.ID()
 	kubotest.Eventually(t, tiertest.Hang, "the laptop is a keeper", func() error {
 		return admin.Do(t.Context(), rights.SetRole, rights.RoleChange{ID: id, Role: "keeper"})
 	})
@@ -76,13 +75,13 @@ func TestPageRestoresASavedKey(t *testing.T) {
 				}
 			}
 
-			send("a photo", inviteFrom(t, admin), "This file is not a key")
+			send("a photo", inviteFrom(t, admin), "neither a sheet nor a saved key")
 			send(key, "hello", "Copy the whole long line")
 			if now := daemontest.Must(own.Self(t.Context())).ID; now != before {
 				t.Fatalf("a failed attempt has changed the key")
 			}
 
-			send(key, inviteFrom(t, admin), "/web/start?")
+			send(key, "", "/web/start?")
 
 			restored := restclient.New(daemontest.Must(o.Dir.Select("choir")).Socket(), "")
 			kubotest.Eventually(t, tiertest.Hang, "the new computer is the old member", func() error {

@@ -307,7 +307,7 @@ func TestSavedKeyHandsOverWithoutQuestions(t *testing.T) {
 		cfg, err := from.LoadConfig(nil)
 		c.must(err)
 		c.must(to.SaveConfig(cfg))
-		_, err = to.RestoreKey(from.KeyFile())
+		err = restoreKeyOf(from, to)
 		c.must(err)
 		_, err = daemon.Join(c.t.Context(), restored.options(newPipeListener()), c.mallory.invite(rights.DefaultInvite()))
 		c.must(err)
@@ -358,4 +358,12 @@ func TestSleeperIsAskedAboutAName(t *testing.T) {
 			c.t.Errorf("the sleeper obeys %s: %v", s.Name, err)
 		}
 	})
+}
+
+func restoreKeyOf(from, to datadir.Dir) error {
+	s, err := from.Sheet()
+	if err != nil {
+		return err
+	}
+	return to.RestoreKey(s)
 }

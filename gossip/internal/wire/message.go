@@ -181,7 +181,7 @@ type JoinResponse struct {
 	Founding       []byte   `cbor:"f,omitempty"`
 	Addresses      [][]byte `cbor:"k,omitempty"` // signed peer records, which contain the addresses of the members
 
-	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted; only with Excluded
+	Stewards         []peer.ID `cbor:"o,omitempty"`  // stewards after the founder that the sender has accepted; only with Excluded or Founding
 	StewardName      string    `cbor:"w,omitempty"`  // name of the last of these, if the sender knows it
 	StewardSignature []byte    `cbor:"ws,omitempty"` // that steward's signature of the succession, if the sender has its charter
 	CannotWrite      uint64    `cbor:"cw,omitempty"` // never set or read; Heartbeat.CannotWrite has this reason

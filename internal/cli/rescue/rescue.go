@@ -29,6 +29,7 @@ type Disks struct {
 	layouts []layout // those with packs come first, because they know their blocks only after Hashes
 	graph   graph
 	stripes stripes
+	saved   []savedFolder
 }
 
 // layout reads the blocks of one kind in a folder. A folder has both kinds while pinfold converts it.
@@ -38,7 +39,7 @@ type layout interface {
 }
 
 // Open finds the block folder in each directory. A directory can be the folder itself, the
-// setting ipfs.path, a data directory of pinfold, or a repository of Kubo.
+// setting ipfs.path, a data directory of pinfold, or a repository of Kubo. It can also be, or contain, encrypted folders.
 func Open(dirs []string) (*Disks, error) {
 	d := &Disks{}
 	for _, dir := range dirs {
@@ -73,6 +74,9 @@ func (d *Disks) add(dir string) error {
 		}
 	}
 
+	if isFound, err := d.addSaved(dir); isFound || err != nil {
+		return err
+	}
 	return pinset.NotFound("there are no blocks in %s, or you may not read them", dir).
 		WithHint("name the folder that contains the folder packs or the file SHARDING, such as ~/.pinfold/ipfs/blocks, DISK/pinfold-blocks or ~/.ipfs/blocks")
 }
@@ -116,6 +120,11 @@ func (d *Disks) DAG() ipld.DAGService {
 		}
 		if data, found := d.rebuilt(c.Hash()); found {
 			return data, nil
+		}
+		for _, folder := range d.saved {
+			if data, found := folder.Block(c); found {
+				return data, nil
+			}
 		}
 		return nil, fmt.Errorf("%w: none of the disks has block %s", pinset.ErrMissing, c)
 	})

@@ -50,6 +50,8 @@ func (noPrivacy) Rules(_ context.Context, job cluster.Job) (guard.Rules, error) 
 	return job.Rules(), nil
 }
 
+func (noPrivacy) Mark(context.Context, cid.Cid) (bool, error) { return false, nil }
+
 func (noPrivacy) NoteImport(context.Context) error { return nil }
 
 // ItemStoreOn is like the field ItemStore, but reads the blocks with another function.

@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -36,26 +37,31 @@ type ChangedReport struct {
 // pins of the CID count, because they have the same bytes.
 func (f *Folders) ChangedFiles(ctx context.Context, k cid.Cid, owner *string) (ChangedFiles, error) {
 	pins, err := f.cfg.State.PinsOf(ctx, k)
+	var changed pinset.Changed
 	i := slices.IndexFunc(pins, func(p pinset.Pin) bool {
-		return (owner == nil || p.Owner == *owner) && !p.ChangedFiles().Equal(pinset.Changed{})
+		if owner != nil && p.Owner != *owner {
+			return false
+		}
+		changed = f.items.ChangedFiles(ctx, p, item.Caller)
+		return !changed.Equal(pinset.Changed{})
 	})
 	if i < 0 {
 		return ChangedFiles{}, err
 	}
 
 	p := pins[i]
-	item, err := f.cluster.ItemWith(ctx, p)
-	out := ChangedFiles{Item: p.Name, Unnamed: p.ChangedFiles().Unnamed}
-	for _, path := range p.ChangedFiles().Paths {
-		out.Files = append(out.Files, f.lastSteady(ctx, item, p, path))
+	it, err := f.cluster.ItemWith(ctx, p)
+	out := ChangedFiles{Item: p.Name, Unnamed: changed.Unnamed}
+	for _, path := range changed.Paths {
+		out.Files = append(out.Files, f.lastSteady(ctx, it, p, path))
 	}
 	return out, err
 }
 
 // lastSteady finds the last version before p in which a file kept still.
-func (f *Folders) lastSteady(ctx context.Context, item pinset.Item, p pinset.Pin, path string) ChangedFile {
-	for _, v := range slices.Backward(item.Versions) {
-		changed := v.ChangedFiles()
+func (f *Folders) lastSteady(ctx context.Context, it pinset.Item, p pinset.Pin, path string) ChangedFile {
+	for _, v := range slices.Backward(it.Versions) {
+		changed := f.items.ChangedFiles(ctx, v, item.Caller)
 		mayBeMixed := changed.Unnamed > 0 || slices.Contains(changed.Paths, path)
 		if mayBeMixed || pinset.CompareVersions(v, p) >= 0 {
 			continue

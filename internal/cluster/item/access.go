@@ -115,6 +115,27 @@ func (s *Store) Signed(ctx context.Context, root cid.Cid, access Access) (privat
 	return private.Open(s.As(ctx, access.Who), s.Blocks(ctx, root, access.Wait), root)
 }
 
+// ChangedFiles is pinset.Pin.ChangedFiles, with the names that a private version has for its readers.
+func (s *Store) ChangedFiles(ctx context.Context, v pinset.Pin, who Who) pinset.Changed {
+	counted := v.ChangedFiles()
+	ctx = s.As(ctx, who)
+	if !v.IsPrivate() || !private.IsDecrypting(ctx) {
+		return counted
+	}
+
+	signed, _ := s.Signed(ctx, v.CID, Access{Wait: Briefly}) // if it stays closed, there are no names
+	return pinset.Changed{Paths: signed.Changed, Unnamed: max(0, counted.Unnamed-len(signed.Changed))}
+}
+
+// FileName returns private.Signed.FileName for the caller, or "" if it cannot open the version.
+func (s *Store) FileName(ctx context.Context, v pinset.Pin) string {
+	if !v.IsPrivate() || !private.IsDecrypting(ctx) {
+		return ""
+	}
+	signed, _ := s.Signed(ctx, v.CID, Access{Wait: Briefly}) // the read of the file reports the error
+	return signed.FileName()
+}
+
 // Pieces calls a function with each piece of a private version that Self has signed.
 func (s *Store) Pieces(ctx context.Context, root cid.Cid, signed private.Signed, found func(private.Piece)) error {
 	return private.Entries(s.As(ctx, Owner), s.Blocks(ctx, root, Download), signed, func(pieces []private.Piece, _ bool) {

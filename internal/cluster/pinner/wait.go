@@ -235,7 +235,7 @@ func (pn *Pinner) progress(ctx context.Context, of Result, goal Goal, s pinset.S
 		if goal.Quorum == Safe { // the copies can rest on old reports, whose members may be gone for good
 			at.Status, at.Failure = pn.cfg.Status.WithAnswer(ctx, s)
 			at.Failure = cmp.Or(at.Failure, checkKeys(at.Status.State))
-			at.Done = at.Failure == nil && !at.isInDoubt()
+			at.Done = at.Failure == nil && !at.isInDoubt() && pn.showsPrivacy(ctx, s)
 		}
 	case !pn.lacksSpace(ctx, s):
 	case at.Missing() == "":
@@ -245,6 +245,15 @@ func (pn *Pinner) progress(ctx context.Context, of Result, goal Goal, s pinset.S
 		at.Failure = pinset.Errorf(pinset.KindRefused, "%s", at.Missing()).WithHint("pinfold keeps the item, and the members will try again")
 	}
 	return at
+}
+
+// showsPrivacy reports whether a status knows if its item is private. The pin of a CID says so only when its root has arrived.
+func (pn *Pinner) showsPrivacy(ctx context.Context, s pinset.Summary) bool {
+	if slices.ContainsFunc(s.Pins, pinset.Pin.IsPrivate) {
+		return true
+	}
+	isPrivate, _ := pn.cluster.MarkPrivate(ctx, s.CID) // a linked cluster, for example, gives no single blocks
+	return !isPrivate
 }
 
 func (at Progress) isInDoubt() bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/allocation"
 	"github.com/pinfold/pinfold/internal/cluster"
 	"github.com/pinfold/pinfold/internal/dag/parts"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -91,7 +92,7 @@ func (s *Splitter) Add(ctx context.Context, in cluster.SplitAdd) error {
 		return err
 	}
 
-	handed, err := s.HandOver(ctx, holder, in.Report, func(ctx context.Context, c *parts.Cutter) error { return in.Import(ctx, sinkOf(c)) })
+	handed, err := s.HandOver(ctx, holder, in.Report, func(ctx context.Context, c *parts.Cutter) error { return in.Import(ctx, sinkOf(ctx, c, in.Private)) })
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
@@ -112,14 +113,19 @@ func (s *Splitter) partSetOf(p pinset.Pin) string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q", s.cfg.Self, pinset.UserOf(p.Owner), item)))
 }
 
-// sinkOf returns the DAG service for an importer whose blocks go to a Cutter.
-func sinkOf(c *parts.Cutter) ipld.DAGService {
+// sinkOf returns the DAG service for an importer whose blocks go to a Cutter. encrypted can be nil.
+func sinkOf(ctx context.Context, c *parts.Cutter, encrypted *private.Folder) ipld.DAGService {
 	return unixfs.NewSink(func(nd ipld.Node) error {
 		if leaf, ok := nd.(unixfs.Leaf); ok {
 			return c.AddLeaf(parts.Entry{CID: leaf.CID, Size: leaf.Bytes, Load: leaf.Load})
 		}
 		if unixfs.IsImported(nd) {
 			return nil // the root of a replayed file, whose blocks have come already
+		}
+		if encrypted != nil && encrypted.IsOpening(nd) {
+			if err := c.AddToIndex(ctx, nd); err != nil {
+				return err
+			}
 		}
 		return c.Add(nd)
 	})

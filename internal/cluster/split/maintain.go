@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pinfold/pinfold/internal/dag/parts"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
 	"github.com/pinfold/pinfold/internal/system/logs"
 	"github.com/pinfold/pinfold/internal/work/wait"
@@ -190,8 +191,17 @@ func (s *Splitter) splitByCID(ctx context.Context, p pinset.Pin) error {
 	}
 
 	return s.cut(ctx, p, 0, func(ctx context.Context, c *parts.Cutter) error {
+		toIndex := func(nd ipld.Node) error { return c.AddToIndex(ctx, nd) }
 		if measured > 0 && status.Copies > 0 { // a member has it all, so a missing block is worth waiting for
-			return c.Walk(ctx, s.cfg.Fetcher.CountingReader(ctx, p.CID, count), p.CID)
+			whole := s.cfg.Fetcher.CountingReader(ctx, p.CID, count)
+			if err := private.OpeningBlocks(ctx, whole, root, toIndex); err != nil {
+				return err
+			}
+			return c.Walk(ctx, whole, p.CID)
+		}
+
+		if err := private.OpeningBlocks(ctx, patient, root, toIndex); err != nil && pinset.KindOf(err) != pinset.KindNotFound {
+			return err
 		}
 		return c.Rescue(ctx, brief, patient, p.CID)
 	})

@@ -122,6 +122,7 @@ func (d Dir) CreateCluster(f *identity.Founding, rendezvousKeys *identity.Rendez
 	if err := os.Rename(newDir, path); err != nil {
 		return c, err
 	}
+	_ = os.Remove(d.Path(directionsFile))     // usually there is none
 	_ = os.Remove(d.JoinFailedFile())         // ignore the error: the file only matters while there is no cluster
 	_ = disk.SyncDir(filepath.Dir(string(d))) // the data directory can be new, too; ignore errors, because its parent may be unreadable for this user
 	err := errors.Join(disk.SyncDir(string(d)), disk.SyncDir(filepath.Dir(c.Path())))

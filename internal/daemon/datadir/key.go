@@ -8,10 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/daemon/config"
+	"github.com/pinfold/pinfold/internal/features/privacy/sheet"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -43,59 +42,75 @@ func (d Dir) LoadKey() (identity.Key, error) {
 	return key, key.Save(d.KeyFile())
 }
 
-// KeySavedFile returns the path of a file that exists once the user has a copy of the key.
+// KeySavedFile returns the path of a file that exists once the key has left this directory in any way. That
+// proves less than Copies.
 func (d Dir) KeySavedFile() string { return d.Path("key-saved") }
 
-// KeyElsewhereFile returns the path of a file that exists once the key is known to be on another disk. KeySavedFile
-// proves less, because any output or download makes it.
-func (d Dir) KeyElsewhereFile() string { return d.Path("key-elsewhere") }
-
-// NoteKeyElsewhere lets the key count as one that outlives this computer.
-func (d Dir) NoteKeyElsewhere() error {
-	return errors.Join(disk.WriteFile(d.KeySavedFile(), nil), disk.WriteFile(d.KeyElsewhereFile(), nil))
-}
-
-// SaveKey copies this peer's key to a file with the mode 0600, and returns the peer's ID. It never
-// overwrites another file (KindConflict), and refuses a file in the data directory (KindInvalid).
-// Only a copy on another disk ends the reminder to save the key; elsewhere reports whether it is one.
-func (d Dir) SaveKey(path string) (id peer.ID, elsewhere bool, err error) {
-	key, err := d.existingKey()
+// SaveKey writes this peer's sheet to a file with the mode 0600, and reads it back. It never overwrites another
+// file (KindConflict), and refuses a file in the data directory (KindInvalid). The copy counts only after NoteCopy.
+func (d Dir) SaveKey(path string) (saved sheet.Typed, _ error) {
+	s, err := d.Sheet()
 	if err != nil {
-		return "", false, err
+		return saved, err
 	}
 
 	dir, err1 := filepath.Abs(string(d.Home()))
 	path, err2 := filepath.Abs(path)
 	if err := errors.Join(err1, err2); err != nil {
-		return "", false, err
+		return saved, err
 	}
 	if strings.HasPrefix(path, dir+string(filepath.Separator)) {
-		return "", false, pinset.Invalid("%s would be lost together with the key", path).WithHint("choose a file on another disk, such as a USB stick")
+		return saved, pinset.Invalid("%s would be lost together with the key", path).WithHint("choose a file on another disk, such as a USB stick")
 	}
-	if there, err := identity.ReadKeyCopy(path); disk.Exists(path) && (err != nil || there.ID() != key.ID()) {
-		return "", false, pinset.Errorf(pinset.KindConflict, "%s exists already", path).WithHint("give the name of a new file")
+	if there, err := readSheet(path); disk.Exists(path) && (err != nil || there.Member.ID() != s.Member.ID()) {
+		return saved, pinset.Errorf(pinset.KindConflict, "%s exists already", path).WithHint("give the name of a new file")
 	}
-	if err := key.Save(path); err != nil {
-		return "", false, pinset.Invalid("%w", err).WithHint("choose a folder that exists, and that you can write to")
+
+	if err := disk.WriteFile(path, []byte(s.Text())); err != nil {
+		return saved, pinset.Invalid("save key: %w", err).WithHint("choose a folder that exists, and that you can write to")
 	}
-	if config.HasOwnContainer() || !disk.Outlives(path, dir) { // a container's own files only seem to be on another disk
-		return key.ID(), false, nil
+	return readSheet(path)
+}
+
+func readSheet(path string) (sheet.Typed, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return sheet.Typed{}, err
 	}
-	return key.ID(), true, d.NoteKeyElsewhere()
+	defer func() { _ = f.Close() }() // it was only read
+
+	text, err := io.ReadAll(io.LimitReader(f, sheet.MaxSize))
+	if err != nil {
+		return sheet.Typed{}, err
+	}
+	return sheet.ReadMember(string(text))
+}
+
+// IsOutlivedBy reports whether a file is shown to lie on another physical disk or computer.
+func (d Dir) IsOutlivedBy(path string) bool {
+	dir, err1 := filepath.Abs(string(d.Home()))
+	path, err2 := filepath.Abs(path)
+	if errors.Join(err1, err2) != nil || config.HasOwnContainer() { // a container's own files only seem to be on another disk
+		return false
+	}
+	return disk.Outlives(path, dir)
+}
+
+// NoteCopy lets the keys in a text count as ones that outlive this computer.
+func (d Dir) NoteCopy(text sheet.Typed) error {
+	return d.ChangeCopies(func(c *sheet.Copies) error {
+		c.AddTyped(text)
+		return nil
+	})
 }
 
 // WriteKey writes what SaveKey saves to w, and then ends the reminder to save the key.
 func (d Dir) WriteKey(w io.Writer) error {
-	key, err := d.existingKey()
+	s, err := d.Sheet()
 	if err != nil {
 		return err
 	}
-	text, err := key.Text()
-	if err != nil {
-		return err
-	}
-
-	if _, err := w.Write(text); err != nil {
+	if _, err := io.WriteString(w, s.Text()); err != nil {
 		return err
 	}
 	return disk.WriteFile(d.KeySavedFile(), nil)
@@ -104,63 +119,44 @@ func (d Dir) WriteKey(w io.Writer) error {
 // FurtherKeysFile returns the path of the keys for the private items of earlier computers.
 func (d Dir) FurtherKeysFile() string { return filepath.Join(d.Path("private"), "keys") }
 
-// existingKey is like LoadKey, but creates no key. The result has all that a copy needs.
-func (d Dir) existingKey() (identity.Key, error) {
-	if !disk.Exists(d.KeyFile()) {
-		return identity.Key{}, pinset.NotFound("there is no member in %s", d).WithHint("%s", d.Do(pinset.DoUp))
-	}
-	further, err := os.ReadFile(d.FurtherKeysFile())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return identity.Key{}, err
-	}
-	key, err := d.LoadKey()
-	return key.WithFurther(string(further)), err
-}
-
-// RestoreKey makes a saved key the key of a new peer, and returns the peer's ID. The error has
+// RestoreKey makes the key of a sheet that of a new peer. The error has
 // KindConflict if the directory already belongs to a cluster under another key.
-func (d Dir) RestoreKey(path string) (peer.ID, error) {
-	key, err := ReadSavedKey(path)
-	if err != nil {
-		return "", err
-	}
+func (d Dir) RestoreKey(s sheet.Sheet) error {
+	key := s.Member
 
 	current, _, _ := d.ReadClusters() // before the lock, because a running peer holds it
 	if there, err := identity.ReadKeyCopy(d.KeyFile()); err == nil && there.ID() != key.ID() && len(current) > 0 {
-		return "", d.belongsToAnother()
+		return d.belongsToAnother()
 	}
 
 	lock, err := d.Lock()
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer lock.Unlock()
 
 	clusters, err := d.CurrentClusters()
 	if err != nil {
-		return "", err
+		return err
 	}
 	if there, err := identity.ReadKeyCopy(d.KeyFile()); err == nil && there.ID() != key.ID() && len(clusters) > 0 {
-		return "", d.belongsToAnother()
+		return d.belongsToAnother()
 	}
 	if err := key.Save(d.KeyFile()); err != nil {
-		return "", err
+		return err
 	}
-	return key.ID(), d.NoteKeyElsewhere()
+	if err := disk.WriteFile(d.KeySavedFile(), nil); err != nil || len(clusters) > 0 {
+		return err
+	}
+	if s.Directions.Cluster == "" {
+		return os.RemoveAll(d.Path(directionsFile))
+	}
+	return disk.WriteFile(d.Path(directionsFile), []byte(s.Directions.String()))
 }
 
 func (d Dir) belongsToAnother() error {
 	return pinset.Errorf(pinset.KindConflict, "%s already belongs to another member", d).
 		WithHint("if the key is for a further cluster, choose a name for that: %s", pinset.DoKeyRestore.With("FILE").At(d.Home().Command()+" --cluster NAME"))
-}
-
-// ReadSavedKey reads a file that SaveKey or the web page has made.
-func ReadSavedKey(path string) (identity.Key, error) {
-	key, err := identity.ReadKeyCopy(path)
-	if err != nil {
-		return key, pinset.Invalid("%w", err).WithHint("give the file in which you saved your key")
-	}
-	return key, nil
 }
 
 // AwaitsInvite is the contents of FurtherFile while a further peer has a restored key and no
@@ -189,13 +185,8 @@ func (d Dir) CheckKeyUnused(key identity.Key) error {
 	return nil
 }
 
-// CheckSavedKey returns an error unless the computer can use the contents of a key file to join
-// the cluster of an invite.
-func (d Dir) CheckSavedKey(text, invite string) error {
-	key, err := identity.ParseKey([]byte(text))
-	if err != nil {
-		return pinset.Invalid("this file is not a key, or it is damaged").WithHint("choose the file that you saved on the old computer")
-	}
+// CheckSavedKey returns an error unless the computer can use a key to join the cluster of an invite.
+func (d Dir) CheckSavedKey(key identity.Key, invite string) error {
 	if err := d.CheckKeyUnused(key); err != nil {
 		return err
 	}
@@ -224,5 +215,5 @@ func (d Dir) takeRestoredKey() error {
 	if err := os.Rename(current[0].Path(RestoredKeyFile), d.KeyFile()); err != nil {
 		return d.WriteError("restore the key", err)
 	}
-	return d.NoteKeyElsewhere()
+	return disk.WriteFile(d.KeySavedFile(), nil)
 }

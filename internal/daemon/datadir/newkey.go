@@ -86,7 +86,7 @@ func (d Dir) TakeNextKey() error {
 
 func (d Dir) replaceKey() error {
 	// No copy of the new key exists yet.
-	if err := errors.Join(os.RemoveAll(d.KeySavedFile()), os.RemoveAll(d.KeyElsewhereFile())); err != nil {
+	if err := errors.Join(d.MigrateCopies(), os.RemoveAll(d.KeySavedFile())); err != nil {
 		return err
 	}
 	return errors.Join(disk.SyncDir(d.Path("clusters")), os.Rename(d.Path(nextKeyFile), d.KeyFile()), disk.SyncDir(string(d)))

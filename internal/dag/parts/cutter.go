@@ -99,6 +99,23 @@ func (c *Cutter) AddLeaf(e Entry) error {
 	return c.add(e, false)
 }
 
+// AddToIndex puts a block of the DAG into the index, although it may have no links. Call it before the block is added
+// in another way.
+func (c *Cutter) AddToIndex(ctx context.Context, nd ipld.Node) error {
+	e := Entry{CID: nd.Cid(), Size: uint64(len(nd.RawData())), Data: slices.Clone(nd.RawData())}
+	if c.seen.has(e.CID) {
+		return nil
+	}
+
+	// A stripe that lost a block would have to be sent again. So the block is then in both.
+	c.prior.readLeaves(ctx)
+	if !c.prior.hasLeaf(&ipld.Link{Cid: e.CID, Size: e.Size}) {
+		c.seen.add(e.CID)
+		c.bytes += e.Size
+	}
+	return c.extend(&c.index, e)
+}
+
 func (c *Cutter) add(e Entry, isInner bool) error {
 	if isInline(e.CID) || !c.seen.add(e.CID) {
 		return nil
@@ -231,9 +248,7 @@ func (c *Cutter) Walk(ctx context.Context, dag ipld.NodeGetter, root cid.Cid) er
 	if err != nil {
 		return err
 	}
-	if c.prior != nil {
-		c.prior.readLeaves(ctx)
-	}
+	c.prior.readLeaves(ctx)
 	return c.walk(ctx, dag, nd, 0, 0)
 }
 

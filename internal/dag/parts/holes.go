@@ -65,9 +65,7 @@ func (c *Cutter) Rescue(ctx context.Context, brief, patient ipld.NodeGetter, roo
 			c.search.holes++
 		}
 	}
-	if c.prior != nil {
-		c.prior.readLeaves(ctx)
-	}
+	c.prior.readLeaves(ctx)
 
 	for _, root := range roots {
 		nd, err := patient.Get(ctx, root)

@@ -2,7 +2,7 @@
 // docs/protocol.md describes the blocks.
 //
 // A data part links to blocks without links, and to small subtrees. An index part links to all
-// other blocks. Only a subtree keeps its CID. A single block gets the raw CID of its hash, so that
+// other blocks, and to those that the caller chooses. Only a subtree keeps its CID. A single block gets the raw CID of its hash, so that
 // no walk opens it to look for links.
 // Where a new part ends depends only on the blocks near that place. In later versions, a block stays
 // in its part (inherit.go). The package knows nothing about files or directories.

@@ -19,6 +19,7 @@ type Prior struct {
 	keep    func(stripe []Listing) bool
 	stripes map[cid.Cid][]Listing // by the CID of the first shard, whose block names the stripe
 	leaves  []uint64              // sorted results of leafHash
+	isRead  bool                  // whether readLeaves has run
 }
 
 // NewPrior returns the Prior for the parts in a manifest. block reads the own block of a shard. keep
@@ -88,8 +89,13 @@ func leafHash(k cid.Cid, size uint64) uint64 {
 	return maphash.String(leafSeed, pinset.V1(k).KeyString()) + size
 }
 
-// readLeaves finds out which blocks the data shards contain. It skips shards that it cannot read.
+// readLeaves finds out which blocks the data shards contain. It skips shards that it cannot read. p can be nil.
 func (p *Prior) readLeaves(ctx context.Context) {
+	if p == nil || p.isRead {
+		return
+	}
+	p.isRead = true
+
 	for _, stripe := range p.stripes {
 		for _, l := range stripe[:min(len(stripe), p.raid.Data())] {
 			if ctx.Err() != nil {

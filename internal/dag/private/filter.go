@@ -29,7 +29,9 @@ type Options struct {
 	Find func(Sum) (Piece, bool)
 	Made func(Piece)
 	// Index returns index.age for the lines of the top entry; see SealIndex.
-	Index func(lines []byte) ([]byte, error)
+	Index func(lines []byte, marks Marks) ([]byte, error)
+	// Marks is called when the tree was read. It can be nil.
+	Marks func() Marks
 	// Done is called, by the importer's goroutine, when that has all objects of a file that was read. It can be nil.
 	Done func(path string, objects []Object)
 
@@ -64,6 +66,9 @@ type Folder struct {
 	err     error  // likewise
 
 	bySum sync.Map // has the first *task for each Sum
+
+	listings []*task  // complete before steps is closed
+	opening  sync.Map // has the CIDs for IsOpening
 }
 
 // task makes one object. Its fields may be read once done is closed.
@@ -96,7 +101,7 @@ func Encrypt(ctx context.Context, name string, root files.Node, opts Options) *F
 		name = topFolder
 	}
 	f.top = func() ([]byte, error) {
-		e, err := f.read("", cmp.Or(name, "file"), root, nil)
+		e, err := f.read("", cmp.Or(name, unnamedFile), root, nil)
 		if err == nil && opts.Check != nil {
 			err = opts.Check()
 		}
@@ -112,14 +117,28 @@ func Encrypt(ctx context.Context, name string, root files.Node, opts Options) *F
 	}
 
 	index := sync.OnceValues(func() (io.Reader, error) {
-		data, err := opts.Index(f.lines)
+		var marks Marks
+		if opts.Marks != nil {
+			marks = opts.Marks()
+		}
+		data, err := opts.Index(f.lines, marks)
+		if err != nil {
+			return nil, err
+		}
+		s, err := cut(Piece{}, data)
+		f.noteOpening(s.blocks)
 		return bytes.NewReader(data), err
 	})
-	f.Directory = files.NewSliceDirectory([]files.DirEntry{
+	entries := []files.DirEntry{
 		files.FileEntry(readmeName, files.NewBytesFile([]byte(Readme))),
 		files.FileEntry(dataName, &objects{Directory: files.NewSliceDirectory(nil), folder: f, seen: cid.NewSet()}),
 		files.FileEntry(indexName, files.NewReaderFile(lateReader(index))),
-	})
+		files.FileEntry(scriptName, files.NewBytesFile([]byte(Script))),
+	}
+	if name == topFolder {
+		entries = append(entries, files.FileEntry(listingsName, f.listingsDir()))
+	}
+	f.Directory = files.NewSliceDirectory(entries)
 	return f
 }
 
@@ -217,8 +236,12 @@ func (f *Folder) send(s step) error {
 }
 
 // add begins to make the object of a piece. free is called when plain is no longer needed, and can be nil.
-func (f *Folder) add(plain []byte, free func()) (*task, error) {
+func (f *Folder) add(kind string, plain []byte, free func()) (*task, error) {
 	t := &task{done: make(chan struct{})}
+	isListing := kind == kindDir && len(plain) > 0 // an empty one is never read, and equals an empty file
+	if isListing {
+		f.listings = append(f.listings, t)
+	}
 	weight := int64(len(plain))
 	if err := f.room.Acquire(f.ctx, weight); err != nil {
 		return nil, err
@@ -245,6 +268,9 @@ func (f *Folder) add(plain []byte, free func()) (*task, error) {
 				return
 			}
 			f.opts.Made(s.Piece)
+		}
+		if isListing {
+			f.noteOpening(s.blocks)
 		}
 		t.object, t.node = s.Object, unixfs.Built(s.data, s.blocks)
 	}
@@ -277,7 +303,7 @@ func (f *Folder) read(at, name string, node files.Node, again *pending) (e *pend
 		return e, f.readDir(at, e, node)
 	case *files.Symlink:
 		e.kind, e.mode = kindLink, 0
-		t, err := f.add([]byte(node.Target), nil)
+		t, err := f.add(kindLink, []byte(node.Target), nil)
 		e.tasks = []*task{t}
 		return e, err
 	case knownFile:
@@ -355,7 +381,7 @@ func (f *Folder) readFile(file io.Reader) (tasks []*task, _ error) {
 			free = nil
 		}
 		if size > 0 || len(tasks) == 0 {
-			t, err := f.add(plain, free)
+			t, err := f.add(kindFile, plain, free)
 			if err != nil {
 				return nil, err
 			}
@@ -406,7 +432,7 @@ func (f *Folder) closeDir(dir *pending) error {
 			return err
 		}
 
-		t, err := f.add(text, nil)
+		t, err := f.add(kindDir, text, nil)
 		dir.tasks, dir.totals = append(dir.tasks, t), append(dir.totals, total)
 		text, total = nil, 0
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/dag/dagblock"
 	"github.com/pinfold/pinfold/internal/text/cbor"
 	"github.com/pinfold/pinfold/pinset"
 )
@@ -27,18 +28,35 @@ const (
 	readmeName = "README.txt"
 	dataName   = "data"
 	indexName  = "index.age"
+
+	listingsName = "listings"
+	scriptName   = "restore.sh"
 )
 
-// Readme explains the format, and has a script that restores the files. Its CID marks a private folder, so it must never change.
+// Readme explains the format. Its CID marks a private folder, so it must never change.
 //
 //go:embed README.txt
 var Readme string
+
+// Script restores the files with stock age. It replaces the one in Readme, which reports no loss.
+//
+//go:embed restore.sh
+var Script string
 
 var readmeCID = merkledag.NewRawNode([]byte(Readme)).Cid()
 
 // IsFolder reports whether a block is the root of a private folder.
 func IsFolder(root ipld.Node) bool {
 	return root.Cid().Type() == cid.DagProtobuf && linkNamed(root, readmeName) == readmeCID
+}
+
+// MinSize is less than the size of any private folder, in bytes.
+const MinSize = 4 << 10
+
+// IsFolderBlock is IsFolder for the data of a block.
+func IsFolderBlock(data []byte) bool {
+	root, err := dagblock.Protobuf(data)
+	return err == nil && IsFolder(root)
 }
 
 func linkNamed(dir ipld.Node, name string) cid.Cid {
@@ -61,7 +79,47 @@ type Signed struct {
 	Time    time.Time
 	Readers map[string]peer.ID // by the IDs of their keys
 
+	Marks
+
 	top entry
+}
+
+// FileName returns the name that a single file has had on its owner's disk. It is "" for a folder, and for a file without a name.
+func (s Signed) FileName() string {
+	if len(s.top) == 0 || s.top[0].kind == kindDir {
+		return ""
+	}
+	if name := s.top[0].name; name != unnamedFile && isValidName(name) {
+		return name
+	}
+	return ""
+}
+
+// Marks has the paths of those files of a version that may differ from what the disk had.
+type Marks struct {
+	Changed    []string // while they were read; see pinset.Changed
+	Unreadable []string // these are missing, or as in the version before
+}
+
+// maxMarks limits each list of paths in an index, in bytes. The pin counts all files.
+const maxMarks = 64 << 10
+
+func encodePaths(paths []string) (raw [][]byte) {
+	size := 0
+	for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
+		size += len(path) + 1
+		if size <= maxMarks {
+			raw = append(raw, []byte(path))
+		}
+	}
+	return raw
+}
+
+func decodePaths(raw [][]byte) (paths []string) {
+	for _, path := range raw {
+		paths = append(paths, string(path))
+	}
+	return paths
 }
 
 // statement is the payload of the signature. The cluster is no part of it, so it outlives that.
@@ -70,6 +128,9 @@ type statement struct {
 	Time    int64             `cbor:"time"` // in Unix nanoseconds
 	Readers map[string][]byte `cbor:"readers"`
 	Lines   []byte            `cbor:"lines"` // their SHA-256
+
+	Changed    [][]byte `cbor:"changed,omitempty"`
+	Unreadable [][]byte `cbor:"unreadable,omitempty"`
 }
 
 const (
@@ -79,9 +140,10 @@ const (
 )
 
 // SealIndex signs the lines of the top entry, and encrypts them for the readers.
-func SealIndex(signer identity.Key, name string, at time.Time, readers []Recipient, lines []byte) ([]byte, error) {
+func SealIndex(signer identity.Key, name string, at time.Time, readers []Recipient, lines []byte, marks Marks) ([]byte, error) {
 	sum := sha256.Sum256(lines)
 	s := statement{Name: name, Time: at.UnixNano(), Readers: map[string][]byte{}, Lines: sum[:]}
+	s.Changed, s.Unreadable = encodePaths(marks.Changed), encodePaths(marks.Unreadable)
 	for _, r := range readers {
 		s.Readers[KeyID(r.Key)] = []byte(r.Peer)
 	}
@@ -159,6 +221,7 @@ func openIndex(keys []Key, encrypted []byte) (Signed, error) {
 		return Signed{}, err
 	}
 	out := Signed{Signer: signer, Name: s.Name, Time: time.Unix(0, s.Time), Readers: map[string]peer.ID{}, top: entries[0]}
+	out.Marks = Marks{decodePaths(s.Changed), decodePaths(s.Unreadable)}
 	for id, reader := range s.Readers {
 		out.Readers[id] = peer.ID(reader)
 	}

@@ -8,6 +8,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/pinfold/pinfold/identity"
+	"github.com/pinfold/pinfold/internal/text/keyline"
 )
 
 // Key is a reading key: a hybrid identity of age.
@@ -25,11 +26,12 @@ func KeyID(public string) string {
 
 // KeyOf returns the reading key of a member.
 func KeyOf(member identity.Key) Key {
-	key, _ := parseKey(strings.ToUpper(bech32("age-secret-key-pq-", member.ReadingSeed()))) // any 32 bytes are a key
+	key, _ := ParseKey(bech32("age-secret-key-pq-", member.ReadingSeed())) // any 32 bytes are a key
 	return key
 }
 
-func parseKey(text string) (Key, error) {
+// ParseKey is the inverse of Key.Secret.
+func ParseKey(text string) (Key, error) {
 	secret, err := age.ParseHybridIdentity(text)
 	if err != nil {
 		return Key{}, err
@@ -41,7 +43,7 @@ func parseKey(text string) (Key, error) {
 // Secret returns the key as the stock age reads it.
 func (k Key) Secret() string { return k.secret.String() }
 
-// bech32 encodes data as BIP 173 says. age reads a key only in this form, and does not export its encoder.
+// bech32 encodes data as BIP 173 says, in upper case. age reads a key only in this form, and does not export its encoder.
 func bech32(prefix string, data []byte) string {
 	var groups []byte // of five bits
 	for bit := 0; bit < 8*len(data); bit += 5 {
@@ -74,9 +76,9 @@ func bech32(prefix string, data []byte) string {
 		groups = append(groups, byte((checksum^1)>>(25-5*i)&31))
 	}
 
-	text := []byte(prefix + "1")
+	text := []byte(strings.ToUpper(prefix) + "1")
 	for _, group := range groups {
-		text = append(text, alphabet[group])
+		text = append(text, keyline.Alphabet[group])
 	}
 	return string(text)
 }

@@ -33,7 +33,7 @@ func TestWriterRefusesWhatTheReaderWould(t *testing.T) {
 	for name, root := range map[string]files.Node{"in a folder": files.NewMapDirectory(map[string]files.Node{"link": link}), "at the top": link} {
 		folder := Encrypt(t.Context(), "link", root, Options{
 			Find: func(Sum) (Piece, bool) { return Piece{}, false }, Made: func(Piece) {},
-			Index: func(lines []byte) ([]byte, error) { return lines, nil },
+			Index: func(lines []byte, _ Marks) ([]byte, error) { return lines, nil },
 		})
 		if _, err := readTree(folder); err == nil {
 			t.Errorf("a link that is too long, %s, was written", name)

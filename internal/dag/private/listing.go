@@ -23,6 +23,9 @@ const (
 // topFolder is the name of a folder in the index. Its real name stays out, so that renaming it changes nothing.
 const topFolder = "."
 
+// unnamedFile is the name of a single file that has come from the standard input.
+const unnamedFile = "file"
+
 const (
 	maxListingPiece = 1 << 20
 	maxListing      = 512 << 20 // of one folder, which is about a million entries

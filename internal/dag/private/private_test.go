@@ -10,10 +10,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -27,7 +25,6 @@ import (
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/dag/unixfs"
-	"github.com/pinfold/pinfold/internal/tiertest"
 	"github.com/pinfold/pinfold/pinset"
 )
 
@@ -101,6 +98,7 @@ type owner struct {
 	dag    ipld.DAGService
 	pieces sync.Map
 	made   []Piece // by the last add
+	folder *Folder // likewise
 	mu     sync.Mutex
 }
 
@@ -124,11 +122,12 @@ func (o *owner) add(t *testing.T, root files.Node, readers ...identity.Key) cid.
 			o.pieces.Store(p.Sum, p)
 			o.made = append(o.made, p)
 		},
-		Index: func(lines []byte) ([]byte, error) {
-			return SealIndex(o.key, "Papers", time.Unix(1e9, 0), recipients, lines)
+		Index: func(lines []byte, marks Marks) ([]byte, error) {
+			return SealIndex(o.key, "Papers", time.Unix(1e9, 0), recipients, lines, marks)
 		},
 	})
 	defer folder.End()
+	o.folder = folder
 	return importFolder(t, o.dag, folder)
 }
 
@@ -275,39 +274,6 @@ func TestAReaderCannotForgeTheOwnersFiles(t *testing.T) {
 	}
 	if err := withIndex(index, member(3)); !errors.Is(err, errForged) {
 		t.Errorf("an index that was passed on: %v", err)
-	}
-}
-
-func TestStockAgeRestoresAnItem(t *testing.T) {
-	tiertest.Second(t, "builds age")
-	if runtime.GOOS != "linux" {
-		t.Skip("needs a shell, and a disk that takes any name")
-	}
-	dir, o, want := t.TempDir(), newOwner(), oddTree()
-	run := func(in string, command ...string) {
-		cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
-		cmd.Dir, cmd.Env = in, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
-		if said, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%q: %v\n%s", command, err, said)
-		}
-	}
-	run(".", "go", "build", "-o", dir, "filippo.io/age/cmd/age", "filippo.io/age/cmd/age-plugin-batchpass")
-
-	root := o.add(t, want.node())
-	item := filepath.Join(dir, "item")
-	if err := errors.Join(
-		files.WriteTo(must(unixfs.Open(t.Context(), o.dag, root.String())), item),
-		os.WriteFile(filepath.Join(item, "KEYFILE"), []byte(KeyOf(o.key).Secret()+"\n"), 0o600),
-	); err != nil {
-		t.Fatal(err)
-	}
-
-	_, command, _ := strings.Cut(Readme, "type:\n\n")
-	command, _, _ = strings.Cut(command, "\n")
-	run(item, "sh", "-c", command)
-	restored := filepath.Join(item, "NEW-FOLDER")
-	if got := must(readTree(must(files.NewSerialFile(restored, true, must(os.Stat(restored)))))); !maps.Equal(got, want) {
-		t.Errorf("the script has restored %d of %d entries, or other ones", len(got), len(want))
 	}
 }
 

@@ -70,15 +70,16 @@ type session struct {
 	*Keyring
 	trust  Trust
 	shared func() *opened
+	budget *budget
 }
 
 type sessionKey struct{}
 
 // Decrypting returns a context in which Reader opens private folders. trust can be nil.
 func (k *Keyring) Decrypting(ctx context.Context, trust Trust) context.Context {
-	s := &session{k, trust, sync.OnceValue(k.opened)}
+	s := &session{k, trust, sync.OnceValue(k.opened), newBudget(maxKept)}
 	if outer := sessionOf(ctx); outer != nil && outer.Keyring == k {
-		s.shared = outer.shared
+		s.shared, s.budget = outer.shared, outer.budget
 	}
 	return context.WithValue(ctx, sessionKey{}, s)
 }

@@ -283,6 +283,9 @@ func (v *view) dirNode(ctx context.Context, k cid.Cid, dir *shown) (ipld.Node, e
 		return known, nil
 	}
 	entries, err := v.list(ctx, dir.entry)
+	if err == nil {
+		err = v.budget.keep(entries)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -308,6 +311,12 @@ func (v *view) list(ctx context.Context, dir entry) ([]entry, error) {
 			return nil, errListing
 		}
 	}
+
+	done, err := v.budget.parse(ctx, int64(size))
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 
 	texts := make([]string, len(dir))
 	reading, ctx := errgroup.WithContext(ctx)

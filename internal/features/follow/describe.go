@@ -71,6 +71,9 @@ func (s source) describe(ctx context.Context) (Source, error) {
 		d.Saved = s.lastSaved(ctx, pins[len(pins)-1])
 	}
 
+	if s.isPrivate() && len(pins) > 0 {
+		d.IsPrivate, d.Readers = true, s.cfg.Privacy.ReadersOf(pins[len(pins)-1], d.Peer)
+	}
 	if is, _ := s.isEarlier(); is {
 		d.Earlier = s.describeEarlier(ctx, pins)
 	}
@@ -177,7 +180,11 @@ func (s source) progress(ctx context.Context, pins []pinset.Pin) (SourceState, s
 		return StateUnknown, "this computer hears no other member", nil
 	case newest.State == pinset.StateShortOfCopies && newest.Shortage != pinset.NoReason:
 		return StateShort, "the cluster has too few members for all copies", nil
-	case newest.State.IsAlarm(), newest.State.LacksKeys():
+	case newest.State == pinset.StateOneKey:
+		return StateShort, "the newest version has its copies, but its key exists only once", nil
+	case newest.State == pinset.StateNoKey:
+		return StateShort, "the newest version has its copies, but no member has its key", nil
+	case newest.State.IsAlarm():
 		return StateShort, "the state of the newest version is: " + newest.State.Words(), nil
 	case newest.Copies > 0, s.def.Peer != "": // the member that has read the source has the data before it reports its copy
 		return StateCopying, "the newest version has not reached all its holders", nil

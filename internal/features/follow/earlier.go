@@ -19,6 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/api"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/cluster/membership"
 	"github.com/pinfold/pinfold/internal/dag/save"
 	"github.com/pinfold/pinfold/internal/features/history"
@@ -181,7 +182,7 @@ func (s source) describeEarlier(ctx context.Context, versions []pinset.Pin) *Ear
 	if !s.isByUser(ctx, offered[0].Key()) { // any writer could otherwise put files on this disk unasked
 		e.Doubt = "another member may have made or changed the newest version"
 	}
-	if changed := offered[0].ChangedFiles(); len(changed.Paths) > 0 {
+	if changed := s.cfg.Items.ChangedFiles(ctx, offered[0], item.Caller); len(changed.Paths) > 0 {
 		e.Doubt = "the newest version can have a mix of old and new in " + listFiles(changed.Paths) + ", which changed while being read"
 	}
 	if removed := s.newestRemoved(ctx); removed.Number > offered[0].Number {

@@ -116,6 +116,9 @@ type Source struct {
 	OnRequest bool   `json:"on_request,omitempty"` // whether only requests start a pass
 	ReadsAll  string `json:"reads_all,omitempty"`  // why the running or last pass reads all files of a folder again; only on the peer that watches it
 
+	IsPrivate bool      `json:"private,omitempty"`
+	Readers   []peer.ID `json:"readers,omitempty"` // the members that can open a private folder, besides the one that watches it
+
 	Privacy string `json:"privacy,omitempty"` // who can open a private folder, for people; only in the answer to adding it
 
 	Copies string   `json:"copies,omitempty"` // which plain items have the files of a new private folder, for people; likewise

@@ -137,7 +137,7 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 
 	omitted := p.report()
 	s.observe(s.watcher, func(o *observation) { o.omitted = omitted })
-	found := content{root: next.Root, omitted: countFaults(omitted), changed: p.changedFiles(), readingKeys: p.readingKeys()}
+	found := content{root: next.Root, omitted: countFaults(omitted), changed: p.changedFiles(ctx), readingKeys: p.readingKeys()}
 	if found.omitted == 0 { // otherwise the version has other entries than the disk
 		found.extent.Files, found.extent.Bytes = p.tree.CountVisible()
 	}
@@ -145,9 +145,13 @@ func (s source) readFolder(ctx context.Context, versions []pinset.Pin) (content,
 }
 
 // changedFiles returns the files that may be a mix of old and new. An unreadable one stays as it was in the last version.
-func (p *folderPass) changedFiles() pinset.Changed {
+func (p *folderPass) changedFiles(ctx context.Context) pinset.Changed {
 	paths := p.tree.Changed()
-	for _, at := range p.newest().ChangedFiles().Paths {
+	if p.newest().ChangedFiles().Equal(pinset.Changed{}) {
+		return pinset.Changed{Paths: paths}
+	}
+
+	for _, at := range p.cfg.Items.ChangedFiles(ctx, p.newest(), item.Owner).Paths {
 		if p.tree.IsUnreadable(at) {
 			paths = append(paths, at)
 		}
@@ -338,7 +342,7 @@ func (p *folderPass) store(ctx context.Context) (index, error) {
 		progress.Step(ctx, stepPinning, 0, 0)
 		job.Complete()
 		p.setOthersAside(ctx, next.Root)
-		err = p.adopt(ctx, content{root: next.Root, changed: p.changedFiles(), readingKeys: p.readingKeys()}, p.versions)
+		err = p.adopt(ctx, content{root: next.Root, changed: p.changedFiles(ctx), readingKeys: p.readingKeys()}, p.versions)
 	}
 	if err == nil && p.encryption != nil {
 		err = p.encryption.Finish(ctx, p.itemID(p.versions), next.Root)

@@ -42,6 +42,7 @@ import (
 	"github.com/pinfold/pinfold/internal/cluster/members"
 	"github.com/pinfold/pinfold/internal/dag/batch"
 	"github.com/pinfold/pinfold/internal/dag/dagwalk"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/features/history"
 	"github.com/pinfold/pinfold/internal/features/privacy"
 	"github.com/pinfold/pinfold/internal/storage/folder"
@@ -129,7 +130,7 @@ type State interface {
 type Pins interface {
 	ChangePins(ctx context.Context, pins []pinset.Pin, edit func(i int, current pinset.Pin, exists bool) (pinset.Pin, bool)) error
 	Add(ctx context.Context, dir files.Directory, opts pinset.AddOptions, template pinset.Pin) iter.Seq2[pinset.Added, error]
-	AddEncrypted(ctx context.Context, folder files.Directory, opts pinset.AddOptions, template pinset.Pin, e cluster.Encryption) iter.Seq2[pinset.Added, error]
+	AddEncrypted(ctx context.Context, folder *private.Folder, opts pinset.AddOptions, template pinset.Pin, e cluster.Encryption) iter.Seq2[pinset.Added, error]
 	Adopt(ctx context.Context, template pinset.Pin, roots ...pinset.Added) error
 	Measure(ctx context.Context, root cid.Cid, placementKey pinset.PlacementKey) (pinset.Added, error)
 	RemovalsOf(ctx context.Context, pins []pinset.Pin) ([]cluster.ItemRemoval, error)

@@ -178,7 +178,7 @@ func (p *folderPass) readingKeys() []string {
 }
 
 // openEncrypted returns the private folder for an import. Call end after that.
-func (p *folderPass) openEncrypted(ctx context.Context, next *indexer) (_ files.Directory, end func(), err error) {
+func (p *folderPass) openEncrypted(ctx context.Context, next *indexer) (_ *private.Folder, end func(), err error) {
 	last, lastObject := p.last, new(private.LastObject)
 	known := func(at string, stamp folder.Stamp) files.Node {
 		f, ok := last.Files[at]
@@ -201,7 +201,10 @@ func (p *folderPass) openEncrypted(ctx context.Context, next *indexer) (_ files.
 	if err != nil {
 		return nil, nil, err
 	}
-	dir, end := p.encryption.Encrypt(ctx, "", root, private.Options{NoMode: isOn(p.at.NoMode), NoTime: isOn(p.at.NoMtime), Done: next.encrypted})
+	marks := func() private.Marks {
+		return private.Marks{Changed: p.changedFiles(ctx).Paths, Unreadable: slices.Sorted(maps.Keys(p.tree.Unreadable()))}
+	}
+	dir, end := p.encryption.Encrypt(ctx, "", root, private.Options{Marks: marks, NoMode: isOn(p.at.NoMode), NoTime: isOn(p.at.NoMtime), Done: next.encrypted})
 	return dir, end, nil
 }
 

@@ -29,17 +29,21 @@ type FindQuery struct {
 
 // Found is a file or folder that a search has found, or an item that it could not search in full.
 type Found struct {
-	Item      string         `json:"item"`              // name of the item, or its CID if it has none
-	File      *api.Link      `json:"file,omitempty"`    // its name is its path in the item, and empty if the item is this file
-	Unread    string         `json:"unread,omitempty"`  // in place of a file: why the versions could not be searched in full
-	IsPrivate bool           `json:"private,omitempty"` // whether that is because the caller cannot open the item
-	Versions  []int          `json:"versions"`          // numbers of the searched versions that have exactly this file, the oldest first
-	Pin       api.VersionRef `json:"pin"`               // the last of these versions
-	Created   time.Time      `json:"created"`           // time of the first of these versions
+	Item      string         `json:"item"`                // name of the item, or its CID if it has none
+	File      *api.Link      `json:"file,omitempty"`      // its name is its path in the item, and empty if the item is this file
+	FileName  string         `json:"file_name,omitempty"` // the true name of a private item that is a single file
+	Unread    string         `json:"unread,omitempty"`    // in place of a file: why the versions could not be searched in full
+	IsPrivate bool           `json:"private,omitempty"`   // whether that is because the caller cannot open the item
+	Versions  []int          `json:"versions"`            // numbers of the searched versions that have exactly this file, the oldest first
+	Pin       api.VersionRef `json:"pin"`                 // the last of these versions
+	Created   time.Time      `json:"created"`             // time of the first of these versions
 }
 
 // Path returns the name of the item, and the path in it.
 func (f Found) Path() string {
+	if f.FileName != "" {
+		return f.Item + " (" + f.FileName + ")"
+	}
 	if f.File == nil || f.File.Name == "" {
 		return f.Item
 	}
@@ -152,12 +156,23 @@ func (s *Service) findInItem(ctx context.Context, versions []pinset.Pin, search 
 
 	newest := versions[len(versions)-1]
 	search.Name = cmp.Or(newest.Title(), newest.CID.String())
+	fileNames := make([]string, len(versions))
+	for i, v := range versions {
+		fileNames[i] = s.cfg.Items.FileName(ctx, v)
+	}
+	matches := search.Matches
+	search.Matches = func(path string, isDir bool) bool {
+		hasTrueName := func(name string) bool { return name != "" && matches(name, isDir) }
+		return matches(path, isDir) || path == search.Name && slices.ContainsFunc(fileNames, hasTrueName)
+	}
+
 	report := func(found Found, isIn func(version int) bool) error {
 		found.Item = search.Name
 		for i, v := range versions {
 			if isIn(i) {
 				found.Versions = append(found.Versions, v.VersionNumber())
 				found.Pin = api.RefOf(v)
+				found.FileName = fileNames[i]
 				found.Created = cmp.Or(found.Created, v.Created)
 			}
 		}

@@ -29,6 +29,9 @@ type Version struct {
 	Signer string    `json:"signer,omitempty"` // name of the member that has made it; only for a reader
 	Signed time.Time `json:"signed,omitzero"`
 
+	File       string   `json:"file,omitempty"`       // the true name, if it is a single file; only for a reader
+	Unreadable []string `json:"unreadable,omitempty"` // the files that are missing, or as in the version before; likewise
+
 	Text  string `json:"text,omitempty"`  // all of this, for people
 	Doubt string `json:"doubt,omitempty"` // why its files may not be the newest ones of the item's owner
 	pinset.Todo
@@ -48,8 +51,13 @@ func (s *Service) open(ctx context.Context, v pinset.Pin, who item.Who) (private
 // DescribeCID is Describe for a version that may have no pin.
 func (s *Service) DescribeCID(ctx context.Context, q VersionQuery) (Version, error) {
 	owner, err := api.CallerOf(ctx).OnlyOwner(q.Owner)
-	if err != nil || !s.members.Authority().HasPrivate() && len(s.keys.All()) == 1 {
+	if err != nil {
 		return Version{}, err
+	}
+	if !s.members.Authority().HasPrivate() && len(s.keys.All()) == 1 {
+		if pins, err := s.cfg.State.PinsOf(ctx, q.CID); !slices.ContainsFunc(pins, pinset.Pin.IsPrivate) {
+			return Version{}, err
+		}
 	}
 	it, v, err := s.cfg.Cluster.FindVersion(ctx, q.CID, owner)
 	if pinset.KindOf(err) == pinset.KindNotFound {
@@ -81,6 +89,7 @@ func (s *Service) Describe(ctx context.Context, it pinset.Item, v pinset.Pin) Ve
 	case err == nil:
 		d.CanRead, d.Signer, d.Signed = true, s.members.LastNameOf(signed.Signer), signed.Time
 		d.Readers = s.holdersOf(slices.Collect(maps.Keys(signed.Readers)))
+		d.File, d.Unreadable = signed.FileName(), signed.Unreadable
 		d.Doubt = s.doubt(ctx, it, v, signed)
 	case pinset.KindOf(err) == pinset.KindInvalid:
 		d.Doubt = pinset.Message(err)
@@ -146,8 +155,7 @@ func (s *Service) SignedName(ctx context.Context, v pinset.Pin) string {
 func (s *Service) holdersOf(keys []string) (names []string) {
 	a := s.members.Authority()
 	for _, m := range slices.Concat(a.Members(), a.Absentees()) {
-		r := m.Reading()
-		if slices.ContainsFunc(append(r.MoreKeys, r.Key), func(id string) bool { return slices.Contains(keys, id) }) {
+		if slices.ContainsFunc(m.Reading().Keys(), func(id string) bool { return slices.Contains(keys, id) }) {
 			names = append(names, s.members.LastNameOf(m.Peer))
 		}
 	}

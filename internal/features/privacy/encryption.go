@@ -80,12 +80,12 @@ func keyIDs(readers []private.Recipient) (ids []string) {
 }
 
 // Encrypt implements cluster.Encryption. It can be called again for another attempt.
-func (e *Encryption) Encrypt(ctx context.Context, name string, root files.Node, opts private.Options) (dir files.Directory, end func()) {
+func (e *Encryption) Encrypt(ctx context.Context, name string, root files.Node, opts private.Options) (_ *private.Folder, end func()) {
 	opts.Find = func(sum private.Sum) (private.Piece, bool) { return e.find(ctx, sum) }
 	opts.Made = e.note
 	e.lesson = guard.Lesson{}
 	opts.File = func(pieces []private.Piece) { addFile(&e.lesson, pieces) }
-	opts.Index = func(lines []byte) ([]byte, error) { return e.sealIndex(ctx, lines) }
+	opts.Index = func(lines []byte, marks private.Marks) ([]byte, error) { return e.sealIndex(ctx, lines, marks) }
 	folder := private.Encrypt(ctx, name, root, opts)
 	e.folder = folder
 
@@ -141,16 +141,20 @@ func (e *Encryption) note(p private.Piece) {
 	_, _ = e.log.WriteString(p.String() + "\n")
 }
 
-func (e *Encryption) sealIndex(ctx context.Context, lines []byte) ([]byte, error) {
+func (e *Encryption) sealIndex(ctx context.Context, lines []byte, marks private.Marks) ([]byte, error) {
 	s := e.service
-	digest := sha256.Sum256(fmt.Appendln(slices.Clip(lines), e.Keys()))
+	signed := fmt.Appendln(slices.Clip(lines), e.Keys())
+	if len(marks.Changed)+len(marks.Unreadable) > 0 {
+		signed = fmt.Appendf(signed, "%q", marks)
+	}
+	digest := sha256.Sum256(signed)
 	last, err := s.store.load(e.Item.Key.ID)
 	before := s.latestSigned(ctx, e.Item)
 	isOvertaken := !last.Signed.IsZero() && before.After(last.Signed) // the record has come back from a backup
 	if err == nil && (isOvertaken || !bytes.Equal(last.Digest, digest[:])) {
 		last.Digest = digest[:]
 		last.Signed = s.nextTime(latest(before, last.Named))
-		last.Index, err = private.SealIndex(s.keys.member, e.Name, last.Signed, e.readers, lines)
+		last.Index, err = private.SealIndex(s.keys.member, e.Name, last.Signed, e.readers, lines, marks)
 	}
 
 	e.mu.Lock()

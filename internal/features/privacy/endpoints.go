@@ -18,9 +18,9 @@ var (
 	Prepare = api.Endpoint[api.Body[Use], Prepared]{Method: "POST", Path: "/private/uses", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Check that paths on this computer may be added as private, and remember them. Paths need the unix socket."}
 	GetSheet = api.Endpoint[api.None, Sheet]{Method: "GET", Path: "/private/sheet", Scope: pinset.ScopeAdmin, BeforePinset: true,
-		Doc: "Return the keys for private items, as a text to print. This needs the unix socket."}
+		Doc: "Return the member's sheet, as a text to print. This needs the unix socket."}
 	ConfirmSheet = api.Endpoint[api.Body[Typed], api.None]{Method: "POST", Path: "/private/sheet", Scope: pinset.ScopeAdmin, BeforePinset: true,
-		Doc: "Confirm with its last six characters that the sheet exists."}
+		Doc: "Confirm lines of the sheet, as a person has typed them from paper. This needs the unix socket."}
 	AddKeys = api.Endpoint[api.Body[Typed], AddedKeys]{Method: "POST", Path: "/private/keys", Scope: pinset.ScopeAdmin, BeforePinset: true,
 		Doc: "Take the keys on a sheet, or a saved key, to open the private items of an earlier computer. If the cluster has private items and they open none, the request fails, and the keys stay."}
 )
@@ -46,15 +46,19 @@ type Prepared struct {
 	HasNew    bool   `json:"has_new,omitempty"`    // whether one of them could not open the last version
 }
 
-// Sheet has the keys for private items.
+// Sheet has the member's keys.
 type Sheet struct {
 	Text    string `json:"text"`
 	IsSaved bool   `json:"saved,omitempty"` // whether the key is known to exist outside this computer
+
+	Unconfirmed []string `json:"unconfirmed,omitempty"` // the beginnings of the lines that were not read back yet
+	IsOutdated  bool     `json:"outdated,omitempty"`    // whether the text differs from the last copy in more than its addresses
 }
 
 // Typed is a text from a person.
 type Typed struct {
-	Text string `json:"text"`
+	Text   string `json:"text"`
+	IsAway bool   `json:"away,omitempty"` // for adding keys: whether the text is on paper, or on another disk or computer
 }
 
 // AddedKeys is the answer of AddKeys.
@@ -78,20 +82,9 @@ func (s *Service) Routes() []api.Route {
 			return append([]Copies{}, all...), err
 		}),
 		api.Handle(Prepare, func(ctx context.Context, in api.Body[Use]) (Prepared, error) { return s.prepare(ctx, in.Value) }),
-		api.Answer(GetSheet, func(ctx context.Context) (Sheet, error) {
-			if !api.CallerOf(ctx).Local {
-				return Sheet{}, pinset.Forbidden("the API never sends the key").WithHint("run %q on the computer where pinfold runs, without --api", pinset.DoKeyPrint)
-			}
-			return Sheet{s.keys.sheet(s.cfg.ClusterName, s.members.LastNameOf(s.keys.member.ID())), s.keys.existsTwice()}, nil
-		}),
-		api.Act(ConfirmSheet, func(ctx context.Context, in api.Body[Typed]) error {
-			if err := s.keys.confirm(in.Value.Text); err != nil {
-				return err
-			}
-			_ = s.Publish(ctx) // the peer repeats this by itself
-			return nil
-		}),
-		api.Handle(AddKeys, func(ctx context.Context, in api.Body[Typed]) (AddedKeys, error) { return s.addKeys(ctx, in.Value.Text) }),
+		api.Answer(GetSheet, s.printSheet),
+		api.Act(ConfirmSheet, func(ctx context.Context, in api.Body[Typed]) error { return s.confirmSheet(ctx, in.Value.Text) }),
+		api.Handle(AddKeys, func(ctx context.Context, in api.Body[Typed]) (AddedKeys, error) { return s.addKeys(ctx, in.Value) }),
 	}
 }
 

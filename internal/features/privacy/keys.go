@@ -7,20 +7,25 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/dag/private"
+	"github.com/pinfold/pinfold/internal/features/privacy/sheet"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/pinset"
 )
 
-// The files in the directory of Keys, besides the further keys and those of store.
-const (
-	confirmFile = "confirmed" // exists once a person has typed the end of the sheet; it has the ID of that key
-	addedFile   = "added"     // exists from the first private item of this directory on
-)
+// addedFile is in the directory of Keys. It exists from the first private item of this directory on.
+const addedFile = "added"
+
+// Drawer knows of the member's sheet; see package datadir.
+type Drawer interface {
+	// Sheet returns what would be printed now.
+	Sheet() (sheet.Sheet, error)
+	Copies() sheet.Copies
+	ChangeCopies(func(*sheet.Copies) error) error
+}
 
 // Keys has a member's reading key, and the further keys from its earlier computers. It is safe for concurrent use.
 type Keys struct {
@@ -28,7 +33,8 @@ type Keys struct {
 	dir     string
 	member  identity.Key
 	own     private.Key
-	isSaved func() bool
+	drawer  Drawer
+	hasSeed func() bool
 
 	mu      sync.Mutex
 	more    []private.Key
@@ -36,19 +42,19 @@ type Keys struct {
 }
 
 // OpenKeys reads the further keys in a file, which need not exist. The package keeps its other files beside that.
-// isSaved reports whether the member's key is also on another disk.
-func OpenKeys(file string, member identity.Key, isSaved func() bool) (*Keys, error) {
-	k := &Keys{file: file, dir: filepath.Dir(file), member: member, own: private.KeyOf(member), isSaved: isSaved}
+// hasSeed reports whether the member's key follows from the settings.
+func OpenKeys(file string, member identity.Key, drawer Drawer, hasSeed func() bool) (*Keys, error) {
+	k := &Keys{file: file, dir: filepath.Dir(file), member: member, own: private.KeyOf(member), drawer: drawer, hasSeed: hasSeed}
 	if member.Further() != "" {
-		typed, _ := private.ParseKeys(member.Further()) // a damaged line must not stop the peer; no-key then asks for the sheet
-		k.more = typed.Keys
+		typed, _ := sheet.Read(member.Further()) // a damaged line must not stop the peer; no-key then asks for the sheet
+		k.more = typed.Keys()
 	}
 
 	text, err := os.ReadFile(file)
 	if err == nil {
-		var added private.Typed
-		added, err = private.ParseKeys(string(text))
-		k.more = union(k.more, added.Keys)
+		var added sheet.Typed
+		added, err = sheet.Read(string(text))
+		k.more = union(k.more, added.Keys())
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, pinset.Invalid("read %s: %v", file, pinset.Message(err)).
@@ -111,55 +117,26 @@ func writeFile(path string, content []byte) error {
 	return disk.WriteFile(path, content)
 }
 
-// existsTwice reports whether the member's own reading key would outlive this computer.
-func (k *Keys) existsTwice() bool {
-	confirmed, _ := os.ReadFile(k.path(confirmFile)) // usually there is none
-	return string(confirmed) == k.own.ID || k.isSaved()
+// saved returns the IDs of the keys that would outlive this computer.
+func (k *Keys) saved() (ids []string) {
+	copies := k.drawer.Copies()
+	for i, key := range k.All() {
+		if copies.Has(key.ID) || i == 0 && k.hasSeed() {
+			ids = append(ids, key.ID)
+		}
+	}
+	return ids
 }
+
+// existsTwice reports whether the member's own reading key would outlive this computer.
+func (k *Keys) existsTwice() bool { return slices.Contains(k.saved(), k.own.ID) }
 
 // Describe returns a member record with what the others need to know of the keys.
 func (k *Keys) Describe(r identity.Record) identity.Record {
-	before := r.Reading()
-	reading := identity.Reading{Key: k.own.ID, IsSaved: k.existsTwice(), HasPrivate: before.HasPrivate || disk.Exists(k.path(addedFile))}
+	reading := identity.Reading{Key: k.own.ID, SavedKeys: k.saved(), HasPrivate: r.Reading().HasPrivate || disk.Exists(k.path(addedFile))}
+	reading.IsSaved = slices.Contains(reading.SavedKeys, k.own.ID)
 	for _, key := range k.All()[1:] {
 		reading.MoreKeys = append(reading.MoreKeys, key.ID)
 	}
 	return r.WithReading(k.own.Public, reading)
-}
-
-// confirmLength is the length of a key's checksum.
-const confirmLength = 6
-
-// sheet returns a text for paper, which age also reads as a file of keys.
-func (k *Keys) sheet(cluster, member string) string {
-	var secrets []string
-	for _, key := range slices.Backward(k.All()) { // the own one ends the sheet
-		secrets = append(secrets, key.Secret())
-	}
-	_, script, _ := strings.Cut(private.Readme, "\n> ")
-
-	return fmt.Sprintf(`# pinfold key sheet. Whoever has it can open your private items.
-# Cluster: %.60q
-# Member:  %.60q, %s
-#
-# On a new computer:  pinfold key add FILE
-# From a disk:        pinfold get --all --disk DIR --key FILE -o OUT
-# Without pinfold, save this without the #, and in an item's folder run:
-# sh SCRIPT FILE OUT
-#
-#   %s
-#
-# FILE needs only what follows. After its 1, a key has no B, I and O.
-
-%s
-`, cluster, member, k.member.ID(), strings.ReplaceAll(strings.TrimSpace(script), "\n> ", "\n#   "), strings.Join(secrets, "\n"))
-}
-
-// confirm notes that a person has the sheet, if they have typed its end.
-func (k *Keys) confirm(typed string) error {
-	secret := k.own.Secret()
-	if !strings.EqualFold(strings.TrimSpace(typed), secret[len(secret)-confirmLength:]) {
-		return pinset.Invalid("these are not the last %d characters of the sheet", confirmLength).WithHint("look at the end of its last line")
-	}
-	return writeFile(k.path(confirmFile), []byte(k.own.ID))
 }

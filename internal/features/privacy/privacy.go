@@ -36,8 +36,12 @@ type Config struct {
 	Paths   Paths
 	State   cluster.State
 	Feed    members.Feed
+	PinFeed members.Feed // also has the changes of pins
 	Cluster *cluster.Cluster
 	Items   *item.Store
+
+	// Block reads a block from this peer or a member; see fetch.Blocks.Get.
+	Block func(ctx context.Context, root, k cid.Cid) ([]byte, error)
 
 	// ChangeRecord changes this peer's member record; see package members.
 	ChangeRecord func(context.Context, func(*identity.Record) error) error
@@ -62,7 +66,7 @@ type Service struct {
 	earlier earlierItems
 }
 
-// New returns a Service. Call RunChoices and RunCopies.
+// New returns a Service. Call RunChoices, RunCopies and RunMarks.
 func New(ms *members.Members, cfg Config) (*Service, error) {
 	s := &Service{cfg: cfg, members: ms, keys: cfg.Keys, store: &store{dir: cfg.Keys.dir}, copies: openCopies(cfg.Keys.path(copyFile))}
 	s.earlier.turn = make(chan struct{}, 1)

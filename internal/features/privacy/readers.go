@@ -78,3 +78,19 @@ func (s *Service) nextTime(earlier time.Time) time.Time {
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// ReadersOf returns the members besides its maker that can open a version. If this computer makes the item's versions,
+// these are the readers of the next one, which no other member can change.
+func (s *Service) ReadersOf(v pinset.Pin, maker peer.ID) (ids []peer.ID) {
+	if s.store.has(v.ID()) {
+		stored, _ := s.store.load(v.ID()) // the next scan reports the error
+		return Plan{Others: stored.Readers}.OtherIDs()
+	}
+
+	for _, m := range s.members.Authority().Members() {
+		if m.Peer != maker && slices.Contains(v.ReadingKeys(), m.Reading().Key) {
+			ids = append(ids, m.Peer)
+		}
+	}
+	return ids
+}

@@ -92,9 +92,19 @@ func (s *Service) Without(ctx context.Context, old pinset.Pin, paths []string) (
 	folder := private.Encrypt(ctx, name, tree, private.Options{
 		Find: func(sum private.Sum) (private.Piece, bool) { return known[sum], known[sum].Object != cid.Undef },
 		Made: func(private.Piece) {},
-		Index: func(lines []byte) ([]byte, error) {
-			return private.SealIndex(s.keys.member, signed.Name, signed.Time, readers, lines)
+		Marks: func() private.Marks {
+			return private.Marks{Changed: without(signed.Changed, paths), Unreadable: without(signed.Unreadable, paths)}
+		},
+		Index: func(lines []byte, marks private.Marks) ([]byte, error) {
+			return private.SealIndex(s.keys.member, signed.Name, signed.Time, readers, lines, marks)
 		},
 	})
 	return folder, keyIDs(readers), folder.End, nil
+}
+
+// without returns those of some paths that are not at or below a withdrawn one.
+func without(paths, withdrawn []string) []string {
+	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		return slices.ContainsFunc(withdrawn, func(top string) bool { return pinset.Withdrawal{Path: top}.Covers(path) })
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"maps"
 	"net/http"
+	"net/url"
 	gopath "path"
 	"regexp"
 	"slices"
@@ -117,6 +118,21 @@ func (p params) addOptions() pinset.AddOptions {
 	return o
 }
 
+// changedFiles reads api.ChangedTrailer of a request whose last file was read.
+func changedFiles(r *http.Request) (paths []string) {
+	if _, isDeclared := r.Trailer[api.ChangedTrailer]; !isDeclared {
+		return nil
+	}
+
+	_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, 1<<10)) // after an error, there is no trailer
+	for escaped := range strings.FieldsSeq(r.Trailer.Get(api.ChangedTrailer)) {
+		if path, err := url.QueryUnescape(escaped); err == nil {
+			paths = append(paths, strings.TrimPrefix(path, "/"))
+		}
+	}
+	return paths
+}
+
 // add adds the uploaded files to the cluster and pins them. It reports each file while
 // the client still sends the next ones, so that the client can show the progress.
 func (s *Server) add(c *call) error {
@@ -134,6 +150,7 @@ func (s *Server) add(c *call) error {
 		if c.params.Get("format") == "car" {
 			c.params.bad("format", "unixfs with private")
 		}
+		opts.Changed = func() []string { return changedFiles(c.r) }
 	}
 
 	var template pinset.Pin

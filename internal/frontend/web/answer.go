@@ -197,6 +197,16 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	case o.IsAboutAlarm():
 		a.Icon = "triangle-alert"
 		a.Text, a.Actions = whatHelps(o, diskIsFull)
+	case slices.Contains(o.About, pinset.StateNoKey):
+		a.Icon = "lock"
+		a.Short = "No key"
+		a.Text = "The members have the copies, and none of them can open these. Their owner's sheet can."
+		a.Actions = append([]action{{"Add the key", sheetPath + "#earlier"}}, show...)
+	case slices.Contains(o.About, pinset.StateOneKey):
+		a.Icon = "lock"
+		a.Short = "One key"
+		a.Text = "The members have the copies, but the key would be lost with one computer. Print the sheet there."
+		a.Actions = append([]action{{"Print my sheet", sheetPath}}, show...)
 	case o.Moving.Items > 0 && o.Verdict == pinset.VerdictBusy && counted == 0:
 		a.Icon = "circle-arrow-down"
 		a.Short = "Copies move"

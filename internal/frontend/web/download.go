@@ -163,7 +163,7 @@ func (s *Server) openDownload(ctx context.Context, at string) (downloadItem, err
 	}
 	if it, err := s.API.Call(ctx, overview.GetItem, overview.OneItem{CID: ref.CID, Owner: ref.Owner}); err == nil {
 		if !isWithin {
-			name = nameOf(&it.Pin)
+			name = cmp.Or(s.fileNameOf(ctx, &it.Pin), nameOf(&it.Pin))
 		}
 		d.name = cmp.Or(zipfile.FileName(name), "_")
 		d.Partial = !isOnline(&it)

@@ -455,7 +455,7 @@ func (a *archive) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "POST /acts/plan", "POST /acts":
 		lines = a.answerAct(r)
 	case "GET /private/sheet":
-		lines = append(lines, privacy.Sheet{Text: "# pinfold key sheet\n\nAGE-SECRET-KEY-PQ-1" + strings.Repeat("Q", 52) + "ABC123\n"})
+		lines = append(lines, privacy.Sheet{Text: "# pinfold key sheet\n\nAGE-SECRET-KEY-PQ-1" + strings.Repeat("Q", 52) + "ABC123\n", Unconfirmed: []string{"PINFOLD-KEY-2"}, IsOutdated: true})
 	case "POST /private/sheet", "POST /private/keys":
 		lines = append(lines, struct{}{})
 	case "GET /private/copies":

@@ -21,6 +21,7 @@ type fileListData struct {
 	Rows   []fileListRow
 	IsCut  bool     // whether there can be more rows
 	Unread []string // names of the items that could not be searched in full
+	Closed []string // names of the private items for which this computer has no key
 
 	Search      string
 	AllVersions bool
@@ -56,6 +57,8 @@ func (s *Server) findPage(r *http.Request, v *view) (string, error) {
 		case err != nil || len(d.Rows)+len(d.Unread) == maxFileRows:
 			d.IsCut = true
 			return "find", nil
+		case f.IsPrivate:
+			d.Closed = append(d.Closed, f.Item)
 		case f.File == nil:
 			d.Unread = append(d.Unread, f.Item)
 		default:
@@ -66,7 +69,7 @@ func (s *Server) findPage(r *http.Request, v *view) (string, error) {
 }
 
 func newFoundRow(f items.Found, now time.Time) fileListRow {
-	row := fileListRow{Path: f.Path(), Icon: fileview.FileIcon(f.Path()), Address: "/web/items/" + refText(f.Pin.CID, f.Pin.Owner)}
+	row := fileListRow{Path: f.Path(), Icon: fileview.FileIcon(cmp.Or(f.FileName, f.Path())), Address: "/web/items/" + refText(f.Pin.CID, f.Pin.Owner)}
 	if f.File.Name != "" {
 		row.Address = fileAddress(refText(f.Pin.CID, f.Pin.Owner), cmp.Or(string(f.File.RawName), f.File.Name))
 	}

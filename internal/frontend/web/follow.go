@@ -165,12 +165,27 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 
 	request := follow.SourceRequest{Source: path, Name: strings.TrimSpace(r.PostForm.Get("name")), NewVersion: r.PostForm.Has("continue")}
 	request.Private = chosenPrivacy(r)
+	if r.PostForm.Get("readers") == "private" {
+		request.Readers = chosenReaders(r)
+	} else if r.PostForm.Has("reader") {
+		return nil, pinset.Invalid("you have ticked readers, but all members could read this folder").WithHint("under “Who can read it”, choose “Private”")
+	}
 	if r.PostForm.Get("readers") == withoutKeptBack {
 		request.KeptBack = new(false)
 	}
 	if r.PostForm.Has("accept") {
 		request.Folder.Accept = new(true)
 	}
+	chooseHidden(r, &request)
+	if slices.ContainsFunc(all, request.Continues) { // this form has promised not to change the folder
+		return nil, pinset.Errorf(pinset.KindConflict, "your earlier computer has followed a folder of this name").
+			WithHint("bring its files back on the page Sources, or choose another name")
+	}
+	return s.startFollowing(request, "", "Following "+isolate(folderAt(path).Name))
+}
+
+// chooseHidden gives a request the choice in the field "hidden".
+func chooseHidden(r *http.Request, request *follow.SourceRequest) {
 	switch folder.HiddenFiles(r.PostForm.Get("hidden")) {
 	case folder.NoSecrets:
 		request.NoSecrets = true
@@ -179,11 +194,6 @@ func (s *Server) followFolder(r *http.Request) (*notice, error) {
 	case folder.NoHidden:
 		request.Folder.Hidden = new(false)
 	}
-	if slices.ContainsFunc(all, request.Continues) { // this form has promised not to change the folder
-		return nil, pinset.Errorf(pinset.KindConflict, "your earlier computer has followed a folder of this name").
-			WithHint("bring its files back on the page Sources, or choose another name")
-	}
-	return s.startFollowing(request, "", "Following "+isolate(folderAt(path).Name))
 }
 
 // startFollowing adds a folder, and says done if that ends soon. For earlier, see firstPass.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/pinfold/pinfold/internal/cluster/rights"
 	"github.com/pinfold/pinfold/internal/features/follow"
 	"github.com/pinfold/pinfold/internal/features/history"
@@ -158,9 +160,10 @@ var formUses = map[string]formUse{
 
 	"volunteer-change": {Given: asVolunteer, Page: "/web/sources", Fill: fields{"only": "sea, list:art", "nickname": "Ida"}, Sends: `POST /volunteer.*maps.example.org.*"sea","list:art".*Ida`},
 
-	"inbox-accept":  {Given: withInbox, Page: "/web/follow/inbox?source=Photos", Press: "save", Sends: `POST /inbox.*Photos.*"save":\["1"\]`},
-	"source-change": {Given: withSource, Page: "/web/sources", Sends: "DELETE /sources/docs"},
-	"source-add":    {Page: "/web/sources", Fill: fields{"address": "/ipns/example.org"}, Sends: "POST /sources.*example.org"},
+	"inbox-accept":   {Given: withInbox, Page: "/web/follow/inbox?source=Photos", Press: "save", Sends: `POST /inbox.*Photos.*"save":\["1"\]`},
+	"source-readers": {Given: withPrivateSource, Page: "/web/sources", Sends: `POST /sources.*"readers":\["\w+"\]`},
+	"source-change":  {Given: withSource, Page: "/web/sources", Sends: "DELETE /sources/docs"},
+	"source-add":     {Page: "/web/sources", Fill: fields{"address": "/ipns/example.org"}, Sends: "POST /sources.*example.org"},
 
 	"start": {Given: atFirstStart, Page: "/", Fill: fields{"name": "Family"}, Shows: "You are in Family"},
 }
@@ -182,6 +185,13 @@ func asVolunteer(a *archive) {
 func withSource(a *archive) {
 	a.sources = []follow.Source{{Name: "docs", Kind: "name", State: follow.StateSafe}}
 }
+
+func withPrivateSource(a *archive) {
+	a.sources = []follow.Source{{
+		Name: "Papers", Kind: follow.KindFolder, Path: "/papers", Peer: a.members[0].ID, State: follow.StateSafe, IsPrivate: true, Readers: []peer.ID{a.members[1].ID},
+	}}
+}
+
 func withRemoved(a *archive) { a.removed, a.items = a.items[:massRemoval], a.items[massRemoval:] }
 
 func withOwnFiles(a *archive) {

@@ -96,7 +96,12 @@ func (a answer) withInactive(o *overview.Overview, f *inactiveFolder, now time.T
 	}
 
 	title := "The files of " + name + " are safe"
-	if f.item.State != pinset.StateSafe || f.item.Copies == 1 {
+	switch {
+	case f.item.State == pinset.StateNoKey:
+		title = "The files of " + name + " are not lost, but no member has their key"
+	case f.item.State == pinset.StateOneKey:
+		title = "The files of " + name + " are not lost, but their key exists only once"
+	case f.item.State != pinset.StateSafe || f.item.Copies == 1:
 		title = "The files of " + name + " are not lost, but have too few copies"
 	}
 

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -62,6 +63,8 @@ func (s *Server) preview(r *http.Request, it *overview.Item) *preview {
 			d.Name = path.Base(file)
 		} else if isInList(&it.Pin) {
 			d.Name = s.fileNameOfRow(ctx, &it.Pin, l)
+		} else {
+			d.Name = cmp.Or(s.fileNameOf(ctx, &it.Pin), d.Name)
 		}
 
 		// A name without an extension does not say what the file is, but its content does.

@@ -150,6 +150,7 @@ func New(c Config) *Server {
 	s.action("POST "+bringBackPath, s.bringBackPage, s.bringBack)
 	s.page("GET "+followPath+"/inbox", s.inbox)
 	s.action("POST "+followPath+"/inbox", s.inbox, s.acceptFiles)
+	s.action("POST "+followPath+"/readers", s.sources, s.changeReaders)
 	s.action("POST "+followPath+"/cancel", s.sources, s.cancelFirstPass)
 	s.page("GET /web/lists", s.listPage)
 	s.action("POST /web/lists", s.listPage, s.changeLists)

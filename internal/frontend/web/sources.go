@@ -23,6 +23,14 @@ type sourceRow struct {
 	InboxNote    *inboxNote
 }
 
+// ReaderIDs returns the field Readers as text.
+func (row sourceRow) ReaderIDs() (ids []string) {
+	for _, id := range row.Readers {
+		ids = append(ids, id.String())
+	}
+	return ids
+}
+
 func (s *Server) sources(r *http.Request, v *view) (string, error) {
 	all, err := s.API.Get(r.Context(), follow.List)
 	rows := make([]sourceRow, len(all))

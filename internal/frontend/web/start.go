@@ -90,6 +90,8 @@ func (s *Server) join(r *http.Request) (api.Joined, error) {
 
 	in := api.Join{Invite: r.PostForm.Get("invite"), Settings: settings, Key: r.PostForm.Get("key")}
 	in.Replaces = r.PostForm.Has("replaces")
+	in.Key = cmp.Or(in.Key, strings.TrimSpace(r.PostForm.Get("line")))
+	in.KeyIsAway = r.PostForm.Has("away")
 	return s.API.Call(r.Context(), api.JoinCluster, api.BodyOf(in))
 }
 

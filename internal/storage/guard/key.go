@@ -2,7 +2,10 @@ package guard
 
 import (
 	"bytes"
+	"slices"
 	"strings"
+
+	"github.com/pinfold/pinfold/internal/text/keyline"
 )
 
 // The sizes of a file that can be a key, in bytes.
@@ -30,6 +33,10 @@ const classicAgeKey = "AGESECRETKEY1"
 
 // HasKey reports whether a file has a sheet or a saved key, in any encoding, case and grouping, also with a typing error.
 func HasKey(file []byte) bool {
+	if hasLine, afterPrefix := keyline.Search(file); hasLine || slices.ContainsFunc(afterPrefix, isRandom) {
+		return true
+	}
+
 	text := compact(file)
 	for _, mark := range keyMarks {
 		for rest := text; ; rest = rest[1:] {

@@ -14,6 +14,7 @@ import (
 	"github.com/pinfold/pinfold/identity"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/storage/guard"
+	"github.com/pinfold/pinfold/internal/text/keyline"
 )
 
 func must[T any](v T, err error) T {
@@ -63,10 +64,13 @@ func TestKeyIsFoundInEveryFormAndWithATypingError(t *testing.T) {
 		member := must(identity.KeyFrom(must(crypto.UnmarshalEd25519PrivateKey(secret))))
 		dice := rand.New(rand.NewPCG(uint64(seed), 0))
 
-		for _, key := range []string{private.KeyOf(member).Secret(), string(must(member.Text()))} {
+		for _, key := range []string{private.KeyOf(member).Secret(), string(must(member.Text())), keyline.InGroups(keyline.Prefix, keyline.Body(sum[:]))} {
 			at := dice.IntN(len(key))
 			if strings.HasPrefix(key, "pinfold") && at >= len("pinfold-") { // the rest of its prefix is one mark
 				at = max(at, len("pinfold-key-1 "))
+			}
+			if strings.HasPrefix(key, keyline.Prefix) { // the next test leaves out the prefix
+				at = max(at, len(keyline.Prefix))
 			}
 			for _, text := range []string{key, key[:at] + key[at+1:], key[:at] + "?" + key[at+1:], key[:at] + "W" + key[at:]} {
 				for name, form := range savedForms {
@@ -74,6 +78,18 @@ func TestKeyIsFoundInEveryFormAndWithATypingError(t *testing.T) {
 						t.Errorf("%q is not found %s", text, name)
 					}
 				}
+			}
+		}
+	}
+}
+
+func TestLineIsFoundWithoutItsPrefix(t *testing.T) {
+	for seed := range byte(40) {
+		sum := sha256.Sum256([]byte{seed})
+		text := "my key" + keyline.InGroups("", keyline.Body(sum[:])) + " for you"
+		for name, form := range savedForms {
+			if name != "with letters" && !guard.HasKey([]byte(form(text))) { // S for 5 is a wrong character
+				t.Errorf("%q is not found %s", text, name)
 			}
 		}
 	}

@@ -157,11 +157,19 @@ function connected(yes) {
 	})
 }
 
-// fieldsOf returns the fields of a form. Unless that is multipart, a file, such as a saved key, is sent as its first 4 kB of text.
+// textOf is like File.text, but obeys a byte order mark. PowerShell writes UTF-16.
+const textOf = (file) => new Promise((resolve, reject) => {
+	const reader = new FileReader()
+	reader.onload = () => resolve(reader.result)
+	reader.onerror = () => reject(reader.error)
+	reader.readAsText(file)
+})
+
+// fieldsOf returns the fields of a form. Unless that is multipart, a file, such as a saved key, is sent as its first 16 kB of text.
 async function fieldsOf(form, submitter) {
 	if (form.enctype === 'multipart/form-data') return new FormData(form, submitter)
 	const fields = new URLSearchParams()
-	for (const [name, value] of new FormData(form, submitter)) fields.append(name, value instanceof File ? await value.slice(0, 4096).text() : value)
+	for (const [name, value] of new FormData(form, submitter)) fields.append(name, value instanceof File ? await textOf(value.slice(0, 16 << 10)) : value)
 	return fields
 }
 

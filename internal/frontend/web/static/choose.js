@@ -12,9 +12,8 @@ const isSecret = (name) => /^\.(ssh|gnupg|aws|kube|env(rc)?([^a-z].*)?|secret.*|
 // homeMarks has names by which a home folder is known.
 const homeMarks = ['.bashrc', '.bash_history', '.zshrc', '.zsh_history', '.profile', '.Xauthority', '.CFUserTextEncoding', 'NTUSER.DAT']
 
-// isSavedKey reports whether a file is a sheet or a copy of a peer's key, under any name.
-const isSavedKey = async (file) => file.size >= 106 && file.size <= 110 && (await file.text()).startsWith('pinfold-key-1 ') ||
-	file.size >= 950 && file.size <= 1600 && (await file.text()).includes('# pinfold key sheet. ')
+// keyStart matches the beginning of a sheet or a saved key. The peer finds those that were typed by hand.
+const keyStart = /^(pinfold-key-1 |# pinfold (key )?sheet)/
 
 const omissions = {
 	unreadable: (n) => `Could not read ${n('entry', 'entries')}`,
@@ -25,12 +24,15 @@ const omissions = {
 	ignored: (n) => `Ignored ${n('entry', 'entries')}`,
 }
 
+// uploadPrivacy returns who may read the next upload. It holds for the whole tab, so that a visit to another page reveals nothing.
+const uploadPrivacy = () => ({ isPrivate: sessionStorage.uploadsPrivate === 'true', readers: sessionStorage.uploadReaders ?? '' })
+
 // uploadOptions returns what the user has chosen on the page Add, or the defaults on other pages.
 function uploadOptions() {
 	const field = (name) => document.getElementById('upload-' + name)
 	return {
 		hidden: field('hidden')?.value ?? '', dates: field('dates')?.checked ?? true, split: field('split')?.checked,
-		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '', isPrivate: sessionStorage.uploadsPrivate === 'true',
+		raid: field('raid')?.value.trim(), ignore: field('ignore')?.value ?? '', ...uploadPrivacy(),
 	}
 }
 
@@ -65,7 +67,7 @@ function chosenEntries(files, depth = 0) {
 // choose returns the files to upload, each with its path, and a note about the rest. It asks
 // before strangers get hidden files, and about those that can be secrets. A browser does not tell who may read a file.
 async function choose(roots, options) {
-	if (options.isPrivate && !options.hidden) options = { ...options, hidden: 'all' } // nobody else reads them
+	if (options.isPrivate && !options.readers && !options.hidden) options = { ...options, hidden: 'all' } // nobody else reads them
 	const hiddenRoots = options.hidden === 'all' ? [] : roots.filter((root) => root.name[0] === '.' && root.name !== '.DS_Store')
 	const refused = hiddenRoots.filter((root) => !confirm(`“${root.name}” is hidden, so it can be a secret. Everybody who can read the cluster would get it, unless you choose “Private” on the page Add. Add it?`))
 	roots = roots.filter((root) => !refused.includes(root))
@@ -89,8 +91,8 @@ async function chooseBy(roots, options) {
 	const visit = async (entry, path, rules, flags) => {
 		if (entry.file) {
 			const file = await entry.file()
-			await file.slice(0, 1).arrayBuffer() // a file that fails later would end the whole upload
-			return await isSavedKey(file) ? left.own.push(path) : files.push({ path, file })
+			const start = await file.slice(0, 32).text() // a file that fails later would end the whole upload
+			return keyStart.test(start) ? left.own.push(path) : files.push({ path, file })
 		}
 		const entries = (await entry.list()).sort((a, b) => a.name < b.name ? -1 : 1), named = new Map(entries.map((e) => [e.name, e]))
 		if (entry.name === 'pinfold-blocks' || ownMarks.some((mark) => mark.every((name) => named.has(name)))) return left.own.push(path)
@@ -153,14 +155,6 @@ const ignoresCase = /Windows|Macintosh|Android/.test(navigator.userAgent)
 
 const isIgnored = (rules, path, isFolder) =>
 	rules.findLast((r) => (isFolder || !r.onlyFolder) && r.pattern.test(path.slice(r.folder.length + 1).normalize()))?.include === false
-
-// textOf is like File.text, but obeys a byte order mark. PowerShell writes UTF-16.
-const textOf = (file) => new Promise((resolve, reject) => {
-	const reader = new FileReader()
-	reader.onload = () => resolve(reader.result)
-	reader.onerror = () => reject(reader.error)
-	reader.readAsText(file)
-})
 
 // CR ends a line only in a file without LF. Joined files have a byte order mark where the next one begins.
 const linesOf = (text) => text.split(text.includes('\n') ? /\r?\n|\ufeff/ : /\r|\ufeff/)

@@ -15,29 +15,46 @@ const addItem = (entry) => addUpload({ name: entry.name }, (options) => choose([
 async function addUpload(target, read) {
 	const row = document.getElementById('upload').content.firstElementChild.cloneNode(true)
 	const upload = { path: '', ...target, row, read, options: uploadOptions() }
-	row.querySelector('bdi').textContent = upload.name + (upload.options.isPrivate ? ' (private)' : '')
 	row.querySelector('.cancel').onclick = () => {
 		if (upload === current) return upload.request.abort()
 		uploads.splice(uploads.indexOf(upload), 1)
 		row.remove()
 	}
-	row.querySelector('.again').onclick = () => { upload.waits = true; upload.isCancelled = false; show(upload, 'Waits for the other uploads'); uploadNext() }
-	row.querySelector('.plain').onclick = () => { upload.isPlain = true; row.querySelector('.again').onclick() }
+	row.querySelector('.again').onclick = async () => {
+		const options = { ...document.getElementById('upload-options') ? uploadOptions() : upload.options, ...uploadPrivacy() } // other pages lack the boxes
+		if (JSON.stringify(options) !== JSON.stringify(upload.options)) await readUpload(upload, options)
+		enqueue(upload)
+	}
+	row.querySelector('.plain').onclick = () => { upload.isPlain = true; enqueue(upload) }
 	for (const choice of ['version', 'both']) {
 		row.querySelector('.' + choice).onclick = async () => {
 			upload.choice = choice
 			if (choice === 'both') upload.from = `${uploadFolder} ${Math.random()}` // from the same place, the same data would be the same item
 			if (choice === 'version') await checkHidden(upload)
-			row.querySelector('.again').onclick()
+			enqueue(upload)
 		}
 	}
 	uploads.push(upload)
 	document.getElementById('uploads').append(row)
+	await readUpload(upload, upload.options)
+	enqueue(upload)
+}
+
+// readUpload chooses the files of an upload by some options.
+async function readUpload(upload, options) {
+	upload.options = options
+	upload.row.querySelector('bdi').textContent = upload.name + (options.isPrivate ? ' (private)' : '')
 	show(upload, 'Reading it')
-	Object.assign(upload, await read(upload.options))
+	Object.assign(upload, await upload.read(options))
 	upload.bytes = upload.files.reduce((sum, f) => sum + f.file.size, 0)
 	upload.stored = await storedSize(upload.files)
-	row.querySelector('.again').onclick()
+}
+
+function enqueue(upload) {
+	upload.waits = true
+	upload.isCancelled = false
+	show(upload, 'Waits for the other uploads')
+	uploadNext()
 }
 
 // checkHidden asks before a new version gets hidden files, unless the last one has some of them.
@@ -52,6 +69,7 @@ function uploadNext() {
 	const next = uploads.find((u) => u.waits)
 	if (current || !next) return
 	next.waits = false
+	if (next.options.readers && !next.options.isPrivate) return fail(next, 'You have ticked readers, but all members could read it. Tick “Private” on the page Add, or untick them.')
 	if (next.options.isPrivate && next.into) return fail(next, 'Private files cannot go into an item that exists. Add them as a new one, or untick “Private” on the page Add.')
 	if (next.options.isPrivate && !nameInPrivate(next)) return fail(next, 'A private file needs a name that all members may see.')
 	const room = Number(document.querySelector('[data-room]')?.dataset.room ?? Infinity)
@@ -110,7 +128,7 @@ async function lossOfVersion({ other, files, name, isAlbum }) {
 }
 
 function send(upload) {
-	const { dates, split, raid, isPrivate } = upload.options, body = formOf(upload, dates)
+	const { dates, split, raid, isPrivate, readers } = upload.options, body = formOf(upload, dates)
 	const request = upload.request = new XMLHttpRequest()
 	const began = Date.now()
 	request.upload.onprogress = (event) => {
@@ -130,6 +148,7 @@ function send(upload) {
 	if (split) query.set('split', true)
 	if (raid) query.set('raid', raid)
 	if (isPrivate || upload.isPlain) query.set('private', Boolean(isPrivate))
+	if (isPrivate) query.set('readers', readers)
 	if (isPrivate || upload.choice === 'version') query.set('name', upload.name)
 	if (upload.choice === 'version') {
 		query.set('version-of', upload.other.cid)
@@ -198,7 +217,7 @@ function addedToFolder(made, { files, note }) {
 function explain(upload, response) {
 	let problem = {}
 	try { problem = JSON.parse(response) } catch {}
-	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First choose “Print your key first” on the page Add.')
+	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First choose “Print your sheet first” on the page Add.')
 	if (problem.cause === 'may-be-private') return askAboutPrivate(upload, problem.message)
 	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
 	const message = problem.message?.replace(/^query parameter \S+ ".*?": /, '') // the user has filled in a field
@@ -287,8 +306,18 @@ document.addEventListener('click', async (event) => {
 addEventListener('beforeunload', (event) => { if (hasOpenUploads()) event.preventDefault() })
 document.addEventListener('replaced', () => { if (!document.body.classList.contains('add')) document.querySelectorAll('#upload-options, #upload-privacy').forEach((e) => e.remove()) })
 
-// The choice to upload in private holds for the whole tab, so that a visit to another page reveals nothing.
-const showPrivacy = () => document.querySelectorAll('#upload-private').forEach((box) => { box.checked = uploadOptions().isPrivate })
-document.addEventListener('change', (event) => { if (event.target.id === 'upload-private') sessionStorage.uploadsPrivate = event.target.checked })
+const readerBoxes = () => [...document.querySelectorAll('#upload-privacy [name=reader]')]
+
+function showPrivacy() {
+	const { isPrivate, readers } = uploadPrivacy()
+	document.querySelectorAll('#upload-private').forEach((box) => { box.checked = isPrivate })
+	for (const box of readerBoxes()) box.checked = readers.split(',').includes(box.value)
+}
+
+document.addEventListener('change', (event) => {
+	if (!event.target.closest('#upload-privacy')) return
+	sessionStorage.uploadsPrivate = document.getElementById('upload-private').checked
+	sessionStorage.uploadReaders = readerBoxes().filter((box) => box.checked).map((box) => box.value).join(',')
+})
 document.addEventListener('replaced', showPrivacy)
 showPrivacy()
