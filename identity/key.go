@@ -37,7 +37,7 @@ type Key struct {
 	further string
 }
 
-// Each line after the first one in a saved key has one of these beginnings. A key for private items comes first.
+// Each line after the first one in a saved key has one of these beginnings.
 const (
 	furtherLine = "AGE-"
 	formerLine  = "EVICTED-PEER-OF-THIS-KEY-"
@@ -51,9 +51,6 @@ func (k Key) Succeeding(old Key, readingKey string) Key {
 // WithEarlier returns a key that is saved together with some reading keys, and with the IDs of the keys that it has succeeded.
 func (k Key) WithEarlier(readingKeys []string, peers []peer.ID) Key {
 	k = k.WithFurther(strings.Join(readingKeys, "\n"))
-	if k.further == "" { // a key's file has no ID before its first reading key
-		return k
-	}
 	for _, id := range peers {
 		k = k.WithFurther(formerLine + id.String())
 	}
@@ -137,6 +134,7 @@ func parseKey(path string, text []byte) (Key, error) {
 	}
 
 	encoded, _, _ := strings.Cut(body, "\n"+furtherLine)
+	encoded, _, _ = strings.Cut(encoded, "\n"+formerLine)
 	raw, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
 		return Key{}, fmt.Errorf("load key %s: the file is damaged", path)

@@ -22,6 +22,10 @@ var triedElsewhere = map[string]string{
 	"testnet --nat":     "TestTestnetBehindRouters",
 	"testnet move --in": "TestTestnetBehindRouters",
 
+	// So do mounts.
+	"add --mount":        "TestMountStaysOutUntilItIsChosenAndThenKeepsItsFiles",
+	"follow add --mount": "TestMountStaysOutUntilItIsChosenAndThenKeepsItsFiles",
+
 	// A service needs systemd.
 	"service install --name":      "TestServiceUnderSystemd",
 	"service install --give":      "TestServiceUnderSystemd",

@@ -74,7 +74,7 @@ func inviteOrSheet(c *cli.Context, options daemon.Options) (invite string, hasJo
 
 	if directions != "" && onTerminal(c.App.Reader) {
 		err := join(c, options, directions)
-		if err == nil || c.Context.Err() != nil {
+		if err == nil || c.Err() != nil {
 			return "", true, err
 		}
 		printProblem(c.App.ErrWriter, "note", pinset.Message(err)+". Ask a member for any invite")

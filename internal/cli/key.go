@@ -39,7 +39,7 @@ func keyCommand() *cli.Command {
 				Flags:       []cli.Flag{&cli.BoolFlag{Name: "confirm", Usage: "print nothing, and read the sheet's line from the terminal or standard input"}},
 				Action:      withoutAPI(withPeer(printSheet)),
 			},
-			{Name: "add", Usage: "open private items with an earlier sheet, without acting as its member", ArgsUsage: "FILE", Action: withPeer(addKeys)},
+			{Name: "add", Usage: "only open the private items of an earlier sheet", ArgsUsage: "FILE", Action: withPeer(addKeys)},
 		},
 	}
 }
@@ -112,10 +112,14 @@ func restoreKey(c *cli.Context) error {
 		dir, err = daemon.RestoreFurtherKey(o, typed.Sheet)
 		program = o.Dir.ProgramFor(o.ClusterName)
 	}
-	if err == nil && isAway(c, dir, c.Args().First()) {
-		err = dir.NoteCopy(typed)
-	}
 	if err != nil {
+		return err
+	}
+
+	if !isAway(c, dir, c.Args().First()) {
+		confirm := pinset.DoKeyPrint.With("--confirm").At(program)
+		printProblem(c.App.ErrWriter, "note", "this file does not count as a copy of your key. Once pinfold runs, type the line from your paper: "+confirm.String())
+	} else if err := dir.NoteCopy(typed); err != nil {
 		return err
 	}
 
@@ -250,7 +254,7 @@ func addKeys(c *cli.Context, running *restclient.Client) error {
 	if added.New == 0 {
 		return printResult(c, added, "This computer has that key already, and opens "+opens+".")
 	}
-	return printResult(c, added, advise(c, "This computer now opens %s.\nNew versions get this computer's own key, so print a new sheet: %s", opens, pinset.DoKeyPrint))
+	return printResult(c, added, advise(c, "This computer now opens %s.\nA new sheet has all keys of this computer: %s", opens, pinset.DoKeyPrint))
 }
 
 func printTypingErrors(c *cli.Context, mended, bad int) {

@@ -93,7 +93,7 @@ func openPrivateItems(c *cli.Context, disks *rescue.Disks, items []pinset.Pin, t
 		}
 		signed, err := private.Open(ctx, disks.DAG(), p.CID)
 		if errors.Is(err, pinset.ErrPrivate) {
-			err = errors.New("for its sheet, add --key FILE")
+			err = errors.New("it needs a further sheet, with --key FILE")
 		}
 		if err != nil {
 			printProblem(c.App.ErrWriter, "note", oneLine(fmt.Sprintf("%q stays encrypted: %s", cmp.Or(p.Name, p.CID.String()), pinset.Message(err))))

@@ -67,7 +67,7 @@ var scenes = map[string]func(*reader){
 		r.alice.add("Photos")
 		r.alice.run("rm Photos/2019/a.jpg && echo new > Photos/dog.jpg")
 		r.before("pinfold add -r Photos --name")
-		r.alice.run("echo new > Photos/bird.jpg")
+		r.alice.run("rm -r Photos/private && echo new > Photos/bird.jpg") // another item would be refused the withdrawn file
 		r.next()
 		r.alice.run("echo new > Photos/fish.jpg")
 		r.through("pinfold pin rm Pictures --version 1")

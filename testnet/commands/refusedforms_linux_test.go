@@ -67,6 +67,7 @@ var refusedValues = map[string][]string{
 	"cluster-join member":        badNames[1:],
 	"cluster-join give":          badSizes,
 	"cluster-restore invite":     {"no invite"},
+	"cluster-restore line":       {"no key"},
 	"cluster-restore give":       badSizes,
 	"cluster-new name":           badNames[1:],
 	"cluster-new give":           append(badSizes, "1000000000"),

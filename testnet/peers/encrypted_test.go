@@ -97,7 +97,7 @@ func (p friend) newest(name string) pinset.Pin {
 func TestPrivateItemStaysPrivateForLife(t *testing.T) {
 	withFriends(t, func(t *testing.T, _ *daemontest.Rig, ann, bob, _ friend) {
 		for _, path := range []string{"added/will", "followed/will", "open/inner/note", "plain/note"} {
-			ann.write("docs/"+path, "to Bob")
+			ann.write("docs/"+path, "to Bob, in "+path)
 		}
 		ann.types("! add -r --private ~/docs/added", "only this computer")
 		ann.types("! follow add --private ~/docs/followed", "only this computer")
@@ -160,14 +160,14 @@ func TestPrivateFolderIsKnownAfterAMove(t *testing.T) {
 		daemontest.NoError(t, os.Rename(filepath.Join(ann.home, "Papers"), filepath.Join(ann.home, "attic", "box")))
 
 		for _, line := range []string{"add -r ~/attic/box", "add -r ~/attic", "add ~/attic/box/2026/will", "follow add ~/attic"} {
-			ann.types("! "+line, "when it was", "--private=false")
+			ann.types("! "+line, `the private item "Papers"`, "--private=false")
 		}
 		ann.types("add ~/attic/note")
 
 		ann.write("open/note", "for all")
 		ann.types("follow add ~/open")
 		daemontest.NoError(t, os.Rename(filepath.Join(ann.home, "attic", "box"), filepath.Join(ann.home, "open", "box")))
-		ann.types("! follow sync open", "has moved into this folder")
+		ann.types("follow sync open", "left out 1 file of your private items")
 		ann.types("! cat open/box/2026/will")
 		ann.types("follow add ~/open --private=false")
 		ann.types("cat open/box/2026/will", "to Bob")

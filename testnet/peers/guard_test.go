@@ -157,7 +157,7 @@ func TestPeerGuardsTheUploadsOfItsUser(t *testing.T) {
 				entries[name] = files.NewBytesFile([]byte(content))
 			}
 			root := files.NewMapDirectory(map[string]files.Node{"Up": files.NewMapDirectory(entries)})
-			for a, err := range ann.Client.Add(t.Context(), root, daemontest.Must(url.ParseQuery(query))) {
+			for a, err := range ann.Add(t.Context(), root, daemontest.Must(url.ParseQuery(query))) {
 				if err != nil {
 					return "", err
 				}
@@ -293,5 +293,23 @@ func TestWrappedFilesKeepTheirPermissions(t *testing.T) {
 		for name, want := range map[string]os.FileMode{"will": 0o600, "codes": 0o640} {
 			wantSame(t, "mode of "+name, daemontest.Must(os.Stat(filepath.Join(ann.home, "back", name))).Mode().Perm(), want)
 		}
+	})
+}
+
+func TestPinningAFriendsPrivateItemAsksNothing(t *testing.T) {
+	withPapers(t, func(_ *testing.T, r *daemontest.Rig, ann, bob friend) {
+		bob.printSheet()
+		bob.writeAll("Letters", "june")
+		bob.types("add -r ~/Letters --readers p2")
+		bob.writeAll("Diary", "july")
+		bob.types("add -r ~/Diary --private")
+
+		for _, name := range []string{"Letters", "Diary"} {
+			ann.types("pin add --replication 3 " + bob.newest(name).CID.String())
+		}
+		r.End(ann.Peer)
+		r.Run(ann.Peer)
+		ann.writeAll("Photos", "sea")
+		ann.types("add -r ~/Photos")
 	})
 }

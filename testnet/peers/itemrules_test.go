@@ -136,7 +136,7 @@ func TestWithdrawalsHoldForHerUsualCommandsInANewCluster(t *testing.T) {
 		elsewhere := r.Elsewhere()
 		bob.Peer, ann.Peer = elsewhere.Join(nil), elsewhere.Join(nil)
 		bob.types("state import ~/export")
-		ann.types("add -r ~/Added", `left out what was withdrawn from this item: "diary"`)
+		ann.types("add -r ~/Added", `was withdrawn: "Added/diary"`)
 		ann.types("! follow add ~/Followed", `has withdrawn "tax"`)
 	})
 }
@@ -149,10 +149,11 @@ func TestNewComputerNeedsTheKeyOfHerWithdrawals(t *testing.T) {
 		ann.types("withdraw Papers/diary --yes")
 
 		ann = ann.getsNewComputer(r, admin, "p2")
-		ann.types("! add -r ~/Papers --readers p3 --new-version", "a key that this computer lacks", "key add")
+		ann.types("! add -r ~/Papers --readers p3 --new-version", "only its key opens", "key add")
+		ann.types("! add -r ~/Papers --readers p3 --new-version --unignore-all", "a key that this computer lacks", "key add")
 		ann.types("! add -r ~/Papers --readers p3", "a key that this computer lacks")
 		ann.types("key add ~/sheet")
-		ann.types("add -r ~/Papers --readers p3 --new-version", "left out what was withdrawn")
+		ann.types("add -r ~/Papers --readers p3 --new-version", `was withdrawn: "Papers/diary"`)
 		cleo.types("cat Papers/will")
 		cleo.types("! cat Papers/diary")
 	})
@@ -214,7 +215,7 @@ func TestVersionsInPartsGoOnlyWhenALaterOneIsSafe(t *testing.T) {
 		bob.types("cat Archive/lake")
 
 		daemontest.NoError(t, os.Remove(filepath.Join(ann.home, "Archive/draft")))
-		ann.types("add -r --split ~/Archive", "left out what was withdrawn")
+		ann.types("add -r --split ~/Archive", `was withdrawn: "Archive/diary"`)
 		bob.types("! cat Archive/diary")
 		ann.types("! withdraw Archive/diary --yes", `no other version has "draft"`, "pin rm --force")
 		bob.types("cat Archive/draft --version 1")

@@ -204,3 +204,18 @@ func TestReaderSeesWhichFileHasChanged(t *testing.T) {
 		}
 	})
 }
+
+func TestSavingNeverOverwritesAKey(t *testing.T) {
+	withPapers(t, func(t *testing.T, r *daemontest.Rig, ann, bob friend) {
+		bob.printSheet()
+		ann.types("key save ~/stick")
+		ann.run("key add " + filepath.Join(bob.home, "sheet"))
+		ann.types("key save ~/stick")
+
+		next := ann.restoresKey(r, ann.lineOfSheet())
+		before := next.read("stick")
+		next.types("! key save ~/stick", "a key that this computer lacks")
+		wantSame(t, "the stick", next.read("stick"), before)
+		next.types("! key save /dev/null", "standard output")
+	})
+}

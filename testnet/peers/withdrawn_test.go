@@ -335,7 +335,7 @@ func TestLatestLinkNeverServesWithdrawnContent(t *testing.T) {
 		mustType(t, alice, "withdraw", "Archive/tax", "--yes")
 
 		// An older member has pinned a version by its CID, so nobody replaces it.
-		mustType(t, alice, "add", "-r", writeFiles(t, filepath.Join(t.TempDir(), "Other"), map[string]string{"renamed": "secret", "letter": "newer"}))
+		mustType(t, alice, "add", "-r", "--private=false", writeFiles(t, filepath.Join(t.TempDir(), "Other"), map[string]string{"renamed": "secret", "letter": "newer"}))
 		next := daemontest.Must(alice.Daemon.Cluster().NextVersion(t.Context(), versionsNamed(t, alice, "Archive")[0], versionsNamed(t, alice, "Other")[0].CID))
 		next.Owner, next.Notes = next.Item.FurtherOwner(), nil
 		_, _, err := alice.Daemon.Cluster().Pin(t.Context(), next)

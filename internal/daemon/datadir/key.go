@@ -62,14 +62,35 @@ func (d Dir) SaveKey(path string) (saved sheet.Typed, _ error) {
 	if strings.HasPrefix(path, dir+string(filepath.Separator)) {
 		return saved, pinset.Invalid("%s would be lost together with the key", path).WithHint("choose a file on another disk, such as a USB stick")
 	}
-	if there, err := readSheet(path); disk.Exists(path) && (err != nil || there.Member.ID() != s.Member.ID()) {
-		return saved, pinset.Errorf(pinset.KindConflict, "%s exists already", path).WithHint("give the name of a new file")
+	if err := checkOverwrite(path, s); err != nil {
+		return saved, err
 	}
 
 	if err := disk.WriteFile(path, []byte(s.Text())); err != nil {
 		return saved, pinset.Invalid("save key: %w", err).WithHint("choose a folder that exists, and that you can write to")
 	}
 	return readSheet(path)
+}
+
+// checkOverwrite returns an error if a path has anything that a sheet lacks.
+func checkOverwrite(path string, s sheet.Sheet) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil //nolint:nilerr // the file is new, or writing it fails
+	}
+
+	exists := pinset.Errorf(pinset.KindConflict, "%s exists already", path)
+	if !info.Mode().IsRegular() { // a pipe would never end
+		return exists.WithHint("give the name of a new file, or - for the standard output")
+	}
+	there, err := readSheet(path)
+	if err != nil || there.Member.ID() != s.Member.ID() {
+		return exists.WithHint("give the name of a new file")
+	}
+	if there.Bad > 0 || !s.HasKeysOf(there.Sheet) {
+		return exists.WithHint("it has a key that this computer lacks. Give the name of a new file, or first take that key: %s", pinset.DoKeyAdd.With("FILE"))
+	}
+	return nil
 }
 
 func readSheet(path string) (sheet.Typed, error) {

@@ -38,6 +38,7 @@ type Copies struct {
 	Text string `json:"text,omitempty"` // all of this, for people
 
 	IsInside bool      `json:"inside,omitempty"` // whether the plain item's folder lies in the private one, and so is meant to be read
+	IsPlaced bool      `json:"placed,omitempty"` // whether that is known
 	Found    time.Time `json:"found"`
 }
 
@@ -90,8 +91,8 @@ func (s *Service) searchLater(id pinset.ItemID) error {
 	})
 }
 
-// DescribeCopies says once, for a new private item, which plain ones have its files. Otherwise it returns "".
-func (s *Service) DescribeCopies(ctx context.Context, id pinset.ItemID) string {
+// awaitSearch returns all copies once, when those of a new private item are among them.
+func (s *Service) awaitSearch(ctx context.Context, id pinset.ItemID) (_ []Copies, isRunning bool) {
 	l := s.copies
 	ctx, cancel := context.WithTimeout(ctx, searchWait)
 	defer cancel()
@@ -99,7 +100,7 @@ func (s *Service) DescribeCopies(ctx context.Context, id pinset.ItemID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.untold[id] {
-		return ""
+		return nil, false
 	}
 	delete(l.untold, id)
 
@@ -112,19 +113,28 @@ func (s *Service) DescribeCopies(ctx context.Context, id pinset.ItemID) string {
 		}
 		l.mu.Lock()
 		if ctx.Err() != nil {
-			return "pinfold still searches your plain items for the same files. If it finds some, its list of problems says so"
+			return nil, true
 		}
+	}
+	return slices.Clone(l.Found), false
+}
+
+// DescribeCopies says once, for a new private item, which plain ones have its files. Otherwise it returns "".
+func (s *Service) DescribeCopies(ctx context.Context, id pinset.ItemID) string {
+	found, isRunning := s.awaitSearch(ctx, id)
+	if isRunning {
+		return "pinfold still searches your plain items for the same files. If it finds some, its list of problems says so"
 	}
 
 	var parts []string
 	offer := ""
-	for _, c := range l.Found {
+	for _, c := range found {
 		if c.Private != id {
 			continue
 		}
 		parts = append(parts, fmt.Sprintf("%s in %q", english.Plural(c.Files, "file", ""), c.Version.Name))
-		if !c.IsInside {
-			offer = fmt.Sprintf(". Once the private item is safe, %q offers to take them out", pinset.DoWithdraw)
+		if !s.withInside(c).IsInside {
+			offer = fmt.Sprintf(". Once the private item is safe, %q offers to take them out", pinset.DoWithdraw.With().String())
 		}
 	}
 	if len(parts) == 0 {
@@ -175,6 +185,7 @@ func (s *Service) offers(ctx context.Context) (all []Copies, isOpen bool, _ erro
 	s.copies.mu.Unlock()
 
 	for _, c := range found {
+		c = s.withInside(c)
 		if c.IsInside || s.cfg.Clock.Now().Sub(c.Found) > offerTime {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/pinfold/pinfold/internal/cluster"
+	"github.com/pinfold/pinfold/internal/cluster/item"
 	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/storage/disk"
 	"github.com/pinfold/pinfold/internal/storage/guard"
@@ -99,10 +100,36 @@ func (s *Service) learn(ctx context.Context, it pinset.Item) (isLearned, isKnown
 	l := guard.Lesson{Item: guard.Item{ID: it.Key.ID, Name: it.Name, Version: newest}}
 	own, signed := s.NewestOwn(ctx, it.Versions)
 	isRead := own.CID.Defined() && s.cfg.Items.PiecesOfFiles(ctx, own.CID, signed, func(pieces []private.Piece) { addFile(&l, pieces) }) == nil
+	if !isRead && s.isAnotherMembers(ctx, it) {
+		return true, true, nil
+	}
 	if !isRead {
 		return false, known.Version != "" || known.Path != nil || s.store.has(it.Key.ID), nil
 	}
 	return true, true, s.Known().Learn(l)
+}
+
+// isAnotherMembers reports whether other members have made all versions of an item, although this user has pinned it, too.
+func (s *Service) isAnotherMembers(ctx context.Context, it pinset.Item) bool {
+	a := s.members.Authority()
+	old, _ := s.cfg.Predecessors() // also while the replacement waits
+	others := slices.DeleteFunc(slices.Clone(a.EverMembers()), func(id peer.ID) bool { return s.cfg.Items.Self().Is(id) || slices.Contains(old, id) })
+
+	isUnclaimed := func(key string) bool {
+		return !slices.ContainsFunc(others, func(id peer.ID) bool {
+			r, _ := a.LastRecord(id)
+			return r.Reading().Key == key
+		})
+	}
+	mayBeHers := func(v pinset.Pin) bool {
+		keys := v.ReadingKeys()
+		if len(keys) > 0 && !slices.ContainsFunc(keys, isUnclaimed) {
+			return false
+		}
+		signed, err := s.open(s.keys.Ring().Decrypting(ctx, nil), v, item.Caller)
+		return err != nil || !slices.Contains(others, signed.Signer)
+	}
+	return !slices.ContainsFunc(it.Versions, mayBeHers)
 }
 
 func addFile(l *guard.Lesson, pieces []private.Piece) {

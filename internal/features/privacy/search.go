@@ -139,17 +139,33 @@ func (s *Service) copiesAmong(all []plainFile, private pinset.ItemID, plain pins
 	slices.Sort(same)
 	return Copies{
 		Private: private, Plain: plain.Key.ID, PrivateName: known.Name, Version: plain.Newest(), Found: s.cfg.Clock.Now(),
-		Files: len(slices.Compact(slices.Clone(same))), Paths: topmost(same, others), IsInside: s.comesFromInside(plain, string(known.Path)),
+		Files: len(slices.Compact(slices.Clone(same))), Paths: topmost(same, others),
 	}, true
 }
 
-// comesFromInside reports whether an item was added from somewhere below a folder. A pin has only a hash of that path.
-func (s *Service) comesFromInside(it pinset.Item, folder string) (isInside bool) {
-	if folder == "" {
-		return false
+// withInside sets the field IsInside of some copies. The folder of a new item can become known only after its search.
+func (s *Service) withInside(c Copies) Copies {
+	var folder string
+	_ = s.Known().Read(func(v guard.View) { folder = string(v.Item(c.Private).Path) }) // after an error, all copies are offered
+	if folder == "" || c.IsPlaced {
+		return c
 	}
+
+	c.IsInside, c.IsPlaced = s.comesFromInside(c.Version, folder), true
+	_ = s.changeCopies(func(l *copyList) { // otherwise, the folder is only walked again
+		for i, other := range l.Found {
+			if other.Private == c.Private && other.Plain == c.Plain {
+				l.Found[i] = c
+			}
+		}
+	})
+	return c
+}
+
+// comesFromInside reports whether a version was added from somewhere below a folder. A pin has only a hash of that path.
+func (s *Service) comesFromInside(v pinset.Pin, folder string) (isInside bool) {
 	hasFed := func(kind, path string) bool {
-		return s.cfg.Items.Self().Folder(cluster.HashPaths(kind, path)).HasFed(it.Newest())
+		return s.cfg.Items.Self().Folder(cluster.HashPaths(kind, path)).HasFed(v)
 	}
 
 	_ = filepath.WalkDir(folder+string(filepath.Separator), func(path string, e fs.DirEntry, err error) error { // what cannot be read has no item

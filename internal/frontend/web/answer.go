@@ -205,7 +205,7 @@ func answerTo(o *overview.Overview, now time.Time, diskIsFull bool) answer {
 	case slices.Contains(o.About, pinset.StateOneKey):
 		a.Icon = "lock"
 		a.Short = "One key"
-		a.Text = "The members have the copies, but the key would be lost with one computer. Print the sheet there."
+		a.Text = "The members have the copies, but the key would be lost with one computer. Its owner must print the sheet there, or confirm the one that exists."
 		a.Actions = append([]action{{"Print my sheet", sheetPath}}, show...)
 	case o.Moving.Items > 0 && o.Verdict == pinset.VerdictBusy && counted == 0:
 		a.Icon = "circle-arrow-down"

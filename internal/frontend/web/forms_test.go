@@ -96,7 +96,7 @@ var formUses = map[string]formUse{
 	"file-remove":       {Page: "/web/items/ITEM?file=2019/July/diary.txt", Sends: "DELETE /folders/ITEM.*diary"},
 	"folder-withdraw":   {Page: "/web/items/ITEM?file=2019", Sends: "POST /acts .*withdraw.*ITEM"},
 	"file-withdraw":     {Given: withCopies, Page: "/web/items/ITEM?file=2019/July/diary.txt", Sends: "POST /acts/plan .*withdraw.*ITEM", Status: 422},
-	"offer-withdraw":    {Given: withCopies, Page: "/web/withdrawals", Sends: "POST /acts/plan .*withdraw.*ITEM", Status: 422},
+	"offer-withdraw":    {Given: withCopies, Page: "/web/withdrawals", Sends: "POST /acts/plan .*withdraw", Status: 422},
 	"withdraw-copies":   {After: "file-withdraw", Sends: `POST /acts/plan .*"copies":true`, Status: 422},
 	"withdrawal-undo":   {Page: "/web/withdrawals", Sends: "DELETE /withdrawals/abc"},
 	"withdrawal-remove": {Page: "/web/withdrawals", Sends: "POST /acts .*remove.*own-files"},

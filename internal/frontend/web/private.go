@@ -14,11 +14,17 @@ import (
 
 const sheetPath = "/web/computer/sheet"
 
+type sheetData struct {
+	privacy.Sheet
+	Lines, Rest string // of its text; a person may have to type the first
+}
+
 // sheetPage shows the member's sheet. It offers no download, because people follow their downloads.
 func (s *Server) sheetPage(r *http.Request, v *view) (string, error) {
 	sheet, err := s.API.Get(r.Context(), privacy.GetSheet)
 	v.Title = "Your sheet"
-	v.Data = sheet
+	lines, rest, _ := strings.Cut(sheet.Text, "\n#\n")
+	v.Data = sheetData{sheet, lines, rest}
 	return "sheet", err
 }
 

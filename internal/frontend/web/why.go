@@ -74,7 +74,7 @@ func whyUnsafe(it *overview.Item, members []memberBar, now time.Time) *itemReaso
 	case it.State == pinset.StateUnknown:
 		return &itemReason{"circle-question-mark", "unknown", "Not known, because no other member answers."}
 	case it.State == pinset.StateOneKey:
-		return &itemReason{"lock", "short", "Only one computer can open it, and its key exists nowhere else."}
+		return &itemReason{"lock", "short", "Only one computer can open it, and no sheet is confirmed there."}
 	case it.State == pinset.StateNoKey:
 		return &itemReason{"lock", "short", "No member has its key."}
 	case it.State == pinset.StatePartlyFound && it.Remnant == nil:

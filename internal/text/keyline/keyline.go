@@ -117,23 +117,47 @@ const minRarity, maxRarity = 8, 50
 // exact yields the seed of each line without an error, whether it has its prefix or not. It takes the results of split.
 func exact(chars []byte, beginsWord []bool) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		rare := 0
-		for end, char := range chars {
-			rare += rarity[char]
-			start := end + 1 - length
-			if start < 0 {
-				continue
-			}
-
-			looksRandom := rare >= minRarity && rare <= maxRarity
-			if looksRandom && beginsWord[start] {
-				if seed := seedOf(chars[start : end+1]); seed != nil && !yield(seed) {
-					return
-				}
-			}
-			rare -= rarity[chars[start]]
+		groups := onlyGroups(chars, beginsWord)
+		if search(chars, func(start int) bool { return beginsWord[start] }, yield) {
+			search(groups, func(start int) bool { return start%GroupSize == 0 }, yield)
 		}
 	}
+}
+
+// onlyGroups leaves out the words that cannot be a group, such as numbers and markup between the groups.
+func onlyGroups(chars []byte, beginsWord []bool) (groups []byte) {
+	start := 0
+	for end := 1; end <= len(chars); end++ {
+		if end < len(chars) && !beginsWord[end] {
+			continue
+		}
+		if word := bytes.TrimSuffix(chars[start:end], []byte{punctuation}); len(word) == GroupSize {
+			groups = append(groups, word...)
+		}
+		start = end
+	}
+	return groups
+}
+
+// search yields the seeds of the lines that begin where they may. It returns false if yield does.
+func search(chars []byte, mayBegin func(start int) bool, yield func([]byte) bool) bool {
+	rare := 0
+	for end, char := range chars {
+		rare += rarity[char]
+		start := end + 1 - length
+		if start < 0 {
+			continue
+		}
+
+		looksRandom := rare >= minRarity && rare <= maxRarity
+		if looksRandom && mayBegin(start) {
+			if seed := seedOf(chars[start : end+1]); seed != nil && !yield(seed) {
+				return false
+			}
+		}
+		rare -= rarity[chars[start]]
+	}
+	return true
 }
 
 // Search reports whether a file has a line without an error. Otherwise, it returns After for Prefix. It mends nothing,
@@ -166,7 +190,9 @@ func Find(text string) (f Found) {
 	for seed := range exact(split([]byte(text))) {
 		add(seed)
 	}
-	for _, rest := range After(Prefix, text) {
+
+	lines := After(Prefix, text)
+	for _, rest := range lines {
 		switch seed, isMended := Mend(rest, length, seedOf); {
 		case seed == nil:
 			f.Bad++
@@ -174,6 +200,7 @@ func Find(text string) (f Found) {
 			f.Mended = append(f.Mended, seed)
 		}
 	}
+	f.Bad = min(f.Bad, max(0, len(lines)-len(f.Seeds))) // a line with commas is found only by its groups
 	return f
 }
 

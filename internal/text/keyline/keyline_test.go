@@ -23,6 +23,7 @@ func TestLineIsFoundAsPeopleTypeIt(t *testing.T) {
 			strings.ReplaceAll(line, " ", "\u00a0–\u00a0"), strings.ReplaceAll(line, " ", "\n# "),
 			strings.NewReplacer("0", "O", "8", "B", "L", "1").Replace(line),
 			"my key is " + InGroups("", Body(seed)) + " so keep it", line + "\n" + line,
+			strings.ReplaceAll(line, " ", ", "), strings.ReplaceAll(line, " ", "\n7. "), "<p>" + strings.ReplaceAll(line, " ", "&nbsp;") + "</p>",
 		} {
 			if f := Find(text); len(f.Seeds) != 1 || !bytes.Equal(f.Seeds[0], seed) || len(f.Mended)+f.Bad > 0 {
 				t.Errorf("%q: got %+v", text, f)

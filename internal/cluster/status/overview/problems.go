@@ -86,7 +86,7 @@ var (
 	kindOneKey = health.Declare(health.Kind{
 		Code: "one-key", Severity: health.Warning,
 		Title:   "{summary}",
-		Cure:    pinset.Advise("on that computer, print the key: %s\nTo see which: %s", pinset.DoKeyPrint, show(pinset.StateOneKey)),
+		Cure:    pinset.Advise("only on the computer that can open them, print the sheet, or type the line of the one that exists: %s\nTo see which: %s", pinset.DoKeyPrint, show(pinset.StateOneKey)),
 		Meaning: "the key of a private item would be lost with one computer",
 	})
 

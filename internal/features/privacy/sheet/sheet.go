@@ -37,6 +37,12 @@ func (s Sheet) Keys() []private.Key {
 	return append([]private.Key{private.KeyOf(s.Member)}, s.Earlier...)
 }
 
+// HasKeysOf reports whether the sheet opens all that another one opens.
+func (s Sheet) HasKeysOf(other Sheet) bool {
+	ids := idsOf(s.Keys())
+	return !slices.ContainsFunc(other.Keys(), func(key private.Key) bool { return !slices.Contains(ids, key.ID) })
+}
+
 // agePrefix begins a reading key.
 const agePrefix = "AGE-SECRET-KEY-PQ-1"
 
@@ -84,9 +90,11 @@ func (s Sheet) Text() string {
 	}
 	say("Keep it secret, and away from your computer. Each cluster has its own.")
 	say("If you copy it by hand, the rows above are enough, with any invite.")
-	say("The groups have no B, I, O and 1. Your peer ID is\n%s", s.Member.ID())
+	say("Their groups have no B, I, O and 1.")
+	say("\nYour peer ID is %s", s.Member.ID())
 
-	say("\nOn a new computer:  %s; %s", pinset.DoKeyRestore.With("FILE"), pinset.DoJoin)
+	say("\nOn a new computer:  %s; %s", pinset.DoKeyRestore.With("FILE"), pinset.DoJoin.With())
+	say("To type the rows from paper, give - as the FILE, or use the web page.")
 	if directions := s.Directions.Directions(); directions != "" {
 		say("This finds the cluster without an invite:")
 		for row := range slices.Chunk([]byte(directions), 76) {

@@ -43,7 +43,7 @@ async function addUpload(target, read) {
 // readUpload chooses the files of an upload by some options.
 async function readUpload(upload, options) {
 	upload.options = options
-	upload.row.querySelector('bdi').textContent = upload.name + (options.isPrivate ? ' (private)' : '')
+	upload.row.querySelector('bdi').textContent = upload.name + (options.isPrivate ? ` (private${options.readers && ', with readers'})` : '')
 	show(upload, 'Reading it')
 	Object.assign(upload, await upload.read(options))
 	upload.bytes = upload.files.reduce((sum, f) => sum + f.file.size, 0)
@@ -217,7 +217,7 @@ function addedToFolder(made, { files, note }) {
 function explain(upload, response) {
 	let problem = {}
 	try { problem = JSON.parse(response) } catch {}
-	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. First choose “Print your sheet first” on the page Add.')
+	if (problem.cause === 'one-key') return fail(upload, 'Only this computer could open it. Print your sheet, or tick a second reader. Both are beside the box “Private”.')
 	if (problem.cause === 'may-be-private') return askAboutPrivate(upload, problem.message)
 	const isForTerminal = problem.actions || /(^|\W)--\w/.test(problem.hint)
 	const message = problem.message?.replace(/^query parameter \S+ ".*?": /, '') // the user has filled in a field
