@@ -93,7 +93,7 @@ func TestEvictedMemberJoinsAgainAsItWas(t *testing.T) {
 				time.Sleep(10 * time.Minute)
 				next.types("cat Papers/will --version 1", "to Ann")
 				next.write("Copy/will", "to Cleo")
-				next.types("! add -r ~/Copy", "does not know where")
+				next.types("! add -r ~/Copy", `the private item "Papers"`)
 			})
 		})
 	}
