@@ -8,6 +8,7 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/pinfold/pinfold/internal/cluster/item"
+	"github.com/pinfold/pinfold/internal/dag/private"
 	"github.com/pinfold/pinfold/internal/deletion"
 	"github.com/pinfold/pinfold/internal/work/wait"
 	"github.com/pinfold/pinfold/pinset"
@@ -46,7 +47,7 @@ func (fd *Finder) PinUnlisted(ctx context.Context, s Selection) (Result, error) 
 		seen := map[string]bool{}
 		for _, it := range chosen {
 			if p := pinAgain(it.pin).AddedBy(fd.cfg.AsAdder()); !seen[p.Key()] {
-				pins = append(pins, p)
+				pins = append(pins, fd.markedIfPrivate(ctx, p))
 				seen[p.Key()] = true
 			}
 			if it.IsPartial() {
@@ -62,6 +63,17 @@ func (fd *Finder) PinUnlisted(ctx context.Context, s Selection) (Result, error) 
 
 	r.Partial = partial
 	return r, err
+}
+
+// markedIfPrivate keeps an encrypted folder from being safe before a member has named its keys.
+func (fd *Finder) markedIfPrivate(ctx context.Context, p pinset.Pin) pinset.Pin {
+	if p.IsPrivate() || p.CID.Type() != cid.DagProtobuf {
+		return p
+	}
+	if root, _ := fd.cfg.Node.LocalBlock(ctx, p.CID); private.IsFolderBlock(root) { // without it, the pin is marked once the root arrives
+		return p.AsPrivate(nil)
+	}
+	return p
 }
 
 // pinAgain returns a pin that does not expire.
