@@ -109,7 +109,7 @@ func (p *plan) why(member int32, rank int, defaultReason string) string {
 func (v *View) whyNot(i int32, q *query) string {
 	r := v.exclusion(i, q)
 	if r == notExcluded {
-		return "in the same household or region as a member that the user chose for the item"
+		return "in the same household or region as a member that the user chose for the item, so it keeps only temporary copies"
 	}
 	return q.text(r)
 }

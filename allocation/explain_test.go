@@ -88,8 +88,8 @@ func TestExplainSaysWhy(t *testing.T) {
 	want := map[string]int{
 		"named: the user chose this member for the item": 1, "required: " + whyCertain: 1, "spare: " + whyNotFirst: 2, "extra: chosen by rendezvous hashing, which every peer repeats; more capacity means a larger share": 1,
 		"spare: gets a copy if a holder leaves": 2, "mirror: mirrors everything": 1, "none: draining": 1, "none: lending no space": 1,
-		"none: in the same household or region as a member that the user chose for the item": 1,
-		"none: lending less than 8 GiB, the minimum for an item of this size":                1,
+		"none: in the same household or region as a member that the user chose for the item, so it keeps only temporary copies": 1,
+		"none: lending less than 8 GiB, the minimum for an item of this size":                                                   1,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("rows by role and rule (-want +got):\n%s", diff)

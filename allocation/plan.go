@@ -12,6 +12,7 @@ type plan struct {
 	groups  int
 	level   int         // level of the failure domains that form the groups, or -1 if each member is its own group
 	members []candidate // members that can hold the pins, those with the highest weights first
+	reserve *plan       // of the members that candidates leaves out, who hold only temporary copies; nil if there are none
 }
 
 // query describes a pin that needs holders, with the policy's defaults filled in.
@@ -36,32 +37,41 @@ func (v *View) eligible(q *query) []int32 {
 
 // candidates returns the eligible members that the user has not chosen. It leaves out
 // members in the same failure domain as a chosen one, if enough others remain.
-func (v *View) candidates(q *query, copies int) []int32 {
+func (v *View) candidates(q *query, copies int) (drawn, leftOut []int32) {
 	rest := v.eligible(q)
 	if len(q.include) == 0 {
-		return rest
+		return rest, nil
 	}
 
 	rest = slices.DeleteFunc(rest, func(i int32) bool { return slices.Contains(q.include, i) })
-	apart := slices.DeleteFunc(slices.Clone(rest), func(i int32) bool {
+	isNear := func(i int32) bool {
 		return slices.ContainsFunc(q.include, func(named int32) bool {
 			path := v.members[named].location()
 			return len(path) > 0 && v.members[i].in(path)
 		})
-	})
-	if !q.every && len(apart) >= copies {
-		return apart
 	}
-	return rest
+	apart := slices.DeleteFunc(slices.Clone(rest), isNear)
+	if q.every || len(apart) < copies {
+		return rest, nil
+	}
+	return apart, slices.DeleteFunc(rest, func(i int32) bool { return !isNear(i) })
 }
 
 func (v *View) newPlan(q *query, copies int) *plan {
 	copies = max(copies, 1) // at least 1, because TemporaryHolders and Ranked need a ranking of the members even if the pin needs no further copies
-	members := v.candidates(q, copies)
+	members, leftOut := v.candidates(q, copies)
 	if q.every {
 		copies = max(copies, len(members))
 	}
 
+	p := v.planAmong(members, q, copies)
+	if len(leftOut) > 0 {
+		p.reserve = v.planAmong(leftOut, q, 1)
+	}
+	return p
+}
+
+func (v *View) planAmong(members []int32, q *query, copies int) *plan {
 	groups, level := v.strictGroups(members, copies)
 	if q.shards > 0 {
 		groups = v.homes(members)

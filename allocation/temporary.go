@@ -1,10 +1,14 @@
 package allocation
 
-import "github.com/libp2p/go-libp2p/core/peer"
+import (
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+)
 
 // TemporaryHolders returns the members that should hold temporary copies of a pin while
-// some of its holders are offline. These are the next online members in the pin's
-// ranking, as many as the pin needs to reach its minimum number of copies.
+// some of its holders are offline. These are the next online members in
+// RankedWithReserve, as many as the pin needs to reach its minimum number of copies.
 func (v *View) TemporaryHolders(it Item, away map[peer.ID]bool) []peer.ID {
 	if len(away) == 0 || it.Split {
 		return nil
@@ -33,7 +37,26 @@ func (v *View) TemporaryHolders(it Item, away map[peer.ID]bool) []peer.ID {
 			}
 		}
 	}
-	return out
+	if missing <= 0 {
+		return out
+	}
+
+	online := slices.DeleteFunc(v.ids(p.reserveOrder(it.key())), func(id peer.ID) bool { return away[id] })
+	return append(out, online[:min(missing, len(online))]...)
+}
+
+// RankedWithReserve is like Ranked, but ends with the members that the draw leaves out because they share a household or
+// region with a member that the user chose. A copy there is better than none, so they take temporary ones.
+func (v *View) RankedWithReserve(it Item) []peer.ID {
+	q := v.query(&it)
+	return append(v.Ranked(it), v.ids(v.plan(&q).reserveOrder(it.key()))...)
+}
+
+func (p *plan) reserveOrder(item uint64) []int32 {
+	if p.reserve == nil {
+		return nil
+	}
+	return p.reserve.order(item, len(p.reserve.members))
 }
 
 func (v *View) countReachable(members []int32, away map[peer.ID]bool) int {

@@ -20,7 +20,7 @@ func naiveTemporaryHolders(v *View, it Item, away map[peer.ID]bool) []peer.ID {
 	near := 0
 
 	var out []peer.ID
-	for at, id := range v.Ranked(it) {
+	for at, id := range v.RankedWithReserve(it) {
 		if near < q.min && !away[id] && !q.every {
 			near++
 			if at >= len(pl.Chosen()) {
@@ -137,4 +137,21 @@ func TestBeingOnlineIsNotAnInput(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestNoPinLacksItsMinimumWhileASuitableMemberIsOnline(t *testing.T) {
+	cases(t, 150, 16, func(d *dice, members []Member, _ Policy, v *View, it Item) {
+		away := map[peer.ID]bool{}
+		for _, m := range members {
+			away[m.ID] = d.chance(85)
+		}
+		isAway := func(id peer.ID) bool { return away[id] }
+
+		q := v.query(&it)
+		suitable := slices.DeleteFunc(sortedSet(v.ids(slices.Concat(q.include, v.eligible(&q)))), isAway)
+		holders := slices.DeleteFunc(sortedSet(slices.Concat(v.Allocate(it).Holders, v.TemporaryHolders(it, away))), isAway)
+		if len(holders) < min(q.min, len(suitable)) {
+			t.Fatalf("%d copies, although %d suitable members are online: %+v", len(holders), len(suitable), it)
+		}
+	})
 }

@@ -229,7 +229,7 @@ func (l *life) checkTemporaryCopies() {
 		holders := l.sets.View().Allocate(it).Holders
 		near := 0
 		turn := false
-		for _, id := range l.sets.View().Ranked(it) {
+		for _, id := range l.sets.View().RankedWithReserve(it) {
 			has := slices.Contains(holders, id) && l.covered && !long[id] // the holder reported the pin before it went offline
 			if id == self && near < max(1, p.Replication.Min) {
 				turn = true

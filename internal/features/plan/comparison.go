@@ -145,7 +145,7 @@ func (c *Comparison) place(it allocation.Item, is allocation.Placement, had []pe
 	}
 	take(is.Holders, len(is.Holders))
 	if len(has) < is.Required {
-		ranked := c.after.Ranked(it)
+		ranked := c.after.RankedWithReserve(it)
 		take(slices.DeleteFunc(slices.Clone(ranked), func(id peer.ID) bool { return !slices.Contains(had, id) }), is.Required)
 		take(ranked, is.Required)
 		c.Totals.NoRoom += uint64(is.Required-len(has)) * it.Size
