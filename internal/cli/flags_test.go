@@ -23,8 +23,8 @@ var triedElsewhere = map[string]string{
 	"testnet move --in": "TestTestnetBehindRouters",
 
 	// So do mounts.
-	"add --mount":        "TestMountStaysOutUntilItIsChosenAndThenKeepsItsFiles",
-	"follow add --mount": "TestMountStaysOutUntilItIsChosenAndThenKeepsItsFiles",
+	"add --mount":        "TestVaultIsTakenOnlyWithMount",
+	"follow add --mount": "TestVaultIsTakenOnlyWithMount",
 
 	// A service needs systemd.
 	"service install --name":      "TestServiceUnderSystemd",
